@@ -2,6 +2,7 @@
 
 use crate::block::dns::desired;
 use crate::block::{BLOCK, CloudMap, keys};
+use crate::findings::Inspector;
 use crate::probes::CloudMapHealth;
 use crate::{CloudMapDns, Settings, SharedSettings};
 use arc_swap::ArcSwap;
@@ -33,7 +34,7 @@ struct Aws {
     /// `None` if the APIs only report that they are not enabled.
     api: Option<SharedSettings>,
     /// The settings with which the names are served now.
-    names: ArcSwap<Option<CloudMapDns>>,
+    names: Arc<ArcSwap<Option<CloudMapDns>>>,
     /// Set at the start.
     reader: OnceLock<Arc<dyn CatalogReader>>,
 }
@@ -60,14 +61,17 @@ fn new(setup: &Setup) -> Box<dyn Extension> {
     let api = block.map(|block| api_settings(&block, setup).shared());
     Box::new(Aws {
         api,
-        names: ArcSwap::from_pointee(desired(setup, None)),
+        names: Arc::new(ArcSwap::from_pointee(desired(setup, None))),
         reader: OnceLock::new(),
     })
 }
 
 fn api_settings(block: &CloudMap, setup: &Setup) -> Settings {
-    let folded = |domain: &String| domain.trim_end_matches('.').to_ascii_lowercase();
-    Settings { reserved_domains: setup.domains.iter().map(folded).collect(), ..block.api.clone() }
+    Settings { reserved_domains: reserved_domains(setup), ..block.api.clone() }
+}
+
+fn reserved_domains(setup: &Setup) -> Vec<String> {
+    setup.domains.iter().map(|domain| domain.trim_end_matches('.').to_ascii_lowercase()).collect()
 }
 
 impl Extension for Aws {
@@ -101,7 +105,16 @@ impl Extension for Aws {
         let checks = agent::Config { passes_redirects: true, ..parts.agent.clone() };
         let prober = Arc::new(setup.server.then(|| agent::start_prober(&checks))?);
         let interval = setup.blocks.get::<CloudMap>().cloned().unwrap_or_default().probe_interval;
-        Some(Box::pin(CloudMapHealth { access: parts.access.clone(), prober, interval }.run()))
+        let health = CloudMapHealth { access: parts.access.clone(), prober, interval };
+        let inspector = Inspector {
+            reader: Arc::clone(&parts.access.reader),
+            names: Arc::clone(&self.names),
+            reserved_domains: reserved_domains(setup),
+        };
+
+        Some(Box::pin(async {
+            tokio::join!(health.run(), inspector.run());
+        }))
     }
 
     fn reconfigure(&self, setup: &Setup) {

@@ -1,13 +1,15 @@
 //! AWS Cloud Map and Route 53.
 //!
 //! `cloud_map` and `route53` are the APIs, which share `settings`, `signature` and `names`. `naming` has the names in DNS,
-//! and `probes` the health checks. `block` reads the configuration, and `extension` applies it. The rows are in the catalog.
+//! `probes` the health checks, and `findings` reports what these two cannot serve. `block` reads the configuration, and
+//! `extension` applies it. The rows are in the catalog.
 //!
 //! Decision 0020.
 
 mod block;
 pub mod cloud_map;
 mod extension;
+mod findings;
 pub(crate) mod names;
 mod naming;
 mod probes;

@@ -123,7 +123,7 @@ impl CloudMapHealth {
 }
 
 /// The services, and the node of each that is probed.
-fn watches(view: &View) -> Vec<Watch> {
+pub fn watches(view: &View) -> Vec<Watch> {
     let services = view.cloud_map(Tenant::DEFAULT).into_iter().flat_map(Directory::services);
     let probed = services.filter(|service| matches!(service.health, HealthConfig::Probed(_)));
     let nodes = probed.map(|service| Watch::Node(NodeKey::new(Tenant::DEFAULT, &service.node())));
@@ -163,7 +163,7 @@ fn check(view: &View, row: &Row<Instance>, definition: CheckDefinition) -> Check
 }
 
 /// Where an instance is probed: by IPv4 if it has both addresses. An alias is not probed.
-fn address(instance: &Instance) -> Option<SocketAddr> {
+pub fn address(instance: &Instance) -> Option<SocketAddr> {
     let attributes = instance.meta.as_ref()?;
     let ip: IpAddr =
         attributes.get(attribute::IPV4).or(attributes.get(attribute::IPV6))?.parse().ok()?;

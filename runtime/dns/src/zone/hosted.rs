@@ -13,8 +13,8 @@ use super::{Apex, Zone, ZoneMatch};
 use dnswire::Name;
 use net::Network;
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::net::IpAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 /// The clients for which a hosted zone exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -134,6 +134,48 @@ impl HostedZones {
 }
 
 impl Audience {
+    /// Whether it contains no client at all.
+    pub fn is_empty(&self) -> bool {
+        matches!(self, Audience::Private { networks, is_open: false } if networks.is_empty())
+    }
+
+    /// Compares zones of the same name, given in the order of their scheme. For each zone that loses all its clients to
+    /// other zones, the result has the index of one of those.
+    pub fn hidden_by(audiences: &[Audience]) -> Vec<Option<usize>> {
+        let mut all = Vec::new();
+        for (zone, audience) in audiences.iter().enumerate() {
+            all.extend(audience.groups().into_iter().map(|clients| Access { zone, clients }));
+        }
+        all.sort_by_key(|access| access.clients.rank());
+
+        // The choice changes only at the edge of a network, so the clients there stand for all others.
+        let mut clients =
+            BTreeSet::from([Ipv4Addr::UNSPECIFIED.into(), Ipv6Addr::UNSPECIFIED.into()]);
+        for access in &all {
+            if let Clients::Of(network) = access.clients {
+                clients.extend(edges(network));
+            }
+        }
+
+        let mut hidden_by = vec![None; audiences.len()];
+        let mut visible = BTreeSet::new();
+        for client in clients {
+            let mut admitting =
+                all.iter().filter(|access| access.admits(&Viewer::Client(Some(client))));
+            let Some(winner) = admitting.next() else { continue };
+
+            visible.insert(winner.zone);
+            for loser in admitting {
+                hidden_by[loser.zone] = Some(winner.zone);
+            }
+        }
+
+        for zone in visible {
+            hidden_by[zone] = None;
+        }
+        hidden_by
+    }
+
     fn groups(&self) -> Vec<Clients> {
         let Audience::Private { networks, is_open } = self else {
             return vec![Clients::AllOfPublic];
@@ -173,5 +215,55 @@ fn networks(apex: &Apex) -> &[Network] {
     match &apex.audience {
         Some(Audience::Private { networks, .. }) => networks,
         _ => &[],
+    }
+}
+
+/// The first address of a network, and the first address after it.
+fn edges(network: Network) -> [IpAddr; 2] {
+    match network.address() {
+        IpAddr::V4(address) => {
+            let host_bits = u32::MAX.unbounded_shr(network.prefix());
+            let first = address.to_bits() & !host_bits;
+            [first, (first | host_bits).wrapping_add(1)]
+                .map(|bits| Ipv4Addr::from_bits(bits).into())
+        }
+        IpAddr::V6(address) => {
+            let host_bits = u128::MAX.unbounded_shr(network.prefix());
+            let first = address.to_bits() & !host_bits;
+            [first, (first | host_bits).wrapping_add(1)]
+                .map(|bits| Ipv6Addr::from_bits(bits).into())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn audience(text: &str) -> Audience {
+        if text == "public" {
+            return Audience::Public;
+        }
+
+        let networks = text.split(' ').filter_map(|word| word.parse().ok()).collect();
+        Audience::Private { networks, is_open: text.contains("open") }
+    }
+
+    #[test]
+    fn a_zone_is_hidden_only_if_all_its_clients_get_another() {
+        for (zones, expected) in [
+            (["open", "open"], [None, Some(0)]),
+            (["public", "public"], [None, Some(0)]),
+            (["public", "open"], [Some(1), None]),
+            (["public", "10.0.0.0/8"], [None, None]),
+            (["open", "open 10.0.0.1/32"], [None, None]),
+            (["10.0.0.0/8", "10.1.2.3/8"], [None, Some(0)]),
+            (["10.0.0.0/8", "10.0.0.0/9"], [None, None]),
+            (["10.0.0.0/8", "10.0.0.0/9 10.128.0.0/9"], [Some(1), None]),
+            (["fd00::/16", "fd00::/17"], [None, None]),
+            (["open", "0.0.0.0/0 ::/0"], [Some(1), None]),
+        ] {
+            assert_eq!(Audience::hidden_by(&zones.map(audience)), expected, "{zones:?}");
+        }
     }
 }

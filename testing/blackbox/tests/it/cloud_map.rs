@@ -1,6 +1,7 @@
 //! The API of AWS Cloud Map. `docs/protocols/cloud-map.md` lists these tests.
 
 mod clients;
+mod findings;
 mod health;
 mod lists;
 mod rules;

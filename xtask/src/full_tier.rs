@@ -36,6 +36,8 @@ const SETS: &[Set] = &[
     Set { name: "helm", pins: &["packages.txt"], install: conda },
     Set { name: "java", pins: &["pom.xml"], install: maven },
     Set { name: "grpc-java", pins: &["pom.xml"], install: maven },
+    Set { name: "openapi-python", pins: &["requirements.txt"], install: pip },
+    Set { name: "openapi-go", pins: &["pom.xml"], install: maven },
     Set { name: "docker", pins: &["packages.txt"], install: debian },
     Set { name: "podman", pins: &["packages.txt"], install: debian },
     Set { name: "zookeeper", pins: &["packages.txt"], install: debian },

@@ -16,6 +16,7 @@
 //! them with items that it has already encoded.
 
 mod deployments;
+mod entry_points;
 mod findings;
 mod history;
 mod import;
@@ -35,6 +36,7 @@ mod why;
 mod words;
 
 pub use deployments::*;
+pub use entry_points::*;
 pub use findings::*;
 pub use history::*;
 pub use import::*;

@@ -20,6 +20,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<Digest>();
     generator.subschema_for::<Doctor>();
     generator.subschema_for::<Drain>();
+    generator.subschema_for::<EntryPointList>();
     generator.subschema_for::<Explanation>();
     generator.subschema_for::<FlappingRelease>();
     generator.subschema_for::<HaproxyStatus>();

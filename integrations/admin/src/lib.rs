@@ -9,6 +9,7 @@ mod converge;
 mod digest;
 mod doctor;
 mod drain;
+mod entry_points;
 mod findings;
 mod flapping;
 mod health;
@@ -88,6 +89,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/digest", Bulk, &[(Get, search(digest::digest))]).with_dc(),
     Route::new("/v1/rutter/doctor", Bulk, &[(Get, wait!(doctor::doctor))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/drain/", Read, &[(Get, wait!(drain::uses)), (Put, act!(drain::begin)), (Delete, wait!(drain::end))]),
+    Route::new("/v1/rutter/entry-points/", Bulk, &[(Get, search(entry_points::entry_points))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/flapping/", Write, &[(Delete, act!(flapping::release))]),
     Route::new("/v1/rutter/health", Read, &[(Get, wait!(health::health))]),
     Route::new("/v1/rutter/import", Bulk, &[(Get, IMPORT)]),

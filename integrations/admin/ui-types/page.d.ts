@@ -2,12 +2,17 @@
 
 declare namespace Ui {
   /** A cause, with the protocols that withhold the instance because of it. */
-  interface Cause extends Api.Cause {
+  interface Cause extends Omit<Api.Cause, "Remedy"> {
+    /** Absent if only the summary of the cause is known. */
+    Remedy?: string;
     from: string[];
   }
 
+  /** A check, from an explanation or from the details of an instance. */
+  type CheckState = Api.ExplainedCheck | Api.OwnedCheck;
+
   /** A row in the table of instances. */
-  interface Row extends Api.Instance {
+  interface Row extends Api.InstanceRow {
     /** Present from the start only for an instance that its agent has not yet synced to the catalog. */
     Causes?: Cause[];
     /** The cached key for sorting. */
@@ -22,10 +27,10 @@ declare namespace Ui {
   }
 
   /** The explanation of a service or a node, joined with all its instances. */
-  interface Why extends Api.Why {
+  interface Why extends Api.Explanation {
     Rows: Row[];
     More: number;
-    Registration?: Api.Node;
+    Registration?: Api.CheckedNode;
   }
 
   /** A token, a policy or a role. It is empty while it is being created. */

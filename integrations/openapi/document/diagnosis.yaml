@@ -6,6 +6,23 @@ tags:
       commands `why`, `history`, `diff`, `blame` and `doctor` print their results.
 
 paths:
+  /v1/rutter/entry-points/{service}:
+    get:
+      operationId: listEntryPoints
+      tags: [diagnosis]
+      summary: List the names and ports of a service
+      description: >-
+        The DNS names and the xDS target are those of this agent. Service ports, virtual IPs and virtual hosts are listed
+        as the instances request them, whether or not a sink serves them. Health makes no difference.
+      x-permissions: "`service:read`. Only instances with `node:read` count."
+      x-traits: [dc, consistency]
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+      responses:
+        "200":
+          description: The entry points. A service without instances has none.
+          content: { application/json: { schema: { $ref: "#/components/schemas/EntryPointList" } } }
+
   /v1/rutter/why/{name}:
     get:
       operationId: explain

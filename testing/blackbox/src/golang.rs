@@ -16,11 +16,16 @@ const SHORT_BUILD: &str = "'-gcflags=all=-N -l -dwarf=false' -ldflags=-w";
 
 /// The program of `testing/clients/go/NAME`. Without `go` or the modules the test is skipped.
 pub fn program(name: &str) -> Result<PathBuf> {
+    build(&workspace().join("testing/clients/go").join(name), name)
+}
+
+/// Builds the module in a directory, and gives the program this name.
+pub fn build(from: &Path, name: &str) -> Result<PathBuf> {
     let _lock = lock()?;
-    let from = workspace().join("testing/clients/go").join(name);
-    fetch(go(&["mod", "download"], &from));
+    fetch(go(&["mod", "download"], from));
+
     let program = root().join("bin").join(name);
-    let mut build = go(&["build", "-o"], &from);
+    let mut build = go(&["build", "-o"], from);
     build.arg(&program).arg(".");
     printed(build)?;
     Ok(program)

@@ -105,8 +105,12 @@ module.exports = {
     await add("payments", [], { team: "Money" });
     await register("web", 1, "critical");
     const names = () => page.locator("td:first-child").allInnerTexts();
-    await page.goto(origin);
+    await page.goto(`${origin}/ui/#/services`);
     await seesAsText(page, page, ["tag", "source"]);
+    await page.getByLabel("Worst first").uncheck();
+    await page.reload();
+    await sees(page, "4 services");
+    assert.deepEqual(await names(), ["api", "consul", "payments", "web"]);
     await page.getByLabel("Worst first").check();
     assert.deepEqual(await names(), ["web", "api", "consul", "payments"]);
     await page.getByRole("searchbox").fill("payments");

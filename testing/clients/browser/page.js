@@ -17,6 +17,7 @@ const { MARKUP: markup, act, api, enter, isAccessible, opened, origin, passing, 
 const CHAPTERS = {
   ...require("./instances.js"),
   ...require("./settings.js"),
+  ...require("./status.js"),
 
   // With the keyboard alone.
   async mend(page) {
@@ -26,9 +27,9 @@ const CHAPTERS = {
     await page.goto(origin);
     await sees(page, "1 critical");
     await page.keyboard.type("/bil");
-    await sees(page, "1 of 4 services");
+    await sees(page, /^1 of 4 services$/);
     await page.keyboard.press("Enter");
-    for (const text of ["serves 0 of 1", "it is in maintenance", "forgotten after the upgrade", "Remedy"]) await sees(page, text);
+    for (const text of ["serves 0 of 1", "it is in maintenance", "forgotten after the upgrade", "Remedy", "Other protocols and sinks"]) await sees(page, text);
     for (let tabs = 0; (await page.evaluate("document.activeElement.textContent")) !== "Apply the remedy…"; tabs++) {
       assert.ok(tabs < 30, "the remedy is not reached by Tab");
       await page.keyboard.press("Tab");
@@ -227,10 +228,10 @@ const CHAPTERS = {
     await page.keyboard.type("/live");
     await sees(page, "No service to show");
     let [requests, labels] = [0, 0];
-    page.on("request", (/** @type {any} */ it) => (it.url().includes("/rutter/labels/") ? labels++ : (requests += Number(it.url().includes("/rutter/")))));
+    page.on("request", (/** @type {any} */ it) => (it.url().includes("/rutter/labels/") ? labels++ : (requests += Number(/rutter\/(?!status)/.test(it.url())))));
     const began = Date.now();
     await page.evaluate(`window.updates = 0;
-      new MutationObserver(() => updates++).observe(document.querySelector("main"), { childList: true, characterData: true, subtree: true })`);
+      new MutationObserver(() => updates++).observe(document.querySelector("#view > div > div:last-child"), { childList: true, characterData: true, subtree: true })`);
     for (let round = 0; round < 3; round++) {
       const status = round % 2 ? "passing" : "critical";
       for (let node = 1; node <= 40; node++) await register("live", node, status);

@@ -86,7 +86,7 @@ async function copied(page, within, what) {
 /** @type {(page: Page, within: Page, secret: string) => Promise<void>} */
 async function enter(page, within, secret) {
   await press(within, "Enter a token");
-  await page.getByLabel("SecretID").fill(secret);
+  await page.getByRole("dialog").getByLabel("SecretID").fill(secret);
   await page.keyboard.press("Enter");
 }
 

@@ -142,6 +142,7 @@ def diagnosis(call: Client) -> None:
         call("readLabels", kind, name=["web", "n2"])
     call("readLabels", "services", word=["blue"])
     call("readInstanceTable", node="n2", id="web")
+    assert call("listEntryPoints", "web")["Rows"]
     call("readTrend", service="web")
     call("readRows")
     call("readRows", identity=True)

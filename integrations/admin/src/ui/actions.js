@@ -41,24 +41,47 @@ function open(title, onsubmit, ...children) {
   return dialog;
 }
 
-/** Lets the user enter the token for all requests of this tab. */
-export function enterToken() {
-  const secret = h("input", {
-    type: "password",
-    autocomplete: "off",
-    pattern: "\\s*[!-~]*\\s*",
-    title: "The SecretID of a token",
-  });
-  const use = (/** @type {string} */ token) => {
-    tab.set("token", token || null);
-    dialog.close();
-    changed();
+const TOKEN_STORAGE = "It is kept until this tab is closed, and sent only to this agent.";
+
+const secretInput = () =>
+  h("input", { type: "password", autocomplete: "off", pattern: "\\s*[!-~]*\\s*", title: "The SecretID of a token" });
+
+/** Uses the typed token for all requests of this tab. @type {(secret: HTMLInputElement) => void} */
+function useToken(secret) {
+  tab.set("token", secret.value.trim() || null);
+  secret.value = "";
+  changed();
+}
+
+/** Asks for a token within a view. A dialog would hide what the anonymous token may read. */
+export function tokenForm() {
+  const secret = secretInput();
+  const onsubmit = (/** @type {Event} */ event) => {
+    event.preventDefault();
+    useToken(secret);
   };
+
+  return h(
+    "form",
+    { onsubmit },
+    h("h2", {}, "Enter your token"),
+    h("p", {}, "This cluster uses ACLs, so without a token you see only what anyone may read."),
+    h("div", { class: "row" }, h("label", {}, "SecretID ", secret), h("button", { class: "primary" }, "Use token")),
+    h("p", { class: "muted" }, TOKEN_STORAGE),
+  );
+}
+
+/** Asks for a token in a dialog. */
+export function enterToken() {
+  const secret = secretInput();
   const dialog = open(
     "Token",
-    () => use(secret.value.trim()),
+    () => {
+      dialog.close();
+      useToken(secret);
+    },
     h("label", { class: "field" }, "SecretID", secret),
-    h("p", { class: "muted" }, "It is kept until this tab is closed, and sent only to this agent."),
+    h("p", { class: "muted" }, TOKEN_STORAGE),
     h(
       "div",
       { class: "row" },

@@ -6,13 +6,14 @@ import { enterToken } from "./actions.js";
 import { Failure, contact, datacenter, hidden, place, read, tab } from "./api.js";
 import { button, capital, duration, h, notice, short, update } from "./dom.js";
 import { nodes, services } from "./lists.js";
+import { status } from "./status.js";
 
 /** @typedef {import("./api.js").View} View */
 
-const SECTIONS = ["services", "nodes", "keys", "sessions", "access", "history", "doctor", "cluster"];
+const SECTIONS = ["status", "services", "nodes", "keys", "sessions", "access", "history", "doctor", "cluster"];
 
 /**
- * The views besides the two lists. They are loaded after the first view, which they would delay.
+ * The views besides the status and the two lists. They are loaded after the first view, which they would delay.
  * @type {typeof import("./views.js") | undefined}
  */
 let views;
@@ -49,12 +50,13 @@ function located() {
         .join("/")
         .replace(/\/edit$/, ""),
     ];
-  return rest[0] === "services" || rest[0] === "nodes" ? [rest[0], rest[1] ?? ""] : ["services", ""];
+  return rest[0] === "services" || rest[0] === "nodes" ? [rest[0], rest[1] ?? ""] : ["status", ""];
 }
 
 /** @type {(section: string, name: string) => View | undefined} */
 function viewOf(section, name) {
   const parameters = new URLSearchParams(location.hash.split("?")[1]);
+  if (section === "status") return status(parameters);
   if (!name && section === "services") return services(parameters);
   if (!name && section === "nodes") return nodes(parameters);
   return views?.SECTIONS[section](name, parameters);
@@ -148,7 +150,8 @@ function report(failure) {
   document.body.classList.toggle("is-old", Boolean(message && updatedAt));
   update(find("#state"), message);
   const incomplete = [...hidden.values()].find(Boolean);
-  update(find("#incomplete"), incomplete && notice("", `${incomplete}.`));
+  const login = !tab.get("token") && button("Enter a token", enterToken);
+  update(find("#incomplete"), incomplete && notice("", `${incomplete}. `, login));
 }
 
 /** @type {(signal: AbortSignal) => Promise<void>} */

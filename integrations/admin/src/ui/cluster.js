@@ -1,8 +1,9 @@
 // The state of the cluster and of this agent's sources and sinks, and the findings of the doctor.
 
 import { Failure, changed, datacenter, place, read } from "./api.js";
-import { badge, button, counted, duration, h, muted, notice, short, table, update } from "./dom.js";
+import { badge, button, counted, duration, h, muted, notice, short, table, time, update } from "./dom.js";
 import { searchable } from "./search.js";
+import { findingList } from "./status.js";
 
 /** @typedef {import("./api.js").View} View */
 /** @typedef {import("./dom.js").Child} Child */
@@ -76,6 +77,19 @@ function sinkTable(sinks) {
     : muted("This agent has no sinks.");
 }
 
+/** @type {(it: Api.Silence) => Child} */
+function silence({ Kind, Node, Service, Component, Reason, Expires, Findings }) {
+  const subject = [Kind, Node, Service, Component].filter(Boolean).map(short).join(", ");
+
+  return h(
+    "p",
+    { class: "muted" },
+    `Silenced: ${subject} (${counted(Findings.length, "finding")})`,
+    Expires && [" until ", time(Expires)],
+    Reason && `. Reason: ${short(Reason)}`,
+  );
+}
+
 /** @type {() => View} */
 export function cluster() {
   const leader = h("div");
@@ -129,7 +143,8 @@ export function cluster() {
     members.set((await own("agent/members")).sort((one, other) => one.Tags.role.localeCompare(other.Tags.role)));
     await fill(findings, "rutter/health", (health) => [
       h("p", {}, `${counted(health.FailureTolerance, "server")} may fail without stopping writes.`),
-      health.Findings.map((it) => notice("warning", it.Text)),
+      findingList(health.Findings),
+      health.Silences?.map(silence),
     ]);
     await fill(sources, "rutter/sources", sourceTable);
     await fill(sinks, "rutter/sinks", sinkTable);

@@ -33,7 +33,7 @@ const FAILING = /^(node_)?check(_warning)?$/;
 /**
  * Whether the agent's remedy is to set the status of a failing check: with a request, or with the AWS CLI for a custom
  * check of Cloud Map, whose output is its status there.
- * @type {(cause: Api.Cause, owner: string) => boolean}
+ * @type {(cause: Ui.Cause, owner: string) => boolean}
  */
 function overridesCheck(cause, owner) {
   const isCustomCheck = owner.startsWith("cloud_map/") && cause.Output === "UNHEALTHY";
@@ -42,8 +42,8 @@ function overridesCheck(cause, owner) {
 
 const cut = (/** @type {string} */ text) => (text.length > LONGEST_TEXT ? `${text.slice(0, LONGEST_TEXT)}…` : text);
 
-/** @type {(it: { Address: string, Port: number }) => string} */
-export const endpoint = ({ Address, Port }) =>
+/** @type {(it: { Address?: string, Port?: number }) => string} */
+export const endpoint = ({ Address = "", Port }) =>
   Port ? `${Address.includes(":") ? `[${Address}]` : Address}:${Port}` : Address;
 
 /**
@@ -67,10 +67,10 @@ export function metadata(pairs) {
   return all.length > 0 && [shown, all.length > MOST_LABELS && muted(`and ${digits(all.length - MOST_LABELS)} more`)];
 }
 
-/** @type {(checks: Api.Check[], more?: number) => Child} */
+/** @type {(checks: Api.OwnedCheck[], more?: number) => Child} */
 export function checkList(checks, more = 0) {
-  /** @type {(check: Api.Check) => HTMLElement} */
-  const item = ({ CheckID, Name, Status, Type, Interval, ServiceID, Notes, Output }) =>
+  /** @type {(check: Api.OwnedCheck) => HTMLElement} */
+  const item = ({ CheckID = "", Name, Status = "", Type, Interval, ServiceID, Notes, Output }) =>
     h(
       "li",
       { key: CheckID },
@@ -141,12 +141,17 @@ export async function readDetails(row, options, signal) {
   return { ...found, Causes: explained.length ? explained : [{ ...found.Withheld, from: [] }] };
 }
 
+/** @type {(decisions: Api.PolicyDecision[]) => Child} */
+const policies = (decisions) =>
+  h("details", {}, h("summary", {}, "Other protocols and sinks"), facts(decisions.map((it) => [it.Title, it.Text])));
+
 /** @type {(why: Ui.Why, instance: Ui.OpenRow, canChange: boolean) => HTMLElement} */
 export function details(why, instance, canChange) {
   const { ID, Node, Service, Tags, Details } = instance;
   const isOnNode = why.Kind === "node";
   const registration = Details?.Service ?? {};
-  const held = why.Instances.find((it) => it.Held && it.ID === ID && it.Node === Node)?.Held;
+  const explained = why.Instances.find((it) => it.ID === ID && it.Node === Node);
+  const held = explained?.Held;
   /** @type {(cause: Ui.Cause) => HTMLElement} */
   const withheld = (cause) =>
     h(
@@ -197,6 +202,7 @@ export function details(why, instance, canChange) {
     { "aria-label": `${short(ID)} on ${short(Node)}` },
     held && notice("warning", held.Text),
     instance.Causes.map((cause) => (isOnNode && cause.Name.startsWith("node_check") ? null : withheld(cause))),
+    explained?.Policies && policies(explained.Policies),
     h(
       "div",
       { class: "columns", key: "columns" },

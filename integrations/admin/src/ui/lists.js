@@ -1,7 +1,7 @@
 // The lists of services and nodes.
 
-import { contact, lines, place, read, url } from "./api.js";
-import { STATUSES, badge, chips, copyable, digits, h, short, table } from "./dom.js";
+import { ROOT, contact, datacenter, hidden, lines, place, read, tab, url } from "./api.js";
+import { STATUSES, badge, chips, copyable, digits, h, short, table, update } from "./dom.js";
 import { labels } from "./labels.js";
 import { searchable } from "./search.js";
 
@@ -14,6 +14,8 @@ import { searchable } from "./search.js";
  * Follows a list. After the first response, the agent sends only the rows that changed, once a second.
  * @param {string} title
  * @param {object} how
+ * @param {"h1" | "h2"} [how.heading]
+ * @param {(names: string[]) => import("./dom.js").Child} [how.advice] What is shown above the list.
  * @param {string} how.word
  * @param {string} how.hint
  * @param {(row: Row) => string} how.text
@@ -23,8 +25,9 @@ import { searchable } from "./search.js";
  * @param {URLSearchParams} parameters
  * @returns {View}
  */
-function overview(title, { word, hint, text, severity, columns, cells }, parameters) {
+function overview(title, { heading = "h1", advice, word, hint, text, severity, columns, cells }, parameters) {
   const list = `${word}s`;
+  const above = h("div");
   const more = labels(list, () => shown.show());
   const shown = searchable(
     {
@@ -64,7 +67,7 @@ function overview(title, { word, hint, text, severity, columns, cells }, paramet
   /** @type {AsyncGenerator<Api.Overview, void> | undefined} */
   let changes;
   /** @type {View["update"]} */
-  const update = async (isFirst, signal) => {
+  const refresh = async (isFirst, signal) => {
     let data = isFirst ? null : (await changes?.next())?.value;
     if (!data) {
       if (!isFirst) await new Promise((resolve) => setTimeout(resolve, 1000));
@@ -72,8 +75,8 @@ function overview(title, { word, hint, text, severity, columns, cells }, paramet
       void changes?.return();
       changes = lines(url("rutter/overview/", list, { stale: true, index: data.Index, follow: true }), signal);
     }
-    contact.hasLeader = data.KnownLeader;
-    contact.ageSeconds = data.AgeSeconds;
+    contact.hasLeader = data.KnownLeader ?? true;
+    contact.ageSeconds = data.AgeSeconds ?? 0;
 
     const received = /** @type {Row[]} */ (data.Rows);
     more.outdate(data.IsWhole ? null : received.map((row) => row[0]), signal);
@@ -86,9 +89,10 @@ function overview(title, { word, hint, text, severity, columns, cells }, paramet
       else rows.set(row[0], row);
     }
     if (hasOtherNames) order = [...rows.keys()].sort();
+    update(above, advice?.(order));
     if (data.IsWhole || data.Rows.length) shown.set(order.map((name) => /** @type {Row} */ (rows.get(name))));
   };
-  return { title, content: [h("h1", {}, title), shown.element], update, pause: 0 };
+  return { title, content: [h(heading, {}, title), above, shown.element], update: refresh, pause: 0 };
 }
 
 /** @type {(section: string, row: Row) => HTMLElement} */
@@ -100,15 +104,52 @@ function nothing(section, word, typed) {
   return h("p", {}, `No ${word} to show. With ACLs, only those that the token may read are listed. `, why);
 }
 
-/** @type {(parameters: URLSearchParams) => View} */
-export const services = (parameters) =>
+/** The servers register themselves under this name, so even a new cluster has it. */
+const SERVERS = "consul";
+
+/** The addresses at which commands find the agent without a flag. */
+const DEFAULT_AGENTS = ["http://127.0.0.1:8500", "http://localhost:8500"];
+
+/** How to register a service, while there is none. @type {(names: string[]) => import("./dom.js").Child} */
+function firstService(names) {
+  // A list from which ACLs hide services is not known to be empty.
+  if (names.some((name) => name !== SERVERS) || hidden.get("rutter/overview/")) return null;
+
+  const needsAddress = !datacenter() && !DEFAULT_AGENTS.includes(ROOT);
+  const address = needsAddress ? ` -http-addr='${ROOT.replaceAll("'", "%27")}'` : "";
+  return h(
+    "section",
+    { class: "card", "aria-label": "First service" },
+    h("h2", {}, "Register your first service"),
+    h("p", {}, "Run this command", datacenter() && " on a node of this datacenter", ", and the service appears here:"),
+    h("p", { class: "command" }, copyable("command", `rutter services register${address} -name=web -port=8080`)),
+    tab.get("token") && h("p", {}, "The command reads your token from ", h("code", {}, "CONSUL_HTTP_TOKEN"), "."),
+    h("p", {}, "To register a program for as long as it runs, start it with ", h("code", {}, "rutter run"), "."),
+  );
+}
+
+/**
+ * Ranks services that are down first, then by their share of critical instances, then by their share of warnings.
+ * @type {(row: Row) => number}
+ */
+function serviceSeverity([, passing, warning, critical]) {
+  const instances = passing + warning + critical;
+  if (critical > 0) return 1 + critical / instances;
+
+  return warning > 0 ? warning / instances : 0;
+}
+
+/** @type {(parameters: URLSearchParams, heading?: "h1" | "h2") => View} */
+export const services = (parameters, heading) =>
   overview(
     "Services",
     {
+      heading,
+      advice: firstService,
       word: "service",
       hint: "name, tag or key=value",
       text: (row) => row[0],
-      severity: (row) => (row[3] ? (row[1] + row[2] ? 2 : 3) : Math.sign(row[2])),
+      severity: serviceSeverity,
       columns: ["Service", "Health", "Instances", "Tags", "Source"],
       cells: (row, found) => [
         STATUSES.map(

@@ -104,7 +104,7 @@ function resume(why, node, check, instance) {
   }
 
   const effect = others.length
-    ? `It stays withheld: ${short(others[0].CheckID)} is critical too.`
+    ? `It stays withheld: ${short(others[0].CheckID ?? "")} is critical too.`
     : `${instance ? "It is" : "Its healthy instances are"} served again at once.`;
   propose({
     title: `End the ${what} of ${short(instance?.ID ?? node)}`,

@@ -28,7 +28,7 @@ export function searchBox(word, hint, value) {
  * @param {(item: T) => string} list.text The text that is searched, in lower case.
  * @param {(items: T[], typed: string) => import("./dom.js").Child} list.render
  * @param {(item: T) => boolean} [list.isUnhealthy]
- * @param {(item: T) => number} [list.severity] With it, the list can be sorted with the highest first.
+ * @param {(item: T) => number} [list.severity] With it, the highest come first unless the user turns that off.
  * @param {(words: string[]) => void} [list.onsearch]
  * @param {(item: T) => boolean} [list.hasLabels] Whether it matches by more than its text. Such items come last.
  * @param {URLSearchParams | null} parameters Unless `null`, the search is kept in the address.
@@ -38,9 +38,8 @@ export function searchable({ word, hint, text, render, isUnhealthy, severity, on
   let all;
   let most = PAGE;
   const search = searchBox(word, hint, parameters?.get("q"));
-  const [only, worst] = ["unhealthy", "worst"].map((name) =>
-    h("input", { type: "checkbox", checked: parameters?.has(name) }),
-  );
+  const only = h("input", { type: "checkbox", checked: parameters?.has("unhealthy") });
+  const worst = h("input", { type: "checkbox", checked: parameters?.get("worst") !== "0" });
   const count = muted();
   const rows = h("div");
   const show = () => {
@@ -48,11 +47,12 @@ export function searchable({ word, hint, text, render, isUnhealthy, severity, on
     const words = wordsOf(search.value);
     onsearch?.(words);
     const matches = (/** @type {T} */ item) => words.every((it) => text(item).includes(it));
-    const chosen = only.checked && isUnhealthy ? all.filter(isUnhealthy) : all;
+    const chosen = only.checked && isUnhealthy ? all.filter(isUnhealthy) : [...all];
+    if (severity && worst.checked) chosen.sort((one, other) => severity(other) - severity(one));
     const found = chosen
       .filter(matches)
       .concat(hasLabels && words.length ? chosen.filter((it) => hasLabels(it) && !matches(it)) : []);
-    if (severity && worst.checked) found.sort((one, other) => severity(other) - severity(one));
+
     update(count, found.length < all.length && `${digits(found.length)} of `, counted(all.length, word));
     const more =
       found.length > most &&
@@ -67,7 +67,7 @@ export function searchable({ word, hint, text, render, isUnhealthy, severity, on
     update(rows, render(found.slice(0, most), search.value.trim()), more);
   };
   const oninput = () => {
-    if (parameters) remember({ q: search.value, unhealthy: only.checked ? "1" : "", worst: worst.checked ? "1" : "" });
+    if (parameters) remember({ q: search.value, unhealthy: only.checked ? "1" : "", worst: worst.checked ? "" : "0" });
     most = PAGE;
     show();
   };

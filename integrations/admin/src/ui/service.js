@@ -3,6 +3,7 @@
 import { Failure, ROOT, changed, following, place, read, remember } from "./api.js";
 import { causes, checkList, metadata, traced } from "./details.js";
 import { badge, capital, copier, copyable, digits, facts, h, muted, notice, short, update } from "./dom.js";
+import { EntryPoints } from "./entry-points.js";
 import { InstanceTable } from "./instances.js";
 import { nodeButtons } from "./operations.js";
 import { sessionList } from "./sessions.js";
@@ -126,7 +127,7 @@ async function explain(kind, name, options, signal) {
     Meta: {},
     Checks: [0, 0, 0],
     Causes: causes(it),
-    Withheld: causes(it)[0],
+    Withheld: { Output: "", ...causes(it)[0] },
   }));
   return {
     ...why,
@@ -158,7 +159,12 @@ export function service(name, parameters) {
   const passing = h("input", { type: "checkbox" });
   const problems = h("div");
   const answers = h("div");
-  const panels = tabs({ instances: table.element, "time line": changes.element }, parameters, () => table.draw(true));
+  const entryPoints = new EntryPoints();
+  // The history has neither zones nor virtual IPs, so the names of the past are unknown.
+  const present = !at && { "names and ports": entryPoints.panel };
+  const panels = tabs({ instances: table.element, ...present, "time line": changes.element }, parameters, () =>
+    table.draw(true),
+  );
   const query = h(
     "div",
     { class: "row query", onchange: changed },
@@ -181,19 +187,30 @@ export function service(name, parameters) {
       picture.show();
       await table.set(why, options, signal);
     } else picture.show();
+
+    // A reload can change the zones without a change of the service, so this is also read after an idle wait.
+    if (present) {
+      await entryPoints.refresh(name, signal);
+      panels.count({ "names and ports": entryPoints.count });
+    }
   };
   const content = [
     heading("service", name, at),
     problems,
-    h("div", { class: "columns summary" }, h("div", { class: "card" }, answers, query), picture.element),
+    h(
+      "div",
+      { class: "columns summary" },
+      h("div", { class: "card" }, answers, entryPoints.line, query),
+      picture.element,
+    ),
     panels.element,
   ];
   return { title: name, content, update: refresh, pause: at ? Infinity : undefined };
 }
 
-/** @type {(why: Ui.Why, node: Api.Node) => Child} */
+/** @type {(why: Ui.Why, node: Api.CheckedNode) => Child} */
 function aboutNode(why, node) {
-  const { Address, Datacenter, Meta, Checks } = node;
+  const { Address, Datacenter = "", Meta, Checks } = node;
   const [dns] = why.Doors;
   const failing = Checks.filter((it) => it.Status !== "passing");
   return h(
@@ -209,7 +226,7 @@ function aboutNode(why, node) {
   );
 }
 
-/** @type {(why: Ui.Why, node: Api.Node) => Child} */
+/** @type {(why: Ui.Why, node: Api.CheckedNode) => Child} */
 function registration(why, node) {
   const { ID, TaggedAddresses, Meta } = node;
   const pairs = metadata(Meta);

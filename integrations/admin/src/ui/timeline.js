@@ -72,7 +72,7 @@ export function timeline(parameters, past) {
       return h(
         "li",
         { key: at },
-        h("div", {}, h("b", {}, time(rows[0].Time)), muted(` ${author(rows[0])} · `, number)),
+        h("div", {}, h("b", {}, time(rows[0].Time ?? "")), muted(` ${author(rows[0])} · `, number)),
         rows.map(row),
       );
     });

@@ -130,10 +130,8 @@ export function trend(service, at, past) {
     failure = "";
 
     // The first point has the index that was requested, unless the history no longer reaches it.
-    points =
-      since !== null && data.Rows[0][1] === since && since <= data.Index
-        ? [...points, ...data.Rows.slice(1)]
-        : data.Rows;
+    const rows = /** @type {Point[]} */ (data.Rows);
+    points = since !== null && rows[0][1] === since && since <= data.Index ? [...points, ...rows.slice(1)] : rows;
     index = data.Index;
     latest = data.Time;
   };

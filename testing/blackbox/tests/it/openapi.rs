@@ -1,5 +1,7 @@
 //! Real responses agree with the OpenAPI document that the agent serves. The calls are in `testing/clients/python`.
 
+mod generated_clients;
+
 use std::fs;
 use std::process::Command;
 

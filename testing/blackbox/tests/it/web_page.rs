@@ -1,12 +1,14 @@
 //! The web page in a real browser; the steps are in `testing/clients/browser/page.js`.
 
+mod entry_points;
+
 use std::io::{BufRead, BufReader, Write};
 use std::process::{Command, Stdio};
 use std::sync::Mutex;
 
 use algorithms::sync::lock;
 use anyhow::{Context, Result, ensure};
-use blackbox::binary::workspace;
+use blackbox::binary::{rutter, workspace};
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{find, installed, require};
@@ -33,7 +35,7 @@ fn browse(chapter: &str, launch: Launch, prepare: impl Fn(&Server) -> Result<()>
     node.arg(workspace().join("testing/clients/browser/page.js"));
     node.args([chapter, &first.http.to_string()]).args(std::env::var_os("RUTTER_PICTURES"));
     node.env("NODE_PATH", packages.join("node_modules")).env("ROOT_TOKEN", ROOT);
-    node.env("CHROMIUM", find(CHROMIUM).context("no chromium")?);
+    node.env("CHROMIUM", find(CHROMIUM).context("no chromium")?).env("RUTTER", rutter());
     node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(std::fs::File::create(&errors)?);
     let mut node = node.spawn()?;
     let mut input = node.stdin.take().context("no input")?;
@@ -63,6 +65,18 @@ fn ready(launch: &Launch) -> Result<Server> {
         ensure!(server.client().get_json(&path)?[0].is_object());
         Ok(())
     })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_first_screen_has_the_status_and_all_services_that_are_down() -> Result<()> {
+    browse("summary", Launch::dev(), |_| Ok(()))
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_newcomer_is_asked_for_a_token_registers_a_service_and_sees_its_names() -> Result<()> {
+    browse("firstService", protected(Launch::dev().hcl("xds { port = 0 }")), |_| Ok(()))
 }
 
 #[test]
@@ -349,33 +363,5 @@ fn labels_instances_and_trends_have_only_what_the_token_may_read() -> Result<()>
     }
     let words = "&word=a".repeat(17);
     http.get(&format!("/v1/rutter/labels/nodes?token={ROOT}{words}"))?.expect_status(400)?;
-    Ok(())
-}
-
-#[test]
-#[ignore = "full tier: other programs"]
-fn the_responses_have_the_types_that_the_page_declares() -> Result<()> {
-    require(&["node"]);
-    let launch = protected(Launch::dev());
-    std::fs::write(launch.dir().join("template"), "text")?;
-    let directory = launch.dir().display().to_string();
-    let server = ready(&launch.hcl(&format!(
-        r#"source "file" "missing" {{ path = "{directory}/missing" }}
-        sink "template" "empty" {{
-          source = "{directory}/template"
-          destination = "{directory}/rendered"
-        }}
-        sink "haproxy" "blind" {{
-          groups = ["external"]
-          config = "{directory}/haproxy.cfg"
-          run_dir = "{directory}/run"
-          start = false
-        }}"#
-    )))?;
-
-    let mut node = Command::new("node");
-    node.arg(workspace().join("integrations/admin/ui-types/check.js"));
-    let output = node.arg(server.http.to_string()).env("ROOT_TOKEN", ROOT).output()?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     Ok(())
 }

@@ -127,7 +127,7 @@ impl Aws {
             return Err(Finding::failure("region is unknown", detail));
         };
 
-        let transport = Transport::load(&config).await?;
+        let transport = Transport::load(&config, access.endpoint.as_ref()).await?;
         let timeouts = HttpConnectorSettings::builder().connect_timeout(CONNECT_LIMIT).build();
         let credentials = (access.login != Login::Anonymous).then(|| {
             let access = Access { region: Some(region.to_string()), ..access.clone() };

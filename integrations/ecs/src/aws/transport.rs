@@ -21,6 +21,7 @@ use rustls::pki_types::pem::PemObject;
 use rutter_core::Finding;
 use std::num::NonZeroU32;
 use tracing::warn;
+use url::Url;
 
 /// How a source reaches AWS.
 #[derive(Debug, Clone, Default)]
@@ -30,15 +31,28 @@ pub struct Transport {
 }
 
 impl Transport {
-    /// Reads the settings from the environment and the profile. Fails if they name a CA bundle that cannot be used.
-    pub async fn load(config: &SdkConfig) -> Result<Transport, Finding> {
+    /// Reads the settings from the environment and the profile. Fails if ECS needs a CA bundle that cannot be used.
+    pub async fn load(config: &SdkConfig, endpoint: Option<&Url>) -> Result<Transport, Finding> {
         let mut transport = Transport::default();
 
         if let Some(path) = setting(config, "AWS_CA_BUNDLE", "ca_bundle") {
-            transport.tls = read_bundle(&path).await.map_err(|error| {
-                Finding::failure("CA bundle cannot be used", format!("{path}: {error}"))
-                    .with_remedy("name a PEM file in AWS_CA_BUNDLE or the profile's ca_bundle, or unset both")
-            })?;
+            let store = match read_bundle(&path).await {
+                Ok(store) => store,
+                // Plain HTTP needs no bundle. Any call with TLS then fails, rather than trusting other authorities.
+                Err(error) if is_plain_http(config, endpoint) => {
+                    warn!(path, %error, "CA bundle for AWS cannot be used, so only plain HTTP works");
+                    TrustStore::empty()
+                }
+                Err(error) => {
+                    let finding =
+                        Finding::failure("CA bundle cannot be used", format!("{path}: {error}"));
+                    let remedy = "name a PEM file in AWS_CA_BUNDLE or ca_bundle, or unset both";
+                    return Err(finding.with_remedy(remedy));
+                }
+            };
+
+            let tls = TlsContext::builder().with_trust_store(store).build();
+            transport.tls = tls.expect("the builder accepts any trust store");
         }
 
         // The SDK's own loader would panic at an invalid number.
@@ -84,6 +98,15 @@ impl Transport {
     }
 }
 
+/// Whether ECS is reached without TLS, at the block's endpoint or else at the environment's.
+fn is_plain_http(config: &SdkConfig, endpoint: Option<&Url>) -> bool {
+    match endpoint {
+        Some(url) => url.scheme() == "http",
+        None => setting(config, "AWS_ENDPOINT_URL", "endpoint_url")
+            .is_some_and(|url| url.starts_with("http://")),
+    }
+}
+
 /// The value of an environment variable, or else of a key in the profile.
 fn setting(config: &SdkConfig, variable: &str, profile_key: &str) -> Option<String> {
     let key = ServiceConfigKey::builder().service_id("ECS").env(variable).profile(profile_key);
@@ -91,7 +114,7 @@ fn setting(config: &SdkConfig, variable: &str, profile_key: &str) -> Option<Stri
 }
 
 /// Trusts the certificate authorities in a file instead of the system's, as AWS's command line does.
-async fn read_bundle(path: &str) -> std::io::Result<TlsContext> {
+async fn read_bundle(path: &str) -> std::io::Result<TrustStore> {
     let pem = tokio::fs::read(path).await?;
 
     // The connector panics at a certificate that it cannot parse, so it gets only the valid certificates.
@@ -107,6 +130,5 @@ async fn read_bundle(path: &str) -> std::io::Result<TlsContext> {
         return Err(std::io::Error::other("the file contains no valid certificate"));
     }
 
-    let store = TrustStore::empty().with_pem_certificate(valid);
-    TlsContext::builder().with_trust_store(store).build().map_err(std::io::Error::other)
+    Ok(TrustStore::empty().with_pem_certificate(valid))
 }

@@ -162,6 +162,9 @@ fn the_calls_of_ecs_and_sts_trust_the_ca_bundle() -> Result<()> {
     let server = with_source(Launch::dev(), &url, keys).env("AWS_CA_BUNDLE", &bundle).start()?;
     wait_for_diagnostic(&server, &["CA bundle cannot be used", "no valid certificate"])?;
 
+    let plain = with_source(Launch::dev(), &ecs.url(), keys).env("AWS_CA_BUNDLE", &bundle);
+    web_has(&plain.start()?, &[1])?;
+
     std::fs::rename(files.join("consul-agent-ca.pem"), &bundle)?;
     web_has(&server, &[1])
 }

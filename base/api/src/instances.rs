@@ -50,6 +50,9 @@ pub struct OwnedCheck {
     pub check: Value,
     /// The agent, source or API that maintains it.
     pub owner: String,
+    /// What the check stands for, such as `drain` or `maintenance`. Absent for an ordinary health check.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub role: String,
 }
 
 /// The summary of an instance.

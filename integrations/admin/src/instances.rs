@@ -6,6 +6,7 @@
 use crate::response::{of_view, shortened};
 use crate::why::authors;
 use api::{CheckedNode, InstanceDetails, InstanceRow, Instances, OwnedCheck, Withheld};
+use catalog::assessment::CheckRole;
 use catalog::why::{Cause, Judge, Terms};
 use catalog::{Health, Interest, NodeKey, Offer, ServiceKey};
 use consul_api::catalog::{datacenter, may_read};
@@ -162,9 +163,19 @@ fn checks<'v>(all: impl Iterator<Item = &'v Row<Check>>) -> (Vec<OwnedCheck>, us
     let mut all = Vec::from_iter(all);
     all.sort_by_key(|check| std::cmp::Reverse(Health::of(check)));
 
-    let listed = all
-        .iter()
-        .take(MAX_CHECKS)
-        .map(|check| OwnedCheck { check: json!(BareCheck(check)), owner: check.owner.to_string() });
+    let listed = all.iter().take(MAX_CHECKS).map(|check| owned_check(check));
     (listed.collect(), all.len().saturating_sub(MAX_CHECKS))
+}
+
+fn owned_check(check: &Row<Check>) -> OwnedCheck {
+    let role = match CheckRole::of(check) {
+        CheckRole::Health => "",
+        special => special.name(),
+    };
+
+    OwnedCheck {
+        check: json!(BareCheck(check)),
+        owner: check.owner.to_string(),
+        role: role.to_owned(),
+    }
 }

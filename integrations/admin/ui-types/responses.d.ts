@@ -13,6 +13,7 @@ declare namespace Api {
     "kv/": (KeyEntry[] | string[]) | null;
     "rutter/doctor": Doctor;
     "rutter/drain/": Drain | null;
+    "rutter/entry-points/": EntryPointList;
     "rutter/health": Health;
     "rutter/history": ChangeList;
     "rutter/instances": Instances;
@@ -21,6 +22,7 @@ declare namespace Api {
     "rutter/session-keys/": string[];
     "rutter/sinks": Sink[];
     "rutter/sources": Source[];
+    "rutter/status": ClusterStatus;
     "rutter/trend": Trend;
     "rutter/weights/": WeightRule[];
     "rutter/why/": Explanation;
@@ -158,6 +160,16 @@ declare namespace Api {
     Seconds?: number;
     Text: string;
   }
+  export interface EntryPointList {
+    Rows: EntryPoint[];
+    IsTruncated: boolean;
+  }
+  export interface EntryPoint {
+    Kind: string;
+    Address: string;
+    Ports: number[];
+    Note: string;
+  }
   export interface Health {
     Leader: string | null;
     FailureTolerance: number;
@@ -255,6 +267,7 @@ declare namespace Api {
   }
   export interface OwnedCheck {
     Owner: string;
+    Role?: string;
     Node?: string;
     CheckID?: string;
     Name?: string;
@@ -440,6 +453,72 @@ declare namespace Api {
     Complete: boolean;
     Error: string | null;
   }
+  export interface ClusterStatus {
+    Datacenter: string;
+    Node: string | null;
+    Leader: StatusLeader | null;
+    FailureTolerance: number | null;
+    Members: MemberSummary | null;
+    Security: SecuritySummary;
+    LastBackup: LastBackup | null;
+    Services: ServiceSummary | null;
+    Findings: HealthFinding[];
+    Silenced: number;
+    Unseen: Unseen[];
+  }
+  export interface StatusLeader {
+    Name: string | null;
+    Address: string;
+  }
+  export interface MemberSummary {
+    Alive: number;
+    Failed: number;
+    Left: number;
+    Versions: VersionCount[];
+    Listed: StatusMember[];
+  }
+  export interface VersionCount {
+    Version: string | null;
+    Count: number;
+  }
+  export interface StatusMember {
+    Name: string;
+    Address: string;
+    Role: string;
+    Status: string;
+    Version: string | null;
+  }
+  export interface SecuritySummary {
+    ACLs: string | null;
+    AnonymousWrites: boolean | null;
+    GossipEncrypted: boolean | null;
+    NodeTLS: string | null;
+    HTTPS: string | null;
+  }
+  export interface LastBackup {
+    Time: string;
+    AgeSeconds: number;
+    Node: string | null;
+    Scheduled: boolean;
+  }
+  export interface ServiceSummary {
+    Total: number;
+    Instances: number;
+    Down: number;
+    Degraded: number;
+    Worst: ServiceCounts[];
+  }
+  export interface ServiceCounts {
+    Name: string;
+    Passing: number;
+    Warning: number;
+    Critical: number;
+  }
+  export interface Unseen {
+    Part: string;
+    Reason: string;
+    Text: string;
+  }
   export interface Trend {
     Index: number;
     Time: number;
@@ -491,6 +570,7 @@ declare namespace Api {
   export interface ExplainedCheck {
     CheckID: string;
     OfNode: boolean;
+    Role?: string;
     Status: string;
     Output: string;
     Since: number;
@@ -555,6 +635,7 @@ declare namespace Api {
     MoreChecks?: number;
     Verdicts: Verdict[];
     Edges?: Edge[];
+    Policies?: PolicyDecision[];
   }
   export interface ExplainedPort {
     Name: string;
@@ -591,6 +672,13 @@ declare namespace Api {
     State: string;
     LastCheck: string;
     Complaints: string[];
+  }
+  export interface PolicyDecision {
+    Name: string;
+    Title: string;
+    Treatment: string;
+    Reason?: string;
+    Text: string;
   }
   export interface Gone {
     ID: string;

@@ -16,7 +16,7 @@ const MOST_NAMED = 5;
 export const same = (/** @type {string} */ one, other = "") => one.toLowerCase() === other.toLowerCase();
 
 /** Whether a row belongs to an agent, which writes it again if it is changed in the catalog. */
-const isOfAgent = (/** @type {Ui.Row | Api.ExplainedCheck} */ row) => row.Owner.startsWith("agent/");
+const isOfAgent = (/** @type {Ui.Row | Ui.CheckState} */ row) => row.Owner.startsWith("agent/");
 
 /** @type {(path: string, fields: object) => Request} */
 const toCatalog = (path, fields) => ({
@@ -87,7 +87,7 @@ function beginMaintenance(why, node, instance) {
 
 /**
  * Removes the check of a maintenance or of draining.
- * @type {(why: Ui.Why, node: string, check: Api.ExplainedCheck, instance?: Ui.Row) => void}
+ * @type {(why: Ui.Why, node: string, check: Ui.CheckState, instance?: Ui.Row) => void}
  */
 function resume(why, node, check, instance) {
   const what = check.Role === "drain" ? "draining" : "maintenance";

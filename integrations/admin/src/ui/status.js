@@ -85,8 +85,7 @@ function verdict(status) {
     return notice("critical", h("b", {}, sentence), links("services", down, Services.Down));
   }
 
-  const isAllSeen = !isUnseen(status, "findings") && !isUnseen(status, "services");
-  return Leader && isAllSeen && !Findings.length && notice("passing", "Nothing needs attention.");
+  return Leader && !status.Unseen.length && !Findings.length && notice("passing", "Nothing needs attention.");
 }
 
 /** @type {(section: string, names: string[], total: number) => Child} */
@@ -127,8 +126,7 @@ function leader({ Leader, FailureTolerance }) {
 
   return [
     h("b", {}, Leader.Name ? links("nodes", [Leader.Name], 1) : Leader.Address),
-    typeof FailureTolerance === "number" &&
-      detail(`Failure tolerance: ${FailureTolerance}`),
+    typeof FailureTolerance === "number" && detail(`Failure tolerance: ${FailureTolerance}`),
   ];
 }
 
@@ -203,7 +201,8 @@ export function findingList(all) {
 
   return [
     all.slice(0, MOST_OPEN_FINDINGS).map(finding),
-    folded.length > 0 && h("details", {}, h("summary", {}, counted(folded.length, "more finding")), folded.map(finding)),
+    folded.length > 0 &&
+      h("details", {}, h("summary", {}, counted(folded.length, "more finding")), folded.map(finding)),
   ];
 }
 

@@ -134,8 +134,11 @@ def diagnosis(call: Client) -> None:
     call("blame", key="app/size")
     call("blameByName", "web")
     call("setHistoryLimits", entries=5000, age="1h")
+    call("silenceFindings", "clock", node="n2", reason="a test")
     for read in ["readHistoryLimits", "runDoctor", "readClusterHealth", "scrapeServiceMetrics", "listWrites"]:
         call(read)
+    call("readClusterStatus")
+    call("removeSilence", "clock", node="n2")
 
     for kind in ["services", "nodes"]:
         call("readOverview", kind)

@@ -29,7 +29,7 @@ const CHAPTERS = {
     await page.keyboard.type("/bil");
     await sees(page, /^1 of 4 services$/);
     await page.keyboard.press("Enter");
-    for (const text of ["serves 0 of 1", "it is in maintenance", "forgotten after the upgrade", "Remedy", "Other protocols and sinks"]) await sees(page, text);
+    for (const text of ["serves 0 of 1", "it is in maintenance", "forgotten after the upgrade", "Remedy"]) await sees(page, text);
     for (let tabs = 0; (await page.evaluate("document.activeElement.textContent")) !== "Apply the remedy…"; tabs++) {
       assert.ok(tabs < 30, "the remedy is not reached by Tab");
       await page.keyboard.press("Tab");

@@ -3,7 +3,7 @@
 
 const assert = require("assert");
 const { execSync } = require("child_process");
-const { MARKUP, api, copied, enter, isAccessible, origin, picture, register, sees, seesAsText, tab } = require("./steps.js");
+const { MARKUP, api, copied, enter, isAccessible, opened, origin, picture, register, sees, seesAsText, tab } = require("./steps.js");
 
 /** @typedef {any} Page */
 
@@ -130,6 +130,10 @@ module.exports = {
       "Virtual host shop.example/cart HAProxy group external",
       "xDS xds:///web",
     ]);
+    await sees(page, "serves 2 of 2");
     await inspect(page, "names");
+
+    await tab(page, "Instances");
+    await sees(await opened(page, "down"), "Other protocols and sinks");
   },
 };

@@ -3,14 +3,15 @@
 //! They are not among the agent's own metrics, because those are not filtered by what a token may read.
 
 use crate::overview::HealthCounts;
-use catalog::{Authorizer, IfCached, Interest, View};
+use catalog::{Authorizer, Health, IfCached, Interest, View};
 use http::StatusCode;
-use model::Folded;
+use model::{Folded, Instance, Tenant};
 use rutter_core::Consistency;
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{Body, ReadOutput};
+use std::collections::HashMap;
 use std::fmt::{self, Write};
 
 /// The most services in a response. Each has three series.
@@ -46,12 +47,40 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
     ))
 }
 
+/// The worst status of the failing checks, by node and instance ID. A node's own checks have the empty ID.
+///
+/// `View::health` searches three trees for each instance on a node with a failure. That is too slow for a whole
+/// registry during an outage.
+struct Failures(HashMap<Folded, HashMap<Folded, Health>>);
+
+impl Failures {
+    fn of(view: &View, tenant: Tenant) -> IfCached<Failures> {
+        let mut failures = Failures(HashMap::new());
+
+        for check in view.failing_checks(tenant)? {
+            let of_node = failures.0.entry(check.node.fold()).or_default();
+            let worst = of_node.entry(check.instance.fold()).or_insert(Health::Passing);
+            *worst = Health::of(check).max(*worst);
+        }
+
+        Ok(failures)
+    }
+
+    fn health(&self, instance: &Instance) -> Health {
+        let Some(of_node) = self.0.get(&instance.node.fold()) else { return Health::Passing };
+
+        let worst = of_node.get(&Folded::default()).max(of_node.get(&instance.id.fold()));
+        worst.copied().unwrap_or(Health::Passing)
+    }
+}
+
 /// Counts the instances that a token may read.
 pub(crate) fn count<'v>(
     view: &'v View,
     permissions: &Authorizer,
 ) -> IfCached<Vec<HealthCounts<'v>>> {
     let tenant = permissions.tenant();
+    let failures = Failures::of(view, tenant)?;
 
     let mut services: Vec<HealthCounts<'v>> = Vec::new();
     for row in view.services(tenant)?.value {
@@ -59,11 +88,16 @@ pub(crate) fn count<'v>(
             continue;
         }
 
+        let mut health = failures.health(row);
+        if let Some(same_task) = view.withheld_for(tenant, row) {
+            health = health.max(failures.health(same_task));
+        }
+
         // The instances of a service follow each other.
         let name = row.service.as_str();
         let known = services.pop_if(|last| Folded::same(last.name, name));
         let mut service = known.unwrap_or(HealthCounts { name, by_health: [0; 3] });
-        service.by_health[view.health(tenant, row) as usize] += 1;
+        service.by_health[health as usize] += 1;
         services.push(service);
     }
 

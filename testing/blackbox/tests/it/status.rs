@@ -60,7 +60,7 @@ fn a_narrow_token_sees_its_share_and_learns_what_it_lacks() -> Result<()> {
     let acl = format!(
         r#"acl {{ enabled = true default_policy = "deny" tokens {{ initial_management = "{ROOT}" dns = "{ROOT}" }} }}"#
     );
-    let server = Launch::durable().hcl(&acl).start()?;
+    let server = Launch::durable().hcl(&acl).start_until_leader()?;
     let agent = Launch::client_of(&server, "c1").listen()?;
     eventually("the management token", || register_down(server.http, "payroll"))?;
     register_down(server.http, "web")?;
@@ -139,7 +139,7 @@ fn reload_prints_what_it_could_not_apply_until_that_is_undone() -> Result<()> {
         "log_level": "warn",
         "domain": "other",
         "connect": {"enabled": true},
-        "acl": {"tokens": {"initial_management": ROOT}},
+        "acl": {"enabled": true, "tokens": {"initial_management": ROOT}},
         "sink": {"template": {"edge": sink}},
         "peering": {"enabled": true},
     });

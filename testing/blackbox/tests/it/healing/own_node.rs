@@ -1,10 +1,11 @@
 //! The findings that a node publishes about itself. Each test makes several mistakes at once, so that their delays overlap.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::Cluster;
+use blackbox::cluster::{Cluster, TOOLS};
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::{Finding, entries};
+use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tools::printed;
 use blackbox::wait::until_at_ease;
@@ -169,7 +170,7 @@ fn missing_tokens_of_dns_of_a_service_and_of_a_watch_are_reported() -> Result<()
         "watches": [{"type": "nodes", "token": "mistyped", "args": ["true"]}],
     });
     let launch = Launch::durable().config(&config);
-    let server = launch.start()?;
+    let server = launch.start_until_leader()?;
     let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT);
     sit_out_delay(&cli, "registration-refused", || Ok(()))?;
 
@@ -229,15 +230,17 @@ fn limits_are_reported_while_clients_keep_exceeding_them() -> Result<()> {
 #[test]
 #[ignore = "full tier: needs root for network namespaces"]
 fn a_server_that_could_not_bind_a_port_says_so_until_its_restart() -> Result<()> {
-    Cluster::with_hosts(1, |cluster| {
-        let node = &mut cluster.nodes[0];
-        // The host does not have this address.
-        node.start_with(&["-bootstrap", "-serf-wan-bind=192.0.2.1"])?;
+    on_own_machine(TOOLS, || {
+        Cluster::with_hosts(1, |cluster| {
+            let node = &mut cluster.nodes[0];
+            // The host does not have this address.
+            node.start_with(&["-bootstrap", "-serf-wan-bind=192.0.2.1"])?;
 
-        let finding = Finding::wait_for(&node.cli(), "port-unavailable", &["192.0.2.1"])?;
-        finding.ends_by("restart that node", || {
-            node.take().stop()?;
-            node.start_with(&["-bootstrap"])
+            let finding = Finding::wait_for(&node.cli(), "port-unavailable", &["192.0.2.1"])?;
+            finding.ends_by("restart that node", || {
+                node.take().stop()?;
+                node.start_with(&["-bootstrap"])
+            })
         })
     })
 }

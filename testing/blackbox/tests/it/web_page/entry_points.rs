@@ -65,7 +65,7 @@ fn the_names_of_a_service_are_listed_for_every_zone_and_resolve() -> Result<()> 
         let expected = [
             "dns shop.service.example [8080]",
             "dns admin.port.shop.service.consul [81]",
-            "dns shop.l4lb.thisdcos.directory",
+            "dns shop.consul.l4lb.thisdcos.directory",
             "virtual-ip 127.9.",
         ];
         check(&server, "shop", &expected)?;

@@ -41,7 +41,7 @@ fn every_host_offers_the_service_port_with_and_without_marathon() -> Result<()> 
         [("curl -H \"Host:", 4, 2), ("curl --cookie-jar", 4, 1), ("curl --cacert", 1, 1)]
     {
         let text = outputs_of(&output, command).concat();
-        let responses = Vec::from_iter(text.lines().filter(|line| line.starts_with("Hello from")));
+        let responses = Vec::from_iter(text.split("Hello from").skip(1).map(str::trim));
         let different = BTreeSet::from_iter(&responses);
         ensure!(responses.len() == requests && different.len() == tasks, "{command}: {output}");
     }

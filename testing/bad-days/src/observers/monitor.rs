@@ -35,5 +35,14 @@ fn findings(stage: Stage) -> Result<Vec<String>> {
     let report = response.expect_status(200)?.json()?;
 
     let findings = report["Findings"].as_array().context("the report has no findings")?;
-    Ok(findings.iter().filter_map(|finding| finding["Text"].as_str()).map(str::to_owned).collect())
+    let texts = findings.iter().filter_map(|finding| finding["Text"].as_str());
+
+    Ok(texts.filter(|text| !is_only_about_copied_wiki(text)).map(str::to_owned).collect())
+}
+
+/// Every day has an app that claims the wiki's host name. Its finding is true and never ends, so it must count neither
+/// as noise nor as the report of a mishap. One text can name several causes.
+fn is_only_about_copied_wiki(text: &str) -> bool {
+    let causes = text.matches(" reports: ").count();
+    causes > 0 && text.matches("wiki-test: label HAPROXY_0_VHOST: ").count() == causes
 }

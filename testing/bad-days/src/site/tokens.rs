@@ -9,7 +9,7 @@ use crate::cast::{Node, Service};
 /// The policies that tokens refer to, each with its name.
 const POLICIES: [(&str, &str); 3] = [
     ("find", r#"service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }"#),
-    ("watch-cluster", r#"operator = "read""#),
+    ("watch-cluster", r#"operator = "read" agent_prefix "" { policy = "read" }"#),
     ("set-range", r#"operator = "write""#),
 ];
 

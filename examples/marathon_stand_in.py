@@ -5,6 +5,9 @@ Usage: marathon_stand_in.py MASTER_ADDRESS HOST=ADDRESS...
 It runs each task as a process on one of the hosts, through the command `on` of own-machine.sh. An app has one TCP port,
 and either a `cmd` or the image nginx or redis, for which the installed program is started. A task counts as running and
 healthy once its port accepts connections. Anyone who reaches the API can run commands, so use it only through `play`.
+
+Like Marathon 1.9 with its default flags, it never reports TASK_KILLING, announces the kills of a deployment by a second
+event "Running", and lists a replacement with the health results of its predecessor.
 """
 
 import itertools
@@ -21,6 +24,7 @@ import threading
 import time
 import uuid
 from dataclasses import dataclass, field
+from datetime import datetime, timezone
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from typing import Any
@@ -49,6 +53,10 @@ http {{
 """
 
 
+def timestamp() -> str:
+    return datetime.now(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
 @dataclass
 class Agent:
     id: str
@@ -64,6 +72,8 @@ class App:
     service_port: int
     port: Json
     tasks: list["Task"] = field(default_factory=list)
+    # The tasks that have ended although they were needed. Their instances get the next tasks.
+    fallen: list["Task"] = field(default_factory=list)
     launches: int = 0
 
     def for_marathon(self) -> Json:
@@ -76,14 +86,21 @@ class App:
 
 
 class Task:
-    def __init__(self, app: App, agent: Agent, port: int) -> None:
-        self.id = f"{app.name}.{uuid.uuid4()}"
+    def __init__(self, app: App, agent: Agent, port: int, predecessor: "Task | None") -> None:
+        self.instance: str = predecessor.instance if predecessor else f"{app.name}.instance-{uuid.uuid4()}"
+        self.incarnation: int = predecessor.incarnation + 1 if predecessor else 1
+        self.health: list[Json] = predecessor.health if predecessor else []
+        self.id = f"{self.instance}._app.{self.incarnation}"
         self.app = app
         self.agent = agent
         self.port = port
         self.state = "TASK_STAGING"
         self.changed_at = time.time()
+        self.staged_at = timestamp()
+        self.started_at: str | None = None
+        self.killed_at: float | None = None
         self.is_outdated = False
+        self.is_decommissioned = False
 
         sandbox = Path(tempfile.mkdtemp())
         (sandbox / "nginx.conf").write_text(NGINX_CONF.format(address=agent.address, port=port, task=self.id))
@@ -101,7 +118,6 @@ class Task:
             return probe.connect_ex((self.agent.address, self.port)) == 0
 
     def for_marathon(self) -> Json:
-        checks = [] if self.state == "TASK_STAGING" else self.app.definition.get("healthChecks", [])
         return {
             "id": self.id,
             "appId": self.app.definition["id"],
@@ -111,7 +127,9 @@ class Task:
             "host": self.agent.address,
             "ports": [self.port],
             "servicePorts": [self.app.service_port],
-            "healthCheckResults": [{"alive": True} for _ in checks],
+            "stagedAt": self.staged_at,
+            "startedAt": self.started_at,
+            "healthCheckResults": self.health,
         }
 
     def mesos_status(self) -> Json:
@@ -159,14 +177,16 @@ class Cluster:
         mappings = container.get("portMappings") or docker.get("portMappings")
         port = (mappings or definition.setdefault("portDefinitions", [{}]))[0]
         key = "servicePort" if mappings else "port"
-        if not port.get(key):
-            port[key] = max((app.service_port + 1 for app in self.apps.values()), default=10000)
+        port.setdefault(key, 0)
 
         definition.update(id=f"/{name}", version=VERSION, instances=int(definition.get("instances", 1)))
         for check in definition.get("healthChecks", []):
             check.setdefault("protocol", "HTTP")
-        self.apps[name] = App(name, definition, command, port[key], port)
         self.marathon_event("api_post_event", {"appDefinition": definition})
+
+        if not port[key]:
+            port[key] = max((app.service_port + 1 for app in self.apps.values()), default=10000)
+        self.apps[name] = App(name, definition, command, port[key], port)
         return self.apps[name]
 
     def observe(self, task: Task) -> None:
@@ -175,10 +195,14 @@ class Cluster:
             # The pause keeps a broken command from being started in a tight loop.
             if age > 1:
                 task.app.tasks.remove(task)
-                self.set_state(task, "TASK_KILLED" if task.state == "TASK_KILLING" else "TASK_FAILED")
+                if not task.is_decommissioned:
+                    task.app.fallen.append(task)
+                self.set_state(task, "TASK_KILLED" if task.killed_at else "TASK_FAILED")
         elif task.state == "TASK_STAGING" and task.is_listening():
+            task.started_at = timestamp()
             self.set_state(task, "TASK_RUNNING")
-        elif task.state == "TASK_KILLING" and age > GRACE_SECONDS:
+            self.pass_checks(task)
+        elif task.killed_at and time.time() - task.killed_at > GRACE_SECONDS:
             os.killpg(task.process.pid, signal.SIGKILL)
 
     def schedule(self, app: App) -> None:
@@ -186,10 +210,11 @@ class Cluster:
         for task in app.tasks.copy():
             self.observe(task)
 
-        alive = [task for task in app.tasks if task.state != "TASK_KILLING"]
+        alive = [task for task in app.tasks if not task.is_decommissioned]
         kept = [task for task in alive if not task.is_outdated][: app.definition["instances"]]
         if len(kept) < app.definition["instances"]:
-            task = Task(app, self.agents[app.launches % len(self.agents)], next(self.host_ports))
+            predecessor = app.fallen.pop() if app.fallen else None
+            task = Task(app, self.agents[app.launches % len(self.agents)], next(self.host_ports), predecessor)
             app.launches += 1
             app.tasks.append(task)
             self.mesos_event("task_added", {"task": task.for_mesos()})
@@ -197,7 +222,9 @@ class Cluster:
         elif all(task.state == "TASK_RUNNING" for task in kept):
             for task in alive:
                 if task not in kept:
-                    self.set_state(task, "TASK_KILLING")
+                    task.is_decommissioned = True
+                    task.killed_at = time.time()
+                    self.instance_changed(task)
 
     def set_state(self, task: Task, state: str) -> None:
         task.state = state
@@ -205,9 +232,21 @@ class Cluster:
 
         event = task.for_marathon() | {"taskId": task.id}
         self.marathon_event("status_update_event", event | {"taskStatus": state})
-        if state == "TASK_RUNNING" and event["healthCheckResults"]:
-            self.marathon_event("health_status_changed_event", event | {"alive": True})
+        self.instance_changed(task)
         self.mesos_event("task_updated", {"framework_id": FRAMEWORK, "state": state, "status": task.mesos_status()})
+
+    def instance_changed(self, task: Task) -> None:
+        condition = task.state.removeprefix("TASK_").capitalize()
+        event = {"runSpecId": task.app.definition["id"], "instanceId": task.instance, "condition": condition}
+        self.marathon_event("instance_changed_event", event)
+
+    def pass_checks(self, task: Task) -> None:
+        """A success that follows an inherited success causes no event."""
+        inherited = task.health
+        task.health = [{"alive": True, "lastSuccess": timestamp()} for _ in task.app.definition.get("healthChecks", [])]
+        if task.health and not inherited:
+            event = {"appId": task.app.definition["id"], "instanceId": task.instance, "alive": True}
+            self.marathon_event("health_status_changed_event", event)
 
     def marathon_event(self, kind: str, event: Json) -> None:
         for stream in self.marathon_streams:
@@ -258,7 +297,8 @@ class Cluster:
             case ["GET", "master", "state"]:
                 return self.mesos_state()
             case ["GET", "v2", "info"]:
-                return {"frameworkId": FRAMEWORK["value"], "marathon_config": {"framework_name": "marathon"}}
+                config = {"framework_name": "marathon", "features": []}
+                return {"frameworkId": FRAMEWORK["value"], "marathon_config": config}
             case ["GET", "v2", "tasks"]:
                 return "".join(app.as_text() for app in self.apps.values())
             case ["GET", "v2", "apps"]:
@@ -274,7 +314,7 @@ class Cluster:
                     task.is_outdated = True
             case ["DELETE", "v2", "apps", name, "tasks", task_id]:
                 tasks = {task.id: task for task in self.apps[name].tasks}
-                self.set_state(tasks[task_id], "TASK_KILLING")
+                tasks[task_id].killed_at = time.time()
             case _:
                 raise KeyError(f"{method} {path}")
         return {"deploymentId": str(uuid.uuid4())}

@@ -2,6 +2,9 @@
 //!
 //! `world` has the state and applies changes to it, `executor` runs one task, and `program` selects the program for an
 //! app.
+//!
+//! It behaves like the recordings of the real Marathon: a replacement inherits the instance and the health results of its
+//! predecessor, a task that is being killed is listed as running, and a rollback has an older version than any task.
 
 mod executor;
 mod program;
@@ -17,7 +20,7 @@ use jiff::Timestamp;
 use serde_json::Value;
 
 use crate::http::runtime;
-pub(crate) use world::{App, Change, Health, Task, World};
+pub(crate) use world::{App, Change, Deployment, Health, Task, World};
 
 /// A host that runs tasks.
 #[derive(Debug, Clone)]
@@ -93,23 +96,43 @@ struct Shared {
 }
 
 impl Handle {
-    /// The running tasks of an app, sorted.
+    /// The running tasks of an app, sorted, without those whose end a deployment has announced.
     pub fn running(&self, app: &str) -> Vec<Running> {
         let world = self.world();
         let tasks = world.apps.get(app).into_iter().flat_map(|app| &app.tasks);
-        let running = tasks.filter(|task| task.state == "TASK_RUNNING").map(|task| Running {
-            id: task.id.clone(),
-            address: world.agents[task.agent].at.address,
-            ports: task.ports.clone(),
-            staged: task.staged,
-            is_healthy: task.health.iter().map(|result| result.alive).min(),
-        });
+        let running = tasks
+            .filter(|task| task.state == "TASK_RUNNING" && !task.is_decommissioned)
+            .map(|task| Running {
+                id: task.id.clone(),
+                address: world.agents[task.agent].at.address,
+                ports: task.ports.clone(),
+                staged: task.staged,
+                is_healthy: task.health.iter().map(|result| result.alive).min(),
+            });
         let mut running: Vec<Running> = running.collect();
         running.sort();
         running
     }
 
-    /// Kills a task as an operator does. Another one is started on another agent.
+    /// Gives Marathon the feature `task_killing`, which is off by default.
+    pub fn enable_task_killing(&self) {
+        self.world().has_task_killing = true;
+    }
+
+    /// Replaces all tasks of an app.
+    pub fn restart(&self, app: &str) -> Result<()> {
+        self.world().restart(app).with_context(|| format!("App '{app}' does not exist"))?;
+        self.settle(app);
+        Ok(())
+    }
+
+    /// Cancels the last change of an app's definition, if there is one.
+    pub fn roll_back(&self, app: &str) {
+        self.world().roll_back(app);
+        self.settle(app);
+    }
+
+    /// Kills a task as an operator does. When it has ended, another one is started on another agent.
     pub fn kill(&self, task: &str) -> Result<()> {
         self.order(task, Order::Kill)
     }
@@ -141,7 +164,13 @@ impl Handle {
 
         for task in world.apps.values_mut().flat_map(|app| &mut app.tasks) {
             task.health.clear();
+            task.inherited.clear();
         }
+    }
+
+    /// Drops the results of checks until [`Handle::resume_checks`], as if their interval were long.
+    pub fn pause_checks(&self) {
+        self.world().are_checks_paused = true;
     }
 
     /// Lets the results of checks count again.
@@ -180,8 +209,11 @@ impl Handle {
     pub fn put(&self, definition: Value) -> Result<String> {
         let id = {
             let mut world = self.world();
-            let id = world.define(definition).map_err(anyhow::Error::msg)?;
-            world.notify(&Change::Defined(&world.apps[&id]));
+            let id = world.define(definition.clone()).map_err(anyhow::Error::msg)?;
+            world.notify(&Change::Defined(Deployment {
+                app: &world.apps[&id],
+                posted: Some(&definition),
+            }));
             id
         };
         self.settle(&id);
@@ -213,9 +245,7 @@ impl Handle {
                 Err(error) => eprintln!("fakes: {app} cannot run: {error:#}"),
             }
         }
-        for task in world.superfluous(app) {
-            task.send_replace(Order::Kill);
-        }
+        world.decommission_surplus(app);
         world.forget(app);
     }
 }

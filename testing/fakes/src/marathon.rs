@@ -9,7 +9,7 @@ use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::ops::Range;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use bytes::Bytes;
@@ -38,6 +38,8 @@ struct Shared {
     apps: Apps,
     events: Hub,
     name: Mutex<String>,
+    /// Until when there is no leader.
+    election_end: Mutex<Option<Instant>>,
     /// The recorded apps as they were before an edit gave them another version.
     replaced: Mutex<Vec<Value>>,
 }
@@ -79,7 +81,13 @@ impl Marathon {
         // Marathon's heartbeats are this line end, too. A client may receive the CR on its own.
         let events = Hub::new("\r\n", HEARTBEAT);
         let name = Mutex::new("marathon".to_owned());
-        let shared = Arc::new(Shared { apps, events, name, replaced: Mutex::default() });
+        let shared = Arc::new(Shared {
+            apps,
+            events,
+            name,
+            election_end: Mutex::default(),
+            replaced: Mutex::default(),
+        });
         let of = shared.clone();
         let http = Server::start(addr, seed, Box::new(move |request| of.answer(request)))?;
         Ok(Marathon { http, shared })
@@ -99,6 +107,13 @@ impl Marathon {
                 .header("x-marathon-via", format!("1.1 {leader}")),
         };
         Server::start(([127, 0, 0, 1], 0).into(), seed, Box::new(answer))
+    }
+
+    /// Loses the leader: the streams end, and every request gets 502 for this long, as from a standby.
+    pub fn hold_election(&self, duration: Duration) {
+        *self.shared.election_end.lock().expect("no holder panics") =
+            Some(Instant::now() + duration);
+        self.shared.events.cut_inside(b"");
     }
 
     /// Its address as clients configure it.
@@ -164,7 +179,9 @@ impl Shared {
         match &self.apps {
             Apps::Live(cluster) => {
                 let world = cluster.world();
-                Arc::new(world.apps.values().map(|app| render::app(&world, app)).collect())
+                // A deleted app is unlisted at once, while its tasks still run.
+                let listed = world.apps.values().filter(|app| !app.is_deleted);
+                Arc::new(listed.map(|app| render::app(&world, app)).collect())
             }
             Apps::Recorded(both) => Arc::clone(&both.lock().expect("no holder panics").1),
         }
@@ -205,6 +222,10 @@ impl Shared {
     }
 
     fn answer(&self, request: &Request) -> Reply {
+        if Some(Instant::now()) < *self.election_end.lock().expect("no holder panics") {
+            return Reply::message(502, "the leader cannot be reached");
+        }
+
         if request.method != "GET" {
             return match &self.apps {
                 Apps::Live(cluster) => live::write(cluster, request),
@@ -324,6 +345,9 @@ impl Shared {
             let world = cluster.world();
             info["frameworkId"] = json!(world.framework());
             info["marathon_config"]["hostname"] = json!(world.master);
+            if !world.has_task_killing {
+                info["marathon_config"]["features"] = json!([]);
+            }
         }
         info
     }

@@ -232,8 +232,9 @@ fn event(world: &World, change: &Change<'_>) -> Option<Value> {
         Change::Health(task) => {
             state::is_checked_by_mesos(task).then(|| operator::updated(&state::task(world, task)))
         }
-        // A master announces only the removal of an agent that has shut down or was replaced, not an unreachable agent.
-        Change::Lost(_) => None,
-        Change::Defined(_) | Change::Deployed(_) | Change::Deleted(_) => None,
+        Change::Defined(_)
+        | Change::Decommissioned(_)
+        | Change::Deployed(_)
+        | Change::Deleted(_) => None,
     }
 }

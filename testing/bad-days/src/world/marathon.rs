@@ -30,6 +30,9 @@ const GOOD_PATH: &str = "/";
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How long Marathon has no leader. A longer outage is a mishap of its own.
+const ELECTION: Duration = Duration::from_secs(1);
+
 /// How often the tasks are copied into the chronicle.
 const TRUTH_PAUSE: Duration = Duration::from_millis(100);
 
@@ -54,6 +57,10 @@ impl Apps {
             ..Agent::at(worker.address())
         };
         let cluster = Cluster::new(CLIENT.into(), Node::WORKERS.map(agent).into(), CHECK_INTERVAL);
+        // Most days have the default configuration of Marathon.
+        if seed % 4 == 3 {
+            cluster.enable_task_killing();
+        }
 
         let address = |system: Orchestrator| SocketAddr::from((CLIENT, system.port()));
         let marathon = Marathon::live(address(Orchestrator::Marathon), seed, &cluster)?;
@@ -87,7 +94,13 @@ impl Apps {
         self.deploy_shop("/misspelt")
     }
 
+    /// Cancels that deployment, or on every other day deploys a corrected version.
     pub fn correct_deployment(&self) -> Result<()> {
+        if self.0.seed.is_multiple_of(2) {
+            self.0.cluster.roll_back(&format!("/{}", Service::Shop));
+            return Ok(());
+        }
+
         self.deploy_shop(GOOD_PATH)
     }
 
@@ -110,7 +123,7 @@ impl Apps {
     /// Another server of Marathon becomes the leader. It has no health results until [`Apps::resume_checks`].
     pub fn elect_new_leader(&self) {
         self.0.cluster.forget_health();
-        self.0.marathon.events().cut_inside(b"");
+        self.0.marathon.hold_election(ELECTION);
     }
 
     pub fn resume_checks(&self) {

@@ -4,9 +4,11 @@
 
 use std::net::SocketAddr;
 use std::ops::Deref;
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use blackbox::addresses::own_loopback;
+use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::tasks::{Apps, by_http, endpoints, found_everywhere};
 use blackbox::tools::{curl, require};
@@ -259,4 +261,53 @@ fn a_task_whose_checks_fail_is_left_out_while_another_is_healthy() -> Result<()>
     live.is_found("nginx1")?;
     live.cluster.spoil(&tasks[0].id)?;
     found_everywhere(&live.server, "nginx1", &endpoints(&tasks[1..]))
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_replacement_is_withheld_until_its_own_check_passes_without_an_event() -> Result<()> {
+    require(TOOLS);
+    let live = Live::start(2, From::Marathon)?;
+    live.example("nginx1.json")?;
+    let first = live.new_tasks("/nginx1", 1, &[])?;
+    live.is_found("nginx1")?;
+
+    live.cluster.pause_checks();
+    live.cluster.crash(&first[0].id)?;
+    let second = live.new_tasks("/nginx1", 1, &first)?;
+    let (listed, _) = curl(live.marathon.http.addr, "/v2/apps/nginx1", &[])?;
+    ensure!(listed.contains("._app.2") && listed.contains("\"alive\":true"), "{listed}");
+
+    // The second read begins only after the first has been applied.
+    let reads = live.marathon.http.requests("/v2/apps/nginx1");
+    until(&format!("polls while {second:?} is withheld"), SOON, || {
+        ensure!(live.marathon.http.requests("/v2/apps/nginx1") >= reads + 2);
+        ensure!(by_http(&live.server, "nginx1")?.is_empty());
+        Ok(())
+    })?;
+
+    live.cluster.resume_checks();
+    live.is_found("nginx1")
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn task_killing_is_advised_while_it_is_off_without_failing_a_script() -> Result<()> {
+    require(TOOLS);
+    let live = Live::start(1, From::Marathon)?;
+    let cli = Cli::of(live.server.http);
+
+    until("the advice", SOON, || {
+        ensure!(cli.output(&["doctor"])?.contains("task_killing"));
+        ensure!(cli.output(&["sources"])?.contains("current"));
+        ensure!(live.marathon.events().subscribers() > 0);
+        Ok(())
+    })?;
+
+    live.cluster.enable_task_killing();
+    live.marathon.hold_election(Duration::from_millis(100));
+    until("the end of the advice", SOON, || {
+        ensure!(!cli.output(&["doctor"])?.contains("task_killing"));
+        Ok(())
+    })
 }

@@ -12,7 +12,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 use tokio::sync::watch;
-use tokio::time::{MissedTickBehavior, interval, sleep, timeout};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 use super::program::Plan;
 use super::{Order, Shared, cluster};
@@ -150,7 +150,8 @@ pub(super) async fn run(
         _ = orders.changed() => {}
     }
     let every = cluster(&shared).map_or(BACK_OFF, |cluster| cluster.0.check_every);
-    let mut ticks = interval(every);
+    // Until the first check, a replacement is listed with the results of its predecessor.
+    let mut ticks = interval_at(Instant::now() + every, every);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let order = *orders.borrow_and_update();

@@ -25,8 +25,10 @@ const HOST_PORTS: std::ops::Range<u16> = 31000..32000;
 /// An event for clients of a stream.
 #[derive(Debug)]
 pub(crate) enum Change<'w> {
-    /// An app has a new definition.
-    Defined(&'w App),
+    /// A deployment begins.
+    Defined(Deployment<'w>),
+    /// Marathon has decided to stop a task for good.
+    Decommissioned(&'w Task),
     /// A task is placed.
     Placed(&'w Task),
     /// A task has another state.
@@ -37,8 +39,14 @@ pub(crate) enum Change<'w> {
     Deployed(&'w App),
     /// An app was removed with its tasks.
     Deleted(&'w App),
-    /// An agent is lost.
-    Lost(&'w Host),
+}
+
+/// The beginning of a deployment.
+#[derive(Debug)]
+pub(crate) struct Deployment<'w> {
+    pub app: &'w App,
+    /// The definition as the client has sent it; `None` for a restart or a rollback.
+    pub posted: Option<&'w Value>,
 }
 
 /// Called with each change and the state of the cluster after it.
@@ -59,6 +67,12 @@ pub(crate) struct App {
     /// Complete: with all defaults.
     pub definition: Value,
     pub tasks: Vec<Task>,
+    /// The tasks that have ended although they were needed. Marathon lists each until its instance has the next task.
+    pub fallen: Vec<Task>,
+    /// The version of the last change other than scaling. Tasks of another generation are replaced.
+    generation: String,
+    /// The definition to which a rollback returns.
+    previous: Option<Value>,
     pub is_deleted: bool,
     pub deployment: Option<String>,
     /// The agent on which its last task ended; the next one is placed elsewhere.
@@ -84,11 +98,16 @@ pub(crate) struct Task {
     /// The app's definition that it runs.
     pub version: String,
     pub definition: Value,
+    generation: String,
+    /// Whether its instance ends with it.
+    pub is_decommissioned: bool,
     pub staged: Timestamp,
     pub started: Option<Timestamp>,
     /// When its state or health last changed.
     pub changed: Timestamp,
     pub health: Vec<Health>,
+    /// The results of its predecessor, which Marathon lists until the task has its own.
+    pub inherited: Vec<Health>,
     pub container: String,
     pub sandbox: TempDir,
     pub orders: watch::Sender<Order>,
@@ -122,6 +141,9 @@ pub(crate) struct World {
     pub are_checks_paused: bool,
     /// The apps for which no task is placed at the moment.
     pub delayed_apps: BTreeSet<String>,
+    /// Whether Marathon has the feature `task_killing`, without which Mesos never reports `TASK_KILLING`.
+    pub has_task_killing: bool,
+    began: Timestamp,
     listeners: Vec<Listener>,
     placed: usize,
 }
@@ -148,6 +170,8 @@ impl World {
             completed: VecDeque::new(),
             are_checks_paused: false,
             delayed_apps: BTreeSet::new(),
+            has_task_killing: false,
+            began: Timestamp::now() - jiff::SignedDuration::from_secs(1),
             listeners: Vec::new(),
             placed: 0,
         }
@@ -186,14 +210,55 @@ impl World {
             id: id.clone(),
             definition: Value::Null,
             tasks: Vec::new(),
+            fallen: Vec::new(),
+            generation: String::new(),
+            previous: None,
             is_deleted: false,
             deployment: None,
             left: None,
         });
+
+        if definition["versionInfo"]["lastConfigChangeAt"] == now {
+            app.generation = now;
+            app.previous = Some(app.definition.take()).filter(Value::is_object);
+        }
         app.definition = definition;
         app.is_deleted = false;
         app.deployment = Some(Uuid::new_v4().to_string());
         Ok(id)
+    }
+
+    /// Replaces all tasks of an app. Like a scaling, it gives the same definition another version.
+    pub fn restart(&mut self, id: &str) -> Option<()> {
+        let app = self.apps.get_mut(id)?;
+        app.begin_generation(Timestamp::now());
+
+        self.notify(&Change::Defined(Deployment { app: &self.apps[id], posted: None }));
+        Some(())
+    }
+
+    /// Returns to the previous definition. Marathon 1.9 gives it the time of its own start as its version.
+    pub fn roll_back(&mut self, id: &str) -> Option<()> {
+        let app = self.apps.get_mut(id)?;
+        app.definition = app.previous.take()?;
+        app.begin_generation(self.began);
+        app.definition["versionInfo"]["lastConfigChangeAt"] = app.generation.clone().into();
+
+        self.notify(&Change::Defined(Deployment { app: &self.apps[id], posted: None }));
+        Some(())
+    }
+
+    /// Kills the tasks that an app no longer needs.
+    pub fn decommission_surplus(&mut self, app: &str) {
+        for id in self.superfluous(app) {
+            let Some(task) = self.task_mut(&id) else { continue };
+            task.is_decommissioned = true;
+            task.orders.send_replace(Order::Kill);
+
+            if let Some(task) = self.task(&id) {
+                self.notify(&Change::Decommissioned(task));
+            }
+        }
     }
 
     /// How many tasks of its present definition an app lacks.
@@ -207,17 +272,17 @@ impl World {
     }
 
     /// The surplus tasks of an app: the youngest ones, and those of an older definition once all new ones are ready.
-    pub fn superfluous(&self, app: &str) -> Vec<watch::Sender<Order>> {
+    fn superfluous(&self, app: &str) -> Vec<String> {
         let Some(app) = self.apps.get(app) else { return Vec::new() };
         let mut surplus: Vec<&Task> = app.current().skip(app.instances()).collect();
 
         let ready = app.current().filter(|task| task.is_ready()).count();
         if ready >= app.instances() {
             let active = app.tasks.iter().filter(|task| task.is_active());
-            surplus.extend(active.filter(|task| task.version != app.version()));
+            surplus.extend(active.filter(|task| task.generation != app.generation));
         }
 
-        surplus.iter().map(|task| task.orders.clone()).collect()
+        surplus.iter().map(|task| task.id.clone()).collect()
     }
 
     /// Places a task on the agent that has the fewest tasks of the app, and if possible not where the last one ended.
@@ -229,7 +294,17 @@ impl World {
         let open = (0..count).filter(|agent| !self.agents[*agent].is_lost);
         let agent = open.min_by_key(|agent| (app.left == Some(*agent), load(agent), near(*agent)));
         let agent = agent.context("no agent is left")?;
-        let task = self.new_task(app, agent)?;
+        let mut task = self.new_task(app, agent)?;
+
+        let fallen = &mut self.apps.get_mut(id).context("the app is gone")?.fallen;
+        fallen.retain(|predecessor| predecessor.generation == task.generation);
+        if let Some(predecessor) = fallen.pop() {
+            let (instance, incarnation) =
+                predecessor.id.rsplit_once('.').context("no incarnation")?;
+            task.id = format!("{instance}.{}", incarnation.parse::<u32>()? + 1);
+            task.inherited = predecessor.listed_health().to_vec();
+        }
+
         let plan = Plan::of(&task.definition, &task, &self.agents[agent].at)?;
         let name = task.id.clone();
         self.placed = agent + 1;
@@ -252,12 +327,15 @@ impl World {
             agent,
             ports: self.free_ports(app, agent),
             state: "TASK_STAGING",
-            version: app.version().to_owned(),
+            version: app.definition["version"].as_str().unwrap_or_default().to_owned(),
+            generation: app.generation.clone(),
+            is_decommissioned: false,
             definition: app.definition.clone(),
             staged: now,
             started: None,
             changed: now,
             health: Vec::new(),
+            inherited: Vec::new(),
             container,
             sandbox: TempDir::with_prefix("fakes-task-")?,
             orders: watch::Sender::new(Order::Run),
@@ -290,6 +368,10 @@ impl World {
 
     /// Changes the state of a task. Returns its app, which may need other tasks now.
     pub fn set_state(&mut self, id: &str, state: &'static str) -> Option<String> {
+        if state == "TASK_KILLING" && !self.has_task_killing {
+            return None;
+        }
+
         let task = self.task_mut(id)?;
         task.state = state;
         task.changed = Timestamp::now();
@@ -298,7 +380,7 @@ impl World {
         }
         let agent = task.agent;
         let app = task.app.clone();
-        let is_over = !task.is_active() && !matches!(state, "TASK_KILLING" | "TASK_UNREACHABLE");
+        let is_over = matches!(state, "TASK_FINISHED" | "TASK_FAILED" | "TASK_KILLED");
         if !matches!(state, "TASK_STAGING" | "TASK_RUNNING") {
             self.apps.get_mut(&app)?.left = Some(agent);
         }
@@ -307,7 +389,11 @@ impl World {
         }
         self.notify(&Change::State(self.task(id)?));
         if is_over {
-            self.apps.get_mut(&app)?.tasks.retain(|task| task.id != id);
+            let App { tasks, fallen, generation, .. } = self.apps.get_mut(&app)?;
+            let ended = tasks.extract_if(.., |task| task.id == id);
+            fallen.extend(
+                ended.filter(|task| !task.is_decommissioned && task.generation == *generation),
+            );
         }
         self.deployed(&app);
         Some(app)
@@ -356,6 +442,7 @@ impl World {
         task.changed = now;
         let app = task.app.clone();
         self.notify(&Change::Health(self.task(id)?));
+        self.task_mut(id)?.inherited.clear();
         self.deployed(&app);
         Some(app)
     }
@@ -374,7 +461,6 @@ impl World {
             }
             apps.extend(self.set_state(&id, "TASK_UNREACHABLE"));
         }
-        self.notify(&Change::Lost(&self.agents[lost]));
         Some(apps)
     }
 
@@ -389,9 +475,11 @@ impl World {
 }
 
 impl App {
-    /// The version of the last change other than scaling, which all its tasks must have.
-    fn version(&self) -> &str {
-        self.definition["versionInfo"]["lastConfigChangeAt"].as_str().unwrap_or_default()
+    fn begin_generation(&mut self, version: Timestamp) {
+        self.generation = format!("{version:.3}");
+        self.definition["version"] = self.generation.clone().into();
+        self.definition["versionInfo"]["lastScalingAt"] = self.generation.clone().into();
+        self.deployment = Some(Uuid::new_v4().to_string());
     }
 
     fn instances(&self) -> usize {
@@ -401,11 +489,16 @@ impl App {
 
     /// The tasks of its present definition that run or are about to.
     fn current(&self) -> impl Iterator<Item = &Task> {
-        self.tasks.iter().filter(|task| task.is_active() && task.version == self.version())
+        self.tasks.iter().filter(|task| task.is_active() && task.generation == self.generation)
     }
 }
 
 impl Task {
+    /// The results that Marathon has for its instance.
+    pub fn listed_health(&self) -> &[Health] {
+        if self.health.is_empty() { &self.inherited } else { &self.health }
+    }
+
     /// Whether it may replace an older task: it runs, and its checks succeed.
     fn is_ready(&self) -> bool {
         let checks = self.definition["healthChecks"].as_array().map_or(0, Vec::len);
@@ -413,8 +506,9 @@ impl Task {
         self.state == "TASK_RUNNING" && is_healthy
     }
 
-    /// Whether it counts for its app: it runs or is about to.
+    /// Whether it counts for its app: a task that an operator kills is replaced only when it has ended.
     fn is_active(&self) -> bool {
-        matches!(self.state, "TASK_STAGING" | "TASK_STARTING" | "TASK_RUNNING")
+        !self.is_decommissioned
+            && matches!(self.state, "TASK_STAGING" | "TASK_RUNNING" | "TASK_KILLING")
     }
 }

@@ -21,7 +21,7 @@ pub(super) fn write(cluster: &Handle, request: &Request) -> Reply {
         ("POST", "/v2/tasks/delete", _) => kill_all(cluster, &body["ids"]),
         ("PUT", _, Some(app)) => change(cluster, &absolute(app), body),
         ("POST", _, Some(path)) => match path.strip_suffix("/restart") {
-            Some(app) => change(cluster, &absolute(app), json!({ "env": restarted() })),
+            Some(app) => restart(cluster, &absolute(app)),
             None => Reply::message(404, "HTTP 404 Not Found"),
         },
         ("DELETE", _, Some(path)) => match path.rsplit_once("/tasks/") {
@@ -32,9 +32,11 @@ pub(super) fn write(cluster: &Handle, request: &Request) -> Reply {
     }
 }
 
-/// A new environment variable. Marathon replaces all tasks when their definition changes.
-fn restarted() -> Value {
-    json!({ "RESTARTED_AT": format!("{}", Timestamp::now()) })
+fn restart(cluster: &Handle, id: &str) -> Reply {
+    match cluster.restart(id) {
+        Ok(()) => deployment(200),
+        Err(error) => Reply::message(404, &error.to_string()),
+    }
 }
 
 fn absolute(app: &str) -> String {

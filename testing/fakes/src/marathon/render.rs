@@ -3,7 +3,7 @@
 use serde_json::{Value, json};
 
 use super::definition::ports;
-use crate::cluster::{App, Change, Health, Task, World};
+use crate::cluster::{App, Change, Deployment, Health, Task, World};
 
 /// An app as `/v2/apps` has it, with its tasks.
 pub(crate) fn app(world: &World, app: &App) -> Value {
@@ -15,7 +15,7 @@ pub(crate) fn app(world: &World, app: &App) -> Value {
     shown["tasksHealthy"] = json!(count(&alive));
     shown["tasksUnhealthy"] = json!(count(&|task| !task.health.is_empty() && !alive(task)));
     shown["deployments"] = app.deployment.iter().map(|id| json!({ "id": id })).collect();
-    shown["tasks"] = app.tasks.iter().map(|one| task(world, one)).collect();
+    shown["tasks"] = app.tasks.iter().chain(&app.fallen).map(|one| task(world, one)).collect();
     shown
 }
 
@@ -38,9 +38,8 @@ fn task(world: &World, task: &Task) -> Value {
     if let Some(started) = task.started {
         shown["startedAt"] = json!(format!("{started:.3}"));
     }
-    if !task.health.is_empty() {
-        shown["healthCheckResults"] = task.health.iter().map(|one| health(task, one)).collect();
-    }
+    shown["healthCheckResults"] =
+        task.listed_health().iter().map(|one| health(task, one)).collect();
     shown
 }
 
@@ -120,39 +119,69 @@ pub fn without(app: &Value, prefixes: &[&str]) -> Value {
 /// The events that `/v2/events` sends for a change.
 pub(crate) fn events(world: &World, change: &Change<'_>) -> Vec<Value> {
     match change {
-        Change::Defined(app) => vec![
-            json!({
-                "eventType": "api_post_event", "clientIp": "127.0.0.1",
-                "uri": format!("/v2/apps/{}", app.id), "appDefinition": app.definition,
-            }),
-            json!({
+        Change::Defined(Deployment { app, posted }) => {
+            let mut events = Vec::from_iter(posted.map(|posted| api_post(app, posted)));
+            events.push(json!({
                 "eventType": "group_change_success", "groupId": "/",
                 "version": app.definition["version"],
-            }),
-            deployment("deployment_info", app),
-        ],
-        Change::Placed(task) => vec![instance_changed(world, task)],
-        Change::State(task) => vec![status_update(world, task), instance_changed(world, task)],
-        Change::Health(task) => {
-            let alive = task.health.iter().all(|health| health.alive);
-            let instance = instance(&task.id);
-            vec![
-                json!({
-                    "eventType": "health_status_changed_event", "appId": task.app,
-                    "instanceId": instance, "version": task.version, "alive": alive,
-                }),
-                json!({
-                    "eventType": "instance_health_changed_event", "instanceId": instance,
-                    "runSpecId": task.app, "healthy": alive, "runSpecVersion": task.version,
-                }),
-            ]
+            }));
+            events.push(deployment("deployment_info", app));
+            events
         }
+        // A new goal is announced by repeating the condition.
+        Change::Placed(task) | Change::Decommissioned(task) => vec![instance_changed(world, task)],
+        Change::State(task) => vec![status_update(world, task), instance_changed(world, task)],
+        Change::Health(task) => health_events(world, task),
         Change::Deployed(app) => vec![deployment("deployment_success", app)],
         Change::Deleted(app) => {
             vec![json!({ "eventType": "app_terminated_event", "appId": app.id })]
         }
-        Change::Lost(_) => Vec::new(),
     }
+}
+
+/// The event has the port 0 wherever the client has left the choice of a service port to Marathon.
+fn api_post(app: &App, posted: &Value) -> Value {
+    let mut definition = app.definition.clone();
+
+    for (given, stored, field) in [
+        ("/portDefinitions", "/portDefinitions", "port"),
+        ("/container/portMappings", "/container/portMappings", "servicePort"),
+        ("/container/docker/portMappings", "/container/portMappings", "servicePort"),
+    ] {
+        let given = posted.pointer(given).and_then(Value::as_array).into_iter().flatten();
+        let stored = definition.pointer_mut(stored).and_then(Value::as_array_mut);
+        for (given, stored) in given.zip(stored.into_iter().flatten()) {
+            stored[field] = json!(given[field].as_u64().unwrap_or(0));
+        }
+    }
+
+    json!({
+        "eventType": "api_post_event", "clientIp": "127.0.0.1",
+        "uri": format!("/v2/apps/{}", app.id), "appDefinition": definition,
+    })
+}
+
+fn health_events(world: &World, task: &Task) -> Vec<Value> {
+    let alive = task.health.iter().all(|health| health.alive);
+    let instance = instance(&task.id);
+    let of_instance = json!({
+        "eventType": "instance_health_changed_event", "instanceId": instance,
+        "runSpecId": task.app, "healthy": alive, "runSpecVersion": task.version,
+    });
+    let mut events = Vec::new();
+
+    // For Marathon, a result that equals the inherited one is no change.
+    if task.inherited.iter().map(|health| health.alive).min() != Some(alive) {
+        events.push(json!({
+            "eventType": "health_status_changed_event", "appId": task.app,
+            "instanceId": instance, "version": task.version, "alive": alive,
+        }));
+        events.push(of_instance.clone());
+    }
+    if crate::mesos::state::is_checked_by_mesos(task) {
+        events.extend([status_update(world, task), of_instance]);
+    }
+    events
 }
 
 fn deployment(event: &str, app: &App) -> Value {
@@ -176,7 +205,10 @@ fn status_update(world: &World, task: &Task) -> Value {
 fn instance_changed(world: &World, task: &Task) -> Value {
     let agent = &world.agents[task.agent];
     let state = task.state.trim_start_matches("TASK_").to_lowercase();
-    let condition = state[..1].to_uppercase() + &state[1..];
+    let condition = match task.state {
+        "TASK_STAGING" => "Provisioned".to_owned(),
+        _ => state[..1].to_uppercase() + &state[1..],
+    };
     json!({
         "eventType": "instance_changed_event", "instanceId": instance(&task.id),
         "condition": condition, "runSpecId": task.app, "agentId": agent.id,

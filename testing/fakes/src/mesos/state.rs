@@ -84,7 +84,7 @@ fn name(task: &Task) -> String {
     task.app.split('/').rev().filter(|segment| !segment.is_empty()).collect::<Vec<_>>().join(".")
 }
 
-pub(super) fn is_checked_by_mesos(task: &Task) -> bool {
+pub(crate) fn is_checked_by_mesos(task: &Task) -> bool {
     let checks = task.definition["healthChecks"].as_array().into_iter().flatten();
     let protocols = checks.filter_map(|check| check["protocol"].as_str());
     protocols.into_iter().any(|protocol| protocol.starts_with("MESOS_") || protocol == "COMMAND")

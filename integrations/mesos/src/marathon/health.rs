@@ -49,6 +49,8 @@ fn is_inherited(result: &HealthResult, task: &types::Task) -> bool {
     let Some(checked_at) = checked_at(result) else { return false };
 
     match &task.started_at {
+        // A start that is no time would make every result look inherited for ever.
+        Some(started_at) if !started_at.starts_with(|first: char| first.is_ascii_digit()) => false,
         Some(started_at) => checked_at < sortable_time(started_at),
         None => task.staged_at.is_some(),
     }
@@ -127,6 +129,7 @@ mod tests {
             ("a._app.2", Some("00:10.500Z"), "00:10.500Z", "+"),
             ("a._app.2", Some("00:10Z"), "00:10.1Z", "+"),
             ("a._app.2", Some("00:10.51Z"), "00:10.5Z", "?"),
+            ("a._app.2", Some("yesterday"), "00:10.500Z", "+"),
             ("a._app.2", None, "00:10.500Z", "?"),
             ("a._app.1", Some("00:10.500Z"), "00:09.000Z", "+"),
         ] {

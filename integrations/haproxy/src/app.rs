@@ -153,4 +153,16 @@ pub enum Condition {
     Draining,
     /// No: it is being killed. It is not in the configuration; a running HAProxy finishes its connections.
     Leaving,
+    /// No: it is in maintenance. Unlike a leaving task, it does not wait until another task can take over.
+    Withdrawn,
+}
+
+impl Condition {
+    /// Whether the configuration file lists such a task.
+    pub fn is_listed(self) -> bool {
+        match self {
+            Condition::Ready | Condition::Draining => true,
+            Condition::Leaving | Condition::Withdrawn => false,
+        }
+    }
 }

@@ -242,6 +242,7 @@ impl<'v> Draft<'v> {
             Standing::Out => return,
             Standing::In(condition) => condition,
             Standing::Leaving => Condition::Leaving,
+            Standing::Withdrawn => Condition::Withdrawn,
             Standing::LastResort => {
                 self.last_resorts.push(self.tasks.len());
                 Condition::Ready

@@ -186,8 +186,7 @@ impl Backend {
     }
 
     fn write(&self, out: &mut String) {
-        let in_file =
-            |server: &&ServerLine| server.condition != Condition::Leaving && !self.is_static;
+        let in_file = |server: &&ServerLine| server.condition.is_listed() && !self.is_static;
         for server in self.servers.iter().filter(in_file) {
             let _ = write!(out, "  server {} {}", server.name, server.address);
             write_words(out, &server.words, server.condition == Condition::Draining);

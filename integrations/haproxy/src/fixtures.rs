@@ -183,9 +183,7 @@ fn the_routes_of_each_fixture_have_the_expected_servers() {
                 let is_disabled = server["disabled"] == true;
                 (text(&server["name"]), text(&server["address"]), port, is_disabled)
             });
-            let is_listed = |server: &&super::route::BackendServer| {
-                server.condition != super::app::Condition::Leaving
-            };
+            let is_listed = |server: &&super::route::BackendServer| server.condition.is_listed();
             let found = route.servers.iter().filter(is_listed).map(|server| {
                 let is_disabled = server.condition == super::app::Condition::Draining;
                 (server.name.clone(), server.address.to_string(), server.check_port, is_disabled)

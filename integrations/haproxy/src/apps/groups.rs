@@ -94,7 +94,7 @@ fn replace<'v>(mut old: Member<'v>, mut new: Member<'v>) -> Member<'v> {
     let tasks = &mut old.app.tasks;
     // Always the same tasks.
     tasks.sort_by(|one, other| one.instance.id.cmp(&other.instance.id));
-    let remaining = tasks.iter_mut().filter(|task| task.condition != Condition::Leaving);
+    let remaining = tasks.iter_mut().filter(|task| task.condition.is_listed());
     remaining.take(drained).for_each(|task| task.condition = Condition::Draining);
 
     // The new app has service ports of its own, which say nothing about the ports of the old app.

@@ -13,8 +13,10 @@ pub enum Standing {
     In(Condition),
     /// It gets new connections only if no other instance of the app does.
     LastResort,
-    /// Only its open connections go on.
+    /// Only its open connections go on, as soon as another instance can take over.
     Leaving,
+    /// Only its open connections go on, even if it is the last instance.
+    Withdrawn,
 }
 
 impl Options {
@@ -41,6 +43,7 @@ pub fn of(assessment: Assessment, options: &Options) -> Standing {
         Treatment::Drain if decision.reason == Some(Reason::Drained) => {
             Standing::In(Condition::Draining)
         }
+        Treatment::Drain if assessment.is_withdrawn() => Standing::Withdrawn,
         Treatment::Drain => Standing::Leaving,
         Treatment::Omit => Standing::Out,
     }

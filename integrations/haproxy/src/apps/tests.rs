@@ -177,10 +177,10 @@ fn operators_and_mesos_can_take_a_task_out_of_use() {
         (vec![other(Phase::Unhealthy)], Condition::Ready, Condition::Ready),
         (
             vec![maintenance("marathon:t", "_service_maintenance:marathon:t")],
-            Condition::Leaving,
-            Condition::Leaving,
+            Condition::Withdrawn,
+            Condition::Withdrawn,
         ),
-        (vec![maintenance("", "_node_maintenance")], Condition::Leaving, Condition::Leaving),
+        (vec![maintenance("", "_node_maintenance")], Condition::Withdrawn, Condition::Withdrawn),
     ] {
         let all = [task("t").commands(), commands.clone()].concat();
         assert_eq!(conditions(&found(all.clone(), &options())), [("marathon:t", alone)]);

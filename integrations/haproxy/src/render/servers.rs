@@ -186,9 +186,8 @@ impl Servers<'_> {
 
     /// Writes the lines of all tasks, each only once.
     fn write_all(&self, out: &mut String) -> Result<Vec<ServerLine>, String> {
-        let mut tasks = Vec::from_iter(
-            self.port.route.servers.iter().filter(|it| it.condition != Condition::Leaving),
-        );
+        let mut tasks =
+            Vec::from_iter(self.port.route.servers.iter().filter(|it| it.condition.is_listed()));
         tasks.sort_by_key(|it| it.condition);
         let mut written = BTreeSet::new();
         let mut names = BTreeSet::new();

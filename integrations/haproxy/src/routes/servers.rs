@@ -1,6 +1,6 @@
 //! The servers of a route.
 
-use super::super::app::{App, Condition, Definition, Task};
+use super::super::app::{App, Definition, Task};
 use super::super::route::{BackendServer, Route, cleaned};
 use super::super::settings::{Dialect, Options};
 use std::cmp::Reverse;
@@ -55,7 +55,7 @@ pub fn servers(
 
 /// Whether a route has servers other than those that leave.
 pub fn is_served(route: &Route) -> bool {
-    route.servers.iter().any(|server| server.condition != Condition::Leaving)
+    route.servers.iter().any(|server| server.condition.is_listed())
 }
 
 /// The name of a server: its host, its address unless that is the host, and its port.

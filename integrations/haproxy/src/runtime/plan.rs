@@ -9,10 +9,10 @@
 //! | desired | nothing | add it; it begins in maintenance |
 //! | desired | maintenance | put it into use, once it accepts a connection |
 //! | desired | draining | put it into use |
-//! | draining | in use | drain it |
+//! | draining, withdrawn | in use | drain it |
 //! | leaving | in use | drain it while another server is in use |
-//! | leaving | maintenance, draining | nothing |
-//! | not desired | in use, draining | maintenance, while another server is in use |
+//! | leaving, withdrawn | maintenance, draining | nothing |
+//! | not desired | in use, draining | maintenance, once another server is in use or if none is desired |
 //! | not desired | maintenance | delete it |
 
 use super::command::Command;
@@ -129,6 +129,7 @@ impl Plan {
             .iter()
             .filter(is_ready)
             .any(|pair| pair.running.is_some_and(|(_, server)| server.is_serving()));
+        let expects_successor = pairs.iter().any(|pair| is_ready(&pair));
         let known: BTreeSet<&String> =
             pairs.iter().filter_map(|pair| Some(pair.running?.0)).collect();
         let mut vacancies = Vacancies::new(servers, &known, desired, runtime);
@@ -136,7 +137,7 @@ impl Plan {
         for pair in pairs {
             let mode = match pair.line.condition {
                 Condition::Ready => Mode::Ready,
-                Condition::Draining => Mode::Draining,
+                Condition::Draining | Condition::Withdrawn => Mode::Draining,
                 // A leaving server stays in use until another server can take over: a slow response is better than
                 // none. But a server that is out of use is not brought back, because its process may have ended.
                 Condition::Leaving if has_successor || !pair.is_in_use() => Mode::Draining,
@@ -159,7 +160,7 @@ impl Plan {
             let backend = desired.name.clone();
             let server_name = name.clone();
             if server.mode != Mode::Maintenance {
-                if has_successor || pairs.is_empty() {
+                if has_successor || !expects_successor {
                     let mode = Mode::Maintenance;
                     self.commands.push(Command::Set { backend, server: server_name, mode });
                 }
@@ -194,8 +195,8 @@ impl Plan {
             (Mode::Maintenance, Mode::Ready) => {
                 self.arrivals.push(Arrival { backend, server, address: line.address });
             }
-            // The server's process is ending, so it stays in maintenance, where it gets no requests at all.
-            (Mode::Maintenance, Mode::Draining) if line.condition == Condition::Leaving => {}
+            // The server's process may be ending, so it stays in maintenance, where it gets no requests at all.
+            (Mode::Maintenance, Mode::Draining) if !line.condition.is_listed() => {}
             _ if running.mode != mode => {
                 self.commands.push(Command::Set { backend, server, mode });
             }
@@ -348,7 +349,7 @@ fn servers_differ(servers: &Servers, desired: &Backend) -> bool {
     let lines: BTreeMap<&String, bool> = desired
         .servers
         .iter()
-        .filter(|line| line.condition != Condition::Leaving)
+        .filter(|line| line.condition.is_listed())
         .map(|line| (&line.name, line.condition == Condition::Ready))
         .collect();
     let running = servers.iter().map(|(name, server)| (name, server.mode == Mode::Ready)).collect();

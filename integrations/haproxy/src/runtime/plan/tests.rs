@@ -60,7 +60,7 @@ fn check(
     assert_eq!(text(&plan), expected, "{present:?} {desired:?}");
 }
 
-use Condition::{Draining as Drained, Leaving, Ready as In};
+use Condition::{Draining as Drained, Leaving, Ready as In, Withdrawn};
 use Mode::{Draining, Maintenance, Ready};
 
 #[test]
@@ -109,6 +109,29 @@ fn a_server_is_drained_without_being_deleted() {
     check(&[("s1", 1, Maintenance)], &[(1, Drained)], &["set server b/s1 state drain"]);
     // One that never was in use is not added.
     check(&[("s2", 2, Ready)], &[(1, Drained), (2, In), (3, Leaving)], &[]);
+}
+
+#[test]
+fn a_withdrawn_or_failed_server_does_not_wait_for_a_drained_neighbour() {
+    let present = [("s1", 1, Draining), ("s2", 2, Ready)];
+
+    check(
+        Runtime::Dynamic,
+        &present,
+        &[(1, Drained), (2, Withdrawn)],
+        &["set server b/s2 state drain"],
+    );
+    for neighbour in [Drained, Leaving, Withdrawn] {
+        check(Runtime::Dynamic, &present, &[(1, neighbour)], &["set server b/s2 state maint"]);
+    }
+}
+
+#[test]
+fn a_withdrawn_server_does_not_wait_for_a_new_one() {
+    let present = [("s1", 1, Ready), ("s2", 2, Maintenance)];
+    let expected = ["set server b/s1 state drain", "connect s2"];
+
+    check(Runtime::Dynamic, &present, &[(1, Withdrawn), (2, In)], &expected);
 }
 
 #[test]

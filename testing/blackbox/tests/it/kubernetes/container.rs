@@ -12,8 +12,9 @@ use blackbox::server::Launch;
 use fakes::kubernetes::{ControlPlane, path_of};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::fs;
+use std::fs::{self, Permissions};
 use std::net::Ipv4Addr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 /// The namespace of all Pods.
@@ -119,10 +120,14 @@ impl Sandbox {
         };
         fs::create_dir_all(&directory)?;
 
+        let mode = u32::try_from(volume["secret"]["defaultMode"].as_u64().unwrap_or(0o644))?;
+
         // A kubelet makes each file a link into a hidden directory, which the program must cope with.
         for (file, content) in files_of(cluster, volume)? {
             fs::create_dir_all(directory.join("..data"))?;
-            fs::write(directory.join("..data").join(&file), content)?;
+            let hidden = directory.join("..data").join(&file);
+            fs::write(&hidden, content)?;
+            fs::set_permissions(&hidden, Permissions::from_mode(mode))?;
             std::os::unix::fs::symlink(format!("..data/{file}"), directory.join(file))?;
         }
         Ok(directory)

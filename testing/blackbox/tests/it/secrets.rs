@@ -63,7 +63,7 @@ fn no_planted_secret_is_reported_when_everything_fails() -> Result<()> {
 
         let parts = write_parts(launch.dir(), &peers)?;
         fs::write(launch.dir().join("conf/alerts.hcl"), alerts(&receiver, &services))?;
-        cli.output(&["reload"])?;
+        reload(&cli, &mut outputs)?;
         wait_for("all parts to fail", || all_have_failed(&server.process.output(), &parts))?;
         for service in &services {
             wait_for("an alert", || contains(&receiver.bodies(), &[&format!("\"{service}\"")]))?;
@@ -279,13 +279,22 @@ fn add_findings(
 /// parts are removed first.
 fn add_findings_of_templates(cli: &Cli, directory: &Path, outputs: &mut Outputs) -> Result<()> {
     fs::write(directory.join("conf/parts.hcl"), include_str!("secrets/local.hcl"))?;
-    cli.output(&["reload"])?;
+    reload(cli, outputs)?;
 
     wait_for("the findings of the templates", || {
         let findings = cli.run(&["operator", "health"])?.out;
         outputs.add_public("findings", &findings);
         contains(&findings, &["template/check", "template/reload", "template/go"])
     })
+}
+
+/// Reloads the configuration, and adds the warnings that the command prints.
+fn reload(cli: &Cli, outputs: &mut Outputs) -> Result<()> {
+    let ran = cli.run(&["reload"])?;
+    ensure!(ran.code == 0, "{ran:?}");
+
+    outputs.add_public("reload", &ran.err);
+    Ok(())
 }
 
 /// Adds the audit log, and a second archive. The first has read the findings before there were any.

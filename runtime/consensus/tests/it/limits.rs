@@ -130,7 +130,7 @@ async fn a_failed_snapshot_does_not_stop_the_server() {
             set(&server, "a", "again").await;
         }
     };
-    tokio::time::timeout(std::time::Duration::from_secs(30), is_reported).await.unwrap();
+    tokio::time::timeout(Duration::from_secs(30), is_reported).await.unwrap();
     assert_eq!(server.status().last_snapshot_index, 0);
     server.shutdown().await;
     assert_eq!(std::fs::read_dir(half).unwrap().count(), 0, "no partial file remains");

@@ -169,7 +169,7 @@ fn of_task(
         });
         attributes.extend(named.take(MAX_NAMED_PORTS));
     }
-    attributes.extend(sink_labels(mapper, of));
+    attributes.extend(sink_labels(mapper, of, port));
     let member = CloudMapInstance {
         id: of.task.id().into(),
         attributes: attributes.into_iter().collect(),
@@ -178,18 +178,43 @@ fn of_task(
     Row { service: mapped.service, member }
 }
 
-/// The tags and Docker labels for HAProxy and virtual IPs. A tag counts before a label, and an earlier container before
-/// a later one.
-fn sink_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>) -> Attributes {
-    // In other modes, a task that an event has brought is registered before its tags are known.
-    let tags = mapper.rules.modes.contains(&Mode::Label).then_some(&of.task.tags);
-    let labels = of.definition.containers.iter().map(|container| &container.labels);
+/// The tags and Docker labels for HAProxy and virtual IPs. Tags take precedence, then the labels of the container that has
+/// the instance's `port`.
+fn sink_labels(mapper: &mut Mapper<'_, '_>, of: Described<'_>, port: Option<u16>) -> Attributes {
+    let mut containers: Vec<_> = of.definition.containers.iter().collect();
+    containers.sort_by_key(|container| {
+        let mut mappings = container.ports.iter();
+        !mappings.any(|mapping| of.port(&container.name, mapping.container_port) == port)
+    });
+
     let mut found = BTreeMap::new();
-    for (key, value) in tags.into_iter().chain(labels).flatten() {
-        if is_sink_label(key) {
-            found.entry(Text::from(key.to_ascii_uppercase())).or_insert_with(|| value.clone());
+    let mut conflict = None;
+    for container in containers {
+        for (key, value) in container.labels.iter().filter(|(key, _)| is_sink_label(key)) {
+            let name = Text::from(key.to_ascii_uppercase());
+            let used = found.entry(name).or_insert_with(|| value.clone());
+            if *used != *value && conflict.is_none() {
+                conflict = Some(format!(
+                    "{key:?} of container {} is ignored, because it is already set to {used:?} and a task is \
+                     published with one port; remove the label, or run that container in a separate task",
+                    container.name
+                ));
+            }
         }
     }
+    if let Some(why) = conflict {
+        mapper.diagnose(of, "label cannot be used", &why);
+    }
+
+    // In other modes, a task that an event has brought is registered before its tags are known.
+    if mapper.rules.modes.contains(&Mode::Label) {
+        let tags: Vec<_> = of.task.tags.iter().filter(|(key, _)| is_sink_label(key)).collect();
+        // Of two spellings of a tag, the first wins.
+        for (key, value) in tags.iter().rev() {
+            found.insert(Text::from(key.to_ascii_uppercase()), Text::clone(value));
+        }
+    }
+
     if found.len() > MAX_SINK_LABELS {
         let why = format!(
             "it has more than {MAX_SINK_LABELS} labels for HAProxy and virtual IPs; remove some"

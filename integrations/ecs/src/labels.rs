@@ -3,7 +3,7 @@
 use super::documents::ContainerDefinition;
 use super::settings::{Mode, Rules};
 use super::task::Described;
-use model::Text;
+use model::{Text, is_sink_label};
 use std::num::NonZeroU16;
 
 /// The tags of a task, and the labels of its first container that names a service, or else of all containers.
@@ -65,6 +65,29 @@ impl<'d> Labels<'d> {
     pub fn container(&self) -> Option<&'d Text> {
         let carrier = self.naming_container.or_else(|| container_with(self.of, "discovery.port"));
         self.get("discovery.container").or(carrier.map(|container| &container.name))
+    }
+}
+
+/// How clearly the labels of a container ask HAProxy or a virtual IP to publish it, in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Publication {
+    Unlabelled,
+    /// It only selects the load balancers, which says nothing about a port.
+    GroupOnly,
+    Port,
+}
+
+impl Publication {
+    /// Reads the Docker labels of a container.
+    pub fn of(container: &ContainerDefinition) -> Publication {
+        let mut publication = Publication::Unlabelled;
+        for (key, _) in container.labels.iter().filter(|(key, _)| is_sink_label(key)) {
+            if !key.eq_ignore_ascii_case("HAPROXY_GROUP") {
+                return Publication::Port;
+            }
+            publication = Publication::GroupOnly;
+        }
+        publication
     }
 }
 

@@ -1,10 +1,11 @@
 //! Chooses the port of a task by its stated purpose, because the order of containers has no meaning in ECS.
 //!
-//! The first of these decides: the service registry, a label, a load balancer, the first TCP port of an essential
-//! container, and its first UDP port. A registry or label that names only a container limits the choice to that container.
+//! The first of these decides: the service registry, a label, a load balancer, the container with labels for HAProxy or a
+//! virtual IP, and an essential container. TCP ports come before UDP ports. A registry or label that names only a container
+//! limits the choice to that container.
 
 use super::documents::{Balancer, Network, Registry};
-use super::labels::Labels;
+use super::labels::{Labels, Publication};
 use super::task::Described;
 use model::Text;
 use model::cloud_map::RecordType;
@@ -132,7 +133,11 @@ fn from_definition(of: Described<'_>, container: Option<&Text>, balancers: &[Bal
         return Choice { port, basis: Basis::Balancer };
     }
 
-    if container.is_none() {
+    let publication = candidates.iter().map(|(owner, _)| Publication::of(owner)).max();
+    candidates.retain(|(owner, _)| Some(Publication::of(owner)) == publication);
+
+    let is_selected = container.is_some() || publication > Some(Publication::Unlabelled);
+    if !is_selected || candidates.iter().any(|(owner, _)| !owner.is_optional) {
         candidates.retain(|(owner, _)| !owner.is_optional);
     }
     if candidates.iter().any(|(_, port)| !port.is_udp) {

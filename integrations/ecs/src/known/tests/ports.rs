@@ -29,6 +29,12 @@ impl Case {
         self
     }
 
+    fn published(mut self, container: usize, key: &str, value: &str) -> Case {
+        let labels = [(Text::new(key), Text::new(value))];
+        self.definition.containers[container].labels = labels.into_iter().collect();
+        self
+    }
+
     fn superseded(mut self) -> Case {
         let id = self.task.started_by.clone();
         self.service.deployments =
@@ -111,4 +117,32 @@ fn a_task_keeps_its_port_when_a_deployment_moves_the_load_balancer() {
     // A task that was never listed cannot have started with a port that its definition lacks.
     check_port(case().balanced("app", 90).superseded(), Some(80));
     check_port(case().registered("srv-local", 0, 90).superseded(), Some(80));
+}
+
+#[test]
+fn labels_for_haproxy_or_a_virtual_ip_select_their_container() {
+    let optional = with_sidecar(&[80], TCP);
+    let mut essential = optional.clone();
+    essential.definition.containers[1].is_optional = false;
+
+    for key in ["HAPROXY_GROUP", "haproxy_0_port", "VIP_0"] {
+        check_port(essential.clone().published(0, key, "1"), Some(80));
+        check_port(optional.clone().published(1, key, "1"), Some(2000));
+        check_port(optional.clone().published(1, key, "1").published(0, key, "1"), Some(80));
+    }
+
+    let grouped = essential.published(1, "HAPROXY_GROUP", "external");
+    check_port(grouped.published(0, "HAPROXY_0_PORT", "1"), Some(80));
+}
+
+#[test]
+fn the_container_with_the_port_wins_a_conflict_of_labels_which_is_reported() {
+    const KEY: &str = "HAPROXY_0_PORT";
+    let mut case = with_sidecar(&[80], TCP).published(0, KEY, "1").published(1, KEY, "2");
+    case.definition.containers.reverse();
+
+    let set = case.set("");
+    let instance = &set.items().next().unwrap().services[0].instances[0];
+    assert_eq!(instance.attributes.get(KEY), Some(&Text::new("1")));
+    assert_eq!(shown(&set), "web-1.prod.local [A, Srv] 10.0.0.1:80 Running; label cannot be used");
 }

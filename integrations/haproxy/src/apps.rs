@@ -3,6 +3,7 @@
 //! | row | app |
 //! |---|---|
 //! | an app of Marathon, or one of its tasks | that app in its source |
+//! | a labelled container of a pod | the service of the pod |
 //! | any other instance with a service port, or with a label in its tags (`HAPROXY_GROUP=external`) or metadata | its service |
 //! | a task of Mesos that Marathon lists too, or is about to; a sidecar proxy, which inherits the tags of its service | none |
 //!
@@ -15,6 +16,7 @@ pub mod entry_points;
 mod groups;
 pub mod listed;
 pub mod namesakes;
+mod pods;
 mod standing;
 mod unlisted;
 
@@ -153,7 +155,7 @@ fn app_id(view: &View, row: &Instance, options: &Options) -> Option<Text> {
     }
     let is_service = row.kind.is_empty() && (row.steered.service_port.is_some() || is_labelled());
     (is_service && view.served_instead(Tenant::DEFAULT, row).is_none())
-        .then(|| row.service.fold().text().clone())
+        .then(|| pods::app_of_sidecar(row).unwrap_or_else(|| row.service.fold().text().clone()))
 }
 
 /// The labels of an instance: those in its metadata, and tags such as `HAPROXY_GROUP=external`.
@@ -176,6 +178,16 @@ fn labels_of<'l>(
         ignored.into_iter().map(|why| EdgeDiagnostic::of_app(app, "label has no effect", why)),
     );
     labels
+}
+
+fn definition_of(app: &Text, row: &Instance, diagnostics: &mut Vec<EdgeDiagnostic>) -> Definition {
+    let labels = labels_of(app, own_labels(row), diagnostics);
+    let definition = match marathon_app(row) {
+        Some(app) => marathon_definition(app, labels),
+        None => service_definition(row, labels),
+    };
+
+    Definition { ports: endpoints::details(row), ..definition }
 }
 
 fn marathon_definition(app: &model::App, labels: TextMap) -> Definition {
@@ -212,6 +224,8 @@ struct Draft<'v> {
 struct Candidate<'v> {
     row: &'v Row<Instance>,
     gets_traffic: bool,
+    /// Its position among the tasks, if it is in the configuration.
+    task: Option<usize>,
 }
 
 fn marathon_app(row: &Instance) -> Option<&Arc<model::App>> {
@@ -234,7 +248,8 @@ impl<'v> Draft<'v> {
 
     fn add(&mut self, row: &'v Row<Instance>, standing: Standing, mut task: Task) {
         let gets_traffic = matches!(standing, Standing::In(_) | Standing::LastResort);
-        self.candidates.push(Candidate { row, gets_traffic });
+        let position = (standing != Standing::Out).then_some(self.tasks.len());
+        self.candidates.push(Candidate { row, gets_traffic, task: position });
 
         self.since = self.since.min(row.created);
         self.is_weighted |= row.steered.weight.is_some();
@@ -265,20 +280,33 @@ impl<'v> Draft<'v> {
         best.expect("a draft is made for its first row").row
     }
 
+    /// Drains each last resort for which a ready task is a substitute.
+    fn drain_last_resorts(&mut self, is_substitute: impl Fn(&Task, &Task) -> bool) {
+        if self.last_resorts.is_empty() {
+            return;
+        }
+
+        let ready: Vec<usize> = (0..self.tasks.len())
+            .filter(|at| self.tasks[*at].condition == Condition::Ready)
+            .filter(|at| self.last_resorts.binary_search(at).is_err())
+            .collect();
+        for at in &self.last_resorts {
+            if ready.iter().any(|ready| is_substitute(&self.tasks[*ready], &self.tasks[*at])) {
+                self.tasks[*at].condition = Condition::Draining;
+            }
+        }
+    }
+
     fn finish(
         mut self,
         Key { id, source }: Key,
         present: Option<&model::App>,
         diagnostics: &mut Vec<EdgeDiagnostic>,
     ) -> groups::Member<'v> {
-        let is_ready = |(at, task): (usize, &Task)| {
-            task.condition == Condition::Ready && self.last_resorts.binary_search(&at).is_err()
-        };
-        if self.tasks.iter().enumerate().any(is_ready) {
-            for at in &self.last_resorts {
-                self.tasks[*at].condition = Condition::Draining;
-            }
-        }
+        let pod = pods::combine(&id, &self.candidates, &mut self.tasks, diagnostics);
+
+        // A healthy sidecar is no substitute for another container.
+        self.drain_last_resorts(|ready, other| pod.is_none() || pods::share_a_port(ready, other));
         if !self.is_weighted {
             self.tasks.iter_mut().for_each(|task| task.weight = None);
         }
@@ -288,13 +316,8 @@ impl<'v> Draft<'v> {
         }
 
         let row = self.defining_row(present);
-        let labels = labels_of(&id, own_labels(row), diagnostics);
         let marathon = marathon_app(row);
-        let definition = match marathon {
-            Some(app) => marathon_definition(app, labels),
-            None => service_definition(row, labels),
-        };
-        let definition = Definition { ports: endpoints::details(row), ..definition };
+        let definition = pod.unwrap_or_else(|| definition_of(&id, row, diagnostics));
 
         let Draft { since, tasks, .. } = self;
         let app =

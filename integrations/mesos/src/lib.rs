@@ -20,6 +20,7 @@ mod task;
 pub use marathon::{AppsConfigured, MarathonClient, MarathonError, MarathonEvents};
 pub use naming::{Compat, IpSource, MesosDns, Quirk, UnknownQuirk};
 pub use port_matching::{PortIdentity, matching_port};
+pub use task::PodMember;
 
 use integration::Integration;
 

@@ -119,6 +119,28 @@ pub fn container(task: &str) -> Option<&str> {
     (name != "_app").then_some(name)
 }
 
+/// The pod to which a container belongs.
+#[derive(Debug)]
+pub struct PodMember<'r> {
+    /// The service of the pod's main container.
+    pub service: ServiceName,
+    /// The UUID that the containers of one instance of the pod share.
+    pub instance: &'r str,
+}
+
+impl<'r> PodMember<'r> {
+    /// `None` unless the row is a container that the Marathon source lists. Only that source divides a pod's labels.
+    pub fn of(row: &'r Instance) -> Option<PodMember<'r>> {
+        let task = row.task().filter(|task| task.app.is_none())?;
+        let id = row.id.as_str().strip_prefix("marathon:")?;
+        container(id)?;
+
+        let (_, rest) = id.rsplit_once(".instance-")?;
+        let (instance, _) = rest.split_once('.')?;
+        Some(PodMember { service: service(&task.discovery_name)?, instance })
+    }
+}
+
 /// The name of a task's service: the same label as in its DNS names, without what would be a hyphen at its end.
 pub fn service(name: &str) -> Option<ServiceName> {
     let name = name.trim_end_matches(|letter: char| !letter.is_ascii_alphanumeric());

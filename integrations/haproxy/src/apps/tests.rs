@@ -484,3 +484,63 @@ fn a_task_that_mesos_reports_first_does_not_compete_with_its_app() {
         assert_eq!(ids, expected, "{task_id} {group}");
     }
 }
+
+/// The containers of an instance of the pod `web`, each given as `NAME` or `NAME:PUBLIC_PORT`. They listen from `first` on.
+fn pod(containers: &str, first: u16) -> Vec<Command> {
+    let mut commands = Vec::new();
+    for (number, container) in (first..).zip(containers.split(' ')) {
+        let (name, public) = container.split_once(':').unwrap_or((container, ""));
+        let id = format!("web.instance-{first}.{name}.1");
+        let task = model::MesosTask {
+            id: Text::new(&id),
+            discovery_name: "web".into(),
+            ports: vec![TaskPort { number, name: Text::new(name), ..TaskPort::default() }],
+            ..model::MesosTask::default()
+        };
+        let service = if number == first { "web".to_owned() } else { format!("{name}-web") };
+
+        commands.push(instance(&format!("marathon:{id}"), |row| {
+            row.service = service.as_str().into();
+            row.port = number.into();
+            row.mesos = Some(Arc::new(Mesos::Task(Box::new(task))));
+            if !public.is_empty() {
+                let label = (Text::new("HAPROXY_0_PORT"), Text::new(public));
+                row.meta = Some([label].into_iter().collect());
+            }
+        }));
+    }
+    commands
+}
+
+#[test]
+fn a_pod_keeps_its_port_and_serves_it_from_both_versions_during_a_rollout() {
+    use crate::routes::{Memory, routes};
+
+    let rival = instance("rival", |row| {
+        row.service = "rival".into();
+        row.tags = ["HAPROXY_GROUP=external".into(), "HAPROXY_0_PORT=7000".into()].into();
+    });
+
+    for (old, new, expected) in [
+        ("app proxy:7000", "app envoy:7000", [101, 201]),
+        ("app:7000", "exporter app:7000", [100, 201]),
+        ("app:7000", "app envoy:7000", [100, 201]),
+        ("app envoy:7000", "app:7000", [101, 200]),
+        ("app:7000 admin:7001", "app:7001 admin:7000", [100, 201]),
+    ] {
+        let mut memory = Memory::default();
+        for (rows, expected) in [
+            (pod(old, 100), &expected[..1]),
+            ([vec![rival.clone()], pod(old, 100), pod(new, 200)].concat(), &expected[..]),
+            ([vec![rival.clone()], pod(new, 200)].concat(), &expected[1..]),
+        ] {
+            let routed = routes(&found(rows, &options()).apps, &options(), &memory);
+            memory.accept(&routed);
+
+            let public = routed.routes.iter().filter(|route| route.port == 7000);
+            let servers = public.flat_map(|route| &route.servers);
+            let ports: Vec<u16> = servers.map(|server| server.address.port()).collect();
+            assert_eq!(ports, expected, "from {old} to {new}: {:?}", routed.diagnostics);
+        }
+    }
+}

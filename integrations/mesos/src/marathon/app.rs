@@ -151,6 +151,11 @@ impl State {
 }
 
 impl Task {
+    /// Whether it was already running when this version of its app was made.
+    pub fn started_before(&self, version: &str) -> bool {
+        !self.started.is_empty() && sortable_time(&self.started) < sortable_time(version)
+    }
+
     /// The phase, for an app with this number of health checks.
     pub fn phase(&self, checks: usize) -> Phase {
         let is_alive = self.health.iter().all(|result| result.is_alive == Some(true));
@@ -280,8 +285,14 @@ fn add_readiness(app: &mut App, results: &[types::Readiness]) {
     let results: BTreeMap<&str, bool> =
         results.iter().map(|result| (result.task_id.as_str(), result.ready)).collect();
 
+    // A rollback can restore the version of a task that ran before the reverted deployment. Marathon does not check it again.
+    let present = sortable_time(&app.version);
+    let versions = app.tasks.iter().map(|task| sortable_time(&task.version));
+    let reverted = versions.filter(|version| *version > present).max().map(Text::new);
+
     for task in &mut app.tasks {
-        let is_new = sortable_time(&task.version) == sortable_time(&app.version);
+        let is_restored = reverted.as_ref().is_some_and(|version| task.started_before(version));
+        let is_new = sortable_time(&task.version) == present && !is_restored;
         task.readiness = match results.get(task.id.as_str()) {
             Some(true) => Readiness::Passed,
             Some(false) => Readiness::Failing,

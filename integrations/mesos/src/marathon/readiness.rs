@@ -8,7 +8,7 @@
 
 use super::app::{App, State, Task, VersionMatch};
 use super::types::sortable_time;
-use model::Text;
+use model::{Phase, Text};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -66,6 +66,8 @@ pub struct Rollout {
 struct Generation {
     tasks: usize,
     has_other_definition: bool,
+    /// Whether its deployment ended without having replaced any task.
+    has_replaced_nothing: bool,
 }
 
 impl Rollout {
@@ -78,6 +80,12 @@ impl Rollout {
             generation.has_other_definition = task.version_match == VersionMatch::Other;
         }
 
+        if !app.is_steady {
+            for (version, generation) in &mut running {
+                generation.has_replaced_nothing = has_replaced_nothing(app, version);
+            }
+        }
+
         Rollout {
             version: app.version.clone(),
             instances: app.instances,
@@ -86,6 +94,18 @@ impl Rollout {
             has_ready_task,
             was_just_read: since_last_read.is_some_and(|time| time <= ONE_POLL),
             running,
+        }
+    }
+
+    /// The readiness of a task that has a readiness check and is `listed` for the first time.
+    pub fn first_readiness(&self, listed: &Task, now: Instant) -> Readiness {
+        let generation = self.running.get(&listed.version);
+        let is_left_over = generation.is_some_and(|generation| generation.has_replaced_nothing);
+
+        if is_left_over && listed.readiness == Readiness::Unchecked {
+            Readiness::Abandoned(now)
+        } else {
+            listed.readiness
         }
     }
 
@@ -143,4 +163,23 @@ impl Rollout {
             !self.is_deploying && waited >= WITHHELD_ALONE
         }
     }
+}
+
+/// Whether the deployment of a version has ended, and the app still has a full set of healthy tasks from before it.
+///
+/// Marathon kills an old task for each new task that becomes ready, so no task of that version has become ready.
+fn has_replaced_nothing(app: &App, version: &Text) -> bool {
+    let is_reverted = sortable_time(version) > sortable_time(&app.version);
+    let is_stopped = !app.is_deploying && *version == app.version;
+    if !is_reverted && !is_stopped {
+        return false;
+    }
+
+    let predecessors = app.tasks.iter().filter(|task| {
+        task.version != *version
+            && task.started_before(version)
+            && (is_reverted || task.version_match == VersionMatch::Other)
+            && task.phase(app.definition.checks) == Phase::Running
+    });
+    predecessors.count() >= app.instances.max(1)
 }

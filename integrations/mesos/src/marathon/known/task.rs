@@ -54,6 +54,9 @@ impl KnownTask {
 
         let Some(previous) = previous else {
             task.health = health::merge(task.health, &[], definition.checks);
+            if definition.has_readiness {
+                task.readiness = app.rollout.first_readiness(&task, app.now);
+            }
             return KnownTask { task, definition, provenance, killed_at: None, listed: None };
         };
 

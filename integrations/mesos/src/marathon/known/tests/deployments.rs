@@ -53,3 +53,29 @@ fn a_task_without_ports_has_its_own_address_only_in_a_container_network() {
         assert_eq!(lines(&set), [format!("web a 10.0.0.1 {address}:0 Running")]);
     }
 }
+
+#[test]
+fn a_new_reader_infers_readiness_from_the_tasks_that_a_deployment_has_left() {
+    use Phase::{Running, Unhealthy};
+
+    for (case, version, deployments, instances, started, expected) in [
+        ("rolled back to a", "1", json!([{}]), 1, "2", [Running, Unhealthy]),
+        ("backdated rollback", "0", json!([{}]), 1, "2", [Running, Unhealthy]),
+        ("the rollback started a", "1", json!([{}]), 1, "5", [Unhealthy, Running]),
+        ("stopped", "3", json!([]), 1, "2", [Running, Unhealthy]),
+        ("b has replaced a task", "3", json!([]), 2, "2", [Running, Running]),
+    ] {
+        let tasks = json!([
+            {"id": "a", "host": "10.0.0.1", "version": "1", "startedAt": started, "ports": [1]},
+            {"id": "b", "host": "10.0.0.1", "version": "3", "startedAt": "4", "ports": [2]},
+        ]);
+        let app = json!({"readinessChecks": [{}], "deployments": deployments, "tasks": tasks,
+            "version": version, "versionInfo": {"lastConfigChangeAt": version}, "instances": instances});
+        let app = web(&[], app);
+
+        let mut known = known(&app);
+        assert_eq!(phases(&mut known), expected, "{case}");
+        read(&mut known, &app);
+        assert_eq!(phases(&mut known), expected, "{case}, read again");
+    }
+}

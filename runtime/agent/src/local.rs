@@ -97,6 +97,11 @@ impl LocalCheck {
         Spec::new(&self.check, self.definition.as_deref())
     }
 
+    /// Whether an operator has ordered maintenance with it. A user's check can have the same ID, but not this type.
+    pub fn is_maintenance(&self) -> bool {
+        self.definition.is_none() && self.check.kind == "maintenance"
+    }
+
     fn kind(&self) -> Kind {
         self.definition.as_deref().map_or(Kind::Passive, Kind::of)
     }
@@ -363,6 +368,8 @@ impl Local {
     }
 
     /// An existing check keeps its status and output. With a new definition, its TTL restarts.
+    ///
+    /// Maintenance wins over a user's check with the same ID, whichever comes first.
     fn put_check(
         &mut self,
         check: Check,
@@ -375,8 +382,17 @@ impl Local {
         let mut held =
             LocalCheck { token, ..self.new_check(check, instance.map(Arc::as_ref), defined) };
         if let Some(earlier) = self.checks.get(&id) {
-            held.check.status = earlier.check.status.clone();
-            held.check.output = earlier.check.output.clone();
+            if earlier.is_maintenance() && !held.is_maintenance() {
+                held = LocalCheck::clone(earlier);
+
+                // The same registration may have changed the name or the tags of the instance.
+                let instance = self.instances.get(&held.check.instance.fold());
+                set_service(&mut held.check, instance.map(Arc::as_ref));
+            } else if !held.is_maintenance() {
+                held.check.status = earlier.check.status.clone();
+                held.check.output = earlier.check.output.clone();
+            }
+
             let proves = matches!(held.kind(), Kind::Probe(_) | Kind::Alias);
             held.unproven = earlier.unproven && proves;
             held.expires = if matches!(held.kind(), Kind::Ttl(_)) { earlier.expires } else { None };

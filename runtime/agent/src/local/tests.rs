@@ -306,3 +306,18 @@ fn replacing_the_checks_of_a_service_ends_its_maintenance_mode_as_in_consul() {
     ];
     check(operations, &["_node_maintenance critical \"\" "]);
 }
+
+#[test]
+fn maintenance_wins_over_a_check_with_its_id_in_either_order() {
+    for (id, instance) in [("_node_maintenance", ""), ("_service_maintenance:web", "web")] {
+        let namesake = register("web", vec![Check { status: Status::Passing, ..ttl(id) }]);
+        let mut local = local(vec![namesake.clone()]);
+        assert_eq!(checks(&local), [format!("{id} passing \"\" web")]);
+
+        for operation in [maintenance(id, instance), namesake] {
+            local.apply(operation).unwrap();
+            assert!(local.apply(report(id, Status::Passing, "", 1)).is_err());
+            assert_eq!(checks(&local), [format!("{id} critical \"\" {instance}")]);
+        }
+    }
+}

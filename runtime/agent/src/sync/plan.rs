@@ -4,9 +4,12 @@
 //! as an agent or a source.
 
 use crate::local::{Local, LocalCheck};
+use catalog::assessment::CheckRole;
 use catalog::why::{LIVENESS, is_agent_down};
 use catalog::{CheckKey, Command, IfCached, InstanceKey, NodeKey, View};
-use model::{Check, CheckDefinition, Folded, Index, Instance, Owner, Tenant, Text, empty_tags};
+use model::{
+    Check, CheckDefinition, Folded, Index, Instance, Owner, Row, Tenant, Text, empty_tags,
+};
 use reconcile::{Conflict, Contested, Desired, DesiredNode, additions, reconcile};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -89,6 +92,12 @@ pub fn plan(view: &View, local: &Local, owner: &Owner, scope: &Scope) -> IfCache
     Ok(Plan { commands, conflicts: difference.conflicts, tags: planner.tags, failed_at })
 }
 
+/// Whether a check is a drain or maintenance that an operator has written to the catalog.
+fn is_operators_order(check: &Row<Check>) -> bool {
+    let orders = [CheckRole::Drain, CheckRole::Maintenance, CheckRole::NodeMaintenance];
+    check.owner == Owner::http() && orders.contains(&CheckRole::of(check))
+}
+
 struct Planner<'p> {
     view: &'p View,
     local: &'p Local,
@@ -150,6 +159,11 @@ impl Planner<'_> {
         for id in ids {
             let Some(held) = self.local.check(&id) else { continue };
             let row = self.view.check(&self.node.check(&held.check.id))?;
+            if row.is_some_and(|row| is_operators_order(row)) && !held.is_maintenance() {
+                // Writing the check would take over the row, and so put the instance back into use.
+                continue;
+            }
+
             let existing = row.filter(|row| row.owner == *self.owner).map(|row| &row.claim);
             desired.push(self.desired_check(held, existing, self.scope.checks.contains(&id)));
         }

@@ -611,3 +611,35 @@ fn a_node_that_is_registered_anew_compares_everything_also_during_a_pass() {
     syncer.surrounded(registered(9), now);
     assert!(next_full_pass(&mut syncer, now) >= minute);
 }
+
+#[test]
+fn a_check_with_the_id_of_an_operators_order_waits_until_the_order_ends() {
+    for (id, on) in
+        [("_drain:web", "web"), ("_service_maintenance:web", "web"), ("_node_maintenance", "")]
+    {
+        let order = Check {
+            node: "n1".into(),
+            id: id.into(),
+            instance: on.into(),
+            status: Status::Critical,
+            ..Check::default()
+        };
+        let instance = Instance { id: "web".into(), service: "web".into(), ..Instance::default() };
+        let checks = vec![Check { status: Status::Passing, ..order.clone() }];
+        let registration = Box::new(Registration { instance, checks, token: None });
+
+        let mut world = World::new();
+        let changed = world.change(Operation::Register(registration, ExistingChecks::Keep));
+        world.pass(&changed);
+
+        world.by_hand(Command::PutCheck(Box::new(order)));
+        for scope in [changed, everything()] {
+            world.pass(&scope);
+            assert_eq!(world.rows()[1], format!("http {id} critical "));
+        }
+
+        world.by_hand(Command::RemoveCheck("n1".into(), id.into()));
+        world.pass(&everything());
+        assert_eq!(world.rows()[1], format!("agent/n1 {id} passing "));
+    }
+}

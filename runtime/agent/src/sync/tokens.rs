@@ -119,6 +119,7 @@ impl<'t> Tokens<'t> {
         let mut in_use = Vec::new();
         for (secret, kind, id) in of_instances.chain(of_checks) {
             if seen.insert(secret.0.as_str()) {
+                // Servers find the service of a finding by this wording.
                 in_use.push(TokenInUse::new(Token::new(&secret.0), format!("the {kind} {id}")));
             }
         }

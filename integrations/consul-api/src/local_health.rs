@@ -5,10 +5,10 @@
 
 use super::types::{AgentService, LocalCheck};
 use super::{local_rows, permissions};
-use catalog::assessment::is_maintenance_for_consul;
+use catalog::assessment::{CheckRole, is_maintenance_for_consul};
 use http::header::{ACCEPT, HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
-use model::{Check, Instance, InstanceId, Status};
+use model::{Check, Instance, InstanceId, Owner, Status, Tenant};
 use rutter_http::answer::{Answer, Content, json};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -64,6 +64,12 @@ impl InstanceHealth {
         let registrar = &call.context.registrar;
         let mut checks = registrar.checks_of(&InstanceId::default());
         checks.extend(local_rows::checks_of(call, &instance.id));
+
+        for order in orders_in_catalog(call, &instance) {
+            checks.retain(|check| check.id.fold() != order.id.fold());
+            checks.push(order);
+        }
+
         let aggregate = Aggregate::of(&checks);
         InstanceHealth { instance, checks, aggregate }
     }
@@ -76,6 +82,23 @@ impl InstanceHealth {
             checks: Some(self.checks.iter().map(LocalCheck).collect()),
         }
     }
+}
+
+/// The drain and the maintenance of an instance that operators have written to the catalog and not to this agent.
+///
+/// It reads only cached rows, because a load balancer's probe must not wait for servers.
+fn orders_in_catalog(call: &Call, instance: &Instance) -> Vec<Check> {
+    let view = call.here().reader.view();
+    let node = local_rows::node(call);
+    let key = node.instance(&instance.id);
+
+    let maintenance = view.node_checks(&node).chain(view.instance_checks(&key)).filter(|row| {
+        row.owner == Owner::http()
+            && matches!(CheckRole::of(row), CheckRole::NodeMaintenance | CheckRole::Maintenance)
+    });
+    let drain = view.draining(Tenant::DEFAULT, instance);
+
+    maintenance.chain(drain).map(|row| row.claim.clone()).collect()
 }
 
 #[derive(Serialize)]

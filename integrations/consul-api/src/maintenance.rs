@@ -4,14 +4,16 @@
 //! Fabio and our own local health recognize it by its id. Source: Consul, recorded answers.
 
 use super::{local_rows, permissions};
-use catalog::Command;
 use catalog::assessment::{is_maintenance_for_consul, maintenance_check_id};
+use catalog::{Command, NodeKey};
 use gocompat::{number, quote};
-use model::{Check, CheckDetails, Owner, Status, Text};
+use model::{Check, CheckDetails, CheckId, Owner, Status, Tenant, Text};
 use rutter_core::{GuestId, RegisterError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
+
+const CHECK_TYPE: &str = "maintenance";
 
 /// `PUT /v1/agent/maintenance`: this node.
 pub async fn of_node(call: Call) -> Result<Answer, Problem> {
@@ -62,11 +64,11 @@ fn reason(call: &Call, what: &str) -> Text {
     }
 }
 
-/// Registers or removes the check. If it exists already, its reason is not changed.
+/// Registers or removes the check. Maintenance that is enabled already keeps its reason.
 async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem> {
     let node = call.context.identity.node_name.clone();
     let mut check = Check { node, status: Status::Critical, ..check };
-    check.kind = Text::new("maintenance");
+    check.kind = Text::new(CHECK_TYPE);
     if local_rows::of_source(call, &check.instance).is_some() {
         return set_in_catalog(call, enable, check).await;
     }
@@ -77,13 +79,14 @@ async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem>
 
     let registrar = &call.context.registrar;
     let is_elsewhere = !check.instance.is_empty() && registrar.instance(&check.instance).is_none();
-    let exists = match is_elsewhere {
-        true => registrar.guest(GuestId::Check(check.id.as_str())).await.is_some(),
-        false => registrar.check(&check.id).is_some(),
+    let existing = match is_elsewhere {
+        true => check_of_guest(call, &check.id).await,
+        false => registrar.check(&check.id),
     };
+    let is_enabled = existing.as_ref().is_some_and(is_maintenance);
 
-    match (enable, exists) {
-        (true, false) => {
+    match (enable, existing.is_some()) {
+        (true, _) if !is_enabled => {
             registrar.register_check(check, call.token_to_keep(), call.author()).await?;
         }
         (false, true) => match registrar.deregister_check(check.id, call.author()).await {
@@ -98,6 +101,21 @@ async fn set(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem>
         call.write(call.here(), &call.authorizer(), vec![removal], "").await?;
     }
     Ok(Answer::empty())
+}
+
+/// Tells maintenance from a user's check with the same id, which may pass at any time and must be replaced.
+fn is_maintenance(check: &Check) -> bool {
+    check.kind == CHECK_TYPE && check.status == Status::Critical
+}
+
+/// A check of an instance that another server hosts. It has default values until that server has written it to the catalog.
+async fn check_of_guest(call: &Call, id: &CheckId) -> Option<Check> {
+    let guest = call.context.registrar.guest(GuestId::Check(id.as_str())).await?;
+    let key = NodeKey::new(Tenant::DEFAULT, &guest.node).check(id);
+
+    let view = call.here().reader.view();
+    let row = view.check(&key).ok().flatten();
+    Some(row.map(|row| row.claim.clone()).unwrap_or_default())
 }
 
 /// The maintenance of this node and its instances that was begun in the catalog, for example on another node's web page.
@@ -115,9 +133,11 @@ pub fn begun_elsewhere(call: &Call) -> Vec<Check> {
 
 /// The same for the instance of a source. The check is not the source's, so it stays until the instance is removed.
 async fn set_in_catalog(call: &Call, enable: bool, check: Check) -> Result<Answer, Problem> {
-    let exists = local_rows::checks_of(call, &check.instance).iter().any(|it| it.id == check.id);
-    let command = match (enable, exists) {
-        (true, false) => Command::PutCheck(Box::new(check)),
+    let checks = local_rows::checks_of(call, &check.instance);
+    let existing = checks.iter().find(|it| it.id == check.id);
+
+    let command = match (enable, existing.is_some()) {
+        (true, _) if !existing.is_some_and(is_maintenance) => Command::PutCheck(Box::new(check)),
         (false, true) => Command::RemoveCheck(check.node, check.id),
         _ => return Ok(Answer::empty()),
     };

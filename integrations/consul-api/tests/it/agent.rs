@@ -299,3 +299,42 @@ async fn a_sidecar_is_registered_and_removed_with_its_service() {
                 this is managed by the agent\n\n";
     assert_eq!(reply.said(), (400, text));
 }
+
+#[tokio::test]
+async fn local_health_follows_drains_and_maintenance_in_the_catalog() {
+    let face = with_web().await;
+    let node = face.get("/v1/catalog/service/web").await.json()[0]["Node"].clone();
+
+    for (id, instance, word) in [
+        ("_drain:web", "web", "critical"),
+        ("_service_maintenance:web", "web", "maintenance"),
+        ("_node_maintenance", "", "maintenance"),
+    ] {
+        let check = json!({"CheckID": id, "Name": id, "ServiceID": instance, "Status": "critical"});
+        let order = json!({"Node": node, "SkipNodeUpdate": true, "Check": check});
+        face.must("/v1/catalog/register", &order.to_string()).await;
+        for by in ["id", "name"] {
+            let reply = face.get(&format!("/v1/agent/health/service/{by}/web?format=text")).await;
+            assert_eq!(reply.said(), (503, word), "{id}");
+        }
+
+        let removal = json!({"Node": node, "CheckID": id});
+        face.must("/v1/catalog/deregister", &removal.to_string()).await;
+        assert_eq!(face.get("/v1/agent/health/service/id/web").await.status, 200, "{id}");
+    }
+}
+
+#[tokio::test]
+async fn maintenance_replaces_a_check_with_its_id() {
+    for (path, id) in [
+        ("service/maintenance/web", "_service_maintenance:web"),
+        ("maintenance", "_node_maintenance"),
+    ] {
+        let face = with_web().await;
+        let check = json!({"Name": id, "ServiceID": "web", "TTL": "1h", "Status": "passing"});
+        face.must("/v1/agent/check/register", &check.to_string()).await;
+
+        face.must(&format!("/v1/agent/{path}?enable=true"), "").await;
+        assert_eq!(face.get("/v1/agent/checks").await.json()[id]["Type"], "maintenance");
+    }
+}

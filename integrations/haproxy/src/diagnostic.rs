@@ -75,7 +75,13 @@ impl From<Finding> for EdgeDiagnostic {
 
 impl From<EdgeDiagnostic> for Finding {
     fn from(diagnostic: EdgeDiagnostic) -> Finding {
-        diagnostic.finding
+        match diagnostic.about {
+            // The id of a Marathon app is a path. Any other id is the name of a service.
+            Some(About { app, .. }) if !app.starts_with('/') => {
+                diagnostic.finding.about_service(&app)
+            }
+            _ => diagnostic.finding,
+        }
     }
 }
 
@@ -101,5 +107,13 @@ mod tests {
 
         let only_text = EdgeDiagnostic::from(Finding::from(diagnostic));
         assert_eq!(only_text.message_for(&app), None);
+    }
+
+    #[test]
+    fn a_finding_about_a_service_has_it_as_its_subject() {
+        for (app, service) in [("web", "web"), ("/shop/web", "")] {
+            let diagnostic = EdgeDiagnostic::of_app(&Text::new(app), "cause", "wrong");
+            assert_eq!(Finding::from(diagnostic).subject.service, service);
+        }
     }
 }

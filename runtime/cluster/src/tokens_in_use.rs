@@ -4,7 +4,7 @@
 //! A server judges its own tokens and those of its agents, always against its present catalog. So a finding ends as
 //! soon as the token is replaced or restored.
 
-use catalog::View;
+use catalog::{NodeKey, View};
 use model::{Tenant, Timestamp};
 use rutter_core::{Finding, FindingKind, TokenInUse};
 use std::collections::BTreeMap;
@@ -53,7 +53,9 @@ pub(crate) fn finding(
     let Some(token) = stored.filter(|token| token.expires.is_none_or(|end| now < end)) else {
         let text =
             format!("the token that {node} uses for {purpose} does not exist or has expired");
-        return Some(FindingKind::TokenGone.about(node, text));
+        return Some(
+            FindingKind::TokenGone.about(node, text).about_service(service_of(view, node, purpose)),
+        );
     };
 
     let end = token.expires?;
@@ -68,7 +70,25 @@ pub(crate) fn finding(
         minutes => format!("{} h", minutes / 60),
     };
     let text = format!("the token that {node} uses for {purpose} expires in {left}");
-    Some(FindingKind::TokenExpires.about(node, text))
+    Some(FindingKind::TokenExpires.about(node, text).about_service(service_of(view, node, purpose)))
+}
+
+/// The service of the registration that a purpose names; empty if it names none.
+///
+/// Agents of all versions send a purpose only as text. If the registration has not reached the catalog, its ID stands in for
+/// the service, which it equals by default.
+fn service_of<'v>(view: &'v View, node: &str, purpose: &'v str) -> &'v str {
+    let node = NodeKey::new(Tenant::DEFAULT, &node.into());
+
+    if let Some(id) = purpose.strip_prefix("the service ") {
+        let row = view.instance(&node.instance(&id.into())).ok().flatten();
+        row.map_or(id, |row| row.service.as_str())
+    } else if let Some(id) = purpose.strip_prefix("the check ") {
+        let row = view.check(&node.check(&id.into())).ok().flatten();
+        row.map_or(id, |row| row.service.as_str())
+    } else {
+        ""
+    }
 }
 
 /// How long before its end a token with this lifetime is reported.
@@ -86,6 +106,13 @@ mod tests {
 
         for (lifetime, expected) in [(1, 1), (24, 6), (365 * 24, 7 * 24)] {
             assert_eq!(notice(hours(lifetime)), hours(expected), "{lifetime} h");
+        }
+    }
+
+    #[test]
+    fn only_the_token_of_a_registration_is_about_a_service() {
+        for (purpose, service) in [("the service web", "web"), ("the sink haproxy/edge", "")] {
+            assert_eq!(service_of(&View::default(), "n1", purpose), service);
         }
     }
 }

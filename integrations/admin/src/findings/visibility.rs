@@ -6,7 +6,7 @@ use super::name;
 use crate::silences::Silence;
 use catalog::Authorizer;
 use consul_api::autopilot::Server;
-use rutter_core::{Finding, sort_worst_first};
+use rutter_core::{Finding, FindingKind, sort_worst_first};
 
 const HIDDEN_NODE: &str = "at least one node that the token may not read";
 const HIDDEN_NAME: &str = "<hidden>";
@@ -34,6 +34,9 @@ impl Visibility<'_> {
             return Finding { severity, ..kind.finding(format!("{}: {HIDDEN_NODE}", kind.word())) };
         }
 
+        if !self.permissions.agent_read(&finding.subject.node) {
+            hide_configuration(&mut finding);
+        }
         finding.redact(
             |node| self.permissions.agent_read(node),
             |service| self.shows_service(service),
@@ -69,5 +72,39 @@ impl Visibility<'_> {
 
     fn shows_service(&self, service: &str) -> bool {
         service.is_empty() || self.permissions.service_read(service)
+    }
+}
+
+/// Replaces a detail that can quote a node's configuration. It needs `agent:read`, like the log that has the same text.
+fn hide_configuration(finding: &mut Finding) {
+    let summary = match finding.kind {
+        FindingKind::ReloadRejected => {
+            "the last reload was rejected, and the next start may fail too"
+        }
+        FindingKind::ConfigNotApplied => "a part of the configuration is not applied",
+        _ => return,
+    };
+
+    finding.detail = format!("{}: {summary}", finding.subject.node);
+    finding.remedy = Some("read the details with a token that has agent:read".to_owned());
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_details_that_can_quote_the_configuration_are_hidden() {
+        for (kind, is_shown) in [
+            (FindingKind::ReloadRejected, false),
+            (FindingKind::ConfigNotApplied, false),
+            (FindingKind::DiskLow, true),
+        ] {
+            let mut finding = kind.finding("payments").published_by("s1");
+            hide_configuration(&mut finding);
+
+            assert!(finding.detail.starts_with("s1: "), "{finding:?}");
+            assert_eq!(finding.detail.contains("payments"), is_shown, "{finding:?}");
+        }
     }
 }

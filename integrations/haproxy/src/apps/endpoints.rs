@@ -66,7 +66,10 @@ impl Host {
         let id = row.id.as_str().escape_debug();
         let node = row.node.as_str().escape_debug();
         let detail = format!("instance {id} on {node}: {why}");
-        Some(Finding::bad_input("instance cannot be reached", detail))
+        Some(
+            Finding::bad_input("instance cannot be reached", detail)
+                .about_service(row.service.as_str()),
+        )
     }
 }
 

@@ -102,8 +102,13 @@ impl Why {
                 let now = jiff::Timestamp::now();
                 let colours = Colours::of_stdout();
                 let url = client.url();
-                let text =
-                    explanation::Explanation { response: &found.body, colours, now, url: &url };
+                let text = explanation::Explanation {
+                    response: &found.body,
+                    colours,
+                    now,
+                    url: &url,
+                    has_token: client.has_token(),
+                };
                 // Not escaped again: it contains colour codes, and its texts are escaped already.
                 output::print_bytes(text.to_string().trim_end().as_bytes());
             }

@@ -222,6 +222,11 @@ impl Client {
         self.request(Method::PUT, path, query, body).await
     }
 
+    /// Whether requests carry a token.
+    pub fn has_token(&self) -> bool {
+        self.settings.token.as_ref().is_some_and(|token| !token.is_empty())
+    }
+
     /// Reports an unreachable agent or an unknown token, as Consul's commands do first. Needs no permission.
     pub async fn check_agent(&self) -> Result<(), CommandFailure> {
         match self.get("/v1/agent/self", &Query::new()).await {

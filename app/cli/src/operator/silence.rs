@@ -5,8 +5,10 @@ use crate::flags::ClientFlags;
 use crate::output::escaped;
 use crate::{local_time, output, status};
 use clap::Args;
-use client::{Client, Query};
+use client::{Client, ClientError, Query};
 use http::Method;
+
+const TOO_OLD: &str = "the agent runs an older version without silences; upgrade it, or name an upgraded agent with -http-addr";
 
 /// Silences findings that are intended.
 #[derive(Args)]
@@ -53,7 +55,7 @@ impl Silence {
         let response = client.request(method, &path, &self.query(), "").await;
         let has_changed: bool = response
             .and_then(|response| response.parse())
-            .map_err(|why| format!("Error changing the silence: {}", status::reason(why)))?;
+            .map_err(|why| format!("Error changing the silence: {}", reason(why)))?;
 
         if !has_changed {
             return Err("There is no such silence; `rutter operator silence` lists them"
@@ -74,12 +76,19 @@ impl Silence {
     }
 }
 
+/// Explains a failed request. An agent that has these routes never responds to them with 404.
+fn reason(error: ClientError) -> String {
+    match error {
+        ClientError::ErrorStatus { code: 404, .. } => TOO_OLD.to_owned(),
+        other => status::reason(other),
+    }
+}
+
 /// Prints what is silenced and what is not, so that a silence with a mistyped name is noticed at once.
 async fn list(client: &Client) -> Outcome {
     let response = client.get_typed::<api::Health>("/v1/rutter/health", &Query::new()).await;
-    let health = response
-        .map_err(|why| format!("Error listing the silences: {}", status::reason(why)))?
-        .body;
+    let health =
+        response.map_err(|why| format!("Error listing the silences: {}", reason(why)))?.body;
 
     let mut text = describe(&health.silences);
     if text.is_empty() {
@@ -138,4 +147,17 @@ fn heading(silence: &api::Silence) -> String {
 
 fn cause(finding: &api::HealthFinding) -> String {
     local_time::sentence(&escaped(finding.cause.as_ref().unwrap_or(&finding.text)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_unknown_route_means_an_older_agent() {
+        for (code, is_old) in [(404, true), (403, false)] {
+            let text = reason(ClientError::ErrorStatus { code, body: "no".to_owned() });
+            assert_eq!(text == TOO_OLD, is_old, "{text}");
+        }
+    }
 }

@@ -33,6 +33,8 @@ pub struct Explanation<'f> {
     pub now: jiff::Timestamp,
     /// The agent's URL, for the printed requests; empty if it was queried through a Unix socket.
     pub url: &'f str,
+    /// Whether the command was given a token, so that the printed requests need one too.
+    pub has_token: bool,
 }
 
 /// Writes which permission a token lacks, and the deciding rule if the response has it.
@@ -319,7 +321,10 @@ impl Explanation<'_> {
         let method = escaped(&request.method);
         let path = escaped(&request.path);
         let body = escaped_json(&body).replace('\'', r"'\''");
-        writeln!(f, "        curl -X {method} '{}{path}' -d '{body}'", self.url)
+
+        // People paste this output into tickets, so it names a variable instead of the secret.
+        let token = if self.has_token { r#" -H "X-Consul-Token: $CONSUL_HTTP_TOKEN""# } else { "" };
+        writeln!(f, "        curl -X {method} '{}{path}' -d '{body}'{token}", self.url)
     }
 
     fn gone(&self, f: &mut Formatter<'_>, gone: &Gone) -> fmt::Result {
@@ -402,8 +407,14 @@ mod tests {
         });
         let found = serde_json::from_value(found).unwrap();
         let now = "2026-01-01T00:03:00Z".parse().expect("a time");
-        let text =
-            Explanation { response: &found, colours: Colours(false), now, url: "" }.to_string();
+        let text = Explanation {
+            response: &found,
+            colours: Colours(false),
+            now,
+            url: "",
+            has_token: false,
+        }
+        .to_string();
         let expected = "service web with tag v1\n  did you mean webs?\n  \
             DNS   serves 1 of 2  web.service.consul. SRV\n\n\
             b on n2, 10.0.0.2:80\n  registered 3 minutes ago by anonymous through HTTP from \
@@ -412,8 +423,14 @@ mod tests {
             a on n1, 10.0.0.1:80, ports http 80, metrics 90, tags v1\n  registered at index 7; details are no longer stored (history \
             reaches from index 8 to 9); owner: http\n  held: for now\n  DNS   served\n";
         assert_eq!(text, expected);
-        let coloured =
-            Explanation { response: &found, colours: Colours(true), now, url: "" }.to_string();
+        let coloured = Explanation {
+            response: &found,
+            colours: Colours(true),
+            now,
+            url: "",
+            has_token: false,
+        }
+        .to_string();
         assert!(coloured.contains("\u{1b}[32ma on n1\u{1b}[0m"), "{coloured:?}");
     }
 
@@ -442,7 +459,9 @@ mod tests {
         let found = serde_json::from_value(found).unwrap();
         let now = jiff::Timestamp::UNIX_EPOCH;
         let url = "http://localhost:8500";
-        let text = Explanation { response: &found, colours: Colours(false), now, url }.to_string();
+        let text =
+            Explanation { response: &found, colours: Colours(false), now, url, has_token: true }
+                .to_string();
         assert!(
             !text.contains(|character: char| character.is_control() && character != '\n'),
             "{text:?}"
@@ -451,6 +470,7 @@ mod tests {
         assert!(text.contains("output: e\\x1b[2J\\u009b1m\n"), "{text}");
         let request = r#"curl -X PUT 'http://localhost:8500/v1/x' -d '{"ID":"it'\''s\u009b"}'"#;
         assert!(text.contains(request) && !text.contains("agent/x"), "{text}");
+        assert!(text.contains(r#"' -H "X-Consul-Token: $CONSUL_HTTP_TOKEN""#), "{text}");
     }
 
     #[test]
@@ -468,8 +488,14 @@ mod tests {
             });
             let found = serde_json::from_value(found).unwrap();
             let now = jiff::Timestamp::UNIX_EPOCH;
-            let text =
-                Explanation { response: &found, colours: Colours(false), now, url: "" }.to_string();
+            let text = Explanation {
+                response: &found,
+                colours: Colours(false),
+                now,
+                url: "",
+                has_token: false,
+            }
+            .to_string();
             let notes: String = text
                 .lines()
                 .filter(|line| line.starts_with('…'))

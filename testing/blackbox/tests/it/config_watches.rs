@@ -187,5 +187,8 @@ fn an_invalid_watch_fails_validation_but_not_the_start() -> Result<()> {
     let server = launch.start()?;
     server.process.wait_for_output(&["a watch is not run", diagnostic])?;
     last_has(&launch, "seen", "Address")?;
-    Cli::of(server.http).output(&["reload"]).map(drop)
+
+    let ran = Cli::of(server.http).run(&["reload"])?;
+    ensure!(ran.code == 0 && ran.err.contains(diagnostic), "{ran:?}");
+    Ok(())
 }

@@ -42,7 +42,8 @@ fn a_key_without_effect_is_named_at_the_start_at_a_reload_and_by_validate() -> R
     let warning = "agent.hcl:1: audit.enable is unknown";
     std::fs::write(&file, r#"data_dir = "data" bind_addr = "127.0.0.1" audit { enable = true }"#)?;
     let cli = Caller::new(&server, "").cli();
-    cli.output(&["reload"])?;
+    let ran = cli.run(&["reload"])?;
+    ensure!(ran.code == 0 && ran.err.contains(warning), "{ran:?}");
     server.process.wait_for_output(&[warning])?;
 
     let ran = cli.run(&["validate", &file])?;

@@ -198,7 +198,7 @@ impl Judge {
                     || trouble
                         .source_restarts
                         .iter()
-                        .any(|restart| (at..at + EVENT_DELAY).contains(restart))
+                        .any(|restart| (at..at + READ_DELAY).contains(restart))
                     || memory_losses.iter().any(|loss| (at..*now).contains(loss))
             });
             lacks_event
@@ -222,10 +222,10 @@ impl Judge {
             });
         }
 
-        let has_successor = self
-            .lives
-            .iter()
-            .any(|other| other.is_served(route, moment) && other.is_tolerated(route, moment));
+        let has_successor = self.lives.iter().any(|other| {
+            other.is_served(route, moment)
+                && other.during(&(moment.now..moment.now + LEAD)).any(|period| period.task.serves)
+        });
         !has_successor
             && life.is_tolerated(route, &Moment { slack: moment.slack + HANDOVER, ..*moment })
     }

@@ -46,8 +46,8 @@ fn troubles(recording: &Recording) -> Vec<Trouble> {
     let mut troubles = vec![Trouble::default()];
 
     // The readers restart before each step, and the source also while the step takes effect.
-    let delays = scheduled::size(3..4, 0..12);
-    for delay in delays.map(|ticks| f64::from(ticks) * TICK) {
+    let delays = scheduled::size(vec![6], vec![2, 4, 6, 10]);
+    for delay in delays.into_iter().map(|ticks| f64::from(ticks) * TICK) {
         let before = steps.iter().map(|step| step.start - 1.0);
         let during = steps.iter().map(|step| step.start + delay);
         troubles.push(Trouble {

@@ -17,6 +17,9 @@ use tokio::time::Instant;
 /// The longest time between the arrival of two events that Marathon has sent together.
 const TOGETHER: Duration = Duration::from_secs(2);
 
+/// If the stream was opened between two such events, the second arrives within this time.
+const OPENING: Duration = Duration::from_millis(50);
+
 /// How long the events about an instance are remembered.
 const MEMORY: Duration = Duration::from_secs(60);
 
@@ -78,7 +81,7 @@ impl Announcements {
 
     /// Notes an `instance_changed_event`. Returns whether it announces a kill; in doubt it does not.
     pub fn note_condition(&mut self, instance: &str, condition: Condition, now: Instant) -> bool {
-        let may_have_missed_cause = self.opened_at.is_some_and(|at| now - at <= TOGETHER);
+        let may_have_missed_cause = self.opened_at.is_some_and(|at| now - at <= OPENING);
         let heard = self.heard(instance, now);
         let previous = heard.condition.replace(condition);
         let cause = heard.status.take().filter(|status| now - status.at <= TOGETHER);

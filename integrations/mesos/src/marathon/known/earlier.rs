@@ -124,6 +124,8 @@ impl Resumed {
             health,
             is_reported_unhealthy: is_unhealthy && self.check("phase").is_some(),
             readiness: match self.check("readiness").map(|check| check.output.as_str()) {
+                // The row gets that check only when the task has started.
+                None if self.row.phase == Phase::Staging => Readiness::Unread,
                 None => Readiness::Unchecked,
                 Some(UNREAD) => Readiness::Unread,
                 Some(ABANDONED) => Readiness::Abandoned(now),

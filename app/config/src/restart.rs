@@ -50,7 +50,7 @@ mod tests {
     #[track_caller]
     fn check(before: &str, after: &str, expected: &[&str]) {
         let [before, after] = [before, after].map(|text| {
-            let fragments = vec![text.to_owned()];
+            let fragments = vec!["acl { enabled = true }".to_owned(), text.to_owned()];
             Inputs { fragments, dev: true, ..Inputs::default() }.load().expect(text).typed
         });
 

@@ -109,7 +109,8 @@ fn a_task_that_two_sources_list_ages_only_when_both_are_known_to_be_stale() {
     let ageing = corrections(&healthy, Stale, Some(Stale));
     assert!(matches!(ageing[..], [Command::PutCheck(_)]), "{ageing:?}");
 
-    let aged = apply(&healthy, [(Index(3), Entry::new(Timestamp(2_000), ageing))]).view;
+    let of_leader = Entry { owner: Owner::leader(), ..Entry::new(Timestamp(2_000), ageing) };
+    let aged = apply(&healthy, [(Index(3), of_leader)]).view;
     let revival = [Command::RemoveCheck("n1".into(), "marathon:web.1:stale".into())];
     assert_eq!(corrections(&aged, Stale, Some(Stale)), []);
     assert_eq!(corrections(&aged, Stale, None), [], "a new leader revives nothing");

@@ -316,7 +316,7 @@ fn the_zone_of_a_client_is_preferred_after_a_reload_and_other_datacenters_are_fo
         launch.dir().join("dns.hcl"),
         r#"locality { zone = "a" } dns_config { prefer = "availability_zone" prefer_min_instances = 1 }"#,
     )?;
-    Cli::of(server.http).output(&["reload"])?;
+    server.client().put_ok("/v1/agent/reload", "")?;
     gets(&mut stream, "web: 10.0.0.2:80 10.0.0.1:80/1")?;
     set_check(&server, "web-2", "critical", "")?;
     gets(&mut stream, "web: 10.0.0.1:80")?;

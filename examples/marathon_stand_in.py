@@ -54,7 +54,9 @@ http {{
 
 
 def timestamp() -> str:
-    return datetime.now(timezone.utc).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+    # The alias `datetime.UTC` would need Python 3.11.
+    now = datetime.now(timezone.utc)  # noqa: UP017
+    return now.isoformat(timespec="milliseconds").replace("+00:00", "Z")
 
 
 @dataclass

@@ -148,7 +148,7 @@ fn read_as_marathon_lb(task: &mut types::Task) {
 impl Reading {
     /// Why no app can be read, if there are any.
     pub fn total_failure(&self) -> Option<&Finding> {
-        self.diagnostics.first().filter(|_| self.outlines.is_empty())
+        if self.outlines.is_empty() { self.diagnostics.first() } else { None }
     }
 
     /// The hosts at whose addresses tasks may be reached.
@@ -275,11 +275,11 @@ impl Memory {
             tasks.retain(|task| self.may_have_been_ready(task));
         }
 
-        let mapped = app.definition.ports.iter().filter(|_| app.is_bridged);
+        let mapped = if app.is_bridged { &app.definition.ports[..] } else { &[] };
         BalancedApp {
             app: app.definition.app.clone().unwrap_or_default(),
             settings: app.settings,
-            mapped_ports: mapped.map(|port| port.container_port).collect(),
+            mapped_ports: mapped.iter().map(|port| port.container_port).collect(),
             tasks: tasks.into_iter().map(|known| task(known, &app.definition, hosts)).collect(),
         }
     }

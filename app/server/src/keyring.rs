@@ -19,6 +19,12 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 use tracing::warn;
 
+/// Whether a start would take the keys from the data directory instead of the configuration.
+pub fn is_stored(config: &Config) -> bool {
+    let has_file = config.data.as_ref().is_some_and(|data| data.join(KEYRING_FILE).exists());
+    config.members.keyring_file && has_file
+}
+
 /// The keys to use; none if messages are not encrypted.
 pub fn load(config: &Config) -> anyhow::Result<Keys> {
     let configured = config.members.key.clone();

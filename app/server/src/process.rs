@@ -267,6 +267,14 @@ impl Process {
     fn report_unapplied(&self, loaded: &Loaded) -> Vec<String> {
         let mut keys = config::keys_needing_restart(&self.started_with, &loaded.typed);
         keys.extend(self.extensions.changed_ports(&loaded.own.setup(&loaded.config)));
+
+        // Operators change `encrypt` after a rotation, for new nodes. A restart would use the stored keyring again.
+        let ignores_gossip_key =
+            keys.iter().any(|key| key == "encrypt") && crate::keyring::is_stored(&loaded.config);
+        if ignores_gossip_key {
+            keys.retain(|key| key != "encrypt");
+        }
+
         for key in &keys {
             warn!(key, "configuration changed, and this key needs a restart");
         }
@@ -279,6 +287,10 @@ impl Process {
         }));
 
         let mut warnings = Vec::from_iter(restart);
+        if ignores_gossip_key {
+            let text = "encrypt has changed, but this node uses its stored keyring; `rutter keyring` changes that";
+            warnings.push(text.to_owned());
+        }
         warnings.extend(lock(&self.tokens).overridden());
         warnings.extend(loaded.own.watches.diagnostics());
         warnings.extend(

@@ -157,3 +157,16 @@ fn reload_prints_what_it_could_not_apply_until_that_is_undone() -> Result<()> {
     std::fs::write(&file, "{}")?;
     cli.prints(&["reload"], "Configuration reload triggered\n")
 }
+
+#[test]
+fn a_changed_gossip_key_needs_no_restart_of_a_node_with_a_keyring() -> Result<()> {
+    let launch = Launch::durable().config(&json!({"encrypt": "MDEyMzQ1Njc4OWFiY2RlZg=="}));
+    let server = launch.start()?;
+
+    let changed = json!({"encrypt": "ZmVkY2JhOTg3NjU0MzIxMA=="});
+    std::fs::write(launch.dir().join("config.json"), changed.to_string())?;
+    let ran = Cli::of(server.http).run(&["reload"])?;
+
+    ensure!(ran.code == 0 && !ran.err.contains("restart"), "{ran:?}");
+    contains(&ran.err, &["encrypt has changed", "rutter keyring"])
+}

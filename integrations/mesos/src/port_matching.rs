@@ -101,7 +101,8 @@ mod tests {
             ("shared service port", ":53 :53", ":81 :53 :53", &[Some(1), Some(2)]),
             ("first port", "http:80", "", &[None]),
         ] {
-            let (wanted, own) = (ports(wanted), ports(own));
+            let wanted = ports(wanted);
+            let own = ports(own);
             let found = (0..wanted.len()).map(|index| matching_port(&wanted, &own, index));
 
             assert_eq!(found.collect::<Vec<_>>(), expected, "{change}");

@@ -200,17 +200,30 @@ mod tests {
         AwsError::new("ListTasks", FailureKind::Service(status, String::new()), "")
     }
 
+    /// Lets a hundred calls fail, and returns how many of them the quota allows to retry.
+    fn retries_in_an_outage(quota: &Quota) -> usize {
+        let mut retried = 0;
+
+        for _ in 0..100 {
+            let back_off = Retries::new(DEFAULT_ATTEMPTS, quota).after(&error(503));
+            if back_off.is_some() {
+                retried += 1;
+            }
+        }
+
+        retried
+    }
+
     #[test]
     #[ignore = "full tier: the AWS SDK"]
     fn retries_stop_in_an_outage_and_return_with_successes() {
         let quota = Quota::default();
-        let is_retried = || Retries::new(DEFAULT_ATTEMPTS, &quota).after(&error(503)).is_some();
-        assert_eq!((0..100).filter(|_| is_retried()).count(), 35);
+        assert_eq!(retries_in_an_outage(&quota), 35);
 
         for _ in 0..20 {
             Retries::new(DEFAULT_ATTEMPTS, &quota).succeeded();
         }
-        assert_eq!((0..100).filter(|_| is_retried()).count(), 2);
+        assert_eq!(retries_in_an_outage(&quota), 2);
     }
 
     #[tokio::test(start_paused = true)]

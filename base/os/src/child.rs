@@ -8,7 +8,7 @@
 mod guard;
 mod wait;
 
-pub use guard::{Message, NOTIFY_SOCKET, WORD, run};
+pub use guard::{Message, NOTIFY_SOCKET, WORD, children_of, run};
 pub use wait::{kill_group, wait_until};
 
 use nix::sys::signal::{Signal, killpg};

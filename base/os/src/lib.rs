@@ -10,10 +10,10 @@ mod cpu;
 pub mod disk;
 pub mod files;
 mod memory;
-pub mod orphans;
 mod program_pages;
 mod secret_command;
 pub mod users;
+pub mod wrapped;
 
 pub use cpu::thread_cpu_time;
 pub use memory::{Allocator, trim_memory};

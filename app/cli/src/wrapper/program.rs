@@ -30,6 +30,7 @@ pub struct Program {
     signals: Signals,
     /// The signals that the program got from us. It is no surprise if one of them ends it.
     passed_on: BTreeSet<Signal>,
+    _lifeline: os::wrapped::Lifeline,
 }
 
 #[derive(Clone, Copy)]
@@ -64,7 +65,8 @@ impl Signals {
 
 impl Program {
     pub fn start(mut command: Command, signals: Signals) -> Result<Program, CommandFailure> {
-        os::orphans::end_with_this_thread(&mut command);
+        let lifeline = os::wrapped::Lifeline::attach(&mut command, SIGTERM.into())
+            .map_err(|error| format!("Cannot create a pipe: {error}"))?;
 
         // A supervisor may signal our whole group, which would stop the program before it is drained. But on a terminal
         // the program must stay in the group, or it could not read from there.
@@ -79,7 +81,7 @@ impl Program {
         })?;
 
         let pid = Pid::from_raw(child.id().cast_signed());
-        Ok(Program { pid, signals, passed_on: BTreeSet::new() })
+        Ok(Program { pid, signals, passed_on: BTreeSet::new(), _lifeline: lifeline })
     }
 
     /// Passes on the signals that do not ask for a stop, until something else happens. Nothing is lost if it is dropped.

@@ -156,7 +156,8 @@ fn end_children() {
     }
 }
 
-fn children_of(parent: Pid) -> impl Iterator<Item = Pid> {
+/// The children of a process, as `/proc` numbers them. There are none if it is not mounted.
+pub fn children_of(parent: Pid) -> impl Iterator<Item = Pid> {
     let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
     let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
     ids.filter(move |id: &i32| {

@@ -38,6 +38,9 @@ pub struct ClusterStatus {
     pub silenced: usize,
     /// The parts that are missing, incomplete or possibly stale. Do not take them for healthy.
     pub unseen: Vec<Unseen>,
+    /// Absent if the agent serves no DNS, or if the token may not read the agent's name.
+    #[serde(rename = "DNS", skip_serializing_if = "Option::is_none")]
+    pub dns: Option<DnsSummary>,
 }
 
 impl ClusterStatus {
@@ -51,6 +54,19 @@ impl ClusterStatus {
         let is_service_down = self.services.as_ref().is_some_and(|services| services.down > 0);
         !self.findings.is_empty() || self.leader.is_none() || is_service_down
     }
+}
+
+/// What a resolver on the agent's machine needs in order to forward queries to the agent.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct DnsSummary {
+    /// The IP address and port of DNS.
+    pub address: String,
+    /// Up to 250 zones that such a resolver sees, without reverse zones. The first is the agent's domain.
+    pub zones: Vec<String>,
+    /// The number of further zones.
+    pub omitted_zones: usize,
 }
 
 /// The leader of the servers.

@@ -7,7 +7,7 @@ use crate::{Absence, BoxFuture, EntryPoints};
 use catalog::why::{Causes, Preference};
 use catalog::{InstanceKey, Offer, View};
 use model::{InstanceId, NodeName};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -31,6 +31,16 @@ pub trait Names: Send + Sync {
     /// Whether DNS is on port 53, where programs use it as their name server, and refuses the names outside its zones.
     fn refuses_names_on_port_53(&self) -> bool {
         false
+    }
+
+    /// The address at which a resolver on this machine reaches DNS; `None` if DNS has no socket.
+    fn local_address(&self) -> Option<SocketAddr> {
+        None
+    }
+
+    /// The zones that a client sees, in lower case and without the final dot. The first is the agent's domain.
+    fn zones_for(&self, _client: IpAddr) -> Vec<String> {
+        Vec::new()
     }
 
     /// The full domain name of a service, optionally with a tag; `None` if it has no valid domain name.

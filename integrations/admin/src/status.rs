@@ -9,8 +9,8 @@ mod services;
 use crate::findings::{self, Viewer};
 use crate::health;
 use api::{
-    ClusterStatus, Health, LastBackup, Liveness, MemberRole, MemberSummary, StatusLeader,
-    StatusMember, StatusPart, UnseenReason,
+    ClusterStatus, DnsSummary, Health, LastBackup, Liveness, MemberRole, MemberSummary,
+    StatusLeader, StatusMember, StatusPart, UnseenReason,
 };
 use catalog::Authorizer;
 use catalog::acl::{Access, Resource};
@@ -24,6 +24,9 @@ use rutter_http::problem::{Problem, Unverified};
 
 const LACKS_OPERATOR_READ: &str = "the token lacks operator:read";
 const BLOCKED: &str = "http_config.block_endpoints hides them at this agent";
+
+/// The most zones that the summary lists. systemd-resolved accepts 256 domains for an interface.
+const MAX_ZONES: usize = 250;
 
 /// Returns the summary; 200 whatever the state of the cluster is.
 pub async fn status(mut call: Call) -> Result<Answer, Problem> {
@@ -48,6 +51,7 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     let own = call.context.identity.node_name.as_str();
     if permissions.agent_read(own) || may_name(&permissions, own, call.context.identity.server) {
         status.node = Some(own.to_owned());
+        status.dns = dns(&call);
     }
 
     status.leader = leader(&call, &permissions);
@@ -57,6 +61,17 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     add_backup(&mut status, &call, &permissions, &members);
 
     Ok(Answer::json(&status))
+}
+
+fn dns(call: &Call) -> Option<DnsSummary> {
+    let names = call.names()?;
+    let address = names.local_address()?;
+
+    let mut zones = names.zones_for(address.ip());
+    let omitted_zones = zones.len().saturating_sub(MAX_ZONES);
+    zones.truncate(MAX_ZONES);
+
+    Some(DnsSummary { address: address.to_string(), zones, omitted_zones })
 }
 
 fn unconfirmed(mut status: ClusterStatus) -> Answer {

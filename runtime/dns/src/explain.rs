@@ -26,6 +26,7 @@ use rutter_core::{
 };
 use std::borrow::Cow;
 use std::cell::LazyCell;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
 impl Names for Live {
@@ -51,6 +52,25 @@ impl Names for Live {
     fn refuses_names_on_port_53(&self) -> bool {
         let is_on_port_53 = self.own.iter().any(|address| address.port() == 53);
         is_on_port_53 && !self.settings.load().routes.has_recursors_for_all()
+    }
+
+    fn local_address(&self) -> Option<SocketAddr> {
+        let addresses = self.own.iter().map(|address| match address.ip() {
+            IpAddr::V4(Ipv4Addr::UNSPECIFIED) => (Ipv4Addr::LOCALHOST, address.port()).into(),
+            IpAddr::V6(Ipv6Addr::UNSPECIFIED) => (Ipv6Addr::LOCALHOST, address.port()).into(),
+            _ => *address,
+        });
+
+        // Loopback comes first, because it works whatever happens to the network.
+        addresses.min_by_key(|address: &SocketAddr| !address.ip().is_loopback())
+    }
+
+    fn zones_for(&self, client: IpAddr) -> Vec<String> {
+        let domain = self.settings.load().domain.domain().into_owned();
+
+        let mut zones = self.table.load().zones.names_for(&Viewer::Client(Some(client)));
+        zones.sort_by_key(|zone| *zone != domain);
+        zones
     }
 
     fn of_service(&self, service: &str, tag: Option<&str>) -> Option<String> {

@@ -10,6 +10,7 @@ use crate::naming::{Lookup, ResponseRules, Scheme};
 use dnswire::{MAX_NAME, Name};
 use hosted::HostedZones;
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
@@ -323,6 +324,20 @@ impl Zones {
     /// Whether an address is in a network of any private zone.
     pub fn is_in_a_network(&self, address: IpAddr) -> bool {
         self.hosted.is_in_a_network(address)
+    }
+
+    /// The names of the configured zones, and then the names of the hosted zones that a client sees.
+    pub fn names_for(&self, viewer: &Viewer) -> Vec<String> {
+        let visible = self.hosted.apexes().filter(|apex| {
+            Name::parse(&apex.wire).is_ok_and(|name| {
+                matches!(self.find(&name), ZoneMatch::Foreign)
+                    && matches!(self.hosted.find(&name, viewer), ZoneMatch::Inside(_, 0))
+            })
+        });
+        let hosted: BTreeSet<_> = visible.map(Apex::domain).collect();
+
+        let configured = self.all.iter().map(|zone| zone.apex.domain());
+        configured.chain(hosted).map(Cow::into_owned).collect()
     }
 
     /// The names of the hosted zones that are never served, because they are in a configured or a reverse zone.

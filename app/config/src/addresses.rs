@@ -48,7 +48,7 @@ pub(super) fn addresses(raw: &Raw) -> anyhow::Result<Addresses> {
     ];
     let advertise = match lan.into_iter().flatten().next() {
         Some(given) => given,
-        None if bind.is_unspecified() => net::host::address(bind, has_peers(raw))?,
+        None if bind.is_unspecified() => crate::own_address::choose(raw, bind)?,
         None => bind,
     };
     let wan_address = wan.into_iter().flatten().next().unwrap_or(advertise);
@@ -65,12 +65,6 @@ pub(super) fn addresses(raw: &Raw) -> anyhow::Result<Addresses> {
         }
     }
     Ok(Addresses { bind, advertise, tagged })
-}
-
-/// Whether the node is of no use without other members.
-fn has_peers(raw: &Raw) -> bool {
-    let founds_alone = raw.bootstrap == Some(true) || raw.bootstrap_expect == Some(1);
-    !founds_alone || raw.retry_join.iter().chain(&raw.retry_join_wan).any(|it| !it.is_empty())
 }
 
 /// The addresses on which HTTP and DNS are served.

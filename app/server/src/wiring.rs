@@ -134,6 +134,7 @@ async fn run_until_stopped(
     let added = process.extensions.bind(&config.tls.dialects)?;
     config.node_id = identity::node_id(&config)?;
     config.node.id = Some(config.node_id);
+    identity::remember_address(&config);
     process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
     process.load_tokens(&mut config)?;
 

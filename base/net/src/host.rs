@@ -1,10 +1,16 @@
 //! The name and addresses of this host.
 
+mod advertised;
+mod ranges;
+mod routes;
+
+pub use advertised::Node;
+
+use advertised::Interface;
 use nix::ifaddrs::InterfaceAddress;
 use nix::net::if_::InterfaceFlags;
-use std::collections::BTreeSet;
 use std::io;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 /// The host's name.
 pub fn name() -> io::Result<String> {
@@ -29,145 +35,51 @@ pub fn interface_address(name: &str) -> io::Result<Option<Ipv4Addr>> {
     Ok(named.find_map(|interface| interface.address?.as_sockaddr_in().map(|four| four.ip())))
 }
 
-/// The address to advertise if none is configured, for a node that binds `any`: `0.0.0.0` or `::`.
+/// The address that a node advertises if none is configured.
 ///
-/// Several candidates are an error, because the choice between them would be a guess. Without any, it is the loopback
-/// address, so that a single machine works without configuration; gossip does not send that to other machines.
-/// `has_peers` is whether the node is configured to have other members.
-pub fn address(any: IpAddr, has_peers: bool) -> io::Result<IpAddr> {
-    let is_active = |interface: &InterfaceAddress| {
-        interface.flags.contains(InterfaceFlags::IFF_UP)
-            && !interface.flags.contains(InterfaceFlags::IFF_LOOPBACK)
-    };
-    let active =
-        nix::ifaddrs::getifaddrs()?.filter(is_active).filter_map(ip_of).collect::<Vec<_>>();
-    choose(&active, &addresses()?, any, has_peers).map_err(|kind| {
-        let text = format!(
-            "Multiple {kind} addresses found. Please configure one with 'bind' and/or 'advertise'."
-        );
-        io::Error::new(io::ErrorKind::AddrNotAvailable, text)
-    })
+/// `peers` lists the nodes that it joins, and is only called if there is a choice to make. In that case this function
+/// may block for a few seconds, to find out from which address a peer answers.
+pub fn address(node: &Node, peers: &dyn Fn() -> Vec<SocketAddr>) -> io::Result<IpAddr> {
+    let chosen = advertised::choose(&interfaces()?, node, peers, &routes::Kernel);
+
+    chosen.map_err(|error| io::Error::new(io::ErrorKind::AddrNotAvailable, error))
 }
 
-/// Takes the first kind of address that the host has. The error names the kind of which it has several.
+/// The address for a node that has never run: the source of the route to `servers`, which is empty for a first server.
 ///
-/// Consul takes the only private IPv4 address or, for `::`, the only public IPv6 one, and otherwise does not start.
-/// Source: Consul, `ipaddr/detect.go`.
-fn choose(
-    active: &[IpAddr],
-    all: &[IpAddr],
-    any: IpAddr,
-    has_peers: bool,
-) -> Result<IpAddr, &'static str> {
-    let of = |list: &[IpAddr], kind| -> BTreeSet<IpAddr> {
-        list.iter().copied().filter(|ip| Kind::of(*ip) == Some(kind)).collect()
-    };
-    let six = |kind| if any.is_ipv6() { of(active, kind) } else { BTreeSet::new() };
-    let public_six = six(Kind::PublicV6);
-    if let (Some(only), 1) = (public_six.first(), public_six.len()) {
-        return Ok(*only);
-    }
-    let private = [
-        (active, Kind::Private),
-        (active, Kind::Shared),
-        (all, Kind::Private),
-        (active, Kind::Special),
-    ];
-    let private =
-        private.map(|(list, kind)| (of(list, kind), "private IPv4", kind == Kind::Private));
+/// On a host without a network it is the loopback address.
+pub fn address_for_new_node(servers: &[SocketAddr]) -> io::Result<IpAddr> {
+    let chosen = advertised::choose_for_new_node(&interfaces()?, servers, &routes::Kernel);
 
-    let mut candidates = Vec::from(private);
-    if has_peers {
-        candidates.extend([
-            (public_six, "public IPv6", true),
-            (six(Kind::PrivateV6), "private IPv6", true),
-            (of(active, Kind::Public), "public IPv4", true),
-        ]);
-    }
+    chosen.map_err(|error| io::Error::new(io::ErrorKind::AddrNotAvailable, error))
+}
 
-    for (found, name, is_strict) in candidates {
-        match found.first() {
-            Some(only) if found.len() == 1 => return Ok(*only),
-            Some(_) if has_peers || is_strict => return Err(name),
-            _ => {}
+/// Whether a node should return to this address after a restart. A host has the other addresses even before its network
+/// is up, so they may have been chosen only for lack of a better one.
+pub fn is_worth_keeping(ip: IpAddr) -> bool {
+    let interfaces = interfaces().unwrap_or_default();
+
+    interfaces.iter().any(|interface| interface.address == ip && interface.leads_to_other_hosts())
+}
+
+fn interfaces() -> io::Result<Vec<Interface>> {
+    let mut interfaces = Vec::new();
+
+    for listed in nix::ifaddrs::getifaddrs()? {
+        let name = listed.interface_name.clone();
+        let is_active = listed.flags.contains(InterfaceFlags::IFF_UP)
+            && !listed.flags.contains(InterfaceFlags::IFF_LOOPBACK);
+
+        if let Some(address) = ip_of(listed) {
+            interfaces.push(Interface { name, address, is_active });
         }
     }
-    Ok(Ipv4Addr::LOCALHOST.into())
-}
 
-/// The kinds of addresses that can be advertised.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Kind {
-    /// RFC 1918.
-    Private,
-    /// RFC 6598, as in many networks of containers.
-    Shared,
-    /// The other ranges that Consul counts as private.
-    Special,
-    Public,
-    PrivateV6,
-    PublicV6,
-}
-
-impl Kind {
-    fn of(ip: IpAddr) -> Option<Kind> {
-        Some(match ip {
-            _ if ip.is_loopback() || ip.is_multicast() => return None,
-            IpAddr::V4(ip) if ip.is_private() => Kind::Private,
-            IpAddr::V4(ip) => match ip.octets() {
-                [100, 64..128, ..] => Kind::Shared,
-                [169, 254, ..] | [192, 0, 0 | 2, _] | [198, 18 | 19, ..] => Kind::Special,
-                _ => Kind::Public,
-            },
-            IpAddr::V6(ip) => match ip.segments()[0] {
-                0xfe80..0xfec0 => return None,
-                0xfc00.. => Kind::PrivateV6,
-                _ => Kind::PublicV6,
-            },
-        })
-    }
+    Ok(interfaces)
 }
 
 /// Whether an address is one of this host.
 pub fn is_own(ip: IpAddr) -> bool {
     let ip = ip.to_canonical();
     ip.is_loopback() || addresses().is_ok_and(|all| all.contains(&ip))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[track_caller]
-    fn check(active: &str, any: &str, [alone, with_peers]: [&str; 2]) {
-        let active: Vec<IpAddr> = active.split_whitespace().map(|ip| ip.parse().unwrap()).collect();
-        let chosen = |has_peers| {
-            let chosen = choose(&active, &active, any.parse().unwrap(), has_peers);
-            chosen.map_or_else(str::to_owned, |ip| ip.to_string())
-        };
-        assert_eq!([chosen(false), chosen(true)], [alone, with_peers]);
-    }
-
-    #[test]
-    fn the_only_address_of_the_best_kind_is_advertised() {
-        check("", "0.0.0.0", ["127.0.0.1"; 2]);
-        check("10.0.0.1 203.0.113.3 2001:db8::1", "0.0.0.0", ["10.0.0.1"; 2]);
-        check("10.0.0.1 100.96.0.2 169.254.1.1", "0.0.0.0", ["10.0.0.1"; 2]);
-        check("100.96.0.2 169.254.1.1", "0.0.0.0", ["100.96.0.2"; 2]);
-        check("198.18.0.2", "0.0.0.0", ["198.18.0.2"; 2]);
-        check("10.0.0.1 172.17.0.1", "0.0.0.0", ["private IPv4"; 2]);
-        check("100.96.0.2 100.96.0.3", "0.0.0.0", ["127.0.0.1", "private IPv4"]);
-        check("203.0.113.3", "0.0.0.0", ["127.0.0.1", "203.0.113.3"]);
-        check("10.0.0.1 2001:db8::1 fe80::1", "::", ["2001:db8::1"; 2]);
-        check("10.0.0.1 2001:db8::1 2001:db8::2", "::", ["10.0.0.1"; 2]);
-        check("2001:db8::1 2001:db8::2", "::", ["127.0.0.1", "public IPv6"]);
-        check("fd00::4 fe80::1", "::", ["127.0.0.1", "fd00::4"]);
-    }
-
-    #[test]
-    fn an_inactive_interface_counts_only_without_an_active_one() {
-        let [own, down, any] = ["10.0.0.1", "172.17.0.1", "0.0.0.0"].map(|ip| ip.parse().unwrap());
-        assert_eq!(choose(&[own], &[own, down], any, true), Ok(own));
-        assert_eq!(choose(&[], &[down], any, true), Ok(down));
-    }
 }

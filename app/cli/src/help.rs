@@ -22,7 +22,7 @@ const GROUPS: &[Group] = &[
     },
     Group {
         heading: "Protect a cluster",
-        commands: "acl login logout tls connect intention keygen keyring",
+        commands: "acl credentials login logout tls connect intention keygen keyring",
     },
     Group { heading: "About this program", commands: "version completion" },
 ];

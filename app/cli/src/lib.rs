@@ -12,6 +12,7 @@ mod completion;
 mod config;
 mod connect;
 mod converge;
+mod credentials;
 mod debug;
 mod dev;
 mod doctor;
@@ -127,6 +128,7 @@ enum Command {
     Join(join::Join),
     /// Generate a key for gossip encryption
     Keygen(keygen::Keygen),
+    Credentials(credentials::SavedCredentials),
     /// List and replace the keys for gossip encryption on all members
     Keyring(keyring::Keyring),
     /// Read and write the key-value store
@@ -205,6 +207,7 @@ impl Command {
             Command::Intention(command) => client::run(command.run()),
             Command::Join(command) => client::run(command.run()),
             Command::Keygen(command) => command.run(),
+            Command::Credentials(command) => command.run(),
             Command::Keyring(command) => client::run(command.run()),
             Command::Kv(command) => client::run(command.run()),
             Command::Leave(command) => client::run(command.run()),

@@ -4,7 +4,7 @@ use crate::{Error, pem};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::time::Duration;
-use x509_parser::extensions::ParsedExtension;
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 
 /// A certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +51,18 @@ impl Certificate {
     /// The certificate as PEM.
     pub fn pem(&self) -> String {
         pem("CERTIFICATE", &self.der)
+    }
+
+    /// The trust domain of the SPIFFE id in the certificate. It identifies a cluster across rotations of its root.
+    pub fn trust_domain(&self) -> Option<String> {
+        let (_, parsed) = x509_parser::parse_x509_certificate(&self.der).ok()?;
+        let names = parsed.subject_alternative_name().ok()??;
+        let spiffe_id = names.value.general_names.iter().find_map(|name| match name {
+            GeneralName::URI(uri) => uri.strip_prefix("spiffe://"),
+            _ => None,
+        })?;
+
+        spiffe_id.split('/').next().map(str::to_owned)
     }
 
     /// The SHA-1 of the certificate, by which Consul identifies roots.

@@ -25,13 +25,23 @@ pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<St
         let stream = stream.map_err(|error| failed(transport, &error))?;
         return Ok(Box::new(stream));
     }
-    let (host, port) = transport.host_and_port();
-    let stream = connection::open_tcp(host, port, None).await.map_err(|error| error.to_string())?;
-    keep_alive(&stream);
+
+    let (host, _) = transport.host_and_port();
+    let stream = open_tcp(transport).await?;
+
     Ok(match tls {
         Some(tls) => Box::new(tls.open(stream, host).await?),
         None => Box::new(stream),
     })
+}
+
+/// Opens the TCP connection alone, even if the address asks for TLS.
+pub async fn open_tcp(transport: &Transport) -> Result<TcpStream, String> {
+    let (host, port) = transport.host_and_port();
+    let stream = connection::open_tcp(host, port, None).await.map_err(|error| error.to_string())?;
+    keep_alive(&stream);
+
+    Ok(stream)
 }
 
 /// Enables TCP keepalive, which detects a lost host while a response is awaited. If that fails, the response's own

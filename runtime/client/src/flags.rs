@@ -1,15 +1,19 @@
 //! The flags of every command that queries an agent, and the environment variables behind them.
 //!
-//! A flag overrides its variable. Source: Consul, "Consul Commands (CLI)", environment variables.
+//! A flag overrides its variable, and both override the saved credentials.
+//! Source: Consul, "Consul Commands (CLI)", environment variables.
 
 use super::SetupError;
 use super::failure::CommandFailure;
 use super::output;
 use gocompat::number::NumberError;
 
+use crate::credentials::{Address, Dialer};
+use crate::token::{Token, TokenFile};
 use crate::{Client, Query, Settings, Tls, Transport};
 use clap::Args;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 const HEADING: &str = "Connection";
 
@@ -85,20 +89,33 @@ impl ConnectionFlags {
 impl ClientFlags {
     /// A client configured by the flags and the environment.
     pub fn client(&self) -> Result<Client, CommandFailure> {
-        connect(self.settings(&variable))
+        self.connect(self.token(&variable).map_err(cannot_connect)?)
     }
 
-    /// The same without a token, whatever the flags and the environment say.
+    /// A client without a token, whatever the flags, the environment and the saved credentials say.
     pub fn client_without_token(&self) -> Result<Client, CommandFailure> {
-        let flags = ClientFlags { token: None, token_file: None, ..self.clone() };
-        let env =
-            |name: &str| if name.starts_with("CONSUL_HTTP_TOKEN") { None } else { variable(name) };
-        connect(flags.settings(&env))
+        self.connect(Token::Anonymous)
     }
 
-    /// The same with another token.
+    /// A client that sends this token in place of any other.
     pub fn client_with_token(&self, secret: &str) -> Result<Client, CommandFailure> {
         ClientFlags { token: Some(secret.to_owned()), token_file: None, ..self.clone() }.client()
+    }
+
+    fn connect(&self, token: Token) -> Result<Client, CommandFailure> {
+        let settings = self.settings(&variable).map_err(cannot_connect)?;
+        let address = match self.address(&variable) {
+            Some(_) => Address::Given,
+            None => Address::Default,
+        };
+        let dialer = Dialer::for_user(&settings, address).map(Arc::new);
+        let client = Client::new(settings).map_err(cannot_connect)?;
+
+        Ok(Client { token, dialer, ..client })
+    }
+
+    fn address(&self, env: &dyn Fn(&str) -> Option<String>) -> Option<String> {
+        self.http_addr.clone().filter(|value| !value.is_empty()).or_else(|| env("CONSUL_HTTP_ADDR"))
     }
 
     /// The given flags as words for a shell, each after a space, perhaps with another file for the token. A secret is
@@ -126,7 +143,7 @@ impl ClientFlags {
         flags.into_iter().filter_map(|(name, value)| Some(word(name, value?))).collect()
     }
 
-    /// The client's settings; `env` looks up an environment variable.
+    /// The client's settings, apart from its tokens; `env` looks up an environment variable.
     fn settings(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Settings, String> {
         let or = |flag: &Option<String>, name: &str| {
             flag.clone().filter(|value| !value.is_empty()).or_else(|| env(name))
@@ -135,8 +152,7 @@ impl ClientFlags {
             flag.clone().or_else(|| env(name).map(PathBuf::from))
         };
         let boolean = |name: &str| env(name).and_then(|text| parse_env_bool(name, &text));
-        let address = or(&self.http_addr, "CONSUL_HTTP_ADDR");
-        let address = address.unwrap_or_else(|| "127.0.0.1:8500".to_owned());
+        let address = self.address(env).unwrap_or_else(|| "127.0.0.1:8500".to_owned());
         let encrypted = boolean("CONSUL_HTTP_SSL").unwrap_or(false);
         let auth = env("CONSUL_HTTP_AUTH").map(|given| match given.split_once(':') {
             Some((user, password)) => (user.to_owned(), password.to_owned()),
@@ -145,7 +161,7 @@ impl ClientFlags {
         let server_name = or(&self.tls_server_name, "CONSUL_TLS_SERVER_NAME");
         Ok(Settings {
             transport: Transport::parse(&address, encrypted).map_err(|error| error.to_string())?,
-            token: self.token(env)?,
+            token: None,
             explain_token: None,
             auth,
             namespace: or(&self.namespace, "CONSUL_NAMESPACE"),
@@ -161,24 +177,30 @@ impl ClientFlags {
         })
     }
 
-    /// A client that also sends the token of the environment, if a flag has replaced that.
+    /// A client that also sends the user's usual token, if a flag has replaced that.
     pub fn explaining_client(&self) -> Result<Client, CommandFailure> {
-        let explain_token = ClientFlags::default().token(&variable).ok().flatten();
-        connect(self.settings(&variable).map(|settings| Settings { explain_token, ..settings }))
+        let explain_token = ClientFlags::default().token(&variable).unwrap_or(Token::Anonymous);
+
+        Ok(Client { explain_token, ..self.client()? })
     }
 
-    /// The first of `-token-file`, `-token`, `CONSUL_HTTP_TOKEN_FILE` and `CONSUL_HTTP_TOKEN` that is set.
-    fn token(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Option<String>, String> {
+    /// The first of `-token-file`, `-token`, `CONSUL_HTTP_TOKEN_FILE`, `CONSUL_HTTP_TOKEN` and the saved token.
+    fn token(&self, env: &dyn Fn(&str) -> Option<String>) -> Result<Token, SetupError> {
         if let Some(file) = &self.token_file {
-            return read_token(file).map(Some).map_err(|error| error.to_string());
+            return TokenFile::open(file).map(Token::File);
         }
         if let Some(token) = self.token.clone().filter(|token| !token.is_empty()) {
-            return Ok(Some(token));
+            return Ok(Token::Fixed(token));
         }
-        match env("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty()) {
-            Some(file) => read_token(Path::new(&file)).map(Some).map_err(|error| error.to_string()),
-            None => Ok(env("CONSUL_HTTP_TOKEN")),
+        if let Some(file) = env("CONSUL_HTTP_TOKEN_FILE").filter(|file| !file.is_empty()) {
+            return TokenFile::open(Path::new(&file)).map(Token::File);
         }
+        if let Some(token) = env("CONSUL_HTTP_TOKEN") {
+            return Ok(Token::Fixed(token));
+        }
+
+        // A script that passes `-token=$UNSET` must not get an operator's rights by accident.
+        Ok(if self.token.is_some() { Token::Anonymous } else { Token::Saved })
     }
 }
 
@@ -187,18 +209,17 @@ pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-fn connect(settings: Result<Settings, String>) -> Result<Client, CommandFailure> {
-    let client =
-        settings.and_then(|settings| Client::new(settings).map_err(|error| error.to_string()));
-    client
-        .map_err(|error| CommandFailure::from(format!("Error connecting to Consul agent: {error}")))
+fn cannot_connect(error: impl std::fmt::Display) -> CommandFailure {
+    CommandFailure::from(format!("Error connecting to Consul agent: {error}"))
 }
 
 /// Reads a token from a file. An empty file is an error: the request would run as anonymous.
 pub fn read_token(file: &Path) -> Result<String, SetupError> {
     let failed = |why| SetupError::TokenFile { file: file.display().to_string(), why };
     let read = std::fs::read_to_string(file).map_err(|error| failed(output::file_error(&error)))?;
-    match read.trim() {
+
+    // Some editors begin a file with a byte order mark.
+    match read.trim_start_matches('\u{feff}').trim() {
         "" => Err(failed("it is empty".to_owned())),
         token => Ok(token.to_owned()),
     }
@@ -224,12 +245,14 @@ pub fn go_bool(text: &str) -> Result<bool, NumberError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::credentials::Credentials;
+
+    fn find(env: &[(&str, &str)], name: &str) -> Option<String> {
+        env.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
+    }
 
     fn settings(flags: &ClientFlags, env: &[(&str, &str)]) -> Settings {
-        let find = |name: &str| {
-            env.iter().find(|(known, _)| *known == name).map(|(_, value)| (*value).to_owned())
-        };
-        flags.settings(&find).expect("is taken")
+        flags.settings(&|name| find(env, name)).expect("is taken")
     }
 
     #[track_caller]
@@ -260,16 +283,25 @@ mod tests {
             ..ClientFlags::default()
         };
         let env = [("CONSUL_HTTP_TOKEN", "env"), ("CONSUL_HTTP_TOKEN_FILE", path.as_str())];
-        let token = |flags, env| settings(&flags, env).token;
+        let saved = Credentials { token: "saved".to_owned(), ..Credentials::default() };
+        let token = |flags: ClientFlags, env| {
+            flags.token(&|name| find(env, name)).expect("is readable").secret(Some(&saved))
+        };
+
+        assert_eq!(token(flags(None, None), &env[..0]).as_deref(), Some("saved"));
+        assert_eq!(token(flags(Some(""), None), &env[..0]), None);
         assert_eq!(token(flags(None, None), &env[..1]).as_deref(), Some("env"));
         assert_eq!(token(flags(None, None), &env).as_deref(), Some("from-file"));
         assert_eq!(token(flags(Some("flag"), None), &env).as_deref(), Some("flag"));
         assert_eq!(token(flags(Some("flag"), Some(file)), &[]).as_deref(), Some("from-file"));
-        let missing = flags(None, Some("missing".into())).settings(&|_| None);
+        let missing = flags(None, Some("missing".into())).token(&|_| None);
         let error = missing.map(|_| ()).unwrap_err();
-        assert_eq!(error, "Error loading token file missing: open: no such file or directory");
+        assert_eq!(
+            error.to_string(),
+            "Error loading token file missing: open: no such file or directory"
+        );
         let named = |name: &str| (name == "CONSUL_HTTP_TOKEN_FILE").then(|| "missing".to_owned());
-        let missing = flags(None, None).settings(&named);
+        let missing = flags(None, None).token(&named);
         assert_eq!(missing.map(|_| ()).unwrap_err(), error);
     }
 }

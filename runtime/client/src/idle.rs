@@ -1,11 +1,12 @@
 //! Open connections that wait for the next request.
 
+use super::credentials::Credentials;
 use super::transport::Transport;
 use algorithms::sync::lock;
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::client::conn::http1::SendRequest;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -19,6 +20,8 @@ const IDLE_FOR: Duration = Duration::from_secs(1);
 pub struct Connection {
     /// Where it leads.
     pub to: Transport,
+    /// The saved credentials of the cluster to which the other end has proved to belong.
+    pub credentials: Option<Arc<Credentials>>,
     /// Sends requests.
     pub sender: SendRequest<Full<Bytes>>,
     /// Drives it.

@@ -7,6 +7,7 @@
 
 pub mod child;
 mod connect;
+pub mod credentials;
 pub mod failure;
 pub mod flags;
 pub mod watch;
@@ -19,6 +20,7 @@ mod response;
 pub mod signals;
 pub mod status;
 mod tls;
+mod token;
 mod transport;
 
 use gocompat::api_errors;
@@ -31,6 +33,7 @@ pub use transport::Transport;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use credentials::{Credentials, Dialer, Opened};
 use failure::CommandFailure;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
 use http::{Method, Request, StatusCode};
@@ -40,8 +43,9 @@ use net::redirect::MAX_REDIRECTS;
 use redirect::Target;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use std::sync::Once;
+use std::sync::{Arc, Once};
 use std::time::Duration;
+use token::Token;
 use tokio::time::timeout;
 
 /// The timeout for opening a connection.
@@ -51,6 +55,7 @@ const DIAL_TIMEOUT: Duration = Duration::from_secs(30);
 const HIDDEN: &str = "x-rutter-hidden";
 
 /// The agent's address, and what is sent with each request.
+#[derive(Clone)]
 pub struct Settings {
     /// The agent's address.
     pub transport: Transport,
@@ -71,6 +76,11 @@ pub struct Settings {
 /// An HTTP client for one agent.
 pub struct Client {
     settings: Settings,
+    /// Where the token of each request comes from. It takes the place of the token in the settings.
+    token: Token,
+    explain_token: Token,
+    /// Recognises the nodes of the clusters for which the user has saved credentials, if there are any.
+    dialer: Option<Arc<Dialer>>,
     config: Option<tls::Config>,
     idle: Option<Idle>,
     /// A command says only once that its results may be incomplete.
@@ -125,12 +135,24 @@ pub enum SetupError {
 
 impl Client {
     /// Creates a client and reads its certificate files.
-    pub fn new(settings: Settings) -> Result<Client, SetupError> {
+    pub fn new(mut settings: Settings) -> Result<Client, SetupError> {
         let config = match settings.transport.is_encrypted() {
             true => Some(tls::Config::read(&settings.tls).map_err(SetupError::Tls)?),
             false => None,
         };
-        Ok(Client { settings, config, idle: None, noted: Once::new(), secret: None })
+        let token = settings.token.take().map_or(Token::Anonymous, Token::Fixed);
+        let explain_token = settings.explain_token.take().map_or(Token::Anonymous, Token::Fixed);
+
+        Ok(Client {
+            settings,
+            token,
+            explain_token,
+            dialer: None,
+            config,
+            idle: None,
+            noted: Once::new(),
+            secret: None,
+        })
     }
 
     /// Makes the client reuse connections. Thousands of requests would otherwise use up the local ports.
@@ -142,6 +164,22 @@ impl Client {
     pub fn with_secret(self, header: &'static str, secret: &str) -> Result<Client, SetupError> {
         let value = secret_header(secret, "secret").map_err(SetupError::Secret)?;
         Ok(Client { secret: Some((header, value)), ..self })
+    }
+
+    /// A client for the same agent that sends another token, and prints no notices.
+    pub fn with_token(&self, secret: &str) -> Client {
+        let client = Client {
+            settings: self.settings.clone(),
+            token: Token::Fixed(secret.to_owned()),
+            explain_token: Token::Anonymous,
+            dialer: self.dialer.clone(),
+            config: self.config.clone(),
+            idle: None,
+            noted: Once::new(),
+            secret: None,
+        };
+
+        client.without_notice()
     }
 
     /// For a command whose own output says that results may be hidden.
@@ -164,7 +202,9 @@ impl Client {
 
     /// The agent's URL without a path; empty for a Unix socket.
     pub fn url(&self) -> String {
-        match &self.settings.transport {
+        let reached = self.dialer.as_deref().and_then(Dialer::reached_address);
+
+        match reached.as_ref().unwrap_or(&self.settings.transport) {
             Transport::Unix(_) => String::new(),
             tcp @ Transport::Tcp { .. } => tcp.url(""),
         }
@@ -224,7 +264,27 @@ impl Client {
 
     /// Whether requests carry a token.
     pub fn has_token(&self) -> bool {
-        self.settings.token.as_ref().is_some_and(|token| !token.is_empty())
+        self.token().is_some_and(|token| !token.is_empty())
+    }
+
+    /// The token that the next request carries. A saved token is only known after the first response.
+    pub fn token(&self) -> Option<String> {
+        self.token.secret(self.recognised_cluster().as_deref())
+    }
+
+    /// Whether requests carry an operator's token from the saved credentials. That is known after the first response.
+    pub fn uses_saved_operator_token(&self) -> bool {
+        self.uses_saved_token()
+            && self.recognised_cluster().is_some_and(|credentials| credentials.is_operator)
+    }
+
+    /// Whether the user has named no token, and a saved one is sent. That is known after the first response.
+    pub fn uses_saved_token(&self) -> bool {
+        matches!(self.token, Token::Saved) && self.has_token()
+    }
+
+    fn recognised_cluster(&self) -> Option<Arc<Credentials>> {
+        self.dialer.as_ref()?.recognised_cluster()
     }
 
     /// Reports an unreachable agent or an unknown token, as Consul's commands do first. Needs no permission.
@@ -338,12 +398,22 @@ impl Client {
             None => None,
         };
         let config = if to.transport.is_encrypted() { config } else { None };
-        let stream = timeout(DIAL_TIMEOUT, connect::open(&to.transport, config));
-        let stream =
-            stream.await.map_err(|_| format!("{}: i/o timeout", to.transport.dial_text()))??;
-        let opened = net::client::connection::handshake(stream, true).await;
-        let (sender, task) = opened.map_err(|error| connect::go_message(&error))?;
-        Ok(Connection { to: to.transport.clone(), sender, task })
+
+        let opening = async {
+            match &self.dialer {
+                Some(dialer) if dialer.handles(&to.transport) => dialer.open(config).await,
+                _ => connect::open(&to.transport, config).await.map(Opened::foreign),
+            }
+        };
+        let Ok(opened) = timeout(DIAL_TIMEOUT, opening).await else {
+            return Err(format!("{}: i/o timeout", to.transport.dial_text()));
+        };
+        let Opened { stream, credentials } = opened?;
+
+        let handshake = net::client::connection::handshake(stream, true).await;
+        let (sender, task) = handshake.map_err(|error| connect::go_message(&error))?;
+
+        Ok(Connection { to: to.transport.clone(), credentials, sender, task })
     }
 
     async fn exchange(
@@ -357,13 +427,20 @@ impl Client {
             Some(connection) => connection,
             None => self.connect(to).await?,
         };
-        let request = self.build_request(method, to, body)?;
+        let request = self.build_request(method, to, connection.credentials.as_deref(), body)?;
         *is_sent = true;
         match connection.sender.send_request(request).await {
             Ok(response) => {
                 let (head, body) = response.into_parts();
                 let status = head.status;
                 let headers = head.headers;
+
+                if status == StatusCode::FORBIDDEN
+                    && let (Token::Saved, Some(dialer)) = (&self.token, &self.dialer)
+                {
+                    dialer.explain_withheld_token();
+                }
+
                 Ok(ResponseStream { status, headers, body, connection })
             }
             // The connection's error is more specific than the request's.
@@ -378,6 +455,7 @@ impl Client {
         &self,
         method: Method,
         to: &Target,
+        saved: Option<&Credentials>,
         body: Bytes,
     ) -> Result<Request<Full<Bytes>>, String> {
         let builder = Request::builder().method(method).uri(&to.path);
@@ -390,13 +468,11 @@ impl Client {
         let headers = request.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
         if to.is_trusted
-            && let Some(token) = &self.settings.token
+            && let Some(token) = self.token.secret(saved)
         {
-            headers.insert("x-consul-token", secret_header(token, "token")?);
-            if let Some(other) =
-                self.settings.explain_token.as_ref().filter(|other| *other != token)
-            {
-                headers.insert("x-rutter-explain-token", secret_header(other, "token")?);
+            headers.insert("x-consul-token", secret_header(&token, "token")?);
+            if let Some(other) = self.explain_token.secret(saved).filter(|other| *other != token) {
+                headers.insert("x-rutter-explain-token", secret_header(&other, "token")?);
             }
         }
         if let Some((name, secret)) = &self.secret

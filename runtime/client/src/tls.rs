@@ -28,6 +28,7 @@ pub struct Tls {
 }
 
 /// The TLS configuration, with the files loaded.
+#[derive(Clone)]
 pub struct Config {
     config: Arc<ClientConfig>,
     server_name: Option<String>,

@@ -1,0 +1,85 @@
+//! The credentials that `rutter init` and `rutter join` save for a user, so that commands need no flag or variable.
+//!
+//! An address is not an identity: any program can listen on 127.0.0.1:8500. So a saved token travels only over a TLS
+//! connection whose certificate the cluster's own CA has issued (decision 0075).
+//!
+//! `store` reads and writes the file, `homes` finds it, `dialer` opens the connections, and `roots` judges a certificate.
+
+mod dialer;
+mod homes;
+mod roots;
+mod store;
+
+pub(crate) use dialer::{Address, Dialer, Opened};
+pub use store::{CredentialsError, Store};
+
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+
+/// What a user needs to reach one cluster. It has no `Debug`, which would print the token.
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Credentials {
+    /// The root certificates of the cluster's CA, as PEM.
+    pub roots: String,
+    /// The secret of the user's token.
+    pub token: String,
+    /// Whether the token has an operator's rights.
+    pub is_operator: bool,
+    /// `HOST:PORT` of the HTTP API of this machine's agent, if it has one.
+    pub agent: Option<String>,
+    /// The absolute path of that agent's data directory, in which it keeps the current roots.
+    pub data_dir: Option<PathBuf>,
+    /// `HOST:PORT` of the servers' HTTPS API, for a machine without an agent.
+    pub servers: Vec<String>,
+    /// The name that only the certificates of servers have, such as `server.dc1.consul`.
+    pub server_name: Option<String>,
+}
+
+impl Credentials {
+    /// What identifies the cluster: its trust domain or, for a root without one, the root's fingerprint.
+    pub fn cluster(&self) -> String {
+        roots::cluster_of(&self.roots).unwrap_or_default()
+    }
+
+    /// Keeps from the `older` credentials of the same cluster what these do not replace.
+    fn merged_with(mut self, older: Credentials) -> Credentials {
+        // The file may hold the only copy of the operator's token.
+        if older.is_operator && !self.is_operator {
+            self.token = older.token;
+            self.is_operator = true;
+        }
+
+        if self.agent.is_none() {
+            self.agent = older.agent;
+            self.data_dir = older.data_dir;
+        }
+
+        self
+    }
+}
+
+/// Saves credentials for the invoking user, and makes their cluster the current one. Returns the user's file.
+///
+/// Under `sudo` they are saved for root too, so that later commands work with and without `sudo`.
+pub fn save(credentials: &Credentials) -> Result<PathBuf, CredentialsError> {
+    let own = Store::of_user()?;
+    own.save(credentials)?;
+
+    let Some(caller) = homes::sudo_caller() else { return Ok(own.file()) };
+
+    // Root's copy is safe by now, and an account for automation often has no home directory.
+    let callers = Store::in_directory(homes::directory_in(&caller.dir));
+    match callers.save(credentials) {
+        Ok(()) => Ok(callers.file()),
+        Err(error) => {
+            crate::output::eprint(&format!(
+                "Warning: {error}; commands need sudo to use the credentials."
+            ));
+            Ok(own.file())
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,387 @@
+//! Opens the connections of a user who has saved credentials, and finds out for each one whose node it has reached.
+//!
+//! A secured node serves TLS on its HTTP port too. So the dialer tries a handshake first, and falls back to an ordinary
+//! connection without credentials if the other end turns out to be something else, such as `rutter dev`.
+
+use super::roots::{self, Issued, Rejection};
+use super::{Credentials, CredentialsError, Store};
+use crate::connect::{self, Stream};
+use crate::{Settings, Tls, Transport, output, tls};
+use algorithms::sync::lock;
+use rustls::pki_types::CertificateDer;
+use std::io::Write;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::client::TlsStream;
+
+/// How long a server may take before the next one is tried, and how long an unknown address may ignore a handshake.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Where the address in the settings comes from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Address {
+    /// From a flag or a variable, so no other address is tried.
+    Given,
+    /// It is the default, so the saved addresses are tried too.
+    Default,
+}
+
+/// An open connection.
+pub struct Opened {
+    /// The connection, after any TLS handshake.
+    pub stream: Stream,
+    /// The credentials that may be sent over it.
+    pub credentials: Option<Arc<Credentials>>,
+}
+
+impl Opened {
+    /// A connection to something that is no node of a known cluster.
+    pub fn foreign(stream: Stream) -> Opened {
+        Opened { stream, credentials: None }
+    }
+}
+
+/// An address to try.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Endpoint {
+    transport: Transport,
+    role: Role,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Role {
+    /// The address in the settings, at which anything may listen.
+    Configured,
+    /// The saved address of this machine's agent.
+    LocalAgent,
+    /// The saved address of a server.
+    Server,
+}
+
+/// Why an endpoint gave no verified connection.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("{0}")]
+    Unreachable(String),
+    #[error("{0}")]
+    Unverified(String),
+}
+
+/// What the dialer has learnt. A command stays with the cluster that it has reached first.
+#[derive(Default)]
+struct State {
+    /// The endpoints in the order in which they are tried.
+    endpoints: Vec<Endpoint>,
+    /// The clusters that a node may belong to.
+    clusters: Vec<Arc<Credentials>>,
+    /// Whether a node of the first of these clusters has been reached.
+    is_recognised: bool,
+    /// Why the last connection carries no token, until that has been printed.
+    withheld_because: Option<String>,
+    has_explained: bool,
+}
+
+/// A connection whose certificate a saved cluster has issued.
+struct Verified {
+    stream: TlsStream<TcpStream>,
+    credentials: Arc<Credentials>,
+    issued: Issued,
+}
+
+/// Opens the connections to the agent of one client.
+pub struct Dialer {
+    store: Store,
+    configured: Transport,
+    tls: Tls,
+    state: Mutex<State>,
+}
+
+impl Dialer {
+    /// The dialer for the user who runs this program; `None` if that user has no credentials.
+    pub fn for_user(settings: &Settings, address: Address) -> Option<Dialer> {
+        Dialer::new(Store::of_user().ok()?, settings, address)
+    }
+
+    pub(super) fn new(store: Store, settings: &Settings, address: Address) -> Option<Dialer> {
+        let configured = settings.transport.target("").transport;
+        if let Transport::Unix(_) = configured {
+            return None;
+        }
+
+        let clusters = match store.load() {
+            Ok(clusters) => clusters,
+            Err(error @ CredentialsError::Damaged { .. }) => {
+                output::eprint(&format!("Warning: {error}"));
+                return None;
+            }
+            // After `su` or in a service, `HOME` is often a directory that this user cannot read.
+            Err(_) => return None,
+        };
+
+        let state = State {
+            endpoints: endpoints(clusters.first()?, &configured, address),
+            clusters: clusters.into_iter().map(Arc::new).collect(),
+            ..State::default()
+        };
+
+        Some(Dialer { store, configured, tls: settings.tls.clone(), state: Mutex::new(state) })
+    }
+
+    /// Whether this is the client's own address. A redirect to any other address gets no credentials.
+    pub fn handles(&self, transport: &Transport) -> bool {
+        *transport == self.configured
+    }
+
+    /// The credentials of the cluster that has been reached.
+    pub fn recognised_cluster(&self) -> Option<Arc<Credentials>> {
+        let state = lock(&self.state);
+
+        if state.is_recognised { state.clusters.first().cloned() } else { None }
+    }
+
+    /// The saved address that is in use instead of the configured one.
+    pub fn reached_address(&self) -> Option<Transport> {
+        let state = lock(&self.state);
+        let first = &state.endpoints.first()?.transport;
+
+        if self.handles(first) { None } else { Some(first.clone()) }
+    }
+
+    /// Says once why a request that was refused did not carry the saved token.
+    pub fn explain_withheld_token(&self) {
+        let mut state = lock(&self.state);
+
+        if !state.has_explained
+            && let Some(cause) = state.withheld_because.take()
+        {
+            // A closed standard error must not end a command that looks after a program.
+            let _closed = writeln!(
+                std::io::stderr(),
+                "Note: your saved token was not sent, because {cause}. See `rutter credentials -help`."
+            );
+            state.has_explained = true;
+        }
+    }
+
+    /// Connects to the first endpoint that answers. `config` is for HTTPS as the flags and variables describe it.
+    pub async fn open(&self, config: Option<&tls::Config>) -> Result<Opened, String> {
+        let endpoints = lock(&self.state).endpoints.clone();
+        let mut errors = Vec::new();
+
+        for endpoint in &endpoints {
+            match self.open_endpoint(endpoint, config).await {
+                Ok(opened) => {
+                    self.stay_with(endpoint);
+                    return Ok(opened);
+                }
+                Err(error) => errors.push(error),
+            }
+        }
+
+        Err(errors.join("; "))
+    }
+
+    async fn open_endpoint(
+        &self,
+        endpoint: &Endpoint,
+        config: Option<&tls::Config>,
+    ) -> Result<Opened, String> {
+        let cause = match self.open_verified(endpoint).await {
+            Ok(verified) => return Ok(self.accept(endpoint, verified).await),
+            Err(Failure::Unreachable(error)) => return Err(error),
+            Err(Failure::Unverified(cause)) => {
+                format!(
+                    "{} did not prove to be a node of your cluster ({cause})",
+                    endpoint.transport.host_header()
+                )
+            }
+        };
+
+        // A command that has worked with a token must not go on anonymously, which would look like an empty catalog.
+        if !self.handles(&endpoint.transport) || lock(&self.state).is_recognised {
+            return Err(cause);
+        }
+
+        lock(&self.state).withheld_because = Some(cause);
+        connect::open(&endpoint.transport, config).await.map(Opened::foreign)
+    }
+
+    async fn open_verified(&self, endpoint: &Endpoint) -> Result<Verified, Failure> {
+        let timed_out = format!("{}: i/o timeout", endpoint.transport.dial_text());
+
+        let connecting = connect::open_tcp(&endpoint.transport);
+        let connected = match endpoint.role {
+            Role::Server => {
+                timeout(ATTEMPT_TIMEOUT, connecting).await.unwrap_or(Err(timed_out.clone()))
+            }
+            Role::Configured | Role::LocalAgent => connecting.await,
+        };
+        let stream = connected.map_err(Failure::Unreachable)?;
+
+        let handshake = self.handshake(endpoint, stream);
+        let stream = match endpoint.role {
+            // While the agent restarts, its socket accepts connections and answers them later.
+            Role::LocalAgent => handshake.await,
+            Role::Configured | Role::Server => {
+                timeout(ATTEMPT_TIMEOUT, handshake).await.unwrap_or(Err(timed_out))
+            }
+        };
+        let stream = stream.map_err(Failure::Unverified)?;
+
+        self.recognise(endpoint, stream)
+            .map_err(|rejection| Failure::Unverified(rejection.to_string()))
+    }
+
+    /// The handshake proves that the other end has the key of its certificate. [`Dialer::recognise`] judges the
+    /// certificate itself, before anything is sent.
+    async fn handshake(
+        &self,
+        endpoint: &Endpoint,
+        stream: TcpStream,
+    ) -> Result<TlsStream<TcpStream>, String> {
+        // A CA that the user has named for HTTPS must accept the certificate too.
+        let names_ca = self.tls.ca_file.is_some() || self.tls.ca_path.is_some();
+        let verify = self.tls.verify && names_ca && endpoint.transport.is_encrypted();
+
+        let config = tls::Config::read(&Tls { verify, ..self.tls.clone() })?;
+        let (host, _) = endpoint.transport.host_and_port();
+
+        config.open(stream, host).await
+    }
+
+    fn recognise(
+        &self,
+        endpoint: &Endpoint,
+        stream: TlsStream<TcpStream>,
+    ) -> Result<Verified, Rejection> {
+        let mut clusters = lock(&self.state).clusters.clone();
+        if endpoint.role == Role::Server {
+            // The user means the current cluster, even if another known one has taken this address.
+            clusters.truncate(1);
+        }
+
+        for mut credentials in clusters {
+            let name = self.expected_name(endpoint, &credentials);
+            let mut verdict = roots::verify(chain_of(&stream), &name, &credentials.roots);
+
+            if verdict == Err(Rejection::OtherIssuer)
+                && let Some(current) = roots::of_local_agent(&credentials)
+                && let Ok(issued) = roots::verify(chain_of(&stream), &name, &current)
+            {
+                credentials = self.replace_roots(&credentials, current);
+                verdict = Ok(issued);
+            }
+
+            match verdict {
+                Ok(issued) => return Ok(Verified { stream, credentials, issued }),
+                Err(Rejection::OtherIssuer) => {}
+                Err(invalid @ Rejection::Invalid(_)) => return Err(invalid),
+            }
+        }
+
+        Err(Rejection::OtherIssuer)
+    }
+
+    fn expected_name(&self, endpoint: &Endpoint, credentials: &Credentials) -> String {
+        let (host, _) = endpoint.transport.host_and_port();
+        let name = match endpoint.role {
+            // Every node has this name, whichever of its addresses serves HTTP.
+            Role::LocalAgent => Some("localhost"),
+            // A client agent can request a certificate for any address, but not for this name.
+            Role::Server => credentials.server_name.as_deref(),
+            Role::Configured => self.tls.server_name.as_deref(),
+        };
+
+        name.unwrap_or(host).to_owned()
+    }
+
+    async fn accept(&self, endpoint: &Endpoint, verified: Verified) -> Opened {
+        let Verified { stream, mut credentials, issued } = verified;
+        self.keep_only(&credentials);
+
+        if issued == Issued::ByNewerRoot
+            && let Ok(Some(roots)) = timeout(ATTEMPT_TIMEOUT, self.fetch_roots(endpoint)).await
+            && roots::verify(chain_of(&stream), &self.expected_name(endpoint, &credentials), &roots)
+                .is_ok()
+        {
+            credentials = self.replace_roots(&credentials, roots);
+            self.keep_only(&credentials);
+        }
+
+        Opened { stream: Box::new(stream), credentials: Some(credentials) }
+    }
+
+    /// Only the saved addresses are asked, so that an arbitrary agent cannot make the user trust a root of its own.
+    async fn fetch_roots(&self, endpoint: &Endpoint) -> Option<String> {
+        if endpoint.role == Role::Configured {
+            return None;
+        }
+
+        let verified = self.open_verified(endpoint).await.ok()?;
+        roots::fetch(Box::new(verified.stream), endpoint.transport.host_header()).await
+    }
+
+    fn replace_roots(&self, credentials: &Credentials, roots: String) -> Arc<Credentials> {
+        // With a read-only home directory, the next command finds the new roots again.
+        let _not_saved = self.store.replace_roots(&credentials.cluster(), &roots);
+
+        Arc::new(Credentials { roots, ..credentials.clone() })
+    }
+
+    fn keep_only(&self, credentials: &Arc<Credentials>) {
+        let mut state = lock(&self.state);
+
+        state.clusters = vec![Arc::clone(credentials)];
+        state.is_recognised = true;
+        state.withheld_because = None;
+    }
+
+    /// Later connections fail over only from one server to another.
+    fn stay_with(&self, reached: &Endpoint) {
+        let mut state = lock(&self.state);
+
+        state.endpoints.retain(|other| other.role == reached.role && other != reached);
+        state.endpoints.insert(0, reached.clone());
+    }
+}
+
+fn chain_of(stream: &TlsStream<TcpStream>) -> &[CertificateDer<'static>] {
+    let (_, session) = stream.get_ref();
+
+    session.peer_certificates().unwrap_or_default()
+}
+
+/// The endpoints for the `current` cluster, in the order in which they are tried.
+fn endpoints(current: &Credentials, configured: &Transport, address: Address) -> Vec<Endpoint> {
+    if current.agent.as_deref() == Some(configured.host_header()) {
+        return vec![Endpoint { transport: configured.clone(), role: Role::LocalAgent }];
+    }
+
+    let configured = Endpoint { transport: configured.clone(), role: Role::Configured };
+    if address == Address::Given {
+        return vec![configured];
+    }
+
+    // A command such as `leave` is meant for this machine, so a stopped agent is not replaced by a server.
+    if let Some(agent) = &current.agent {
+        return vec![saved_endpoint(agent, Role::LocalAgent), configured];
+    }
+
+    // On a laptop, a script that has started `rutter dev` must not reach the production cluster.
+    let mut endpoints = vec![configured];
+    endpoints.extend(current.servers.iter().map(|server| saved_endpoint(server, Role::Server)));
+
+    endpoints
+}
+
+fn saved_endpoint(address: &str, role: Role) -> Endpoint {
+    let transport = Transport::Tcp {
+        encrypted: role == Role::Server,
+        address: address.to_owned(),
+        prefix: String::new(),
+    };
+
+    Endpoint { transport, role }
+}

@@ -1,0 +1,143 @@
+//! The file with a user's credentials. It has one entry for each cluster, and the current cluster comes first.
+
+use super::{Credentials, homes};
+use serde::{Deserialize, Serialize};
+use std::fs::{self, File};
+use std::io::{self, ErrorKind};
+use std::path::PathBuf;
+
+const FILE: &str = "credentials.json";
+
+/// The most clusters in the file. A further one is refused, because an entry may be the only copy of a token.
+const MAX_CLUSTERS: usize = 1_000;
+
+/// Why credentials cannot be read or saved. The file is unchanged.
+#[derive(Debug, thiserror::Error)]
+pub enum CredentialsError {
+    /// Neither the environment nor the user database names a home directory.
+    #[error("this user has no home directory for credentials; set HOME or XDG_CONFIG_HOME")]
+    NoHome,
+    /// The file or its directory cannot be read or written.
+    #[error("cannot access the saved credentials in {}: {cause}", file.display())]
+    Inaccessible {
+        /// The file.
+        file: PathBuf,
+        /// The error of the operating system.
+        cause: io::Error,
+    },
+    /// The file cannot be parsed. The parser's own message is left out, because it may quote a token.
+    #[error("the saved credentials in {} are damaged in line {line}; repair the file or move it away", file.display())]
+    Damaged {
+        /// The file.
+        file: PathBuf,
+        /// The line of the first error.
+        line: usize,
+    },
+    /// The file is full.
+    #[error(
+        "credentials of {MAX_CLUSTERS} clusters are saved already; remove some with `rutter credentials -forget`"
+    )]
+    Full,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Content {
+    clusters: Vec<Credentials>,
+}
+
+/// The credentials of one user.
+#[derive(Debug, Clone)]
+pub struct Store {
+    directory: PathBuf,
+}
+
+impl Store {
+    /// The store of the user who runs this program.
+    pub fn of_user() -> Result<Store, CredentialsError> {
+        homes::directory().map(Store::in_directory).ok_or(CredentialsError::NoHome)
+    }
+
+    pub(super) fn in_directory(directory: PathBuf) -> Store {
+        Store { directory }
+    }
+
+    /// The path of the file.
+    pub fn file(&self) -> PathBuf {
+        self.directory.join(FILE)
+    }
+
+    /// The credentials of all clusters, beginning with the current one.
+    pub fn load(&self) -> Result<Vec<Credentials>, CredentialsError> {
+        let text = match fs::read_to_string(self.file()) {
+            Ok(text) => text,
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            Err(error) => return Err(self.inaccessible(error)),
+        };
+
+        match serde_json::from_str::<Content>(text.trim_start_matches('\u{feff}')) {
+            Ok(content) => Ok(content.clusters),
+            Err(error) => Err(CredentialsError::Damaged { file: self.file(), line: error.line() }),
+        }
+    }
+
+    /// Saves the credentials of a cluster, and makes it the current one.
+    pub fn save(&self, credentials: &Credentials) -> Result<(), CredentialsError> {
+        let cluster = credentials.cluster();
+
+        self.change(|all| {
+            let merged = match all.iter().position(|saved| saved.cluster() == cluster) {
+                Some(position) => credentials.clone().merged_with(all.remove(position)),
+                None => credentials.clone(),
+            };
+
+            all.insert(0, merged);
+        })
+    }
+
+    /// Removes the credentials of a cluster. Its token stays valid.
+    pub fn forget(&self, cluster: &str) -> Result<(), CredentialsError> {
+        self.change(|all| all.retain(|saved| saved.cluster() != cluster))
+    }
+
+    /// Replaces the roots of a cluster after a rotation.
+    pub(super) fn replace_roots(&self, cluster: &str, roots: &str) -> Result<(), CredentialsError> {
+        self.change(|all| {
+            if let Some(saved) = all.iter_mut().find(|saved| saved.cluster() == cluster) {
+                roots.clone_into(&mut saved.roots);
+            }
+        })
+    }
+
+    fn change(&self, edit: impl FnOnce(&mut Vec<Credentials>)) -> Result<(), CredentialsError> {
+        homes::as_owner_of(&self.directory, || {
+            let _lock = self.lock().map_err(|error| self.inaccessible(error))?;
+
+            let mut clusters = self.load()?;
+            edit(&mut clusters);
+            if clusters.len() > MAX_CLUSTERS {
+                return Err(CredentialsError::Full);
+            }
+
+            self.write(&Content { clusters }).map_err(|error| self.inaccessible(error))
+        })
+    }
+
+    /// Keeps two commands from losing each other's change. The file itself is replaced, so it cannot hold the lock.
+    fn lock(&self) -> io::Result<File> {
+        os::files::create_directory(&self.directory)?;
+
+        let path = self.directory.join("credentials.lock");
+        let lock = os::files::private().create(true).append(true).open(path)?;
+        lock.lock()?;
+
+        Ok(lock)
+    }
+
+    fn write(&self, content: &Content) -> io::Result<()> {
+        os::files::replace(&self.file(), serde_json::to_string_pretty(content)? + "\n")
+    }
+
+    fn inaccessible(&self, cause: io::Error) -> CredentialsError {
+        CredentialsError::Inaccessible { file: self.file(), cause }
+    }
+}

@@ -3,6 +3,8 @@
 //! The text is `pbkdf2-sha256.aes-256-gcm:ITERATIONS:BASE64`. Its bytes are a salt, a nonce, and the key's PEM with the
 //! tag of the cipher. The iterations are stated, so that a later version can raise them and still open older backups.
 //!
+//! A note can follow the PEM as a last line without a line break. Older versions skip it, as PEM parsers do.
+//!
 //! Source: RFC 8018; OWASP, "Password Storage Cheat Sheet", for the number of iterations.
 
 use crate::{Error, Key};
@@ -21,8 +23,9 @@ const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not zero")
 const MAX_ITERATIONS: u32 = 20_000_000;
 
 impl Key {
-    /// Encrypts the key. That takes a fraction of a second on purpose, and so does each guess of the secret.
-    pub fn seal(&self, secret: &str) -> Result<String, Error> {
+    /// Encrypts the key, and a note of one line. That takes a fraction of a second on purpose, and so does each guess
+    /// of the secret.
+    pub fn seal(&self, note: &str, secret: &str) -> Result<String, Error> {
         let failed = |_| Error::Signing("the key cannot be encrypted".to_owned());
 
         let mut salt = [0; SALT_BYTES];
@@ -30,7 +33,7 @@ impl Key {
         aws_lc_rs::rand::fill(&mut salt).map_err(failed)?;
         aws_lc_rs::rand::fill(&mut nonce).map_err(failed)?;
 
-        let mut bytes = self.pem().into_bytes();
+        let mut bytes = (self.pem() + note).into_bytes();
         cipher(secret, &salt, ITERATIONS)
             .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes)
             .map_err(failed)?;
@@ -41,24 +44,35 @@ impl Key {
 
     /// Decrypts what [`Key::seal`] has returned.
     pub fn unseal(sealed: &str, secret: &str) -> Result<Key, Error> {
-        let [SCHEME, iterations, encoded] = Vec::from_iter(sealed.split(':'))[..] else {
-            return Err(Error::NotSealed);
-        };
-        let iterations =
-            iterations.parse().ok().filter(|it: &NonZeroU32| it.get() <= MAX_ITERATIONS);
-        let iterations = iterations.ok_or(Error::NotSealed)?;
-
-        let bytes = STANDARD.decode(encoded).map_err(|_| Error::NotSealed)?;
-        let (salt, rest) = bytes.split_at_checked(SALT_BYTES).ok_or(Error::NotSealed)?;
-        let (nonce, encrypted) = rest.split_first_chunk().ok_or(Error::NotSealed)?;
-
-        let mut encrypted = encrypted.to_vec();
-        let pem = cipher(secret, salt, iterations)
-            .open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut encrypted)
-            .map_err(|_| Error::WrongSecret)?;
-
-        Key::from_pem(pem)
+        Key::from_pem(decrypt(sealed, secret)?.as_bytes())
     }
+
+    /// Decrypts the note that was sealed with a key. It is empty if there was none.
+    pub fn unseal_note(sealed: &str, secret: &str) -> Result<String, Error> {
+        let text = decrypt(sealed, secret)?;
+        let (_key, note) = text.rsplit_once('\n').ok_or(Error::NotSealed)?;
+
+        Ok(note.to_owned())
+    }
+}
+
+fn decrypt(sealed: &str, secret: &str) -> Result<String, Error> {
+    let [SCHEME, iterations, encoded] = Vec::from_iter(sealed.split(':'))[..] else {
+        return Err(Error::NotSealed);
+    };
+    let iterations = iterations.parse().ok().filter(|it: &NonZeroU32| it.get() <= MAX_ITERATIONS);
+    let iterations = iterations.ok_or(Error::NotSealed)?;
+
+    let bytes = STANDARD.decode(encoded).map_err(|_| Error::NotSealed)?;
+    let (salt, rest) = bytes.split_at_checked(SALT_BYTES).ok_or(Error::NotSealed)?;
+    let (nonce, encrypted) = rest.split_first_chunk().ok_or(Error::NotSealed)?;
+
+    let mut encrypted = encrypted.to_vec();
+    let plain = cipher(secret, salt, iterations)
+        .open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut encrypted)
+        .map_err(|_| Error::WrongSecret)?;
+
+    String::from_utf8(plain.to_vec()).map_err(|_| Error::NotSealed)
 }
 
 fn cipher(secret: &str, salt: &[u8], iterations: NonZeroU32) -> LessSafeKey {
@@ -78,10 +92,11 @@ mod tests {
     #[test]
     fn only_its_secret_opens_a_sealed_key() {
         let key = Key::generate(Algorithm::P256).unwrap();
-        let sealed = key.seal("correct horse").unwrap();
+        let sealed = key.seal("a note", "correct horse").unwrap();
         let opened = |sealed: &str, secret| Key::unseal(sealed, secret).map(|key| key.pem());
 
         assert_eq!(opened(&sealed, "correct horse"), Ok(key.pem()));
+        assert_eq!(Key::unseal_note(&sealed, "correct horse").as_deref(), Ok("a note"));
         assert_eq!(opened(&sealed, "wrong horse"), Err(Error::WrongSecret));
 
         for damaged in [

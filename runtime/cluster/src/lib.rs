@@ -74,6 +74,7 @@ mod writer;
 
 pub use authority::AuthoritySetup;
 pub use backups::{Archive, ArchiveError, Provenance, inspect_archive};
+pub use backups::{RECOVERY_SECRET_FILE, Recovery, RecoveryError};
 pub use client::{BareClient, BareMembers, BareOptions, Client, start_client};
 pub use coordinates::publish_coordinate;
 pub use error::{FatalError, StartError};

@@ -7,7 +7,7 @@ use crate::addresses::{Addresses, Located};
 use crate::agents::{Feeds, Findings};
 use crate::authority::{Local, Signer};
 use crate::autopilot::Settings;
-use crate::backups::ServerBackups;
+use crate::backups::{RecoverySource, ServerBackups};
 use crate::clock::Clock;
 use crate::clock::comparison::Comparison;
 use crate::clones::Clones;
@@ -176,6 +176,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let opened = open_log(&mut options).await?;
     let clones = opened.look_for_original(&options).await?;
     let Opened { consensus, core, kept, addresses, messenger, identity } = opened;
+    let recovery = RecoverySource::new(&options);
     let Options { authority, data, server, acl_setup, format, limits, network, .. } = options;
 
     // The comparison of this server's clock with the other servers' clocks must exist before anything can append an
@@ -197,7 +198,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         consensus.clone(),
         messenger.clone(),
     );
-    let backups = Arc::new(ServerBackups::new(&access, consensus.clone(), Arc::clone(&signer)));
+    let backups =
+        Arc::new(ServerBackups::new(&access, consensus.clone(), Arc::clone(&signer), recovery));
     let certificates = signer.local(server.node.name.to_string());
     let feeds = Arc::new(Feeds::new(Arc::clone(&access.reader), consensus.clone()));
 

@@ -7,12 +7,14 @@
 //! |---|---|
 //! | the files of an archive, and how it is verified | `archive`, `tar` |
 //! | how an archive becomes entries of the log | `restoring`; what they do is in `catalog/restore` |
-//! | the same on a client agent | `client/backups`; the server's end is `pages` |
+//! | what `init -restore` needs besides the catalog | `recovery` |
+//! | backups on a client agent | `client/backups`; the server's end is `pages` |
 //!
 //! Decision 0026.
 
 mod archive;
 mod pages;
+mod recovery;
 pub(crate) mod restoring;
 mod tar;
 
@@ -37,6 +39,8 @@ use tracing::warn;
 use uuid::Uuid;
 
 pub use archive::{Archive, ArchiveError, Provenance, inspect_archive};
+pub(crate) use recovery::RecoverySource;
+pub use recovery::{RECOVERY_SECRET_FILE, Recovery, RecoveryError};
 
 /// The most archives that a server writes at a time. Each has a thread, and keeps its view in memory.
 const MAX_SAVES: usize = 4;
@@ -49,6 +53,7 @@ pub(crate) struct ServerBackups {
     reader: Arc<dyn CatalogReader>,
     consensus: Consensus,
     signer: Arc<Signer>,
+    recovery: RecoverySource,
     saves: Arc<Semaphore>,
     restorer: Restorer,
     /// The archives that client agents are fetching.
@@ -56,11 +61,17 @@ pub(crate) struct ServerBackups {
 }
 
 impl ServerBackups {
-    pub fn new(access: &CatalogAccess, consensus: Consensus, signer: Arc<Signer>) -> ServerBackups {
+    pub fn new(
+        access: &CatalogAccess,
+        consensus: Consensus,
+        signer: Arc<Signer>,
+        recovery: RecoverySource,
+    ) -> ServerBackups {
         ServerBackups {
             reader: Arc::clone(&access.reader),
             consensus,
             signer,
+            recovery,
             saves: Arc::new(Semaphore::new(MAX_SAVES)),
             restorer: Restorer::new(Arc::clone(&access.writer)),
             pages: Pages::default(),
@@ -112,6 +123,8 @@ impl ServerBackups {
         } else {
             self.reader.current(Consistency::Consistent).await?
         };
+
+        let secret = if secret.is_some() { secret } else { self.recovery.secret().await };
         let sealed_key = match secret {
             Some(secret) => self.sealed_key(&view, secret).await?,
             None => None,
@@ -150,7 +163,8 @@ impl ServerBackups {
             }
         };
 
-        let sealed = tokio::task::spawn_blocking(move || key.seal(&secret.0)).await;
+        let note = self.recovery.note();
+        let sealed = tokio::task::spawn_blocking(move || key.seal(&note, &secret.0)).await;
         sealed.map_err(refused)?.map(Some).map_err(refused)
     }
 }

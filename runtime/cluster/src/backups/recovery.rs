@@ -1,0 +1,123 @@
+//! What a backup needs besides the catalog, so that `rutter init -restore` can rebuild a cluster that its surviving
+//! agents still accept. It is encrypted together with the key of the root.
+
+use super::Archive;
+use gossip::Keyring;
+use model::acl::Secret;
+use pki::Key;
+use serde_json::{Value, json};
+use std::path::PathBuf;
+
+/// The file in a server's data directory with the secret for backups whose request has none. `rutter init` and
+/// `rutter join` write it.
+pub const RECOVERY_SECRET_FILE: &str = "recovery.secret";
+
+/// The settings that all nodes of a cluster share, and that are not in its catalog.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Recovery {
+    /// The name of the datacenter.
+    pub datacenter: String,
+    /// The DNS domain, which the servers' certificates name.
+    pub domain: String,
+    /// The gossip keys.
+    pub keyring: Keyring,
+}
+
+/// Why a cluster cannot be rebuilt from an archive.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum RecoveryError {
+    /// The archive lacks the key of the root or the gossip keys.
+    #[error(
+        "it lacks the cluster's keys, because it was saved without a secret, by an older version, or from a cluster \
+         that was not secured. Create a new cluster with `rutter init`, and load the data with \
+         `rutter snapshot restore -force`"
+    )]
+    Incomplete,
+    /// The secret does not decrypt them.
+    #[error(
+        "the recovery secret is wrong; use the secret that `rutter init` printed for that cluster"
+    )]
+    WrongSecret,
+    /// They cannot be decoded.
+    #[error("its encrypted keys are damaged, or of a newer version; use another backup")]
+    Damaged,
+}
+
+impl Recovery {
+    /// Decrypts the settings in an archive, which takes a fraction of a second.
+    pub fn of(archive: &Archive, secret: &Secret) -> Result<Recovery, RecoveryError> {
+        let sealed = archive.sealed_key.as_deref().filter(|sealed| !sealed.is_empty());
+        let sealed = sealed.ok_or(RecoveryError::Incomplete)?;
+
+        let note = match Key::unseal_note(sealed, &secret.0) {
+            Ok(note) if note.is_empty() => return Err(RecoveryError::Incomplete),
+            Ok(note) => note,
+            Err(pki::Error::WrongSecret) => return Err(RecoveryError::WrongSecret),
+            Err(_) => return Err(RecoveryError::Damaged),
+        };
+
+        let recovery = Recovery::parse(&note).ok_or(RecoveryError::Damaged)?;
+        if recovery.keyring.keys.is_empty() {
+            return Err(RecoveryError::Incomplete);
+        }
+        Ok(recovery)
+    }
+
+    fn parse(note: &str) -> Option<Recovery> {
+        let note: Value = serde_json::from_str(note).ok()?;
+
+        let mut keys = Vec::new();
+        for key in note["GossipKeys"].as_array()? {
+            keys.push(gossip::Key::new(&hex::decode(key.as_str()?).ok()?)?);
+        }
+
+        Some(Recovery {
+            datacenter: note["Datacenter"].as_str()?.to_owned(),
+            domain: note["Domain"].as_str()?.to_owned(),
+            keyring: Keyring { keys, version: note["KeyringVersion"].as_u64()? },
+        })
+    }
+}
+
+/// Where a running server finds its current [`Recovery`] and its recovery secret.
+pub(crate) struct RecoverySource {
+    datacenter: String,
+    domain: String,
+    keys: Option<gossip::Keys>,
+    secret_file: Option<PathBuf>,
+}
+
+impl RecoverySource {
+    pub fn new(options: &crate::Options) -> RecoverySource {
+        RecoverySource {
+            datacenter: options.authority.datacenter.clone(),
+            domain: options.authority.domain.clone(),
+            keys: options.network.as_ref().map(|network| network.keys.clone()),
+            secret_file: options.data.as_ref().map(|data| data.join(RECOVERY_SECRET_FILE)),
+        }
+    }
+
+    /// The line that [`Recovery::parse`] reads.
+    pub(super) fn note(&self) -> String {
+        let keyring = self.keys.as_ref().map(gossip::Keys::keyring).unwrap_or_default();
+        let keys = Vec::from_iter(keyring.keys.iter().map(|key| hex::encode(key.bytes())));
+
+        let note = json!({
+            "Datacenter": self.datacenter,
+            "Domain": self.domain,
+            "GossipKeys": keys,
+            "KeyringVersion": keyring.version,
+        });
+        note.to_string()
+    }
+
+    /// The recovery secret, if this server has one. Scheduled backups report an unreadable file.
+    pub(super) async fn secret(&self) -> Option<Secret> {
+        let file = self.secret_file.clone()?;
+        let text =
+            tokio::task::spawn_blocking(|| std::fs::read_to_string(file)).await.ok()?.ok()?;
+
+        let secret = text.trim_start_matches('\u{feff}').trim();
+        (!secret.is_empty()).then(|| Secret(secret.into()))
+    }
+}

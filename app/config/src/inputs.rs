@@ -45,6 +45,9 @@ pub struct Inputs {
     pub dev: bool,
     /// Whether the configuration is only validated.
     pub only_checked: bool,
+    /// Whether the node counts as secured although its data directory is not, because `init` or `join` is about to
+    /// secure it.
+    pub assumes_secured: bool,
 }
 
 /// The errors in the files and flags, one a line.
@@ -167,6 +170,11 @@ impl Inputs {
         Ok(loaded)
     }
 
+    /// The merged settings as they are written, without defaults. Errors are left for [`Inputs::load`] to report.
+    pub fn written(&self) -> Raw {
+        self.gather().raw
+    }
+
     /// Resolves the parts that do not depend on each other, so that the errors of all parts are reported together.
     fn resolve(&self, all: &mut Gathered) -> anyhow::Result<(Config, Own)> {
         let (access, wrong) = crate::acl::resolve(&all.settings, &mut all.warnings);
@@ -223,6 +231,10 @@ impl Inputs {
             Some(Err(error)) if !self.only_checked => bail!(error),
             _ => {}
         }
+        if self.assumes_secured {
+            config.secured.done.extend(crate::steps::Step::all());
+        }
+
         config.access.acl = config.secured.acl(config.access.acl);
         let diagnostics = crate::tls_checks::complete(config, warnings);
         if !diagnostics.is_empty() {

@@ -34,7 +34,8 @@ pub(super) fn complete(config: &mut Config, warnings: &mut Vec<String>) -> Vec<S
         ),
         (
             *verifies_outgoing && !nodes.has_authorities() && !is_secured,
-            "verify_outgoing, verify_server_hostname and auto_encrypt.tls need ca_file or ca_path",
+            "verify_outgoing, verify_server_hostname and auto_encrypt.tls need ca_file or ca_path; if this node has \
+             lost the data directory that `rutter init` or `rutter join` made, join it again with a new invitation",
         ),
         (
             nodes.verifies_incoming && !nodes_have_one,

@@ -24,6 +24,8 @@ pub const MAX_SERVICES: usize = 50_000;
 pub struct Steering {
     /// Its fixed port at proxies. No other service has it.
     pub port: Option<NonZeroU16>,
+    /// Whether that port carries HTTP.
+    pub is_http: bool,
     /// Its weights, in the order in which they were set.
     pub weights: Vec<WeightRule>,
     /// The checks that drain its instances, which are written again when such an instance returns.
@@ -66,8 +68,10 @@ pub enum Change {
     SetWeight(WeightRule),
     /// Removes the weight for exactly this selector.
     RemoveWeight(Selector),
-    /// Sets or releases the service port. The condition fails if another service has it.
+    /// Sets the service port, for TCP, or releases it. The condition fails if another service has it.
     SetPort(Option<NonZeroU16>),
+    /// Sets the service port, for HTTP. The condition fails if another service has it.
+    SetHttpPort(NonZeroU16),
     /// Remembers the check that drains an instance, until that check is removed on purpose.
     KeepDrain(Box<Check>),
     /// Forgets the drains of the selected instances.
@@ -111,7 +115,11 @@ impl Steering {
         let matching = self.weights.iter().filter(|rule| rule.selector.matches(instance));
         let rule = matching.max_by_key(|rule| rule.selector.precision());
 
-        Steered { weight: rule.map(|rule| rule.weight), service_port: self.port }
+        Steered {
+            weight: rule.map(|rule| rule.weight),
+            service_port: self.port,
+            is_http: self.is_http,
+        }
     }
 
     /// The commands by which the drain and the weight of one instance follow it to another node.
@@ -142,7 +150,14 @@ impl Steering {
                 self.weights.push(new);
             }
             Change::RemoveWeight(selector) => self.weights.retain(|rule| rule.selector != selector),
-            Change::SetPort(port) => self.port = port,
+            Change::SetPort(port) => {
+                self.port = port;
+                self.is_http = false;
+            }
+            Change::SetHttpPort(port) => {
+                self.port = Some(port);
+                self.is_http = true;
+            }
             Change::KeepDrain(check) => {
                 self.apply(Change::ForgetDrains(Selector::of_check(&check)));
 

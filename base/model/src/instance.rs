@@ -72,11 +72,13 @@ pub struct Steered {
     pub weight: Option<NonZeroU16>,
     /// The fixed port at which proxies offer its service.
     pub service_port: Option<NonZeroU16>,
+    /// Whether that port carries HTTP, so that a proxy may balance requests instead of connections.
+    pub is_http: bool,
 }
 
 impl Steered {
     /// Nothing is set.
-    pub const NONE: Steered = Steered { weight: None, service_port: None };
+    pub const NONE: Steered = Steered { weight: None, service_port: None, is_http: false };
 }
 
 impl Fields for InstanceDetails {

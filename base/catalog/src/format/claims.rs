@@ -141,6 +141,7 @@ impl From<&Instance> for wire::Instance {
             mesos: instance.mesos.as_deref().map(Into::into),
             operator_weight: wire::steering::write_number(instance.steered.weight),
             service_port: wire::steering::write_number(instance.steered.service_port),
+            is_http: instance.steered.is_http,
         }
     }
 }
@@ -188,6 +189,7 @@ impl TryFrom<wire::Instance> for Instance {
                 steered: model::Steered {
                     weight: wire::steering::read_number(instance.operator_weight)?,
                     service_port: wire::steering::read_number(instance.service_port)?,
+                    is_http: instance.is_http,
                 },
             }
             .into(),

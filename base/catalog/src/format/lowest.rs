@@ -6,6 +6,7 @@
 
 use crate::restore::Restores;
 use crate::state::State;
+use crate::steering::{Change, Steering};
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply, RestoredAuthority};
@@ -56,6 +57,9 @@ const STEERING: u32 = 16;
 /// The format since which servers share their guests.
 const GUESTS: u32 = 16;
 
+/// The format since which a service port can carry HTTP.
+const HTTP_PORTS: u32 = 17;
+
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
     let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
@@ -70,7 +74,7 @@ fn of_command(command: &Command) -> u32 {
         Command::TakeLease(take) if take.tenure.is_some() => TENURES,
         Command::TakeLease(_) => SERVERS,
         Command::PutApp(_) | Command::RemoveApp(_) | Command::EndTask(..) => TENURES,
-        Command::Steer(_) => STEERING,
+        Command::Steer(steer) => of_change(&steer.change),
         Command::Guest(..) => GUESTS,
         Command::CloudMap(_) => CLOUD_MAP,
         Command::Acl(change) if change.key().is_of_nodes() => NODE_ACCESS,
@@ -108,6 +112,21 @@ fn of_command(command: &Command) -> u32 {
     }
 }
 
+fn of_change(change: &Change) -> u32 {
+    match change {
+        Change::SetHttpPort(_) => HTTP_PORTS,
+        Change::SetWeight(_)
+        | Change::RemoveWeight(_)
+        | Change::SetPort(_)
+        | Change::KeepDrain(_)
+        | Change::ForgetDrains(_) => STEERING,
+    }
+}
+
+fn of_steering(steering: &Steering) -> u32 {
+    if steering.is_http { HTTP_PORTS } else { STEERING }
+}
+
 fn of_check(check: &Check) -> u32 {
     match &check.definition {
         Some(definition) if !definition.session_name.is_empty() => SESSION_CHECKS,
@@ -118,6 +137,7 @@ fn of_check(check: &Check) -> u32 {
 fn of_instance(instance: &Instance) -> u32 {
     let names = instance.cloud_map.as_deref();
     match instance.mesos.as_deref() {
+        _ if instance.steered.is_http => HTTP_PORTS,
         _ if instance.steered != model::Steered::NONE => STEERING,
         _ if names.is_some_and(|of| !(of.instance.is_empty() && of.request.is_empty())) => {
             CLOUD_MAP
@@ -164,14 +184,14 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if let Some(format) = of_all_steering(state) {
+        return format;
+    }
     if has_tenures(state) {
         return TENURES;
     }
     if has_session_checks(state) {
         return SESSION_CHECKS;
-    }
-    if has_steering(state) {
-        return STEERING;
     }
     if !state.guests.is_empty() {
         return GUESTS;
@@ -246,11 +266,19 @@ fn has_tenures(state: &State) -> bool {
         || past.any(is_new)
 }
 
-/// Whether a state or its history has a row that needs [`STEERING`]. No instance is steered without such a row.
-fn has_steering(state: &State) -> bool {
-    let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
+/// The format that the settings of services need, in a state and its history; `None` if there are none.
+///
+/// No instance is steered without such a row.
+fn of_all_steering(state: &State) -> Option<u32> {
+    let present = state.steering.values().map(|row| of_steering(row));
+    let past =
+        state.history.entries.values().flat_map(|entry| &entry.rows).filter_map(|row| match row {
+            PastRow::Row(Before::Steering(_, Some(row))) => Some(of_steering(row)),
+            PastRow::Row(Before::Steering(_, None)) => Some(STEERING),
+            _ => None,
+        });
 
-    !state.steering.is_empty() || past.any(|row| matches!(row, PastRow::Row(Before::Steering(..))))
+    present.chain(past).max()
 }
 
 /// Whether a state, its history or a remembered outcome has a check that needs [`SESSION_CHECKS`].

@@ -66,7 +66,7 @@ impl Tx<'_> {
     /// Changes the settings of a service, and the instances that they affect.
     pub fn steer(&mut self, Steer { service, change }: Steer) -> Reply {
         let key = ServiceKey::new(self.tenant, &service);
-        if let Change::SetPort(Some(port)) = change
+        if let Change::SetPort(Some(port)) | Change::SetHttpPort(port) = change
             && self.state.has_other_service_at(&key, port)
         {
             return Reply::ConditionFailed;
@@ -85,7 +85,10 @@ impl Tx<'_> {
             return Reply::ConditionFailed;
         }
 
-        if after.port != before.port || after.weights != before.weights {
+        if after.port != before.port
+            || after.is_http != before.is_http
+            || after.weights != before.weights
+        {
             self.steer_instances(&key, &after);
         }
 

@@ -136,6 +136,9 @@ pub(in crate::format) struct Instance {
     pub operator_weight: u32,
     #[prost(uint32, tag = "21")]
     pub service_port: u32,
+    /// Since format 17.
+    #[prost(bool, tag = "22")]
+    pub is_http: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

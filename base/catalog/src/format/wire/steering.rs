@@ -15,6 +15,9 @@ pub(in crate::format) struct Steering {
     pub weights: Vec<Rule>,
     #[prost(message, repeated, tag = "3")]
     pub drains: Vec<Check>,
+    /// Since format 17.
+    #[prost(bool, tag = "4")]
+    pub is_http: bool,
 }
 
 /// A selector, with or without a weight.
@@ -34,7 +37,7 @@ pub(in crate::format) struct Rule {
 pub(in crate::format) struct Steer {
     #[prost(string, tag = "1")]
     pub service: String,
-    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7")]
     pub change: Option<Kind>,
 }
 
@@ -50,6 +53,9 @@ pub(in crate::format) enum Kind {
     KeepDrain(Box<Check>),
     #[prost(message, tag = "6")]
     ForgetDrains(Rule),
+    /// Since format 17.
+    #[prost(uint32, tag = "7")]
+    SetHttpPort(u32),
 }
 
 pub(in crate::format) fn write_number(number: Option<NonZeroU16>) -> u32 {
@@ -94,6 +100,7 @@ impl From<&steering::Steering> for Steering {
     fn from(row: &steering::Steering) -> Self {
         Steering {
             port: write_number(row.port),
+            is_http: row.is_http,
             weights: row.weights.iter().map(Into::into).collect(),
             drains: row.drains.iter().map(Into::into).collect(),
         }
@@ -106,6 +113,7 @@ impl TryFrom<Steering> for steering::Steering {
     fn try_from(row: Steering) -> Result<Self, Fault> {
         Ok(steering::Steering {
             port: read_number(row.port)?,
+            is_http: row.is_http,
             weights: row.weights.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             drains: row.drains.into_iter().map(Into::into).collect(),
         })
@@ -118,6 +126,7 @@ impl From<&steering::Steer> for Steer {
             Change::SetWeight(rule) => Kind::SetWeight(rule.into()),
             Change::RemoveWeight(selector) => Kind::RemoveWeight(selector.into()),
             Change::SetPort(port) => Kind::SetPort(write_number(*port)),
+            Change::SetHttpPort(port) => Kind::SetHttpPort(port.get().into()),
             Change::KeepDrain(check) => Kind::KeepDrain(Box::new((&**check).into())),
             Change::ForgetDrains(selector) => Kind::ForgetDrains(selector.into()),
         };
@@ -134,6 +143,9 @@ impl TryFrom<Steer> for steering::Steer {
             Kind::SetWeight(rule) => Change::SetWeight(rule.try_into()?),
             Kind::RemoveWeight(rule) => Change::RemoveWeight(rule.into()),
             Kind::SetPort(port) => Change::SetPort(read_number(port)?),
+            Kind::SetHttpPort(port) => {
+                Change::SetHttpPort(read_number(port)?.ok_or(Fault::Unknown("service port"))?)
+            }
             Kind::KeepDrain(check) => Change::KeepDrain(Box::new((*check).into())),
             Kind::ForgetDrains(rule) => Change::ForgetDrains(rule.into()),
         };

@@ -2,9 +2,10 @@
 
 use super::rows::{Name, Rows, Visible, stored_in};
 use crate::keys::{InstanceKey, NodeKey};
+use crate::replica::Readable;
 use crate::state::{State, Tx};
 use crate::steering::{Change, MAX_SERVICES, MAX_WEIGHTS, Selector, Steer, Steering};
-use crate::{IfCached, Interest, Reply, ServiceKey, View};
+use crate::{IfCached, Interest, Reply, ServiceKey, View, Watch};
 use model::{Check, Folded, Instance, Row, Steered, Tenant};
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -16,9 +17,18 @@ impl Rows for Table {
     stored_in!(plain steering: ServiceKey => Arc<Row<Steering>>);
     const COUNTED: Option<&'static str> = Some("steering");
     const INTEREST: fn(Tenant) -> Interest = Interest::Services;
-    // The rows name nodes and instances. An agent finds their effect in the instances that it may read.
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    // A proxy must know of a reserved port also while its service has no instance.
     const VISIBLE: Visible<Self> =
-        |by, _, _| by.in_registry(|permissions| permissions.reads_registry());
+        |by, key, _| by.in_registry(|permissions| permissions.service_read(key.service.as_str()));
+    // Weights and drains name nodes and instances. An agent finds their effect in the instances that it may read.
+    const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
+        if !by.in_registry(|permissions| permissions.reads_registry()) {
+            let steering = &mut Arc::make_mut(row).claim;
+            steering.weights.clear();
+            steering.drains.clear();
+        }
+    };
     const NAME: Name<Self> = |key| Some(format!("steering/{}", key.service));
 
     fn weight(_: &ServiceKey, row: Option<&Self::Row>) -> u64 {
@@ -90,6 +100,10 @@ impl Tx<'_> {
             || after.weights != before.weights
         {
             self.steer_instances(&key, &after);
+        }
+
+        if after.port != before.port {
+            self.touched.touch(Watch::Services(self.tenant));
         }
 
         let row = (after != Steering::default()).then(|| Arc::new(self.row(after, old.as_deref())));

@@ -61,3 +61,29 @@ fn entries_and_snapshots_keep_their_bytes() {
     check_bytes(FORMAT, "snapshot-with-steering.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
 }
+
+#[test]
+fn only_a_port_for_http_needs_format_17() {
+    let port = NonZeroU16::MAX;
+
+    for (change, format) in [(Change::SetPort(Some(port)), 16), (Change::SetHttpPort(port), 17)] {
+        let instance = Instance {
+            node: "n1".into(),
+            id: "a".into(),
+            service: "web".into(),
+            ..Instance::default()
+        };
+        let commands = vec![
+            Command::EnsureNode("n1".into()),
+            Command::PutInstance(Box::new(instance)),
+            Command::Steer(Box::new(Steer { service: "web".into(), change })),
+        ];
+        let entry = Entry::new(Timestamp(1_000), commands);
+        assert_eq!(decode_entry(&encode_entry(&entry)).as_ref(), Ok(&entry));
+
+        let view = apply(&View::default(), [(Index(1), entry)]).view;
+        let bytes = save(&view);
+        assert_eq!(catalog::format::format_of(&bytes), format);
+        assert_eq!(&load(&bytes).expect("read"), view.state());
+    }
+}

@@ -7,12 +7,14 @@
 //! The loss guard and weights are not part of this, because they decide whether an instance exists and which share it
 //! gets. Decision 0065.
 
+mod node_checks;
 pub mod policy;
 mod reason;
 pub(crate) mod role;
 #[cfg(test)]
 mod tests;
 
+pub use node_checks::NodeDependence;
 pub use policy::{Decision, Policy, Treatment};
 pub use reason::Reason;
 pub use role::{CheckRole, is_maintenance_for_consul, maintenance_check_id};
@@ -78,6 +80,21 @@ impl Assessment {
     /// Whether any check warns, so that the instance's weight for warnings applies.
     pub fn has_warning(self) -> bool {
         self.has_warning
+    }
+
+    /// The reasons that these checks of a node give to its instances.
+    fn of_node<'v>(checks: impl Iterator<Item = &'v Arc<Row<Check>>>) -> Assessment {
+        let mut assessment = Assessment::default();
+
+        let results = assessment.add_checks(checks);
+        if results.has_critical {
+            assessment.add(Reason::NodeCritical);
+        }
+        if results.has_warning {
+            assessment.add(Reason::NodeWarning);
+        }
+
+        assessment
     }
 
     fn add(&mut self, reason: Reason) {
@@ -190,7 +207,12 @@ impl NodeAssessor<'_> {
         instance: &Instance,
         mesos_row: Option<&Arc<Row<Instance>>>,
     ) -> Assessment {
-        let mut assessment = Assessment { workload: Workload::of(instance), ..self.of_node };
+        let of_node = if self.has_failing_check && instance.is_agentless() {
+            Assessment::of_node(self.state.node_checks_for(self.tenant, instance))
+        } else {
+            self.of_node
+        };
+        let mut assessment = Assessment { workload: Workload::of(instance), ..of_node };
 
         let results = self.add_checks_of(instance, &mut assessment);
         assessment.add_own_row(instance.phase, results);
@@ -232,17 +254,11 @@ impl State {
 
     fn assessor(&self, tenant: Tenant, node: &NodeName) -> NodeAssessor<'_> {
         let has_failing_check = self.has_failing_check_on(tenant, node.as_str());
-        let mut of_node = Assessment::default();
-
-        if has_failing_check {
-            let results = of_node.add_checks(self.checks_of_instance(tenant, node.as_str(), ""));
-            if results.has_critical {
-                of_node.add(Reason::NodeCritical);
-            }
-            if results.has_warning {
-                of_node.add(Reason::NodeWarning);
-            }
-        }
+        let of_node = if has_failing_check {
+            Assessment::of_node(self.checks_of_instance(tenant, node.as_str(), ""))
+        } else {
+            Assessment::default()
+        };
 
         NodeAssessor { state: self, tenant, has_failing_check, of_node }
     }

@@ -351,14 +351,14 @@ impl View {
         self.state.checks_of_instance(key.tenant, key.node.as_str(), "")
     }
 
-    /// All checks that determine the health of an instance: those of its node, then
+    /// All checks that determine the health of an instance: those of its node that count for it, then
     /// [its own](View::own_checks).
     pub fn checks_for<'v>(
         &'v self,
         tenant: Tenant,
         instance: &Instance,
     ) -> impl Iterator<Item = &'v Arc<Row<Check>>> {
-        let of_node = self.state.checks_of_instance(tenant, instance.node.as_str(), "");
+        let of_node = self.state.node_checks_for(tenant, instance);
         of_node.chain(self.own_checks(tenant, instance))
     }
 

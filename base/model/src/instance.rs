@@ -10,6 +10,9 @@ use std::num::NonZeroU16;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
+/// The tagged address by which a server marks an agentless instance. Older versions store it and pass it on unchanged.
+const AGENTLESS: &str = "rutter_agentless";
+
 /// An instance of a service; its key is (tenant, node, id).
 ///
 /// Source: Consul, "Service HTTP API", register entity.
@@ -148,6 +151,25 @@ impl Instance {
         let mut alike = other.clone();
         alike.steer(self.steered);
         *self == alike
+    }
+
+    /// Whether it runs on another machine than its node, which is only the server that lists it (decision 0057).
+    #[inline]
+    pub fn is_agentless(&self) -> bool {
+        self.tagged_addresses.iter().flatten().any(|(tag, _)| tag.as_str() == AGENTLESS)
+    }
+
+    /// Adds or removes the mark that [`Instance::is_agentless`] reads.
+    pub fn set_agentless(&mut self, is_agentless: bool) {
+        if is_agentless {
+            let address = ServiceAddress { address: self.address.clone(), port: self.port };
+            self.tagged_addresses.get_or_insert_default().insert(Text::new(AGENTLESS), address);
+        } else if self.is_agentless() {
+            let mut others = self.tagged_addresses.take().unwrap_or_default();
+            others.remove(&Text::new(AGENTLESS));
+            self.tagged_addresses = Some(others).filter(|others| !others.is_empty());
+            self.details.shrink();
+        }
     }
 
     /// What is known about the task of Mesos that this instance is.

@@ -111,7 +111,7 @@ impl Condition {
         let row = state.instance(key)?;
         let checks_of = |id| state.checks_of_instance(key.tenant, key.node.as_str(), id);
         let is_excused = !matches!(row.phase, Phase::Running | Phase::Unhealthy)
-            || checks_of("").any(|check| is_critical(check));
+            || state.node_checks_for(key.tenant, row).any(|check| is_critical(check));
         let mut condition =
             Condition { row: Arc::clone(row), checks: Vec::new(), is_excused, is_marked: false };
         let rows = [row].into_iter().chain(state.withheld_for(key.tenant, row));

@@ -5,6 +5,7 @@
 //! first [`MAX_CAUSES`] of each instance are kept, and the others are counted.
 
 use super::{Cause, Terms, has_tag};
+use crate::assessment::NodeDependence;
 use crate::{Health, View};
 use model::{Check, Instance, NodeName, Phase, Row, Tenant, Text};
 use std::cell::{Ref, RefCell};
@@ -101,6 +102,14 @@ impl Group {
     }
 }
 
+/// The causes that a node gives to the instances with one dependence on it.
+#[derive(Debug)]
+struct JudgedNode {
+    name: NodeName,
+    dependence: NodeDependence,
+    causes: Group,
+}
+
 /// Decides for the instances of a view whether they meet the same [`Terms`].
 #[derive(Debug)]
 pub struct Judge<'v> {
@@ -110,7 +119,7 @@ pub struct Judge<'v> {
     /// The ids of checks that do not count.
     ignored: &'v [Text],
     /// The node of the last instance, and the causes from its checks.
-    node: RefCell<Option<(NodeName, Group)>>,
+    node: RefCell<Option<JudgedNode>>,
 }
 
 impl<'v> Judge<'v> {
@@ -166,17 +175,19 @@ impl<'v> Judge<'v> {
     }
 
     fn node(&self, instance: &Instance) -> Ref<'_, Group> {
-        let is_known = matches!(&*self.node.borrow(), Some((name, _)) if *name == instance.node);
+        let dependence = self.view.node_dependence(self.tenant, instance);
+        let is_known = self
+            .node
+            .borrow()
+            .as_ref()
+            .is_some_and(|node| node.name == instance.node && node.dependence == dependence);
+
         if !is_known {
-            let node = instance.node.as_str();
-            let checks = self.view.state().checks_of_instance(self.tenant, node, "");
-            let group = Group::of(checks, self);
-            self.node.replace(Some((instance.node.clone(), group)));
+            let causes = Group::of(self.view.state().node_checks_for(self.tenant, instance), self);
+            self.node.replace(Some(JudgedNode { name: instance.node.clone(), dependence, causes }));
         }
-        Ref::map(self.node.borrow(), |node| {
-            let (_, group) = node.as_ref().expect("it was just set");
-            group
-        })
+
+        Ref::map(self.node.borrow(), |node| &node.as_ref().expect("it was just set").causes)
     }
 
     fn own(&self, instance: &Instance) -> Group {

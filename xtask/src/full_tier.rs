@@ -17,6 +17,7 @@ const PROGRAMS: &str = "
     javac=default-jdk-headless mvn=maven dh=debhelper strip=binutils
     ip=iproute2 nft=nftables setcap=libcap2-bin sysctl=procps
     haproxy=haproxy nginx=nginx dnsmasq=dnsmasq-base named=bind9 unbound=unbound prometheus=prometheus etcd=etcd-server
+    gunicorn=gunicorn supervisord=supervisor
     uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3 redis-server=redis-server pg_ctlcluster=postgresql";
 
 /// The directory of the clients in `target`, and that of their versions.

@@ -513,6 +513,8 @@ pub enum KnownCause {
     NotBootstrapped,
     /// The agent cannot reach the requested datacenter.
     NoPathToDatacenter,
+    /// The agent cannot tell whether the token is valid, because it reaches no leader.
+    TokenUnconfirmed,
 }
 
 impl ClientError {
@@ -527,6 +529,9 @@ impl ClientError {
                 Some(KnownCause::LacksAgentRead)
             }
             403 if api_errors::is_not_bootstrapped(body) => Some(KnownCause::NotBootstrapped),
+            403 if body.contains("no leader can confirm the token") => {
+                Some(KnownCause::TokenUnconfirmed)
+            }
             _ if body.contains(api_errors::NO_PATH_TO_DATACENTER) => {
                 Some(KnownCause::NoPathToDatacenter)
             }

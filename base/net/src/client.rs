@@ -2,23 +2,25 @@
 //!
 //! Each request opens its own connection and has limits for connecting, for silence and for the whole response.
 //! Redirects are followed only to the client's own servers, so that no other server receives credentials. Proxy
-//! settings in the environment are ignored.
+//! settings in the environment apply only if the caller asks for that.
 
 mod body;
 pub mod connection;
+mod proxy;
 mod servers;
 
 pub use body::Body;
+pub use proxy::{Proxy, UnusableProxy};
 
 use crate::secret::SecretUrl;
 use crate::tls::{self, Trust};
 use bytes::Bytes;
-use http::header::{ACCEPT_ENCODING, HeaderValue};
+use http::header::{ACCEPT_ENCODING, HeaderValue, RETRY_AFTER};
 use http::{HeaderMap, Method, StatusCode};
 use rustls::ClientConfig;
 use servers::Servers;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 use tokio::time::Instant;
 use url::Url;
 
@@ -30,6 +32,7 @@ const MAX_REDIRECTS: usize = 5;
 pub struct Client {
     servers: Servers,
     tls: Arc<ClientConfig>,
+    proxy: Option<Proxy>,
 }
 
 /// A request.
@@ -130,6 +133,18 @@ impl Request {
     }
 }
 
+impl Response {
+    /// How long the server asks the client to wait. `Retry-After` is a number of seconds or a date.
+    pub fn retry_after(&self) -> Option<Duration> {
+        let value = self.headers.get(RETRY_AFTER)?.to_str().ok()?.trim();
+        if let Ok(seconds) = value.parse() {
+            return Some(Duration::from_secs(seconds));
+        }
+
+        httpdate::parse_http_date(value).ok()?.duration_since(SystemTime::now()).ok()
+    }
+}
+
 impl ClientError {
     /// Where the server redirects to, if that is another server than the client's.
     pub fn elsewhere(&self) -> Option<Url> {
@@ -148,12 +163,17 @@ impl Client {
     /// Creates a client for the servers of these URLs, whose paths do not matter.
     pub fn new(servers: &[Url], trust: Trust) -> Client {
         let tls = Arc::new(tls::client(trust).with_no_client_auth());
-        Client { servers: Servers::new(servers), tls }
+        Client { servers: Servers::new(servers), tls, proxy: None }
+    }
+
+    /// Makes the client send all requests through a proxy, or for `None` directly.
+    pub fn through(self, proxy: Option<Proxy>) -> Client {
+        Client { proxy, ..self }
     }
 
     /// The same client for other servers.
     pub fn for_servers(&self, servers: &[Url]) -> Client {
-        Client { servers: Servers::new(servers), tls: Arc::clone(&self.tls) }
+        Client { servers: Servers::new(servers), ..self.clone() }
     }
 
     /// Returns the URL to request instead of `url`, which one of the client's servers has sent; `None` if `url` is
@@ -170,7 +190,7 @@ impl Client {
             request.headers.insert(ACCEPT_ENCODING, HeaderValue::from_static("gzip"));
         }
         for _ in 0..=MAX_REDIRECTS {
-            let response = connection::exchange(&self.tls, &request, deadline).await?;
+            let response = connection::exchange(self, &request, deadline).await?;
             let Some(to) = redirect(&request.url, &response)? else { return Ok(response) };
             let Some(to) = self.servers.find(to.clone()).await else {
                 let to = request.url.redirected_to(to);
@@ -185,6 +205,14 @@ impl Client {
         let why = format!("stopped after {MAX_REDIRECTS} redirects");
         Err(ClientError::failed(&request.url, why))
     }
+}
+
+/// Whether a connection for a request to this URL can be opened. Sends no request to its server.
+pub async fn can_connect(proxy: Option<&Proxy>, url: &Url) -> bool {
+    let deadline = Instant::now() + Limits::default().connect;
+    let opening = connection::open(proxy, url, deadline);
+
+    matches!(tokio::time::timeout_at(deadline, opening).await, Ok(Ok(_)))
 }
 
 /// Where a response redirects to; `None` if it is no redirect.

@@ -1,12 +1,11 @@
 //! One request over a new connection, and the steps that the clients of commands and of checks share with it.
 
-use super::{Body, ClientError, Request, Response};
+use super::{Body, Client, ClientError, Proxy, Request, Response};
 use crate::{dial, tls};
-use http::header::{CONNECTION, HOST, HeaderValue, USER_AGENT};
+use http::header::{CONNECTION, HOST, HeaderValue, PROXY_AUTHORIZATION, USER_AGENT};
 use http_body_util::Full;
 use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
-use rustls::ClientConfig;
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
@@ -22,7 +21,7 @@ impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 /// Sends a request and returns the response without its body, whatever its status.
 pub async fn exchange(
-    tls: &Arc<ClientConfig>,
+    client: &Client,
     request: &Request,
     deadline: Option<Instant>,
 ) -> Result<Response, ClientError> {
@@ -30,11 +29,14 @@ pub async fn exchange(
     let failed = |why: String| ClientError::failed(url, why);
     let now = Instant::now();
     let connected_by = (now + limits.connect).min(deadline.unwrap_or(now + limits.connect));
-    let stream = match timeout_at(connected_by, connect(tls, url.expose(), connected_by)).await {
+    let stream = match timeout_at(connected_by, connect(client, url.expose(), connected_by)).await {
         Ok(connected) => connected.map_err(failed)?,
         Err(_) => return Err(failed(format!("no connection within {:?}", limits.connect))),
     };
-    exchange_over(stream, request, deadline).await
+
+    // With HTTPS the stream is a tunnel, and the server at its end must not get the proxy's password.
+    let forwarder = client.proxy.as_ref().filter(|_| url.expose().scheme() == "http");
+    send(stream, forwarder, request, deadline).await
 }
 
 /// The same over a connection that is open already.
@@ -43,11 +45,23 @@ pub async fn exchange_over(
     request: &Request,
     deadline: Option<Instant>,
 ) -> Result<Response, ClientError> {
+    send(stream, None, request, deadline).await
+}
+
+/// Sends a request to its server, or to a proxy that forwards it.
+async fn send(
+    stream: Box<dyn Stream>,
+    forwarder: Option<&Proxy>,
+    request: &Request,
+    deadline: Option<Instant>,
+) -> Result<Response, ClientError> {
     let Request { method, url, headers, body, limits } = request;
     let failed = |why: String| ClientError::failed(url, why);
     let opened = handshake(stream, false).await;
     let (mut sender, connection) = opened.map_err(|error| failed(explain(&error)))?;
-    let target = &url.expose()[Position::BeforePath..Position::AfterQuery];
+
+    let start = if forwarder.is_some() { Position::BeforeScheme } else { Position::BeforePath };
+    let target = &url.expose()[start..Position::AfterQuery];
     let message = http::Request::builder().method(method).uri(target);
     let mut message =
         message.body(Full::new(body.clone())).map_err(|error| failed(error.to_string()))?;
@@ -57,6 +71,10 @@ pub async fn exchange_over(
     let agent = HeaderValue::from_static(concat!("rutter/", env!("CARGO_PKG_VERSION")));
     message.headers_mut().insert(USER_AGENT, agent);
     message.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    if let Some(authorization) = forwarder.and_then(|proxy| proxy.authorization.clone()) {
+        message.headers_mut().insert(PROXY_AUTHORIZATION, authorization);
+    }
+
     let body = Body::new(url, *limits, deadline, connection);
     let response = timeout(body.time_left(), sender.send_request(message)).await;
     let response = response.map_err(|_| body.too_late())?;
@@ -65,22 +83,37 @@ pub async fn exchange_over(
     Ok(Response { url: url.clone(), status: head.status, headers: head.headers, body })
 }
 
-async fn connect(
-    tls: &Arc<ClientConfig>,
+/// The host of a URL, without the brackets of an IPv6 address.
+pub(super) fn host_of(url: &Url) -> Option<String> {
+    match url.host()? {
+        Host::Ipv6(address) => Some(address.to_string()),
+        host => Some(host.to_string()),
+    }
+}
+
+/// Opens the TCP connection for a request to a URL.
+pub(super) async fn open(
+    proxy: Option<&Proxy>,
     url: &Url,
     deadline: Instant,
-) -> Result<Box<dyn Stream>, String> {
+) -> Result<tokio::net::TcpStream, String> {
+    if let Some(proxy) = proxy {
+        return proxy.open(url, deadline).await;
+    }
+
+    let host = host_of(url).ok_or("the URL has no host")?;
     let port = url.port_or_known_default().unwrap_or_default();
-    let host = match url.host() {
-        Some(Host::Ipv6(address)) => address.to_string(),
-        Some(host) => host.to_string(),
-        None => return Err("the URL has no host".to_owned()),
-    };
-    let stream = open_tcp(&host, port, Some(deadline)).await.map_err(|error| error.to_string())?;
+    open_tcp(&host, port, Some(deadline)).await.map_err(|error| error.to_string())
+}
+
+async fn connect(client: &Client, url: &Url, deadline: Instant) -> Result<Box<dyn Stream>, String> {
+    let stream = open(client.proxy.as_ref(), url, deadline).await?;
+
     match url.scheme() {
         "http" => Ok(Box::new(stream)),
         "https" => {
-            let stream = tls::open(Arc::clone(tls), stream, &host).await;
+            let stream =
+                tls::open(Arc::clone(&client.tls), stream, &host_of(url).unwrap_or_default()).await;
             Ok(Box::new(stream.map_err(|error| error.to_string())?))
         }
         scheme => Err(format!("the scheme {scheme} is not supported")),

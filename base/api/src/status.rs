@@ -49,10 +49,13 @@ impl ClusterStatus {
         self.unseen.push(Unseen { part, reason, text: text.into() });
     }
 
-    /// Whether there is a finding, no leader, or a service that is down.
+    /// Whether there is a finding, no leader, or a service that is down or below its minimum.
     pub fn needs_attention(&self) -> bool {
-        let is_service_down = self.services.as_ref().is_some_and(|services| services.down > 0);
-        !self.findings.is_empty() || self.leader.is_none() || is_service_down
+        let lacks_instances = self
+            .services
+            .as_ref()
+            .is_some_and(|services| services.down + services.below_minimum > 0);
+        !self.findings.is_empty() || self.leader.is_none() || lacks_instances
     }
 }
 
@@ -245,11 +248,14 @@ pub struct ServiceSummary {
     pub total: usize,
     /// The number of their instances.
     pub instances: u64,
-    /// The number of services whose instances are all critical.
+    /// The number of services without a healthy instance.
     pub down: usize,
-    /// The number of other services with an instance that is not passing.
+    /// The number of other services with an instance that is not passing, or with fewer healthy instances than they need.
     pub degraded: usize,
-    /// At most 100 services: those that are down, then the degraded services.
+    /// The number of degraded services that have fewer healthy instances than they need.
+    #[serde(skip_serializing_if = "crate::is_default")]
+    pub below_minimum: usize,
+    /// At most 100 services: those that are down, then those below their minimum, then the other degraded services.
     pub worst: Vec<ServiceCounts>,
 }
 
@@ -265,13 +271,19 @@ impl ServiceSummary {
             if service.is_down() {
                 summary.down += 1;
                 summary.worst.push(service);
+            } else if service.is_below_minimum() {
+                summary.degraded += 1;
+                summary.below_minimum += 1;
+                summary.worst.push(service);
             } else if service.warning + service.critical > 0 {
                 summary.degraded += 1;
                 summary.worst.push(service);
             }
         }
 
-        summary.worst.sort_by_key(|service| Reverse((service.is_down(), service.critical)));
+        summary.worst.sort_by_key(|service| {
+            Reverse((service.is_down(), service.is_below_minimum(), service.critical))
+        });
         summary.worst.truncate(MAX_LISTED);
         summary
     }
@@ -290,9 +302,17 @@ pub struct ServiceCounts {
     pub warning: u64,
     /// The number of critical instances, which includes drained instances and those in maintenance.
     pub critical: u64,
+    /// The number of healthy instances that the service needs, if it states one.
+    #[serde(skip_serializing_if = "crate::is_default")]
+    pub min_healthy: u64,
 }
 
 impl ServiceCounts {
+    /// Whether fewer instances pass or warn than the service needs.
+    pub fn is_below_minimum(&self) -> bool {
+        self.passing + self.warning < self.min_healthy
+    }
+
     /// Whether no instance is healthy.
     pub fn is_down(&self) -> bool {
         self.passing + self.warning == 0

@@ -81,6 +81,15 @@ pub struct Explanation<Instance = ExplainedInstance> {
     pub more_unsynced: usize,
     /// Instances that were removed.
     pub gone: Vec<Gone>,
+    /// Whether the service asks proxies for a port. If a proxy denies it, the cluster's findings say so.
+    #[serde(skip_serializing_if = "crate::is_default")]
+    pub claims_port: bool,
+    /// How the latest programs of `rutter run` have ended, newest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub endings: Vec<Ending>,
+    /// For a service that states how many healthy instances it needs: that number, and how many it has.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub minimum: Option<Minimum>,
 }
 
 words! {
@@ -446,4 +455,33 @@ pub struct Gone {
     pub owner: String,
     /// Who removed it.
     pub removed: Trace,
+}
+
+/// How a program of `rutter run` has ended.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Ending {
+    /// The ID of its instance, which may have been registered again since.
+    #[serde(rename = "ID")]
+    pub id: String,
+    /// The node of that instance.
+    pub node: String,
+    /// The cause, for example `exited with status 7` or `was killed by SIGSEGV`.
+    pub text: String,
+    /// False for a planned stop, and for a program that has finished successfully.
+    pub is_crash: bool,
+    /// When the cluster recorded it.
+    pub recorded: Trace,
+}
+
+/// How many healthy instances a service needs.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Minimum {
+    /// The stated number.
+    pub needed: u64,
+    /// The number of instances that pass or warn, among those that you may read.
+    pub healthy: u64,
 }

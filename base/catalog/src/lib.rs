@@ -14,7 +14,8 @@
 //! which clients get one; `acl` has rules and the permissions of a token (decision 0028); `past` restores past states from
 //! `tables/history`, and `timeline` lists their changes. `cloud_map` has the changes and
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
-//! `query` finds and executes a prepared query, for DNS and HTTP alike.
+//! `query` finds and executes a prepared query, for DNS and HTTP alike. `ending` reads how a program has ended, and
+//! `min_healthy` how many healthy instances a service needs (decision 0074).
 //!
 //! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0065.
 
@@ -26,12 +27,14 @@ pub mod cloud_map;
 pub mod copies;
 pub mod damping;
 pub mod drain;
+pub mod ending;
 mod entry;
 pub mod format;
 mod interest;
 mod key_permissions;
 mod keys;
 pub mod mesh;
+pub mod min_healthy;
 mod past;
 pub mod query;
 mod rejection;

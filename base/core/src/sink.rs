@@ -28,6 +28,12 @@ pub trait Sink: Send {
         true
     }
 
+    /// Whether its first view waits until every source has been read, however long that takes. A sink needs this if it would
+    /// otherwise remove the instances of that source from its target.
+    fn needs_all_sources(&self) -> bool {
+        true
+    }
+
     /// Called once, before the first view: the catalog may not be complete yet. A sink that controls a program can start
     /// it in its last state. Returns what is wrong.
     fn begin(&mut self) -> BoxFuture<'_, Vec<Finding>> {
@@ -162,4 +168,9 @@ pub trait Sinks: Send + Sync {
 
     /// The running sink with this kind and name.
     fn find(&self, kind: &str, name: &str) -> Option<Arc<dyn SinkAccess>>;
+
+    /// The service ports that this node's configuration allows; `None` if it sets no limit.
+    fn service_port_range(&self) -> Option<std::ops::RangeInclusive<u16>> {
+        None
+    }
 }

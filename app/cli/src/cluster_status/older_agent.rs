@@ -118,7 +118,7 @@ fn add_services(status: &mut ClusterStatus, response: &Response) -> Result<(), C
     let overview = response.json()?;
     let services = items(&overview["Rows"]).iter().map(|row| {
         let [passing, warning, critical] = [1, 2, 3].map(|at| row[at].as_u64().unwrap_or(0));
-        ServiceCounts { name: text(&row[0]).to_owned(), passing, warning, critical }
+        ServiceCounts { name: text(&row[0]).to_owned(), passing, warning, critical, min_healthy: 0 }
     });
     status.services = Some(ServiceSummary::of(services));
 

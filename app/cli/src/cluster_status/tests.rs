@@ -20,7 +20,7 @@ fn member(number: usize) -> StatusMember {
 /// The services that are down come last, after more degraded services than a summary lists.
 fn service(number: u64) -> ServiceCounts {
     let warning = u64::from(number < 2500);
-    ServiceCounts { name: format!("s{number}"), passing: 0, warning, critical: 1 }
+    ServiceCounts { name: format!("s{number}"), passing: 0, warning, critical: 1, min_healthy: 0 }
 }
 
 #[test]

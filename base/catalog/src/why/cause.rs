@@ -4,6 +4,7 @@ use super::{Remedy, meant};
 use crate::Health;
 use crate::assessment::CheckRole;
 use crate::damping;
+use crate::ending::Ending;
 use model::{Check, Instance, Phase, Row, Status, Text};
 use std::fmt;
 use std::sync::Arc;
@@ -196,7 +197,10 @@ impl fmt::Display for Cause {
             Cause::NodeCheck(check) => {
                 write!(f, "check {:?} of node {} {}", check.id.as_str(), check.node, status(check))
             }
-            Cause::Check(check) => write!(f, "check {:?} {}", check.id.as_str(), status(check)),
+            Cause::Check(check) => match Ending::of(check) {
+                Some(ending) => write!(f, "its program {}", ending.text),
+                None => write!(f, "check {:?} {}", check.id.as_str(), status(check)),
+            },
             Cause::Phase(phase) => write!(f, "its source says it is {}", word(*phase)),
             Cause::Tag { asked, .. } => write!(f, "it has no tag {asked:?}"),
             Cause::Port(asked) => write!(f, "it has no port named {asked:?}"),

@@ -4,6 +4,7 @@
 //! directly in the catalog, and no agent can end their maintenance.
 
 use super::Family;
+use crate::ending::Ending;
 use model::{Check, Row, Text, cloud_map};
 use std::sync::Arc;
 
@@ -34,6 +35,8 @@ pub enum Remedy {
     },
     /// The check must pass when its owner runs it.
     Run(Arc<Row<Check>>),
+    /// Start the program again, because it has ended.
+    Restart,
     /// The source must report the instance as running.
     Source,
     /// Register the instance with the tag, or request another one.
@@ -60,6 +63,9 @@ pub enum Remedy {
 impl Remedy {
     /// The remedy for a failing check.
     pub(super) fn of_check(check: &Arc<Row<Check>>) -> Remedy {
+        if Ending::of(check).is_some() {
+            return Remedy::Restart;
+        }
         if check.kind == cloud_map::CHECK_KIND {
             return Remedy::Run(Arc::clone(check));
         }

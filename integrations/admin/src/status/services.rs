@@ -91,7 +91,7 @@ fn count(call: &Call, view: &View) -> Result<ReadOutput, Stop> {
 
     let services = service_metrics::count(view, &permissions)?.into_iter().map(|service| {
         let [passing, warning, critical] = service.by_health;
-        ServiceCounts { name: service.name.to_owned(), passing, warning, critical }
+        ServiceCounts { name: service.name.to_owned(), passing, warning, critical, min_healthy: 0 }
     });
 
     let body = Body::Raw(json(&ServiceSummary::of(services)));

@@ -43,6 +43,7 @@ pub fn text(remedy: &Remedy) -> String {
             Some(symptom) => format!("{}; then {}", symptom.remedy(), run(check)),
             None => run(check),
         },
+        Remedy::Restart => "start the program again with `rutter run`".to_owned(),
         Remedy::Source => "wait until its source reports it as running".to_owned(),
         Remedy::Tag { asked, meant: Some(meant) } => {
             format!("query the tag {meant:?}, or register it with the tag {asked:?}")

@@ -46,6 +46,7 @@ pub fn request(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Optio
         Remedy::SameTask(_)
         | Remedy::Follow { .. }
         | Remedy::Run(_)
+        | Remedy::Restart
         | Remedy::Source
         // Only the owner knows the port's number.
         | Remedy::Port(_)

@@ -1,26 +1,37 @@
-//! `sink "webhook"`: one request for the whole cluster when a service goes down, and one when it recovers.
+//! `sink "webhook"`: one request for the whole cluster when a service goes down or is degraded, and one when it recovers.
 //!
 //! | module | does |
 //! |---|---|
 //! | `settings` | reads the block |
-//! | `tracker` | knows on every node which services have been up or down for long enough |
+//! | `census` | counts the healthy instances of a service |
+//! | `alarm` | decides whether a fault has lasted or repeated enough, and whether it is over |
+//! | `tracker` | knows on every node which alert each service deserves |
 //! | `message` | fills in the body of a request |
-//! | `record` | keeps in the catalog which services were reported as down |
-//! | `sender` | sends the differences between the two, on the node that has the lease |
+//! | `record` | keeps in the catalog which alerts were reported |
+//! | `sender` | sends the differences between tracker and record, on the node that has the lease |
+//! | `receiver` | makes the HTTP requests |
+//!
+//! Decision 0074.
 
+mod alarm;
+mod census;
 mod message;
+mod receiver;
 mod record;
 mod sender;
 mod settings;
 mod tracker;
 
-use catalog::{InstanceKey, View, Watch};
+use catalog::{InstanceKey, Interest, View, Watch};
 use integration::{ConfigError, Integration};
+use model::Tenant;
 use rutter_core::{Applied, BoxFuture, Finding, Job, Page, Sink, SinkAccess};
 use sender::Sender;
 use sinks::SinkFactory;
+use sinks::permissions::Permissions;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tracker::{Observation, Tracker};
 
 /// What it adds to the program.
 pub static INTEGRATION: Integration =
@@ -30,49 +41,93 @@ const FACTORY: SinkFactory = SinkFactory {
     kind: "webhook",
     about: "a receiver of alerts",
     keys: settings::KEYS,
-    holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
+    holds: ROWS,
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: None,
     check: |settings| ConfigError::each(settings::Config::read(settings).err()),
-    open: |name, settings, tools| Box::new(Webhook(Arc::new(Sender::new(name, settings, tools)))),
+    open: |name, settings, tools| {
+        Box::new(Webhook {
+            sender: Arc::new(Sender::new(name, settings, tools)),
+            permissions: tools.tokens.of_sink(settings),
+        })
+    },
 };
 
 /// How often the services are examined. Following each change would cost more, and alerts are delayed on purpose anyway.
 const PERIOD: Duration = Duration::from_secs(1);
 
+/// The rows that the sink reads. Config entries have the minimums of services, and the history has the crashes.
+const ROWS: &[Interest] = &[
+    Interest::Registry(Tenant::DEFAULT),
+    Interest::ConfigEntries(Tenant::DEFAULT),
+    Interest::History,
+];
+
+/// How long a client agent waits for rows.
+const FETCH_LIMIT: Duration = Duration::from_secs(5);
+
 #[derive(Clone)]
-struct Webhook(Arc<Sender>);
+struct Webhook {
+    sender: Arc<Sender>,
+    permissions: Permissions,
+}
+
+impl Webhook {
+    /// Gives the newest view to the tracker. The error says what is wrong with the sink's token.
+    async fn observe(&self) -> Result<(), Finding> {
+        let reader = self.sender.reader();
+        for rows in ROWS {
+            // The tracker leaves out what this node lacks, so a missing history does not cost the other alerts.
+            if let Err(error) = reader.hold(rows.clone(), FETCH_LIMIT).await {
+                tracing::debug!(%error, "webhook lacks rows");
+            }
+        }
+
+        let view = &reader.view();
+        let permissions = &self.permissions.of(view, false)?;
+        let seen = Observation { view, permissions, now: Instant::now(), log_time: reader.now() };
+
+        self.sender.tracker.send_modify(|tracker| tracker.update(&seen));
+        Ok(())
+    }
+}
 
 impl Sink for Webhook {
     fn watches(&self) -> Vec<Watch> {
         Vec::new()
     }
 
+    /// A view that is filtered for a sink has no history, so the tracker checks the permissions itself.
+    fn fetches_rows(&self) -> bool {
+        true
+    }
+
+    fn needs_all_sources(&self) -> bool {
+        false
+    }
+
     fn changed(&mut self) -> BoxFuture<'_, ()> {
         Box::pin(tokio::time::sleep(PERIOD))
     }
 
-    fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied> {
-        let sender = &self.0;
-        sender
-            .tracker
-            .send_modify(|tracker| tracker.update(view, &sender.config.services, Instant::now()));
-
-        // No traffic depends on an alert, so a receiver that fails must not hold up `converge` or `drain`.
-        Box::pin(std::future::ready(Applied {
-            is_complete: true,
-            diagnostics: sender.diagnostics(),
-        }))
+    fn apply<'a>(&'a mut self, _: &'a Arc<View>) -> BoxFuture<'a, Applied> {
+        Box::pin(async move {
+            match self.observe().await {
+                // No traffic depends on an alert, so a receiver that fails must not hold up `converge` or `drain`.
+                Ok(()) => Applied { is_complete: true, diagnostics: self.sender.diagnostics() },
+                Err(denial) => Applied { is_complete: false, diagnostics: vec![denial] },
+            }
+        })
     }
 
     fn permissions_changed(&mut self) {
         // A service that the token may no longer read has not gone down.
-        self.0.tracker.send_replace(tracker::Tracker::default());
+        self.sender.tracker.send_modify(Tracker::reset);
     }
 
     fn writer(&self) -> Option<Arc<dyn Job>> {
-        Some(Arc::clone(&self.0) as _)
+        Some(Arc::clone(&self.sender) as _)
     }
 
     fn access(&self) -> Arc<dyn SinkAccess> {

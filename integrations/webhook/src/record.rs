@@ -1,15 +1,18 @@
-//! Keeps in the catalog which services were reported as down, with one key for each.
+//! Keeps in the catalog which alerts were reported, with one key for each service.
 //!
-//! So the next holder of the lease neither repeats an alert nor omits a recovery.
+//! So the next holder of the lease neither repeats an alert nor omits a recovery. A key's value is the level, and its
+//! flags are the Unix time at which the alert began.
 
+use crate::FETCH_LIMIT;
+use crate::message::{Alert, Level};
 use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, View};
-use model::{Author, Folded, Origin, Owner, Tenant};
+use jiff::Timestamp;
+use model::{Author, Folded, KvEntry, KvKey, Origin, Owner, Tenant};
 use rutter_core::{CatalogAccess, Consistency, Proposal, ReadError};
-use std::collections::BTreeSet;
-use std::time::Duration;
+use std::collections::BTreeMap;
 
-/// How long a client agent waits for the keys.
-const FETCH_LIMIT: Duration = Duration::from_secs(5);
+/// The firing alert of each service that has one.
+pub type Alerts = BTreeMap<Folded, Alert>;
 
 pub struct Record {
     pub access: CatalogAccess,
@@ -18,14 +21,15 @@ pub struct Record {
 }
 
 impl Record {
-    pub async fn read(&self) -> Result<BTreeSet<Folded>, ReadError> {
+    pub async fn read(&self) -> Result<Alerts, ReadError> {
         let prefix = KvRowKey::new(Tenant::DEFAULT, self.prefix.as_bytes());
         let services = |view: &View| {
-            let rows = view.kv_list(&prefix)?.value;
-            let names = rows
-                .iter()
-                .map(|(key, _)| String::from_utf8_lossy(&key.as_bytes()[self.prefix.len()..]));
-            Ok(names.map(|name| Folded::new(&name)).collect())
+            let mut alerts = Alerts::new();
+            for (key, row) in &view.kv_list(&prefix)?.value {
+                let service = String::from_utf8_lossy(&key.as_bytes()[self.prefix.len()..]);
+                alerts.insert(Folded::new(&service), alert_of(row));
+            }
+            Ok(alerts)
         };
 
         let reader = &*self.access.reader;
@@ -39,31 +43,33 @@ impl Record {
     }
 
     /// Makes the keys, which are those of `stored`, match `reported`. After an error, `stored` has what was written so far.
-    pub async fn update(
-        &self,
-        stored: &mut BTreeSet<Folded>,
-        reported: &BTreeSet<Folded>,
-    ) -> Result<(), String> {
-        for service in &*stored ^ reported {
-            let key =
-                KvRowKey::new(Tenant::DEFAULT, format!("{}{service}", self.prefix).as_bytes()).key;
+    pub async fn update(&self, stored: &mut Alerts, reported: &Alerts) -> Result<(), String> {
+        let ended = stored.keys().filter(|service| !reported.contains_key(*service));
+        let ended: Vec<Folded> = ended.cloned().collect();
+        for service in ended {
+            self.write(Command::KvDelete(self.key_of(&service), None)).await?;
+            stored.remove(&service);
+        }
 
-            if reported.contains(&service) {
-                let value = b"down"[..].into();
-                self.write(Command::KvPut(KvWrite {
-                    key,
-                    value,
-                    flags: 0,
-                    condition: KvCondition::Always,
-                }))
-                .await?;
-                stored.insert(service);
-            } else {
-                self.write(Command::KvDelete(key, None)).await?;
-                stored.remove(&service);
+        for (service, alert) in reported {
+            if stored.get(service) == Some(alert) {
+                continue;
             }
+
+            let write = KvWrite {
+                key: self.key_of(service),
+                value: alert.level.word().as_bytes().into(),
+                flags: alert.began.as_second().unsigned_abs(),
+                condition: KvCondition::Always,
+            };
+            self.write(Command::KvPut(write)).await?;
+            stored.insert(service.clone(), *alert);
         }
         Ok(())
+    }
+
+    fn key_of(&self, service: &Folded) -> KvKey {
+        KvKey::new(format!("{}{service}", self.prefix).as_bytes())
     }
 
     async fn write(&self, command: Command) -> Result<(), String> {
@@ -79,5 +85,16 @@ impl Record {
             Outcome::Refused(why) => Err(why.to_string()),
             _ => Ok(()),
         }
+    }
+}
+
+fn alert_of(row: &KvEntry) -> Alert {
+    let is_degraded = *row.value == *Level::Degraded.word().as_bytes();
+    // Older versions store no time.
+    let began = Timestamp::from_second(row.flags.cast_signed()).ok().filter(|_| row.flags > 0);
+
+    Alert {
+        level: if is_degraded { Level::Degraded } else { Level::Down },
+        began: began.unwrap_or_else(Timestamp::now),
     }
 }

@@ -34,6 +34,9 @@ const MAX_APPLY: Duration = Duration::from_secs(30);
 /// How long a sink waits for a leader after its start, before it applies the rows that this node has saved.
 const CATCH_UP: Duration = Duration::from_secs(5);
 
+/// How long a sink that can do without a source waits for the sources after its start.
+const SOURCES_WAIT: Duration = Duration::from_secs(5);
+
 /// The pause after a failed attempt to reach the leader or, on a client agent, to fetch all services.
 const FETCH_PAUSE: Duration = Duration::from_millis(500);
 
@@ -307,7 +310,11 @@ impl Runner {
         let detail = "it is applied when they have been; see `rutter sources`".to_owned();
         diagnostics.push(Finding::failure("sources have not been read yet", detail));
         self.progress.send_modify(|progress| progress.diagnostics = diagnostics);
-        first_reads.await;
+        if self.sink.needs_all_sources() {
+            first_reads.await;
+        } else {
+            let _ = tokio::time::timeout(SOURCES_WAIT, first_reads).await;
+        }
         self.progress.send_modify(|progress| progress.diagnostics.clear());
         self.catch_up().await;
 

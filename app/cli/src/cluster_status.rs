@@ -5,6 +5,7 @@ mod older_agent;
 mod tests;
 mod text;
 
+use crate::dns::status::ResolverStatus;
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::local_time;
@@ -39,14 +40,20 @@ impl Status {
     /// Prints the summary.
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?.without_notice();
-        let body =
+        let mut body =
             fetch(&client).await.map_err(|error| format!("Error querying the status: {error}"))?;
         let status = ClusterStatus::deserialize(&body)
             .map_err(|error| format!("Error reading the status: {error}"))?;
 
-        self.format.print(&body, || local_time::sentence(&text::screen(&status)))?;
+        let resolver = status.dns.as_ref().and_then(|dns| ResolverStatus::inspect(&client, dns));
+        if let (Some(resolver), Some(fields)) = (&resolver, body.as_object_mut()) {
+            fields.insert("Resolver".to_owned(), json!(resolver));
+        }
 
-        if status.needs_attention() {
+        self.format
+            .print(&body, || local_time::sentence(&text::screen(&status, resolver.as_ref())))?;
+
+        if status.needs_attention() || resolver.is_some_and(|it| it.fault.is_some()) {
             return Err(CommandFailure::silent(NEEDS_ATTENTION));
         }
         Ok(())

@@ -15,6 +15,7 @@ mod converge;
 mod credentials;
 mod debug;
 mod dev;
+mod dns;
 mod doctor;
 mod drain;
 mod entrypoint;
@@ -106,6 +107,8 @@ enum Command {
     Dev(dev::DevFlags),
     /// Show how the catalog differs from an earlier state
     Diff(history::Diff),
+    /// Make services resolve by name for all programs on this machine
+    Dns(dns::Dns),
     /// Find registrations and clocks that are wrong
     Doctor(doctor::Doctor),
     /// Take the instances of a service on a node out of use in order
@@ -196,6 +199,7 @@ impl Command {
             Command::Converge(command) => client::run(command.run()),
             Command::Debug(command) => client::run(command.run()),
             Command::Diff(command) => client::run(command.run()),
+            Command::Dns(command) => client::run(command.run()),
             Command::Doctor(command) => client::run(command.run()),
             Command::Drain(command) => client::run(command.run()),
             Command::Event(command) => client::run(command.run()),

@@ -38,7 +38,7 @@ fn thousands_of_members_services_and_findings_fit_on_one_screen() {
         ..ClusterStatus::default()
     };
 
-    let screen = screen(&status);
+    let screen = screen(&status, None);
     assert!(screen.lines().count() <= 35, "{screen}");
     assert!(screen.lines().all(|line| line.chars().count() <= 250), "{screen}");
 

@@ -1,5 +1,6 @@
 //! The summary as text. Every list has a limit, so that it fits on one screen however large the cluster is.
 
+use crate::dns::status::ResolverStatus;
 use crate::output;
 use api::{
     AclMode, ClusterStatus, HealthFinding, MemberSummary, ServiceSummary, StatusPart, UnseenReason,
@@ -15,21 +16,21 @@ const MAX_CAUSE: usize = 230;
 
 const NOT_SEEN: &str = "not seen";
 
-pub(super) fn screen(status: &ClusterStatus) -> String {
-    let mut paragraphs = vec![facts(status)];
+pub(super) fn screen(status: &ClusterStatus, resolver: Option<&ResolverStatus>) -> String {
+    let mut paragraphs = vec![facts(status, resolver)];
     paragraphs.extend(status.members.as_ref().map(|members| member_table(status, members)));
     paragraphs.push(unseen(status));
     if status.silenced > 0 {
         paragraphs
             .push(format!("Silenced findings: {}; see `rutter operator health`", status.silenced));
     }
-    paragraphs.push(attention(status));
+    paragraphs.push(attention(status, resolver.and_then(|it| it.fault.as_deref())));
 
     paragraphs.retain(|paragraph| !paragraph.is_empty());
     paragraphs.join("\n\n")
 }
 
-fn facts(status: &ClusterStatus) -> String {
+fn facts(status: &ClusterStatus, resolver: Option<&ResolverStatus>) -> String {
     let datacenter = match &status.node {
         Some(node) => Some(format!("{}, as {node} sees it", status.datacenter)),
         None => Some(status.datacenter.clone()).filter(|name| !name.is_empty()),
@@ -46,9 +47,12 @@ fn facts(status: &ClusterStatus) -> String {
         ("Last backup:", last_backup(status)),
         ("Services:", status.services.as_ref().map(services)),
     ];
-    output::columns(
-        &facts.map(|(name, fact)| vec![name.to_owned(), fact.unwrap_or(NOT_SEEN.to_owned())]),
-    )
+
+    let mut rows = Vec::from(
+        facts.map(|(name, fact)| vec![name.to_owned(), fact.unwrap_or(NOT_SEEN.to_owned())]),
+    );
+    rows.extend(resolver.map(|it| vec!["Resolver:".to_owned(), it.summary.clone()]));
+    output::columns(&rows)
 }
 
 fn leader(status: &ClusterStatus) -> String {
@@ -166,8 +170,8 @@ fn unseen(status: &ClusterStatus) -> String {
     format!("Could not see everything:\n{}", lines.join("\n"))
 }
 
-fn attention(status: &ClusterStatus) -> String {
-    if !status.needs_attention() {
+fn attention(status: &ClusterStatus, resolver_fault: Option<&str>) -> String {
+    if !status.needs_attention() && resolver_fault.is_none() {
         let verdict = if status.unseen.is_empty() {
             "Nothing needs attention."
         } else {
@@ -184,6 +188,10 @@ fn attention(status: &ClusterStatus) -> String {
         ));
     }
     lines.extend(status.services.as_ref().and_then(services_down));
+    if let Some(fault) = resolver_fault {
+        let text = format!("The setup of this machine's resolver is out of date: {fault}");
+        lines.push(item(&text, "run `rutter dns install` as root"));
+    }
 
     let (shown, others) = status.findings.split_at(status.findings.len().min(MAX_FINDINGS));
     lines.extend(shown.iter().map(finding));

@@ -51,6 +51,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("kubernetes.md", "rutter ", By("a_pod_logs_in_with_the_token_of_its_account")),
     ("other-programs.md", ALL, By("a_job_keeps_the_tokens_of_its_logins")),
     ("production.md", ALL, By("the_production_guide_leads_to_a_protected_cluster")),
+    ("resolvers.md", "# rutter dns", By("dns_install_forwards_through_systemd_resolved")),
     ("resolvers.md", "# /etc/resolv.conf", By("dnsmasq_forwards_as_printed")),
     ("resolvers.md", "# /etc/dnsmasq.d", By("dnsmasq_forwards_as_printed")),
     ("resolvers.md", "# /etc/systemd", By("systemd_resolved_forwards_as_printed")),

@@ -1,6 +1,7 @@
 //! Resolvers find services by name: the system's resolver with a list of servers of which rutter is the first, and BIND
 //! and Unbound through a delegation of the zone. Resolvers that forward `consul.` are in `page`.
 
+mod install;
 mod page;
 
 use anyhow::{Result, ensure};

@@ -13,6 +13,9 @@ pub struct Drain {
     pub instances: Vec<DrainedInstance>,
     /// What still uses the instances. Only `GET` fills it in.
     pub uses: Vec<DrainUse>,
+    /// The proxies on other hosts that may still use the instances. Only `GET` fills it in.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unknown: Vec<crate::UnknownProxy>,
     /// Whether these are the only instances of their service that are served. Older agents omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub are_last: Option<bool>,
@@ -41,7 +44,7 @@ pub struct DrainedInstance {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "PascalCase")]
 pub struct DrainUse {
-    /// `dns`, a sink as `KIND/NAME`, or a protocol such as `xds`.
+    /// `dns`, a sink as `KIND/NAME`, another host's sink as `KIND/NAME@NODE`, or a protocol such as `xds`.
     pub by: String,
     /// How it uses the instance. Older agents omit it.
     #[serde(skip_serializing_if = "crate::is_default")]

@@ -16,6 +16,7 @@
 //! them with items that it has already encoded.
 
 mod deployments;
+mod drains;
 mod entry_points;
 mod findings;
 mod history;
@@ -36,6 +37,7 @@ mod why;
 mod words;
 
 pub use deployments::*;
+pub use drains::*;
 pub use entry_points::*;
 pub use findings::*;
 pub use history::*;

@@ -20,6 +20,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<Digest>();
     generator.subschema_for::<Doctor>();
     generator.subschema_for::<Drain>();
+    generator.subschema_for::<DrainRule>();
     generator.subschema_for::<EntryPointList>();
     generator.subschema_for::<Explanation>();
     generator.subschema_for::<FlappingRelease>();
@@ -38,6 +39,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<Quota>();
     generator.subschema_for::<SecuringProgress>();
     generator.subschema_for::<ServicePort>();
+    generator.subschema_for::<Serving>();
     generator.subschema_for::<Sink>();
     generator.subschema_for::<Source>();
     generator.subschema_for::<SourceRemoval>();

@@ -5,11 +5,17 @@
 //! owner is the HTTP API, so no reconciler removes it. A proxy must not treat such an instance as gone: open
 //! connections remain, and only new ones go elsewhere.
 //!
-//! An operator's drain is also kept in `steering`, which writes the check again if the instance returns.
+//! An operator's drain is also kept in `steering`, which writes the check again if the instance returns. `selection`
+//! says which later instances it covers, `kept` stores that, and `succession` passes the drain on to them.
 
+pub mod kept;
+mod selection;
+pub mod succession;
+
+pub use selection::{Ids, Scope, Selection};
+
+use crate::View;
 use crate::assessment::CheckRole;
-use crate::steering::{Change, Steer};
-use crate::{Command, View};
 use model::{Check, CheckDetails, CheckId, Instance, InstanceId, Row, Status, Tenant, Text};
 use std::sync::Arc;
 
@@ -39,12 +45,6 @@ pub fn check(instance: &Instance, reason: &str, began: &str) -> Check {
         details: details.into(),
         ..Check::default()
     }
-}
-
-/// The command that makes the drain by this check outlive its instance.
-pub fn keep(instance: &Instance, check: Check) -> Command {
-    let change = Change::KeepDrain(Box::new(check));
-    Command::Steer(Box::new(Steer { service: instance.service.clone(), change }))
 }
 
 /// When the draining with this check began, as in [`check`]; `None` if a client wrote the check itself.

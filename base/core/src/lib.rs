@@ -30,6 +30,7 @@ mod names;
 mod pool;
 mod prober;
 mod projection;
+mod proxies;
 mod reader;
 mod reconciler;
 mod registrar;
@@ -82,6 +83,9 @@ pub use names::{
 pub use pool::{GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolStats};
 pub use prober::Prober;
 pub use projection::Projection;
+pub use proxies::{
+    DelayCause, Proxies, ProxyDelay, ProxyGoal, ProxyHost, ProxyQuestion, ProxyReach,
+};
 pub use reader::Following;
 pub use reader::{
     CatalogReader, Consistency, LeaderContact, Leadership, LogPosition, ReadError, evaluate,

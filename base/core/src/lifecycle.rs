@@ -55,6 +55,16 @@ pub trait Lifecycle: Send + Sync {
         None
     }
 
+    /// The proxies of all hosts; `None` until the parts of the process run.
+    fn proxies(&self) -> Option<std::sync::Arc<dyn crate::Proxies>> {
+        None
+    }
+
+    /// The setting `drain_scope`, if the configuration has it.
+    fn drain_scope(&self) -> Option<catalog::drain::Scope> {
+        None
+    }
+
     /// The newest backup that this node has saved or delivered.
     fn last_backup(&self) -> Option<crate::CompletedBackup> {
         None

@@ -85,6 +85,11 @@ pub trait SinkAccess: Any + Send + Sync {
         false
     }
 
+    /// Whether this proxy opens the service ports.
+    fn serves_service_ports(&self) -> bool {
+        self.is_proxy()
+    }
+
     /// The policy by which the sink selects instances, if its settings can choose another than the default.
     fn policy(&self) -> Option<catalog::assessment::Policy> {
         None

@@ -11,6 +11,7 @@ pub mod guard;
 mod marked;
 
 use catalog::Command;
+use catalog::assessment::CheckRole;
 use catalog::{CheckKey, InstanceKey, NodeKey};
 use catalog::{IfCached, View};
 use marked::Marked;
@@ -261,6 +262,14 @@ impl<'v, 'w> Comparison<'v, 'w> {
         if let Some(row) = existing.filter(|row| self.is_of_other_reconciler(&row.owner)) {
             return self.conflict(Contested::Check(node.check(&desired.id)), &row.owner);
         }
+
+        // Writing the check would take over the row, and so put a drained instance back into use.
+        if existing
+            .is_some_and(|row| row.owner != *self.owner && CheckRole::of(row) == CheckRole::Drain)
+        {
+            return Ok(());
+        }
+
         let is_up_to_date = existing
             .is_some_and(|row| same_check(row, desired, watched) && row.owner == *self.owner);
         if !is_up_to_date {

@@ -316,7 +316,8 @@ fn answer(view: &View, subject: &Subject<'_>, uses: Vec<DrainUse>) -> Answer {
         }
     };
     let are_last = Some(are_last(view, subject));
-    Answer::json(&Drain { instances: subject.iter().map(shape).collect(), uses, are_last })
+    let instances = subject.iter().map(shape).collect();
+    Answer::json(&Drain { instances, uses, are_last, unknown: Vec::new() })
 }
 
 /// Whether draining the instances would leave their service without one that is served.

@@ -20,7 +20,8 @@ pub(super) async fn keep(call: &Call) -> Result<(), Problem> {
     let commands = |view: &View, row: &Instance| {
         // The check may belong to another row of the same task.
         let own = view.draining(Tenant::DEFAULT, row).filter(|check| check.instance == row.id);
-        Vec::from_iter(own.map(|check| drain::keep(row, shortened(check))))
+        let selection = drain::Selection::of_instance(view, row);
+        own.map(|it| drain::kept::keep(view, row, &shortened(it), selection)).unwrap_or_default()
     };
 
     match write_for_subject(call, commands).await {
@@ -61,7 +62,7 @@ pub(super) async fn end(call: &mut Call) -> Result<Option<Answer>, Problem> {
         }
     }
 
-    Ok(Some(Answer::json(&Drain { instances, uses: Vec::new(), are_last: Some(false) })))
+    Ok(Some(Answer::json(&Drain { instances, are_last: Some(false), ..Drain::default() })))
 }
 
 fn find(call: &Call, view: &View) -> IfCached<Vec<DrainedInstance>> {

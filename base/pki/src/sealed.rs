@@ -19,12 +19,32 @@ const SALT_BYTES: usize = 16;
 
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(600_000).expect("it is not zero");
 
+/// Marks a secret from [`random_secret`]. Nobody can guess its 256 bits, so it needs no stretching.
+const RANDOM_PREFIX: &str = "recovery1_";
+const RANDOM_BYTES: usize = 32;
+
 /// A text with more iterations is refused, because it would keep a server busy for minutes.
 const MAX_ITERATIONS: u32 = 20_000_000;
 
+/// Generates a secret for [`Key::seal`].
+pub fn random_secret() -> Result<String, Error> {
+    let mut bytes = [0; RANDOM_BYTES];
+    aws_lc_rs::rand::fill(&mut bytes)
+        .map_err(|_| Error::Signing("the system has no random numbers".to_owned()))?;
+
+    Ok(RANDOM_PREFIX.to_owned() + &bytes.map(|byte| format!("{byte:02x}")).concat())
+}
+
+fn iterations_for(secret: &str) -> NonZeroU32 {
+    match secret.strip_prefix(RANDOM_PREFIX) {
+        Some(digits) if digits.len() == 2 * RANDOM_BYTES => NonZeroU32::MIN,
+        _ => ITERATIONS,
+    }
+}
+
 impl Key {
-    /// Encrypts the key, and a note of one line. That takes a fraction of a second on purpose, and so does each guess
-    /// of the secret.
+    /// Encrypts the key, and a note of one line. With a secret that a person has chosen, that takes a fraction of a
+    /// second on purpose, and so does each guess of the secret.
     pub fn seal(&self, note: &str, secret: &str) -> Result<String, Error> {
         let failed = |_| Error::Signing("the key cannot be encrypted".to_owned());
 
@@ -34,12 +54,13 @@ impl Key {
         aws_lc_rs::rand::fill(&mut nonce).map_err(failed)?;
 
         let mut bytes = (self.pem() + note).into_bytes();
-        cipher(secret, &salt, ITERATIONS)
+        let iterations = iterations_for(secret);
+        cipher(secret, &salt, iterations)
             .seal_in_place_append_tag(Nonce::assume_unique_for_key(nonce), Aad::empty(), &mut bytes)
             .map_err(failed)?;
 
         let encoded = STANDARD.encode([&salt[..], &nonce, &bytes].concat());
-        Ok(format!("{SCHEME}:{ITERATIONS}:{encoded}"))
+        Ok(format!("{SCHEME}:{iterations}:{encoded}"))
     }
 
     /// Decrypts what [`Key::seal`] has returned.
@@ -88,6 +109,13 @@ fn cipher(secret: &str, salt: &[u8], iterations: NonZeroU32) -> LessSafeKey {
 mod tests {
     use super::*;
     use crate::Algorithm;
+
+    #[test]
+    fn only_a_generated_secret_is_not_stretched() {
+        assert_eq!(iterations_for(&random_secret().unwrap()).get(), 1);
+        assert_eq!(iterations_for("recovery1_horse"), ITERATIONS);
+        assert_eq!(iterations_for(&"ab".repeat(RANDOM_BYTES)), ITERATIONS);
+    }
 
     #[test]
     fn only_its_secret_opens_a_sealed_key() {

@@ -159,6 +159,40 @@ pub struct WeightEffect {
     pub instances: usize,
 }
 
+/// What a service port carries, which decides how HAProxy balances it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "lowercase")]
+pub enum PortProtocol {
+    /// Anything. Each connection stays with one instance.
+    #[default]
+    Tcp,
+    /// Unencrypted HTTP/1. Each request is balanced by itself.
+    Http,
+}
+
+impl PortProtocol {
+    /// The name in flags, parameters and JSON.
+    pub fn name(self) -> &'static str {
+        match self {
+            PortProtocol::Tcp => "tcp",
+            PortProtocol::Http => "http",
+        }
+    }
+}
+
+impl std::str::FromStr for PortProtocol {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<PortProtocol, Self::Err> {
+        match text.to_ascii_lowercase().as_str() {
+            "tcp" => Ok(PortProtocol::Tcp),
+            "http" => Ok(PortProtocol::Http),
+            _ => Err("use http for unencrypted HTTP/1, and tcp for anything else"),
+        }
+    }
+}
+
 /// The fixed port at which proxies offer a service.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -168,6 +202,8 @@ pub struct ServicePort {
     pub service: String,
     /// The port that is reserved for it.
     pub port: u16,
+    /// What the port carries.
+    pub protocol: PortProtocol,
 }
 
 /// The result of reserving a service port.
@@ -179,6 +215,8 @@ pub struct PortReservation {
     pub service: String,
     /// The port that is reserved for it.
     pub port: u16,
+    /// What the port carries.
+    pub protocol: PortProtocol,
     /// Whether this request has reserved the port.
     pub is_new: bool,
 }

@@ -38,6 +38,9 @@ use std::sync::Arc;
 /// The most instances that are reported because they cannot be reached.
 const MAX_UNREACHABLE: usize = 100;
 
+/// The label that says whether the default port carries HTTP.
+const MODE_LABEL: &str = "HAPROXY_0_MODE";
+
 /// The apps of a view.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Apps {
@@ -201,10 +204,16 @@ fn marathon_definition(app: &model::App, labels: TextMap) -> Definition {
     }
 }
 
-fn service_definition(row: &Instance, labels: TextMap) -> Definition {
+fn service_definition(row: &Instance, mut labels: TextMap) -> Definition {
     // An instance has at least its default port, to which the service port leads.
     let mut service_ports = vec![0; endpoints::ports(row).count()];
     service_ports[0] = row.steered.service_port.map_or(0, u16::from);
+
+    // As a label, the protocol is also part of the last good definition, which is saved.
+    if row.steered.is_http && labels.get(MODE_LABEL).is_none() {
+        let mode = (Text::new(MODE_LABEL), Text::new("http"));
+        labels = labels.pairs().iter().cloned().chain([mode]).collect();
+    }
 
     Definition { kind: Kind::Service, labels, service_ports, ..Definition::default() }
 }

@@ -239,13 +239,17 @@ paths:
         - name: port
           in: query
           schema: { type: integer, minimum: 0, maximum: 65535 }
-          description: With the default of 0, the service keeps its port or gets a free one from 22000 to 29999.
+          description: With the default of 0, the service keeps its port or gets a free one, by default from 22000 to 29999.
+        - name: protocol
+          in: query
+          schema: { type: string, enum: [tcp, http] }
+          description: With `http`, HAProxy balances each request. Without it, a port keeps its protocol, and a new port has `tcp`.
       responses:
         "200":
           description: The service has the port.
           content: { application/json: { schema: { $ref: "#/components/schemas/PortReservation" } } }
         "409":
-          description: The port is taken, the service has another port, or no port is free.
+          description: The port is taken or outside the allowed range, the service has another port, or no port is free.
           content: { text/plain: {} }
 
     delete:

@@ -1,15 +1,77 @@
-//! `rutter services port`, and the flag `-service-port` of the commands that register.
+//! `rutter services port`, and the flags `-service-port` and `-protocol` of the commands that register.
 
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::output::{self, Format};
 use crate::status;
-use api::{PortReservation, ServicePort};
+use api::{PortProtocol, PortReservation, ServicePort};
 use clap::Args;
 use client::{Client, Query, path};
 use http::Method;
 
 const ROUTE: &str = "/v1/rutter/service-ports/";
+
+/// The flags with which a command that registers an instance also reserves a service port.
+#[derive(Args, Clone, Copy)]
+pub struct ServicePortFlags {
+    /// Fixed port of the service at proxies; 0 lets the cluster assign one
+    #[arg(long, value_name = "PORT")]
+    pub service_port: Option<u16>,
+    /// What the service port carries: tcp, or http, which HAProxy balances by request; default: as before, or tcp
+    #[arg(long, value_name = "PROTOCOL", requires = "service_port")]
+    pub protocol: Option<PortProtocol>,
+}
+
+impl ServicePortFlags {
+    /// Reserves the port, if the flags name one. The error is a message for the user.
+    pub async fn reserve(
+        self,
+        client: &Client,
+        service: &str,
+    ) -> Result<Option<PortReservation>, String> {
+        self.try_reserve(client, service).await.map_err(|error| {
+            format!("Error reserving a service port for {service}: {}", status::reason(error))
+        })
+    }
+
+    /// Reserves the port, if the flags name one. The error tells a refusal from an outage.
+    pub async fn try_reserve(
+        self,
+        client: &Client,
+        service: &str,
+    ) -> Result<Option<PortReservation>, client::ClientError> {
+        let Some(port) = self.service_port else { return Ok(None) };
+
+        let mut query = Query::new().with("port", port);
+        if let Some(protocol) = self.protocol {
+            query = query.with("protocol", protocol.name());
+        }
+        let reservation: PortReservation =
+            client.put(&path(ROUTE, service), &query, "").await?.parse()?;
+
+        // An older server ignores the parameter.
+        if self.protocol.is_some_and(|protocol| protocol != reservation.protocol) {
+            output::eprint(&format!(
+                "Warning: the servers are too old for -protocol, so port {} is balanced by connection; upgrade them",
+                reservation.port
+            ));
+        }
+        Ok(Some(reservation))
+    }
+
+    /// Advice for a service with an HTTP check, unless somebody has chosen the protocol of its port.
+    pub fn protocol_hint(self, reservation: &PortReservation) -> Option<String> {
+        if self.protocol.is_some() || reservation.protocol == PortProtocol::Http {
+            return None;
+        }
+
+        Some(format!(
+            "the service port {} is balanced by connection, so a rollout cuts the connections that clients keep; if it \
+             carries unencrypted HTTP, add -protocol=http",
+            reservation.port
+        ))
+    }
+}
 
 /// Prints, reserves or releases service ports.
 #[derive(Args)]
@@ -24,6 +86,9 @@ pub struct Port {
     name: Option<String>,
     /// Port to reserve; 0 lets the cluster assign one
     port: Option<u16>,
+    /// What the port carries: tcp, or http, which HAProxy balances by request; implies PORT 0
+    #[arg(long, value_name = "PROTOCOL", requires = "name", conflicts_with = "release")]
+    protocol: Option<PortProtocol>,
     /// Give the port up
     #[arg(long, requires = "name", conflicts_with = "port")]
     release: bool,
@@ -46,9 +111,9 @@ impl Port {
                 .format
                 .print(&true.into(), || format!("{name} has no service port any more"));
         }
-        if let Some(port) = self.port {
-            reserve(&client, name, port).await?;
-        }
+
+        let service_port = self.port.or(self.protocol.and(Some(0)));
+        ServicePortFlags { service_port, protocol: self.protocol }.reserve(&client, name).await?;
 
         let found = client
             .get_typed::<Vec<ServicePort>>(&path(ROUTE, name), &Query::new())
@@ -66,8 +131,10 @@ impl Port {
 }
 
 fn table(ports: &[ServicePort]) -> String {
-    let mut rows = vec![vec!["Service".to_owned(), "Port".to_owned()]];
-    rows.extend(ports.iter().map(|row| vec![row.service.clone(), row.port.to_string()]));
+    let mut rows = vec![vec!["Service".to_owned(), "Port".to_owned(), "Protocol".to_owned()]];
+    rows.extend(ports.iter().map(|row| {
+        vec![row.service.clone(), row.port.to_string(), row.protocol.name().to_owned()]
+    }));
 
     output::columns(&rows)
 }

@@ -28,9 +28,8 @@ pub struct Register {
     /// Port of the instance
     #[arg(long, value_name = "PORT", default_value_t = 0, hide_default_value = true)]
     port: i64,
-    /// Fixed port of the service at proxies; 0 lets the cluster assign one
-    #[arg(long, value_name = "PORT")]
-    service_port: Option<u16>,
+    #[command(flatten)]
+    service_port: port::ServicePortFlags,
     /// Path of the instance's Unix socket
     #[arg(long, value_name = "PATH", default_value = "", hide_default_value = true)]
     socket: String,
@@ -86,10 +85,7 @@ impl Register {
 
     async fn register(&self, client: &Client, service: Map<String, Value>) -> Outcome {
         let name = files::name(&service);
-        let reservation = match self.service_port {
-            Some(number) => Some(port::reserve(client, &name, number).await?),
-            None => None,
-        };
+        let reservation = self.service_port.reserve(client, &name).await?;
 
         let body = Value::Object(service).to_string();
         if let Err(error) = client.put("/v1/agent/service/register", &Query::new(), body).await {

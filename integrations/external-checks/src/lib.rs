@@ -61,8 +61,11 @@ impl Extension for ExternalChecks {
 
     fn start(&self, _setup: &Setup, parts: Parts) -> Option<BoxFuture<'static, ()>> {
         let allowed_networks = Some(Arc::clone(&self.networks));
-        let prober =
-            agent::start_prober(&agent::Config { allowed_networks, ..parts.agent.clone() });
+        let prober = agent::start_prober(&agent::Config {
+            allowed_networks,
+            resumes_statuses: true,
+            ..parts.agent.clone()
+        });
 
         Some(Box::pin(runner::Runner::new(parts.access.clone(), prober).run()))
     }

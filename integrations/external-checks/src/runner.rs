@@ -143,6 +143,9 @@ fn http_or_tcp(given: &CheckDefinition) -> Option<CheckDefinition> {
         tls_skip_verify: given.tls_skip_verify,
         interval: if given.interval.0 > 0 { given.interval } else { DEFAULT_INTERVAL },
         timeout: given.timeout,
+        success_before_passing: given.success_before_passing,
+        failures_before_warning: given.failures_before_warning,
+        failures_before_critical: given.failures_before_critical,
         output_max_size: given.output_max_size,
         ..CheckDefinition::default()
     })

@@ -66,6 +66,8 @@ pub struct Config {
     pub open_files: Option<u64>,
     /// Whether HTTP checks pass with a status from 200 to 399 and fail with any other, as those of Route 53 do.
     pub passes_redirects: bool,
+    /// Whether a prober's thresholds also protect the status with which it gets a check; by default the first result decides.
+    pub resumes_statuses: bool,
     /// The only networks to which HTTP and TCP checks may connect; default `None`, which allows all.
     pub allowed_networks: Option<Arc<[net::Network]>>,
     /// The agent's tokens.
@@ -111,6 +113,7 @@ impl Config {
             most_probes: MAX_PROBES,
             open_files: None,
             passes_redirects: false,
+            resumes_statuses: false,
             allowed_networks: None,
             tokens: AgentTokens::default(),
         }

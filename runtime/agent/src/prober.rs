@@ -181,7 +181,14 @@ impl Runner {
                 _ => Duration::ZERO,
             };
             self.known.insert(id.clone(), (owner.clone(), Arc::new(definition.clone())));
-            self.checks.step(Input::Watch { id, spec, status: check.status, first }, now);
+            let status = check.status.clone();
+            self.checks.step(Input::Watch { id: id.clone(), spec, status, first }, now);
+
+            // A check is critical by default, so that status proves nothing until a run has left an output.
+            let is_known = check.status != Status::Critical || !check.output.is_empty();
+            if self.config.resumes_statuses && is_known {
+                self.checks.step(Input::Resume { id, status: Some(check.status), first }, now);
+            }
         }
     }
 

@@ -12,6 +12,7 @@ use reconcile::doctor::Symptom;
 pub fn text(remedy: &Remedy) -> String {
     match remedy {
         Remedy::SameTask(id) => format!("see instance {id}, which is used for this task"),
+        Remedy::Register(check) if is_external(check) => repair_target(check),
         Remedy::Register(_) => "no agent runs it: register it again with Status passing".to_owned(),
         Remedy::Deregister(check) => {
             let id = check.id.as_str();
@@ -63,6 +64,23 @@ pub fn text(remedy: &Remedy) -> String {
         Remedy::HostName => "register it with an IP address, or query SRV".to_owned(),
         Remedy::Far => "query SRV, or raise dns_config.prefer_min_instances".to_owned(),
     }
+}
+
+/// Whether a check in the catalog has a definition that the leader or consul-esm can run.
+///
+/// Its next run would overwrite a status that an operator has set.
+pub fn is_external(check: &Check) -> bool {
+    check.definition.as_ref().is_some_and(|it| !it.http.is_empty() || !it.tcp.is_empty())
+}
+
+/// The remedy for an external check.
+fn repair_target(check: &Check) -> String {
+    if check.output.is_empty() {
+        return "it has no result yet: wait for its first probe, which needs the block external_checks on the servers".to_owned();
+    }
+
+    "correct what its output reports; then wait for its next probe, which the leader runs if the servers have the block \
+     external_checks".to_owned()
 }
 
 /// The instance of a check as the argument of a command.

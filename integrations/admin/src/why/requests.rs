@@ -3,6 +3,7 @@
 //! Programs can send them unchanged. The text for people is in `remedy`.
 
 use super::quoting::path_segment;
+use super::remedy::is_external;
 use api::RemedyRequest;
 use catalog::why::Remedy;
 use consul_api::catalog::datacenter;
@@ -22,6 +23,7 @@ fn to_agent(node: &str, path: String, body: Value) -> RemedyRequest {
 /// The request of a remedy; `None` if no request can achieve it.
 pub fn request(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Option<RemedyRequest> {
     Some(match remedy {
+        Remedy::Register(check) if is_external(check) => return None,
         Remedy::Register(check) => pass(input, check),
         Remedy::Deregister(check) | Remedy::EndDrain(check) | Remedy::Release(check) => to_any_agent(
             "/v1/catalog/deregister",

@@ -43,7 +43,7 @@ pub fn read(path: &FieldPath, given: &[(String, Json)]) -> Result<(Check, u64), 
 }
 
 /// The supported members of a definition. Others are ignored.
-const RUN: [&str; 15] = [
+const RUN: [&str; 18] = [
     "http",
     "header",
     "method",
@@ -59,6 +59,10 @@ const RUN: [&str; 15] = [
     "interval",
     "timeout",
     "deregistercriticalserviceafter",
+    // Consul does not have these here, but external checks apply them.
+    "successbeforepassing",
+    "failuresbeforewarning",
+    "failuresbeforecritical",
 ];
 
 fn definition(path: &FieldPath, json: &Json) -> Result<Option<Box<CheckDefinition>>, Problem> {

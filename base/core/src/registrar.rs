@@ -26,6 +26,12 @@ pub enum RegisterError {
     /// The agent runs this check itself, so it accepts no reports.
     #[error("check {0:?} does not have an associated ttl")]
     NotTtl(String),
+    /// A check that is found by its ID alone would share that ID with a check of an agentless instance.
+    #[error(
+        "check id {0:?} is in use, and the servers could not tell whose heartbeats they get; nothing was registered, so \
+         choose an id that is unique in the datacenter, or omit it"
+    )]
+    CheckIdTaken(String),
     /// This version does not support checks of this kind.
     #[error("{0} checks are not supported")]
     UnsupportedCheck(&'static str),

@@ -88,7 +88,8 @@ pub(crate) fn count<'v>(
             continue;
         }
 
-        let mut health = failures.health(row);
+        let mut health =
+            if row.is_agentless() { view.health(tenant, row) } else { failures.health(row) };
         if let Some(same_task) = view.withheld_for(tenant, row) {
             health = health.max(failures.health(same_task));
         }

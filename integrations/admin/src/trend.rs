@@ -24,6 +24,7 @@ type Counts = [i64; 3];
 struct Tracked {
     /// Its phase; `None` while it is no instance of the service.
     phase: Option<Phase>,
+    is_agentless: bool,
     checks: Counts,
 }
 
@@ -34,11 +35,13 @@ struct OnNode {
     instances: BTreeMap<Folded, Tracked>,
     /// The instances by the health of their own checks.
     by_own_health: Counts,
+    /// The agentless instances, which are counted apart because the node's checks do not affect them.
+    agentless: Counts,
 }
 
 impl OnNode {
     fn counts(&self) -> Counts {
-        let mut counts = [0; 3];
+        let mut counts = self.agentless;
         for (health, count) in self.by_own_health.into_iter().enumerate() {
             counts[health.max(worst(self.checks))] += count;
         }
@@ -47,11 +50,16 @@ impl OnNode {
 
     fn change(&mut self, id: Folded, change: impl FnOnce(&mut Tracked)) {
         let instance = self.instances.entry(id).or_default();
-        let mut count = |instance: &Tracked, sign| match instance.phase {
-            Some(Phase::Running) => self.by_own_health[worst(instance.checks)] += sign,
-            Some(_) => self.by_own_health[Health::Critical as usize] += sign,
-            None => {}
+        let mut count = |instance: &Tracked, sign| {
+            let counts =
+                if instance.is_agentless { &mut self.agentless } else { &mut self.by_own_health };
+            match instance.phase {
+                Some(Phase::Running) => counts[worst(instance.checks)] += sign,
+                Some(_) => counts[Health::Critical as usize] += sign,
+                None => {}
+            }
         };
+
         count(instance, -1);
         change(instance);
         count(instance, 1);
@@ -113,7 +121,10 @@ impl Tally<'_, '_> {
                 node.change(row.instance.fold(), |it| it.checks[Health::of(row) as usize] += sign);
             }
             Version::Instance(row) => {
-                node.change(row.id.fold(), |it| it.phase = (sign > 0).then_some(row.phase));
+                node.change(row.id.fold(), |it| {
+                    it.phase = (sign > 0).then_some(row.phase);
+                    it.is_agentless = row.is_agentless();
+                });
             }
             _ => {}
         }

@@ -200,6 +200,7 @@ fn register_error(error: &RegisterError) -> (StatusCode, String) {
         RegisterError::TooLarge { .. } | RegisterError::TooManyCopies(_) => {
             (StatusCode::PAYLOAD_TOO_LARGE, error.to_string())
         }
+        RegisterError::CheckIdTaken(_) => (StatusCode::CONFLICT, error.to_string()),
         RegisterError::UnsupportedCheck("OSService") => (FAILED, "not implemented".to_owned()),
         RegisterError::UnsupportedCheck(_)
         | RegisterError::Store(_)

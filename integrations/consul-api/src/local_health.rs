@@ -5,6 +5,7 @@
 
 use super::types::{AgentService, LocalCheck};
 use super::{local_rows, permissions};
+use catalog::assessment::NodeDependence;
 use catalog::assessment::{CheckRole, is_maintenance_for_consul};
 use http::header::{ACCEPT, HeaderName, HeaderValue};
 use http::{HeaderMap, StatusCode};
@@ -68,6 +69,12 @@ impl InstanceHealth {
         for order in orders_in_catalog(call, &instance) {
             checks.retain(|check| check.id.fold() != order.id.fold());
             checks.push(order);
+        }
+
+        if instance.is_agentless() {
+            checks.retain(|check| {
+                !check.instance.is_empty() || NodeDependence::Independent.includes(check)
+            });
         }
 
         let aggregate = Aggregate::of(&checks);

@@ -104,7 +104,8 @@ pub fn evaluate_in_catalog(
 ) -> IfCached<Option<Observation>> {
     let node = NodeKey::new(Tenant::DEFAULT, &target.node);
     let instance = node.instance(&target.instance);
-    let found = view.instance(&instance)?.is_some();
+    let row = view.instance(&instance)?;
+    let dependence = row.map(|row| view.node_dependence(Tenant::DEFAULT, row));
     // As for a target on this agent, flap damping is not passed on: it does not know what the alias's service can spare.
     let own =
         view.instance_checks(&instance).filter(|check| CheckRole::of(check) != CheckRole::Flapping);
@@ -113,9 +114,14 @@ pub fn evaluate_in_catalog(
     // Other nodes may have a check with the same ID, which is not this alias.
     let alias = if is_on_this_node { alias.clone() } else { CheckId::default() };
     let checks = own
-        .chain(of_node.into_iter().flatten())
+        .chain(
+            of_node
+                .into_iter()
+                .flatten()
+                .filter(|check| dependence.is_none_or(|it| it.includes(check))),
+        )
         .map(|row| TargetCheck { check: &row.claim, unproven: false });
-    Ok(evaluate(&alias, target, found, checks))
+    Ok(evaluate(&alias, target, row.is_some(), checks))
 }
 
 fn failing(alias: &CheckId, check: &Check) -> Observation {

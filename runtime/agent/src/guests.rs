@@ -10,14 +10,19 @@
 //! | any other change, or the loss of the host | the guest moves to that server |
 //!
 //! `portable` decides what a guest is, `registrar` handles the requests, and `duties` has the work in the background.
+//! `marks` and `check_ids` keep a guest independent of its host's health and of the other checks there.
 
+mod check_ids;
 mod duties;
+mod marks;
 mod portable;
 mod registrar;
 
 use crate::local::Local;
 use algorithms::sync::lock;
 use catalog::{Command, Guest, GuestChange, NodeKey, Outcome, Reply, ServiceKey};
+use check_ids::Arrival;
+use marks::unmarked;
 use model::{Author, Folded, Instance, InstanceId, NodeName, Owner, Registration, Tenant};
 use portable::Machine;
 use rutter_core::{
@@ -47,6 +52,8 @@ pub struct Guests {
     changing: RwLock<()>,
     /// Two requests for one guest must not both move it, because the loser would undo the move.
     moving: Mutex<()>,
+    /// Two registrations must not both find the id of a check free. It is locked before `changing`.
+    naming: Mutex<()>,
 }
 
 impl Guests {
@@ -66,6 +73,7 @@ impl Guests {
             unpublished: std::sync::Mutex::default(),
             changing: RwLock::default(),
             moving: Mutex::default(),
+            naming: Mutex::default(),
         }
     }
 
@@ -89,12 +97,17 @@ impl Guests {
 
     /// This agent's registration with an id, if it is a guest.
     fn own_guest(&self, id: &InstanceId) -> Option<Guest> {
-        let view = self.access.reader.view();
-        let node = view.state().node(&NodeKey::new(Tenant::DEFAULT, &self.node))?;
         let guest = portable::guest(&self.local.borrow(), &id.fold(), &self.machine)?;
 
-        // Behind NAT, the advertised address belongs to none of the machine's interfaces.
-        (guest.instance.address != node.address).then_some(guest)
+        self.has_other_address(&guest.instance).then_some(guest)
+    }
+
+    /// Whether an instance has another address than this node advertises. Behind NAT, no interface has that address.
+    fn has_other_address(&self, instance: &Instance) -> bool {
+        let view = self.access.reader.view();
+        let node = view.state().node(&NodeKey::new(Tenant::DEFAULT, &self.node));
+
+        node.is_some_and(|node| instance.address != node.address)
     }
 
     /// Whether this agent's copy only waits to be dropped, because the guest has moved or was deregistered elsewhere.
@@ -102,7 +115,10 @@ impl Guests {
         let Some(row) = self.own_row(id).filter(|row| row.is_released) else { return false };
         let is_newer = self.unpublished().contains(&id.fold());
 
-        !is_newer && self.own_guest(id).is_some_and(|own| own.instance == row.instance)
+        !is_newer
+            && self
+                .own_guest(id)
+                .is_some_and(|own| unmarked(&own.instance) == unmarked(&row.instance))
     }
 
     fn unpublished(&self) -> MutexGuard<'_, BTreeSet<Folded>> {
@@ -213,18 +229,24 @@ impl Guests {
             return Err(RegisterError::UnknownInstance(id.to_string()));
         }
 
+        let mut registration = Registration {
+            instance: guest.instance.clone(),
+            checks: portable::newest_checks(guest),
+            token: None,
+        };
+        let is_agentless = self.would_be_guest(&registration);
+        registration.instance.set_agentless(is_agentless);
+        let naming =
+            self.separate_check_ids(id, &mut registration.checks, Arrival::MovedGuest).await?;
+
         let _shared = self.changing.read().await;
         let is_new_here = self.agent.instance(id).is_none();
         if is_new_here {
             self.copy_settings(&guest.instance, author).await.map_err(RegisterError::Elsewhere)?;
 
-            let registration = Registration {
-                instance: guest.instance.clone(),
-                checks: portable::newest_checks(guest),
-                token: None,
-            };
             self.agent.register(registration, ExistingChecks::Keep, author.clone()).await?;
         }
+        drop(naming);
 
         let commands =
             self.correction(id).into_iter().chain([command(guest, GuestChange::Release)]);
@@ -237,19 +259,16 @@ impl Guests {
         Ok(())
     }
 
-    /// Whether a guest would replace nothing on this node but an earlier copy of itself.
+    /// Whether a guest would replace no instance on this node but an earlier copy of itself.
     fn has_room_for(&self, guest: &Guest) -> bool {
         let view = self.access.reader.view();
         let node = NodeKey::new(Tenant::DEFAULT, &self.node);
         let id = &guest.instance.id;
 
-        let is_id_free = match self.agent.instance(id) {
+        match self.agent.instance(id) {
             Some(own) => portable::is_same(&own, &guest.instance),
             None => view.state().instance(&node.instance(id)).is_none(),
-        };
-        let mut own_checks = guest.checks.iter().filter_map(|check| self.agent.check(&check.id));
-
-        is_id_free && own_checks.all(|check| check.instance == *id)
+        }
     }
 
     /// Moves the drain of a guest, and a weight that names its old host, to this node before the guest arrives.

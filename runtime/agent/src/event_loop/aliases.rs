@@ -94,7 +94,10 @@ impl EventLoop {
         let alias = self.local.check(id)?;
         let instance = target.instance.fold();
         let node = Folded::default();
-        let checks = self.local.checks_of(&instance).chain(self.local.checks_of(&node));
+        let is_agentless = self.local.instance(&instance).is_some_and(|it| it.is_agentless());
+        let of_node = self.local.checks_of(&node).filter(|_| !is_agentless);
+
+        let checks = self.local.checks_of(&instance).chain(of_node);
         let target_checks = checks.map(|(_, held)| target_check(held));
         let found = self.local.instance(&instance).is_some();
         alias::evaluate(&alias.check.id, target, found, target_checks)

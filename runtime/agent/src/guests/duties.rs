@@ -3,7 +3,7 @@
 use super::{Guests, command, portable, servers};
 use catalog::why::is_agent_down;
 use catalog::{Command, Guest, GuestChange, NodeKey, View, Watch};
-use model::{Author, Folded, Index, InstanceId, Origin, Tenant};
+use model::{Author, Folded, Index, InstanceId, NodeName, Origin, Tenant};
 use rutter_core::{Credential, Membership};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -19,8 +19,8 @@ const HEARTBEAT_PAUSE: Duration = Duration::from_millis(20);
 const SHARE_PAUSE: Duration = Duration::from_millis(250);
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
 
-/// How often the leader asks the hosts whether they are there. After two misses it takes their guests over, which is before
-/// gossip declares a host failed and so withholds its instances.
+/// How often the leader asks the hosts whether they are there. After two misses it takes their guests over, so that
+/// their checks run again.
 const ROLL_CALL_PERIOD: Duration = Duration::from_millis(500);
 
 /// The most rows in one entry, and the most guests that move at a time.
@@ -99,6 +99,9 @@ impl Guests {
 
         let mut commands = Vec::new();
         for id in self.own_ids().values() {
+            if let Err(error) = self.correct_mark(id, &author).await {
+                debug!(instance = %id, %error, "mark of a guest is not corrected yet");
+            }
             if self.drop_if_released(id, &author).await.is_ok() {
                 commands.extend(self.correction(id));
             }
@@ -148,7 +151,10 @@ impl Guests {
 
         loop {
             if reader.view().guests().all(|guest| self.is_host_of(guest)) {
-                guest_changes.changed().await;
+                tokio::select! {
+                    () = guest_changes.changed() => {}
+                    () = server_changes.changed() => {}
+                }
             }
             let _ = timeout(ROLL_CALL_PERIOD, server_changes.changed()).await;
             if !reader.leadership().is_leader {
@@ -156,12 +162,12 @@ impl Guests {
                 continue;
             }
 
-            let missed = silent_servers(membership).await;
+            let RollCall { responding, missed } = roll_call(membership).await;
             let view = reader.view();
             let has_lost_host = |guest: &&Arc<Guest>| {
                 let host = guest.instance.node.fold();
                 let is_silent = missed.contains(&host) && missed_before.contains(&host);
-                !self.is_host_of(guest) && (is_silent || is_down(&view, guest))
+                !self.is_host_of(guest) && (is_silent || is_down(&view, &guest.instance.node))
             };
 
             let orphans = view.guests().filter(has_lost_host).cloned();
@@ -169,6 +175,7 @@ impl Guests {
                 orphans.partition(|guest| portable::proves_itself(guest));
 
             self.take_over(&movable).await;
+            self.withhold_stranded(&responding, &self.author()).await;
             self.make_room(&stranded).await;
             missed_before = missed;
         }
@@ -205,17 +212,30 @@ impl Guests {
     }
 }
 
-/// The names of the servers that do not respond to the leader.
-async fn silent_servers(membership: &dyn Membership) -> BTreeSet<Folded> {
-    let servers = membership.servers_at_leader(Credential::OWN).await.unwrap_or_default();
-    let silent = servers.iter().filter(|health| health.last_contact.is_none());
-
-    silent.filter_map(|health| health.server.name.as_deref().map(Folded::new)).collect()
+/// The names of the servers, by whether they respond to the leader.
+#[derive(Default)]
+struct RollCall {
+    responding: BTreeSet<Folded>,
+    missed: BTreeSet<Folded>,
 }
 
-/// Whether the host of a guest has left or failed.
-fn is_down(view: &View, guest: &Guest) -> bool {
-    let host = NodeKey::new(Tenant::DEFAULT, &guest.instance.node);
+async fn roll_call(membership: &dyn Membership) -> RollCall {
+    let mut result = RollCall::default();
+
+    for health in membership.servers_at_leader(Credential::OWN).await.unwrap_or_default() {
+        let name = health.server.name.as_deref().map(Folded::new);
+        match health.last_contact {
+            Some(_) => result.responding.extend(name),
+            None => result.missed.extend(name),
+        }
+    }
+
+    result
+}
+
+/// Whether a server has left or failed.
+pub(super) fn is_down(view: &View, host: &NodeName) -> bool {
+    let host = NodeKey::new(Tenant::DEFAULT, host);
 
     view.state().node(&host).is_none() || view.node_checks(&host).any(|check| is_agent_down(check))
 }

@@ -3,7 +3,7 @@
 use crate::local::Local;
 use crate::probe;
 use catalog::Guest;
-use model::{Check, CheckDefinition, Folded, Instance, NodeName, Text, empty_tags};
+use model::{Check, CheckDefinition, Folded, Instance, NodeName, Registration, Text, empty_tags};
 use std::net::IpAddr;
 
 /// The names and addresses of a server's own machine.
@@ -34,6 +34,11 @@ impl Machine {
         }
     }
 
+    /// Whether an instance runs on this machine. A proxy or gateway always runs beside its agent.
+    fn runs(&self, instance: &Instance) -> bool {
+        !instance.kind.is_empty() || self.is(&instance.address)
+    }
+
     /// Whether a check needs this machine, for a program, another of its checks, or a connection to it.
     fn is_needed_by(&self, check: &CheckDefinition) -> bool {
         let is_alias = !check.alias_node.is_empty() || !check.alias_service.is_empty();
@@ -51,11 +56,20 @@ fn first_label(name: &str) -> &str {
     name.split('.').next().unwrap_or_default()
 }
 
+/// Whether a new registration needs nothing of this machine.
+pub(super) fn is_portable(registration: &Registration, machine: &Machine) -> bool {
+    let mut definitions =
+        registration.checks.iter().filter_map(|check| check.definition.as_deref());
+
+    !machine.runs(&registration.instance)
+        && !definitions.any(|definition| machine.is_needed_by(definition))
+}
+
 /// The registration with this id as the other servers get it, or `None` if it belongs to this machine.
 pub(super) fn guest(local: &Local, id: &Folded, machine: &Machine) -> Option<Guest> {
     let instance = local.instance(id)?;
     let (is_from_a_file, _) = local.origin(id);
-    if is_from_a_file || !instance.kind.is_empty() || machine.is(&instance.address) {
+    if is_from_a_file || machine.runs(instance) {
         return None;
     }
 
@@ -106,7 +120,7 @@ pub(super) fn newest_checks(guest: &Guest) -> Vec<Check> {
 mod tests {
     use super::*;
     use crate::local::Operation;
-    use model::{Nanos, Registration};
+    use model::Nanos;
     use rutter_core::ExistingChecks;
 
     #[test]

@@ -1,5 +1,6 @@
 //! The requests of the agent API at a server, which may concern the guest of another server.
 
+use super::check_ids::Arrival;
 use super::{Guests, command, portable};
 use crate::checks::cut_output;
 use catalog::{Guest, GuestChange, GuestReport};
@@ -94,7 +95,7 @@ const ATTEMPTS: usize = 3;
 impl Registrar for Guests {
     fn register(
         &self,
-        registration: Registration,
+        mut registration: Registration,
         existing: ExistingChecks,
         author: Author,
     ) -> Change<'_> {
@@ -102,6 +103,12 @@ impl Registrar for Guests {
             let id = registration.instance.id.clone();
             self.fetch_predecessor(&registration.instance, &author).await;
             self.drop_if_released(&id, &author).await?;
+
+            let is_guest = self.would_be_guest(&registration);
+            registration.instance.set_agentless(is_guest && self.has_other_servers());
+
+            let arrival = if is_guest { Arrival::NewGuest } else { Arrival::Local };
+            let _naming = self.separate_check_ids(&id, &mut registration.checks, arrival).await?;
 
             self.change_here(
                 &id,
@@ -125,10 +132,20 @@ impl Registrar for Guests {
         })
     }
 
-    fn register_check(&self, check: Check, token: Option<Secret>, author: Author) -> Change<'_> {
+    fn register_check(
+        &self,
+        mut check: Check,
+        token: Option<Secret>,
+        author: Author,
+    ) -> Change<'_> {
         Box::pin(async move {
             let id = check.instance.clone();
             self.fetch(GuestId::Instance(id.as_str()), &author).await?;
+
+            let arrival =
+                if self.own_guest(&id).is_some() { Arrival::NewGuest } else { Arrival::Local };
+            let _naming =
+                self.separate_check_ids(&id, std::slice::from_mut(&mut check), arrival).await?;
 
             self.change_here(&id, self.agent.register_check(check, token, author.clone()), &author)
                 .await

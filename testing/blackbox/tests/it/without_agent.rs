@@ -105,6 +105,85 @@ fn the_maintenance_of_a_guest_ends_at_any_server_wherever_it_began() -> Result<(
     })
 }
 
+/// Registers an instance that has one check, and returns the status of the response.
+fn register_with(at: &Node, id: &str, check: &serde_json::Value) -> Result<u16> {
+    let service = json!({ "Name": id, "Address": "10.1.0.7", "Port": 80, "Check": check });
+
+    Ok(at.http().put("/v1/agent/service/register", service.to_string())?.status)
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn a_guest_shares_neither_the_health_nor_the_check_ids_of_a_server() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_three(|cluster| {
+            let leader = cluster.whole()?;
+            let [follower, _] = cluster.others(leader);
+            let [stays, fails] = cluster.nodes.get_disjoint_mut([leader, follower])?;
+            becomes_served_on(fails, "consul", &["n1", "n2", "n3"])?;
+
+            // The first probe comes at a random time within the interval, so in effect never.
+            let probe = json!({ "CheckID": "alive", "TCP": "10.1.0.7:80", "Interval": "100000h", "Status": "passing" });
+            for (server, id) in
+                [(&*stays, "blog"), (&*stays, "cart"), (&*fails, "shop"), (&*fails, "shop")]
+            {
+                ensure!(register_with(server, id, &probe)? == 200);
+            }
+
+            let heartbeat = json!({ "CheckID": "beat", "TTL": "10m" });
+            ensure!(register_with(stays, "first", &heartbeat)? == 200);
+            ensure!(register_with(fails, "second", &heartbeat)? == 409);
+
+            // The leader cannot take this guest over, because its own instance has the same id.
+            register(stays, "twin", "")?;
+            register(fails, "twin", "10.1.0.8")?;
+            for server in [&*stays, &*fails] {
+                ensure!(put(server, "check/pass/service:twin")? == 200);
+                ensure!(put(server, "maintenance?enable=true")? == 200);
+            }
+            becomes_served_on(stays, "twin", &[&fails.name])?;
+            ensure!(stays.server().dig("blog.service.consul A")?.answer.len() == 1);
+            stays.http().get("/v1/agent/health/service/id/blog")?.expect_status(200)?;
+
+            fails.take().kill()?;
+            becomes_served_on(stays, "twin", &[])?;
+            for (service, check) in
+                [("blog", "alive"), ("cart", "alive:cart"), ("shop", "alive:shop")]
+            {
+                becomes_served_on(stays, service, &[&stays.name])?;
+
+                let checks = stays.http().get_json(&format!("/v1/health/checks/{service}"))?;
+                ensure!(checks[0]["CheckID"] == check && checks[1].is_null(), "{checks}");
+            }
+            Ok(())
+        })
+    })
+}
+
+#[test]
+fn an_external_check_has_thresholds_and_advice_of_its_own() -> Result<()> {
+    let server =
+        Launch::dev().hcl(r#"external_checks { allowed_networks = ["127.68.0.4/32"] }"#).start()?;
+    let closed = TcpListener::bind("127.68.0.4:0")?.local_addr()?;
+
+    for (name, failures, status) in [("patient", 1000, "warning"), ("strict", 1, "critical")] {
+        let definition = json!({ "TCP": closed, "Interval": "1s", "FailuresBeforeWarning": 1, "FailuresBeforeCritical": failures });
+        let check = json!({ "Name": name, "ServiceID": name, "Status": "passing", "Definition": definition });
+        let body = json!({ "Node": "hosted", "Address": "127.68.0.4", "Service": { "Service": name }, "Check": check });
+        server.client().put_ok("/v1/catalog/register", body.to_string())?;
+
+        eventually(status, || {
+            let checks = server.client().get_json(&format!("/v1/health/checks/{name}"))?;
+            ensure!(checks[0]["Status"] == status, "{checks}");
+            Ok(())
+        })?;
+    }
+
+    let why = server.client().get("/v1/rutter/why/strict")?.text();
+    ensure!(why.contains("its next probe") && !why.contains("/v1/catalog/register"), "{why}");
+    Ok(())
+}
+
 #[test]
 fn external_checks_run_only_within_the_allowed_networks_and_never_a_script() -> Result<()> {
     let server = Launch::dev()

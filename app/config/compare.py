@@ -24,6 +24,7 @@ PAGES = {
     "external_checks": "definitions.md",
     "flap_damping": "checks.md",
     "mesos_dns": "mesos-dns.md",
+    "service_ports": "service-ports.md",
     "snapshot": "backups.md",
     "xds": "xds.md",
 }

@@ -11,8 +11,9 @@ use super::output::{self, Format};
 use anstream::{AutoStream, ColorChoice};
 use api::{Explanation, NameKind};
 use clap::{Args, ValueEnum};
-use client::path;
+use client::{Client, Query, path};
 use std::fmt;
+use std::time::Duration;
 
 /// Explains why the instances of a service are returned or withheld.
 #[derive(Args)]
@@ -66,6 +67,9 @@ enum Protocol {
 /// The exit code if no instance is returned.
 const NOTHING_SERVED: u8 = 2;
 
+/// How long an explanation waits for the findings of other nodes.
+const FINDINGS_LIMIT: Duration = Duration::from_secs(2);
+
 impl Why {
     /// Prints the explanation; exits with 2 if no instance is returned.
     pub async fn run(self) -> Outcome {
@@ -92,13 +96,18 @@ impl Why {
             .with_some("from", self.from.as_deref())
             .with_some("type", self.qtype.as_deref())
             .with_some("edns", edns.as_deref());
-        let found = client.get_typed(&path("/v1/rutter/why/", name), &query).await;
-        let found = found.map_err(|error| {
+        let found = client.get_typed::<Explanation>(&path("/v1/rutter/why/", name), &query).await;
+        let mut found = found.map_err(|error| {
             local_time::sentence(&format!("Error querying the explanation: {error}"))
         })?;
         match self.format {
             Format::Json => output::print_json(&found.json, "    ")?,
             Format::Pretty => {
+                let is_here_and_now = self.at.is_none() && !found.body.agent.is_empty();
+                if found.body.claims_port && is_here_and_now {
+                    add_findings_of_other_nodes(&client, &mut found.body).await;
+                }
+
                 let now = jiff::Timestamp::now();
                 let colours = Colours::of_stdout();
                 let url = client.url();
@@ -114,6 +123,21 @@ impl Why {
             }
         }
         if is_served(&found.body) { Ok(()) } else { Err(CommandFailure::silent(NOTHING_SERVED)) }
+    }
+}
+
+/// Adds what other nodes report about the service, because the proxy that denies it a port usually runs elsewhere.
+///
+/// That needs `operator:read` and servers that respond. The explanation is useful without it, so a failure is ignored.
+async fn add_findings_of_other_nodes(client: &Client, explanation: &mut Explanation) {
+    let query = Query::new().with("service", explanation.name.as_str());
+    let request = client.get_typed::<api::Health>("/v1/rutter/health", &query);
+    let Ok(Ok(health)) = tokio::time::timeout(FINDINGS_LIMIT, request).await else { return };
+
+    for finding in health.body.findings {
+        if finding.nodes.iter().flatten().any(|node| *node != explanation.agent) {
+            explanation.warnings.extend(finding.cause);
+        }
     }
 }
 

@@ -31,6 +31,24 @@ pub struct Bound {
     pub encrypted: bool,
 }
 
+impl Bound {
+    /// The addresses of all TCP listeners. Gossip counts for all addresses, because only its ports are known here.
+    pub fn listeners(&self) -> Vec<SocketAddr> {
+        let mut all = [&self.http[..], &self.https, &self.dns, &self.dns_tls].concat();
+        all.extend(self.server);
+        all.extend(self.added.iter().flat_map(|added| &added.port.addresses));
+
+        let wan_port = self.server.and(Some(self.wan_port));
+        all.extend(
+            wan_port
+                .into_iter()
+                .chain([self.gossip_port])
+                .map(|port| SocketAddr::from(([0, 0, 0, 0], port))),
+        );
+        all
+    }
+}
+
 /// Prints the table, and last the line from which programs read the ports.
 pub fn print(config: &Config, bound: &Bound, invoked_as: &str) {
     say(&banner(config, bound, invoked_as == "consul"));

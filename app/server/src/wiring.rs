@@ -369,8 +369,8 @@ fn serve(
     let datacenters = Datacenters::only(&config.datacenter, access.clone()).with(cluster.wan());
     let (mut tasks, shared) =
         process.extensions.start(&sockets.bound.added, &access, sources.clone(), &checks);
-    let addresses = &sockets.bound.http;
-    let sinks = start_sinks(config, addresses, shared, &datacenters, &cluster, &sources, process);
+    let sinks =
+        start_sinks(config, &sockets.bound, shared, &datacenters, &cluster, &sources, process);
 
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
@@ -549,10 +549,10 @@ fn start_sources(
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))
 }
 
-/// The sinks of this process, not started yet. Their programs reach the HTTP API at one of these addresses.
+/// The sinks of this process, not started yet.
 fn start_sinks(
     config: &Config,
-    http: &[SocketAddr],
+    bound: &Bound,
     shared: http::Extensions,
     datacenters: &Datacenters,
     cluster: &Role,
@@ -563,8 +563,15 @@ fn start_sinks(
     let certificates = cluster.certificates();
     let access = datacenters.here();
 
+    let ports = sinks::ports::NodePorts::open(
+        Arc::clone(&access.reader),
+        bound.listeners(),
+        config.data.as_deref(),
+    );
+
     let tools = sinks::Tools {
-        http: reachable(http),
+        http: reachable(&bound.http),
+        ports: Arc::new(ports),
         shared,
         tokens: sinks::Tokens::new(process.tokens()),
         node: config.node.name.clone(),

@@ -21,7 +21,11 @@ const FIRST_WORDS: [&str; 9] =
 /// Returns the state of the cluster; 200 whatever it is.
 pub async fn health(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
-    let report = findings::report(&Viewer::of(&call)).await;
+    let mut report = findings::report(&Viewer::of(&call)).await;
+
+    if let Some(service) = call.query.given("service") {
+        report.findings.retain(|finding| model::Folded::same(&finding.subject.service, service));
+    }
 
     Ok(Answer::json(&summary(&report)))
 }

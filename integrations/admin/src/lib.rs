@@ -58,6 +58,8 @@ pub static INTEGRATION: Integration = Integration {
     routes: ROUTES,
     task: Some(findings::run_for_ever),
     web_page: Some(WebPage { file: ui::file, report_hidden: hidden::notice }),
+    block: Some(service_ports::range::BLOCK),
+    extension: service_ports::range::extension,
     ..Integration::new("admin")
 };
 

@@ -3,6 +3,8 @@
 //! The catalog ensures that no two services reserve one port. The ports of Marathon's apps and of labels are searched here,
 //! because that search is too long for the log's thread.
 
+pub mod range;
+
 use super::weights::{steer, writable_service};
 use api::{PortProtocol, PortReservation, ServicePort};
 use catalog::steering::{Change, MAX_SERVICES, Steering};

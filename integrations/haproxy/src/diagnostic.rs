@@ -55,6 +55,15 @@ impl EdgeDiagnostic {
         }
     }
 
+    /// Names the service of the app, under which `rutter why` shows the diagnostic. An app's path names none.
+    pub fn about_service(self, service: &str) -> EdgeDiagnostic {
+        if service.starts_with('/') {
+            return self;
+        }
+
+        EdgeDiagnostic { finding: self.finding.about_service(service), ..self }
+    }
+
     pub fn with_shortage(self, shortage: Option<Shortage>) -> EdgeDiagnostic {
         EdgeDiagnostic { shortage, ..self }
     }

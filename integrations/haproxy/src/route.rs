@@ -103,6 +103,12 @@ impl Route {
         entries.filter(|entry| !entry.starts_with('-')).flat_map(|entry| entry.split(' '))
     }
 
+    /// Removes its own frontend. The backend keeps its name, and is still reached by host, path or app id.
+    pub fn close_port(&mut self) {
+        self.port = 0;
+        self.templates.remove("FRONTEND_HEAD");
+    }
+
     /// The name of one of its labels.
     pub fn label(&self, key: &str) -> String {
         format!("HAPROXY_{}_{key}", self.index)

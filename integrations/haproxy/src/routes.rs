@@ -1,5 +1,7 @@
 //! The published ports of apps, and who gets what several apps want.
 //!
+//! No app gets a port that [`Owners`] gives to the agent, a local instance or another service's reservation.
+//!
 //! An app that has a port or a host keeps it. Others get what is free in this order: apps that were published before,
 //! then those that are not suspended, then those with the older definition.
 //!
@@ -25,6 +27,7 @@ use memory::Held;
 use model::{Owner, Text};
 use plan::{Plan, may_choose_ports, plan};
 use rutter_core::Finding;
+use sinks::ports::Owners;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -47,6 +50,8 @@ pub struct Routed {
     used: Vec<Used>,
     /// The apps that are not published because something is wrong with them.
     pub left_out: BTreeSet<Text>,
+    /// Whether an app lacks something that it claims.
+    has_conflicts: bool,
 }
 
 /// A definition with which an app is published.
@@ -64,13 +69,23 @@ struct Used {
     lacks_routes: bool,
 }
 
-/// Determines the routes of apps. Same apps and memory, same routes.
+/// Determines the routes of apps on a machine whose ports are all free.
 pub fn routes(apps: &[App], options: &Options, memory: &Memory) -> Routed {
+    routes_on_machine(apps, options, memory, &Owners::default())
+}
+
+/// Determines the routes of apps. The same arguments always give the same routes.
+pub fn routes_on_machine(
+    apps: &[App],
+    options: &Options,
+    memory: &Memory,
+    owners: &Owners,
+) -> Routed {
     let mut memory = Cow::Borrowed(memory);
     let mut staying = BTreeSet::new();
     let mut rounds = 0;
     loop {
-        let routed = distribute(apps, options, &memory, &staying);
+        let routed = distribute(apps, options, &memory, owners, &staying);
         rounds += 1;
         // An app that cannot move may have lost what its last good definition needs, so it now keeps all that it has.
         let known = staying.len();
@@ -121,6 +136,15 @@ impl Routed {
         routes.map(with_servers).collect()
     }
 
+    /// Whether these new owners of ports may change the routes. Most changes concern ports that no app wants.
+    pub fn depends_on(&self, owners: &Owners) -> bool {
+        let loses_a_port = |used: &Used| {
+            used.held.claims.iter().any(|claim| claim.denial(&used.app, owners).is_some())
+        };
+
+        self.has_conflicts || self.used.iter().any(loses_a_port)
+    }
+
     /// What an app is published with.
     fn used_by(&self, app: &str) -> Option<&Used> {
         let at = self.used.binary_search_by(|used| used.app.as_str().cmp(app)).ok()?;
@@ -133,10 +157,18 @@ fn distribute(
     apps: &[App],
     options: &Options,
     memory: &Memory,
+    owners: &Owners,
     staying: &BTreeSet<Text>,
 ) -> Routed {
     let absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
-    let mut router = Router { options, memory, diagnostics: Vec::new(), left_out: BTreeSet::new() };
+    let mut router = Router {
+        options,
+        memory,
+        owners,
+        diagnostics: Vec::new(),
+        left_out: BTreeSet::new(),
+        has_conflicts: false,
+    };
     let is_own = |app: &&App| is_router(&app.id, options);
     let mut listed: Vec<&App> = apps.iter().chain(&absent).filter(|app| !is_own(app)).collect();
     listed.sort_by(|one, other| one.id.cmp(&other.id));
@@ -160,8 +192,10 @@ fn is_router(id: &str, options: &Options) -> bool {
 struct Router<'a> {
     options: &'a Options,
     memory: &'a Memory,
+    owners: &'a Owners,
     diagnostics: Vec<EdgeDiagnostic>,
     left_out: BTreeSet<Text>,
+    has_conflicts: bool,
 }
 
 /// A plan that gets what it claims.
@@ -217,15 +251,41 @@ impl Router<'_> {
             false => "until this is fixed, it is not published",
         };
         let message = format_args!("{}; {result}", why.detail);
-        self.diagnostics.push(EdgeDiagnostic::of_app(&app.id, why.cause, message));
+        self.report(app, why.cause, message);
         if !is_published {
             self.left_out.insert(app.id.clone());
         }
     }
 
+    fn report(&mut self, app: &App, cause: &'static str, message: impl std::fmt::Display) {
+        let service = self.owners.service_of(&app.id);
+
+        self.diagnostics
+            .push(EdgeDiagnostic::of_app(&app.id, cause, message).about_service(service));
+    }
+
+    /// Closes the ports that no app can have on this machine. The app keeps its other ports and its hosts, because its
+    /// definition may be right for all other routers.
+    fn close_unavailable(&mut self, (plan, claims): &mut Given<'_>, holders: &Holders) {
+        let mut has_closed = false;
+
+        for route in plan.ports.iter_mut().map(|port| &mut port.route) {
+            if let Some(Finding { cause, detail, .. }) = holders.unavailable(route) {
+                self.report(plan.app, cause, detail);
+                route.close_port();
+                has_closed = true;
+            }
+        }
+
+        if has_closed {
+            self.has_conflicts = true;
+            *claims = claims_of(plan, self.options);
+        }
+    }
+
     /// Gives apps what they claim; returns those that get all of it.
     fn distribute<'a>(&mut self, plans: Vec<Plan<'a>>, staying: &BTreeSet<Text>) -> Vec<Given<'a>> {
-        let mut holders = Holders::new(self.options, plans.len());
+        let mut holders = Holders::new(self.options, self.owners, plans.len());
         let mut pairs: Vec<Given<'a>> = Vec::with_capacity(plans.len());
         for plan in plans {
             let claims = claims_of(&plan, self.options);
@@ -276,12 +336,19 @@ impl Router<'_> {
         let app = plan.app;
         let mut given =
             if plan.needs_port() { self.with_ports(plan, holders) } else { (plan, claims) };
+        self.close_unavailable(&mut given, holders);
+
         if let Some((claim, mut conflict)) = holders.conflict(&app.id, &given.1) {
+            self.has_conflicts = true;
             if matches!(claim, Claim::Port(..)) {
                 conflict.detail.extend(claims::label_with_bind(&given.0));
             }
 
-            let good = self.last_good(app).map(|plan| self.with_ports(plan, holders));
+            let mut good = self.last_good(app).map(|plan| self.with_ports(plan, holders));
+            if let Some(good) = &mut good {
+                self.close_unavailable(good, holders);
+            }
+
             let good = good.filter(|(_, claims)| holders.conflict(&app.id, claims).is_none());
             self.diagnose(app, conflict, good.is_some());
             given = good?;
@@ -302,8 +369,8 @@ impl Router<'_> {
 
     /// The routes with their servers.
     fn finish(self, given: Vec<Given<'_>>) -> Routed {
-        let Router { options, mut diagnostics, left_out, .. } = self;
-        let mut routed = Routed { left_out, ..Routed::default() };
+        let Router { options, mut diagnostics, left_out, has_conflicts, .. } = self;
+        let mut routed = Routed { left_out, has_conflicts, ..Routed::default() };
         let mut ignored = 0;
         for (plan, claims) in given {
             for label in &plan.ignored {

@@ -29,6 +29,7 @@ use gocompat::settings::Settings;
 use model::Tenant;
 use rutter_core::{Applied, BoxFuture, Finding, Sink, SinkAccess};
 use sinks::outside::Outside;
+use sinks::ports::PortWatch;
 use sinks::{Metrics, Tools};
 use std::collections::BTreeMap;
 use std::io;
@@ -58,6 +59,7 @@ pub struct Block {
     http: Option<SocketAddr>,
     metrics: Metrics,
     outside: Outside,
+    ports: PortWatch,
 }
 
 /// Makes the sink of a block.
@@ -68,6 +70,7 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         http: tools.http,
         metrics: tools.metrics.clone(),
         outside: Outside::new(tools, settings),
+        ports: PortWatch::new(tools, settings),
     };
     Box::new(HaproxySink { block, access: Arc::default(), edge: None })
 }

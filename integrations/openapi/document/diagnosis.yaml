@@ -243,6 +243,8 @@ paths:
       summary: Read the health of the cluster
       description: This also works without a leader, with what the agent knows.
       x-permissions: "`operator:read`."
+      parameters:
+        - { name: service, in: query, schema: { type: string }, description: Limits `Findings` to the findings about this service. }
       responses:
         "200":
           description: The report, even if the cluster is unhealthy.

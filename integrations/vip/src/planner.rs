@@ -9,9 +9,10 @@ use catalog::{NodeKey, View};
 use model::vip::{Host, Key};
 use model::{NodeName, Tenant, Text};
 use rutter_core::Finding;
+use sinks::ports::{Denial, Owners};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -52,6 +53,9 @@ pub struct Planner {
     table: Table,
     /// The app that has each service port.
     owners: BTreeMap<u16, AppName>,
+    /// Who else owns ports on this machine.
+    machine_ports: Owners,
+    has_new_machine_ports: bool,
     view: Arc<View>,
     planned: Arc<Planned>,
 }
@@ -60,7 +64,19 @@ impl Planner {
     pub fn new(options: Options, node: NodeName, own: BTreeSet<IpAddr>) -> Planner {
         let table = Table::new(options.service_ports.is_some());
         let (owners, view, planned) = Default::default();
-        Planner { options, node, own, has_new_own: false, zone: None, table, owners, view, planned }
+        Planner {
+            options,
+            node,
+            own,
+            has_new_own: false,
+            zone: None,
+            table,
+            owners,
+            machine_ports: Owners::default(),
+            has_new_machine_ports: false,
+            view,
+            planned,
+        }
     }
 
     /// Reads the next view whole.
@@ -76,6 +92,12 @@ impl Planner {
         self.own = own;
     }
 
+    /// Sets who owns the ports of this machine.
+    pub fn set_machine_ports(&mut self, owners: Owners) {
+        self.has_new_machine_ports |= owners != self.machine_ports;
+        self.machine_ports = owners;
+    }
+
     /// The plan for a view; the same allocation as before if nothing has changed.
     pub fn follow(&mut self, view: &Arc<View>, now: Instant) -> Arc<Planned> {
         let mut has_changed = self.table.follow(view, TENANT).unwrap_or_default();
@@ -83,6 +105,7 @@ impl Planner {
             !view.has_vips_of(&self.view) || view.tables().nodes != self.view.tables().nodes;
         has_changed |= self.options.service_ports.is_some() && !view.has_apps_of(&self.view);
         has_changed |= self.planned.leaving.values().any(|(_, until)| *until <= now);
+        has_changed |= std::mem::take(&mut self.has_new_machine_ports);
         let has_new_own = std::mem::take(&mut self.has_new_own);
         self.view = Arc::clone(view);
         if has_changed || has_new_own {
@@ -151,6 +174,9 @@ impl Planner {
                     );
                 } else if !ip.is_loopback() && self.own.contains(&ip) {
                     refuse("address is not allowed", format!("{ip} is this node's; change range"));
+                } else if let Some(denial) = self.denial_of_vip(front, endpoints) {
+                    let Finding { cause, detail, .. } = denial.finding(key.port);
+                    refuse(cause, detail);
                 } else if let Entry::Vacant(free) = planned.served.entry(front) {
                     let known = self.planned.served.get(&front);
                     let known =
@@ -169,6 +195,20 @@ impl Planner {
         }
     }
 
+    /// Why a virtual IP must not have its port. Only at `localhost` can it get connections that are meant for others.
+    fn denial_of_vip(&self, front: Front, endpoints: &[Endpoint]) -> Option<Denial> {
+        let ip = front.address.ip();
+        if front.protocol != Protocol::Tcp
+            || (ip != Ipv4Addr::LOCALHOST && ip != Ipv6Addr::LOCALHOST)
+        {
+            return None;
+        }
+
+        let service = endpoints.first().map_or("", |it| it.instance.service.as_str());
+        let denial = self.machine_ports.denial(front.address, service);
+        denial.filter(|denial| !matches!(denial, Denial::OutOfRange(_)))
+    }
+
     fn addresses_of_machines(&self) -> BTreeSet<IpAddr> {
         let nodes = self.view.nodes(TENANT).map(|nodes| nodes.value).unwrap_or_default();
         let of_nodes = nodes.into_iter().filter_map(|node| node.address.parse().ok());
@@ -179,13 +219,16 @@ impl Planner {
         let Some(ip) = self.options.service_ports else { return };
 
         let before = std::mem::take(&mut self.owners);
-        for (port, given) in service_ports::distribute(&self.view, &self.table, &before) {
+        let distribution =
+            service_ports::distribute(&self.view, &self.table, &before, ip, &self.machine_ports);
+        planned.diagnostics.extend(distribution.diagnostics);
+
+        for (port, given) in distribution.given {
             if !given.endpoints.is_empty() {
                 let front = Front { address: SocketAddr::new(ip, port), protocol: Protocol::Tcp };
                 planned.served.insert(front, self.serve(front, None, &given.endpoints.into()));
             }
 
-            planned.diagnostics.extend(given.diagnostics);
             self.owners.insert(port, given.owner);
         }
     }
@@ -250,7 +293,11 @@ impl Planner {
         }
         leaving.retain(|(front, address), (_, until)| {
             let targets = planned.plan.get(front).map_or(&[][..], |targets| targets);
-            let stays = *until > now && targets.iter().all(|it| it.address != *address);
+            // A leaving endpoint keeps the service port open, which a local instance may need now.
+            let is_displaced = self.options.service_ports == Some(front.address.ip())
+                && self.machine_ports.occupant(front.address).is_some();
+            let stays =
+                *until > now && !is_displaced && targets.iter().all(|it| it.address != *address);
             if stays {
                 let own = Target { address: *address, weight: 0, is_near: false };
                 planned.plan.insert(*front, targets.iter().copied().chain([own]).collect());

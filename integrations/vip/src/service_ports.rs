@@ -1,5 +1,7 @@
 //! Decides which app of Marathon, or which service, has each service port. Pure.
 //!
+//! No app gets a port that [`Owners`] gives to the agent, a local instance or another service's reservation.
+//!
 //! An app has its ports with or without tasks. Of several apps that want one port, the app that has it keeps it.
 //! Otherwise the app that the catalog has known for longest gets it, and a suspended app comes last.
 
@@ -8,7 +10,9 @@ use crate::table::Table;
 use catalog::View;
 use model::{Index, Owner, Tenant, Text, TextMap};
 use rutter_core::Finding;
+use sinks::ports::Owners;
 use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 
 /// The label of the apps of a blue and green deployment, which share their ports.
 const GROUP: &str = "HAPROXY_DEPLOYMENT_GROUP";
@@ -35,8 +39,14 @@ pub struct Given {
     pub owner: AppName,
     /// The endpoints of that app and of its deployment group.
     pub endpoints: Vec<Endpoint>,
-    /// One for each other app that has tasks for the port.
-    pub diagnostics: Vec<Finding>,
+}
+
+/// The ports that apps get, and why others do not.
+#[derive(Default)]
+pub struct Distribution {
+    pub given: BTreeMap<u16, Given>,
+    /// One for each port that an app with tasks does not get.
+    pub diagnostics: BTreeSet<Finding>,
 }
 
 /// An app that wants a port, for itself or for one of its tasks.
@@ -50,15 +60,33 @@ struct Claim<'v> {
     endpoint: Option<&'v Endpoint>,
 }
 
-/// Gives each port to one app. `before` has the owners of the last distribution.
+/// Gives each port at `ip` to one app. `before` has the owners of the last distribution.
 pub fn distribute(
     view: &View,
     table: &Table,
     before: &BTreeMap<u16, AppName>,
-) -> BTreeMap<u16, Given> {
-    let mut given = BTreeMap::new();
+    ip: IpAddr,
+    owners: &Owners,
+) -> Distribution {
+    let mut result = Distribution::default();
 
-    for (port, claims) in claims(view, table) {
+    for (port, all) in claims(view, table) {
+        let mut claims = Vec::new();
+        for claim in all {
+            let service =
+                claim.endpoint.map_or(claim.app.id.as_str(), |it| it.instance.service.as_str());
+
+            match owners.denial(SocketAddr::new(ip, port), service) {
+                None => claims.push(claim),
+                Some(denial) if claim.endpoint.is_some() => {
+                    let mut finding = denial.finding(port).about_service(service);
+                    finding.detail = format!("app {}: {}", claim.app.id, finding.detail);
+                    result.diagnostics.insert(finding);
+                }
+                Some(_) => {}
+            }
+        }
+
         let first = claims.iter().min_by_key(|claim| {
             let is_new = before.get(&port) != Some(&claim.app);
             (is_new, claim.is_suspended, claim.since, claim.version)
@@ -76,15 +104,19 @@ pub fn distribute(
         endpoints.sort_by_key(|endpoint| (endpoint.address, endpoint.standing));
         endpoints.dedup_by_key(|endpoint| endpoint.address);
 
-        let refused = others.iter().filter(|claim| claim.endpoint.is_some());
-        let refused: BTreeSet<&AppName> = refused.map(|claim| &claim.app).collect();
-        let diagnostics =
-            refused.into_iter().map(|app| diagnostic(app, &first.app, port)).collect();
+        for claim in others {
+            if let Some(endpoint) = claim.endpoint {
+                let finding = diagnostic(&claim.app, &first.app, port);
+                result
+                    .diagnostics
+                    .insert(finding.about_service(endpoint.instance.service.as_str()));
+            }
+        }
 
-        given.insert(port, Given { owner: first.app.clone(), endpoints, diagnostics });
+        result.given.insert(port, Given { owner: first.app.clone(), endpoints });
     }
 
-    given
+    result
 }
 
 fn claims<'v>(view: &'v View, table: &'v Table) -> BTreeMap<u16, Vec<Claim<'v>>> {

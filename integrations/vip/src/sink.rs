@@ -11,6 +11,7 @@ use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch}
 use gocompat::settings::Settings;
 use model::{Author, Origin, Owner, Tenant};
 use rutter_core::{Applied, BoxFuture, Credential, Finding, Page, Proposal, Sink, SinkAccess};
+use sinks::ports::PortWatch;
 use sinks::{Metrics, ServerState, Tools, Way};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -33,6 +34,7 @@ struct VipSink {
     options: Options,
     tools: Tools,
     planner: Planner,
+    ports: PortWatch,
     access: Arc<Access>,
     monitor: Option<Monitor>,
     /// Whether the catalog has had this node's `address_hold`. Another node may set its own afterwards.
@@ -67,6 +69,7 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
             tools.node.clone(),
             own.into_iter().chain(tools.address).collect(),
         ),
+        ports: PortWatch::new(tools, settings),
         access: Arc::new(Access { datapaths, options: options.clone() }),
         options,
         tools: tools.clone(),
@@ -139,6 +142,7 @@ impl VipSink {
                 self.planner.set_own(own.into_iter().chain(self.tools.address).collect());
             }
         }
+        self.planner.set_machine_ports(self.ports.owners(view));
         let planned = self.planner.follow(view, now);
         if repairs {
             self.repaired = Some(now);
@@ -169,7 +173,8 @@ impl VipSink {
         diagnostics.extend(result.err().into_iter().chain(of_fronts));
         if is_due {
             let next = if diagnostics.is_empty() { self.checked + CHECK } else { now + RETRY };
-            self.next = planned.leaving.values().map(|(_, until)| *until).fold(next, Instant::min);
+            let ends = planned.leaving.values().map(|(_, until)| *until);
+            self.next = ends.chain(self.ports.next_release()).fold(next, Instant::min);
         }
         diagnostics
             .extend(planned.refused.iter().map(|(_, it)| it).chain(&planned.diagnostics).cloned());

@@ -1,6 +1,7 @@
 //! The description of a kind of sink, and a configured sink.
 
 use crate::Metrics;
+use crate::ports::{AllowedPorts, NodePorts};
 use gocompat::settings::{Adapter, ConfigError, Key, Settings};
 use rutter_core::Sink;
 use std::collections::BTreeMap;
@@ -55,6 +56,15 @@ pub struct Tools {
     pub metrics: Metrics,
     /// What the sinks of one kind share, by its type.
     pub shared: http::Extensions,
+    /// What proxies must know about the ports of this machine.
+    pub ports: std::sync::Arc<NodePorts>,
+}
+
+impl Tools {
+    /// The service ports that the operator allows; `None` if there is no limit.
+    pub fn allowed_ports(&self) -> Option<std::ops::RangeInclusive<u16>> {
+        self.shared.get::<AllowedPorts>().map(|allowed| allowed.0.clone())
+    }
 }
 
 /// A sink as configured by its block.

@@ -14,6 +14,7 @@ mod metrics;
 pub mod netlink;
 pub mod outside;
 pub mod permissions;
+pub mod ports;
 mod running;
 
 pub use factory::{Configured, SinkFactory, Tools, conflicts};

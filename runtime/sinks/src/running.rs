@@ -240,6 +240,10 @@ impl Sinks for Running {
         followed.iter().map(|sink| (label(&sink.configured), Arc::clone(&sink.position))).collect()
     }
 
+    fn service_port_range(&self) -> Option<std::ops::RangeInclusive<u16>> {
+        self.tools.allowed_ports()
+    }
+
     fn proxy_tokens(&self) -> Vec<ProxyToken> {
         let followed = lock(&self.followed);
         let proxies = followed.iter().filter(|sink| sink.access.is_proxy());

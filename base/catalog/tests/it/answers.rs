@@ -18,6 +18,7 @@ pub struct Answer {
     sessions: Vec<Arc<Row<Session>>>,
     leases: Vec<Lease>,
     apps: Vec<Arc<Row<DefinedApp>>>,
+    service_ports: Vec<std::num::NonZeroU16>,
     /// The indexes that clients get for these rows; none may ever decrease.
     pub indexes: Vec<Index>,
 }
@@ -25,10 +26,12 @@ pub struct Answer {
 impl Answer {
     /// Whether readers see the same rows. They do not see owners.
     pub fn same(&self, other: &Answer) -> bool {
-        self.has_same_indexed_rows(other) && same(&self.apps, &other.apps)
+        self.has_same_indexed_rows(other)
+            && same(&self.apps, &other.apps)
+            && self.service_ports == other.service_ports
     }
 
-    /// The same without the apps. Only sinks read them, and a sink needs no index to notice a change.
+    /// Compares all but apps and service ports. Only sinks read them, and a sink needs no index to notice a change.
     pub fn has_same_indexed_rows(&self, other: &Answer) -> bool {
         same(&self.nodes, &other.nodes)
             && same(&self.instances, &other.instances)
@@ -100,6 +103,8 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
             let services = view.services(*tenant).expect(HELD);
             answer.instances = services.value.into_iter().cloned().collect();
             answer.apps = view.apps(*tenant).expect(HELD).cloned().collect();
+            let settings = view.all_steering(*tenant).expect(HELD);
+            answer.service_ports = settings.filter_map(|(_, it)| it.port).collect();
             answer.indexes = vec![services.index];
         }
         Watch::Service(key) => {

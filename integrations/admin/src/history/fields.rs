@@ -109,6 +109,9 @@ pub fn fields(version: &Version) -> Fields {
             if let Some(port) = row.steered.service_port {
                 value["ServicePort"] = port.get().into();
             }
+            if row.steered.is_http {
+                value["ServicePortProtocol"] = "http".into();
+            }
             if row.phase != Phase::Running {
                 value["Phase"] = format!("{:?}", row.phase).to_lowercase().into();
             }

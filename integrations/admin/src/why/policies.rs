@@ -105,6 +105,13 @@ impl<'i, 'c> Policies<'i, 'c> {
     }
 }
 
+/// Whether an instance may ask proxies for a port.
+pub fn claims_port(instance: &Instance) -> bool {
+    instance.steered.service_port.is_some()
+        || instance.app().is_some()
+        || has_haproxy_label(instance)
+}
+
 fn has_haproxy_label(instance: &Instance) -> bool {
     let keys = instance.meta.iter().flatten().map(|(key, _)| key);
     keys.chain(instance.tags.iter()).any(|label| is_haproxy_label(label))

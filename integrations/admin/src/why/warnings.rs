@@ -30,7 +30,36 @@ pub(super) fn of(input: &ReadInput, service: &str, judged: &[JudgedInstance<'_>]
         "" => format!("{}; {}", it.detail, it.remedy()),
         id => format!("{id} on {}: {}; {}", it.subject.node, it.detail, it.remedy()),
     });
-    old_results(input, judged).into_iter().chain(texts).collect()
+    old_results(input, judged).into_iter().chain(texts).chain(of_sinks(input, service)).collect()
+}
+
+/// What this agent's sinks cannot do for the service, such as opening its port.
+///
+/// The texts can name other services, so they need `agent:read`.
+fn of_sinks(input: &ReadInput, service: &str) -> Vec<String> {
+    let call = input.call;
+    if input.view.is_past() || call.remote.is_some() || call.must_read_agent().is_err() {
+        return Vec::new();
+    }
+
+    let mut texts = Vec::new();
+    for report in call.context.sinks.iter().flat_map(|sinks| sinks.reports()) {
+        for finding in &report.diagnostics {
+            if finding.kind == FindingKind::BadInput
+                && Folded::same(&finding.subject.service, service)
+            {
+                texts.push(format!(
+                    "the sink {}/{} reports: {}",
+                    report.kind,
+                    report.name,
+                    finding.public_detail()
+                ));
+            }
+        }
+    }
+
+    texts.truncate(MOST);
+    texts
 }
 
 /// How old the results are of the instances on nodes that no server hears from.

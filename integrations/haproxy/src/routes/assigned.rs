@@ -22,7 +22,8 @@ pub fn assign(plan: &mut Plan<'_>, holders: &Holders, options: &Options) {
         let endpoint = plan.app.tasks.iter().find_map(|task| task.address(&identities, index));
         let Some(endpoint) = endpoint else { continue };
         let address = &port.route.bind_address;
-        let is_free = |port: &u16| !own.contains(port) && holders.is_free(*port, address);
+        let is_free =
+            |port: &u16| !own.contains(port) && holders.is_free(&plan.app.id, *port, address);
         let is_full = !(first..=last).any(|port| is_free(&port));
         let tries = (0..TRIES).map(|time| {
             let text = format!("{}-{}-{time}", plan.app.id, endpoint.port());

@@ -8,7 +8,9 @@ use crate::templates::lines::{arguments, unquoted};
 use model::Text;
 use rutter_core::Finding;
 use serde::{Deserialize, Serialize};
+use sinks::ports::{Denial, Owners};
 use std::collections::HashMap;
+use std::net::{Ipv4Addr, SocketAddr};
 
 /// What only one app can have.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -47,6 +49,15 @@ impl Claim {
             )
         };
         binds.iter().flat_map(|it| it.split(',')).filter_map(claim).flatten().collect()
+    }
+
+    /// Why the owners of the machine's ports do not let an app have this.
+    pub fn denial(&self, app: &str, owners: &Owners) -> Option<Denial> {
+        let Claim::Port(port, host) = self else { return None };
+
+        // A name can stand for any address.
+        let ip = sinks::outside::hosts::address(host).unwrap_or(Ipv4Addr::UNSPECIFIED.into());
+        owners.denial(SocketAddr::new(ip, *port), app)
     }
 
     /// The requests for a host.
@@ -98,17 +109,19 @@ enum Holder {
 
 /// Who has what.
 #[derive(Debug)]
-pub struct Holders {
+pub struct Holders<'o> {
+    owners: &'o Owners,
     ports: HashMap<u16, Vec<(String, Holder)>>,
     others: HashMap<Claim, Text>,
     /// Whether several apps may have a port or host, as in Marathon-LB.
     may_share: bool,
 }
 
-impl Holders {
+impl<'o> Holders<'o> {
     /// The ports that no app can have.
-    pub fn new(options: &Options, apps: usize) -> Holders {
+    pub fn new(options: &Options, owners: &'o Owners, apps: usize) -> Holders<'o> {
         let mut holders = Holders {
+            owners,
             ports: HashMap::with_capacity(apps),
             others: HashMap::with_capacity(2 * apps),
             may_share: options.is_standalone(),
@@ -133,9 +146,24 @@ impl Holders {
         holders
     }
 
-    /// Whether nobody has this port at an address that overlaps.
-    pub fn is_free(&self, port: u16, address: &str) -> bool {
+    /// Whether an app may have this port, and nobody has it at an address that overlaps.
+    pub fn is_free(&self, app: &str, port: u16, address: &str) -> bool {
         self.holders_of_port(port, address).next().is_none()
+            && Claim::Port(port, address.to_owned()).denial(app, self.owners).is_none()
+    }
+
+    /// Why this machine has no room for the route's own port. A clash with a reservation or with the router's settings
+    /// is a mistake in the app instead, which [`Holders::conflict`] finds.
+    pub fn unavailable(&self, route: &Route) -> Option<Finding> {
+        let own = Claim::ports(route)
+            .into_iter()
+            .filter(|claim| matches!(claim, Claim::Port(port, _) if *port == route.port));
+        let mut uncontested = own.filter(|claim| self.other_holder(&route.app, claim).is_none());
+
+        match uncontested.find_map(|claim| claim.denial(&route.app, self.owners))? {
+            Denial::Reserved(_) => None,
+            denial => Some(denial.finding(route.port)),
+        }
     }
 
     fn holders_of_port(&self, port: u16, address: &str) -> impl Iterator<Item = &Holder> {
@@ -145,7 +173,7 @@ impl Holders {
 
     /// Gives an app what it claims, unless someone else has it.
     pub fn give(&mut self, app: &Text, claim: &Claim) {
-        if self.other_holder(app, claim).is_some() {
+        if self.other_holder(app, claim).is_some() || claim.denial(app, self.owners).is_some() {
             return;
         }
         match claim {
@@ -166,7 +194,11 @@ impl Holders {
         claims: &'c [(Claim, usize)],
     ) -> Option<(&'c Claim, Finding)> {
         claims.iter().find_map(|(claim, index)| {
-            let holder = self.other_holder(app, claim)?;
+            let Some(holder) = self.other_holder(app, claim) else {
+                let Claim::Port(port, _) = claim else { return None };
+                return Some((claim, claim.denial(app, self.owners)?.finding(*port)));
+            };
+
             (!self.is_shared(claim, &holder)).then(|| (claim, diagnostic(claim, *index, &holder)))
         })
     }

@@ -7,10 +7,11 @@ use crate::apps::{Apps, namesakes};
 use crate::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::render::{RefusedApp, Rendered, render, update};
-use crate::routes::{Memory, Routed, routes};
+use crate::routes::{Memory, Routed, routes_on_machine};
 use crate::settings::Options;
 use catalog::IfCached;
 use model::Text;
+use sinks::ports::Owners;
 use std::sync::Arc;
 
 /// How often the routes are determined again because an app cannot be rendered. The last good definition of an app may
@@ -23,6 +24,7 @@ pub struct Inputs {
     pub apps: Arc<Apps>,
     pub options: Arc<Options>,
     pub memory: Arc<Memory>,
+    pub owners: Arc<Owners>,
 }
 
 /// A configuration, with what is wrong with the apps.
@@ -45,22 +47,31 @@ pub struct Built {
 
 impl Inputs {
     /// Reads the apps of these datacenters.
-    pub fn read(views: &[Place], options: Arc<Options>, memory: Arc<Memory>) -> IfCached<Inputs> {
+    pub fn read(
+        views: &[Place],
+        options: Arc<Options>,
+        memory: Arc<Memory>,
+        owners: Arc<Owners>,
+    ) -> IfCached<Inputs> {
         let mut apps = datacenters::apps(views, &options)?;
         namesakes::rename(&mut apps.apps, &options, &memory);
 
-        Ok(Inputs { apps: Arc::new(apps), options, memory })
+        Ok(Inputs { apps: Arc::new(apps), options, memory, owners })
     }
 
     /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since `before` was built. `None`
     /// if more has changed, or HAProxy would need a reload.
     pub fn update(&self, before: &Built) -> Option<Built> {
-        let Inputs { apps, options, memory } = &before.inputs;
+        let Inputs { apps, options, memory, owners } = &before.inputs;
         let has_same_settings =
             Arc::ptr_eq(options, &self.options) && Arc::ptr_eq(memory, &self.memory);
         let old = &apps.apps;
         let new = &self.apps.apps;
         if !has_same_settings || before.has_refused || old.len() != new.len() {
+            return None;
+        }
+
+        if *owners != self.owners && before.routed.depends_on(&self.owners) {
             return None;
         }
 
@@ -92,7 +103,8 @@ impl Inputs {
     pub fn build(&mut self) -> Built {
         let mut round = 1;
         loop {
-            let routed = routes(&self.apps.apps, &self.options, &self.memory);
+            let routed =
+                routes_on_machine(&self.apps.apps, &self.options, &self.memory, &self.owners);
             let rendered = render(&routed.routes, &self.options);
             if rendered.refused.is_empty() || round == MAX_ROUNDS {
                 let structure = rendered.configuration.structure();

@@ -257,10 +257,11 @@ impl Edge {
 
         let options = Arc::clone(&self.options);
         let memory = Arc::clone(&self.memory);
+        let owners = Arc::new(self.block.ports.owners(view));
         let views = self.datacenters.views(view).await?;
         let before = self.last_build.as_ref().map(|last| last.built.clone());
         let build = move || {
-            let mut inputs = Inputs::read(&views, options, memory)?;
+            let mut inputs = Inputs::read(&views, options, memory, owners)?;
             let updated = before.and_then(|before| inputs.update(&before));
             let built = updated.unwrap_or_else(|| inputs.build());
             Ok((inputs, built))
@@ -430,6 +431,7 @@ impl Edge {
             () = deployed(&mut self.deploying) => {}
             () = self.access.requested() => {}
             () = self.datacenters.changed() => self.forget_index(),
+            () = released(self.block.ports.next_release()) => self.forget_index(),
             apps = self.reviews.cleared(idle, &self.process) => {
                 Arc::make_mut(&mut self.memory).forget_refusals_of(&apps);
                 self.forget_index();
@@ -452,6 +454,14 @@ fn only_loses_backends(loaded: &Configuration, desired: &Configuration) -> bool 
     let gains_any = desired.limited_to_backends_of(loaded).is_some();
 
     loses_any && !gains_any
+}
+
+/// Resolves when a stopped instance loses its port, if any is retained.
+async fn released(at: Option<std::time::Instant>) {
+    match at {
+        Some(at) => sleep_until(at.into()).await,
+        None => std::future::pending().await,
+    }
 }
 
 /// Resolves when a deploy ends.

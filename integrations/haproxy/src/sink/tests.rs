@@ -93,6 +93,7 @@ fn block(place: &Path) -> Block {
     let settings = settings.unwrap();
     Block {
         name: "edge".into(),
+        ports: PortWatch::new(&Tools::default(), &settings),
         settings,
         http: None,
         metrics: Metrics::default(),

@@ -170,6 +170,7 @@ impl Router {
             return Err(UpdateError::Template(details.join("; ")));
         }
         let mut inputs = Inputs {
+            owners: Arc::default(),
             apps: Arc::new(listed::apps(apps, self.setup.health_check)),
             options: Arc::new(options),
             memory: Arc::clone(&self.memory),

@@ -1,5 +1,7 @@
 //! What an operator sets for a service: weights, its service port, and drains that outlive a registration.
 
+mod ports;
+
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;

@@ -132,6 +132,7 @@ proptest! {
             }
             let now = Apps { apps: apps.values().cloned().collect(), diagnostics: Vec::new() };
             let mut inputs = Inputs {
+owners: Arc::default(),
                 apps: Arc::new(now),
                 options: Arc::clone(&options),
                 memory: Arc::clone(&memory),

@@ -45,6 +45,7 @@ mod operator;
 mod progress;
 mod reload;
 mod rtt;
+mod service_token;
 mod services;
 mod sinks;
 mod snapshot;
@@ -249,12 +250,15 @@ pub fn run(
 ) -> ExitCode {
     integration::install(integrations);
     let invoked_as = invoked_as(&arguments);
-    // Two internal subcommands, hidden from help: the guards of check scripts and of `rutter lock`.
+    // Internal subcommands, hidden from help: the guards of check scripts and of `rutter lock`, and the witness of `rutter run`.
     if arguments.get(1).is_some_and(|argument| argument == os::child::WORD) {
         return end_internal(os::child::run(&arguments[2..]));
     }
     if arguments.get(1).is_some_and(|argument| argument == lock::guard::SUBCOMMAND) {
         return end_internal(lock::guard::run());
+    }
+    if arguments.get(1).is_some_and(|argument| argument == wrapper::witness::SUBCOMMAND) {
+        return end_internal(wrapper::witness::run());
     }
     let is_in_image = arguments.get(1).is_some_and(|argument| argument == entrypoint::WORD);
     let arguments = if is_in_image { entrypoint::command_line(arguments) } else { arguments };

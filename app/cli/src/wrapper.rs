@@ -1,27 +1,38 @@
 //! `rutter run`: keeps a program registered while it runs.
 //!
-//! `program` is the child process, and `registration` is its instance at the agent. Every wait for the agent runs beside the
-//! wait for signals, so an agent that hangs never keeps a signal from the program for longer than the drain may take.
+//! The wrapper must add no way to fail (decision 0072). `program` passes signals on, with the help of `signals`, `witness`
+//! and `children`. `start`, `registration` and `service_port` talk to the agent. Every wait for the agent has a time limit
+//! and runs beside the wait for signals.
 
+mod children;
+mod launch;
 mod program;
 mod registration;
+mod service_port;
+mod signals;
+mod start;
+pub mod trouble;
+pub mod witness;
 
-use crate::failure::{CommandFailure, Outcome};
+use crate::failure::Outcome;
 use crate::flags::ClientFlags;
 use crate::services::check_flags::CheckFlags;
 use crate::services::register::parse_meta;
-use crate::services::{host_and_port, node_address, port};
 use crate::{output, status};
 use clap::Args;
-use program::{Event, Program, Signals};
+use os::wrapped::SignalNumber;
+use program::{Event, Exit, Program};
 use registration::Registration;
 use serde_json::{Value, json};
+use service_port::ServicePort;
+use signals::Signals;
 use std::ffi::OsString;
-use std::io::ErrorKind;
-use std::net::{Ipv4Addr, TcpListener};
-use std::process::Command;
+use std::io::Write;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
+
+/// How long a message waits for a full pipe before it is dropped. No signal is passed on meanwhile.
+const MESSAGE_LIMIT: Duration = Duration::from_millis(500);
 
 /// Runs a program, and keeps it registered meanwhile.
 #[derive(Args)]
@@ -29,7 +40,8 @@ use tokio::time::{sleep, timeout};
     long_about = "Runs a program, and keeps it registered with the agent meanwhile. The program gets the variables HOST, \
                   PORT and PORT0, and is served once its checks pass. Without a flag for a check, its port must accept \
                   connections. At SIGTERM or SIGINT the instance is drained before the program gets the signal. The \
-                  command ends with the program, and has its exit status.",
+                  command ends with the program, and has its exit status. If the agent hangs or has no leader, the \
+                  program starts anyway and is registered later.",
     after_help = "Examples:\n  $ rutter run -name=web -port=0 -check-http=/health -- printenv HOST PORT"
 )]
 pub struct Run {
@@ -65,6 +77,15 @@ pub struct Run {
     /// Longest time that the draining waits for connections and for the TTL of DNS
     #[arg(long, value_name = "DURATION", default_value = "8s", value_parser = status::duration)]
     drain_timeout: Duration,
+    /// Signal that stops the program after the draining, such as QUIT; default: the signal that was received
+    #[arg(long, value_name = "SIGNAL", value_parser = signals::parse_stop_signal)]
+    stop_signal: Option<SignalNumber>,
+    /// Time after which the processes that a stopped program leaves behind are killed
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = status::duration)]
+    stop_timeout: Duration,
+    /// Start the program even if no agent is running, and register it when the agent is there
+    #[arg(long)]
+    allow_missing_agent: bool,
     #[command(flatten)]
     client: ClientFlags,
     /// The program with its arguments
@@ -76,53 +97,67 @@ impl Run {
     /// Registers the program, runs it to its end, and deregisters it.
     pub async fn run(mut self) -> Outcome {
         let client = self.client.client()?.without_notice();
-        let host = match &self.address {
-            Some(address) => address.clone(),
-            None => node_address(&client, &self.name).await?,
-        };
+        self.complete_flags()?;
 
-        if let Some(port) = self.port {
-            self.port = Some(free_port(&host, port)?);
-            self.checks.check_tcp |= self.checks.is_empty() && !self.no_check;
-        }
-        let registration =
-            Registration::new(&client, self.service()?, self.checks.definitions(&host, self.port)?);
-
-        let reservation = match self.service_port {
-            Some(number) => Some(port::reserve(&client, &self.name, number).await?),
-            None => None,
-        };
+        let registration = Registration::new(&self, &client, self.service()?);
+        let service_port = ServicePort::new(&self, &client);
 
         // From here on, no signal ends this process before it has deregistered.
         let signals =
             Signals::listen().map_err(|error| format!("Cannot listen for signals: {error}"))?;
 
-        // Registering comes first, so that a missing permission starts nothing.
-        if let Err(error) = registration.begin().await {
-            port::cancel(&client, &self.name, reservation).await;
-            return Err(format!(
-                "Error registering {}: {error}; the program was not started",
-                self.name
-            )
-            .into());
-        }
-
-        if let (Some(0), Some(reservation)) = (self.service_port, &reservation) {
-            warn(&format!("{} has the service port {}", self.name, reservation.port));
-        }
-
-        let outcome = match Program::start(self.command(&host), signals) {
-            Ok(program) => self.accompany(program, &registration).await,
-            Err(failure) => {
-                port::cancel(&client, &self.name, reservation).await;
-                Err(failure)
+        let admission = tokio::select! {
+            admission = start::admit(&self, &registration, &service_port) => admission,
+            Ok(signal) = signals::cancellation() => {
+                tokio::join!(deregister(&registration), service_port.cancel());
+                return Exit::Signal(signal).outcome();
+            }
+        };
+        let host = match admission {
+            Ok(host) => host,
+            Err(refusal) => {
+                service_port.cancel().await;
+                return Err(refusal.into());
             }
         };
 
-        if let Err(error) = registration.end().await {
-            warn(&format!("the instance is not deregistered, and will expire: {error}"));
+        if let Some(endpoint) = registration.endpoint() {
+            warn(&format!("starting {} on {endpoint}", self.name));
         }
-        outcome
+        service_port.announce();
+
+        let command = launch::command(&self.command, &host, self.port);
+        let mut program = match Program::start(command, signals, self.stop_signal) {
+            Ok(program) => program,
+            Err(failure) => {
+                tokio::join!(deregister(&registration), service_port.cancel());
+                return Err(failure);
+            }
+        };
+
+        // Most of the code that has run so far never runs again.
+        os::trim_memory();
+        os::release_program_pages();
+
+        let exit = self.accompany(&mut program, &registration, &service_port).await;
+        tokio::join!(deregister(&registration), program.clean_up(exit, self.stop_timeout));
+        program.finish(exit)
+    }
+
+    /// Fills in the port and the default check, and finds the mistakes that need no agent to be found.
+    fn complete_flags(&mut self) -> Result<(), String> {
+        if self.name.is_empty() {
+            return Err("-name must not be empty".to_owned());
+        }
+
+        if self.port == Some(0) {
+            self.port = Some(start::pick_port(self.service_port)?);
+        }
+        if self.port.is_some() && self.checks.is_empty() && !self.no_check {
+            self.checks.check_tcp = true;
+        }
+
+        self.checks.definitions(start::ALL_ADDRESSES, self.port).map(drop)
     }
 
     /// The definition of the service, without its checks.
@@ -144,42 +179,51 @@ impl Run {
         }))
     }
 
-    fn command(&self, host: &str) -> Command {
-        let mut command = Command::new(&self.command[0]);
-        command.args(&self.command[1..]).env("HOST", host);
-
-        if let Some(port) = self.port {
-            command.env("PORT", port.to_string()).env("PORT0", port.to_string());
-        }
-        command
-    }
-
-    /// Keeps the program registered until it ends or must stop. Returns its exit status.
-    async fn accompany(&self, mut program: Program, registration: &Registration<'_>) -> Outcome {
-        let mut event = tokio::select! {
+    /// Keeps the program registered until it ends or must stop, and then waits for its end.
+    async fn accompany(
+        &self,
+        program: &mut Program,
+        registration: &Registration<'_>,
+        service_port: &ServicePort<'_>,
+    ) -> Exit {
+        let event = tokio::select! {
             event = program.next_event() => event,
-            never = registration.keep_alive() => match never {},
+            never = registration.keep_alive(|| service_port.confirm_soon()) => match never {},
+            never = service_port.keep_reserved() => match never {},
+        };
+        let first = match event {
+            Event::Ended(exit) => return exit,
+            Event::StopRequested(request) => request,
         };
 
-        if let Event::StopRequested(_) = event {
-            tokio::select! {
-                () = self.drain(registration) => {}
+        tokio::select! {
+            () = self.drain(registration) => program.stop(first),
+            event = program.next_event() => match event {
+                Event::Ended(exit) => return exit,
                 // A second signal cuts the draining short.
-                next = program.next_event() => event = next,
-            }
+                Event::StopRequested(second) => match first.merge(second) {
+                    Some(merged) => program.stop(merged),
+                    None => {
+                        program.stop(first);
+                        program.stop(second);
+                    }
+                },
+            },
         }
 
         loop {
-            match event {
-                Event::StopRequested(signal) => program.send(signal),
-                Event::Ended(0) => return Ok(()),
-                Event::Ended(code) => return Err(CommandFailure::silent(code)),
+            match program.next_event().await {
+                Event::Ended(exit) => return exit,
+                Event::StopRequested(request) => program.stop(request),
             }
-            event = program.next_event().await;
         }
     }
 
     async fn drain(&self, registration: &Registration<'_>) {
+        if !registration.may_exist() {
+            return;
+        }
+
         let (drained, ()) = tokio::join!(
             timeout(self.drain_timeout, registration.drain()),
             sleep(self.drain_delay)
@@ -193,27 +237,19 @@ impl Run {
     }
 }
 
-/// Checks that nothing listens at a port, or picks one for 0. Another program's port would pass our program's checks.
-fn free_port(host: &str, port: u16) -> Result<u16, String> {
-    if port == 0 {
-        let picked = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0))
-            .and_then(|listener| listener.local_addr());
-        return picked
-            .map(|address| address.port())
-            .map_err(|error| format!("No port is free: {error}"));
-    }
-
-    match TcpListener::bind((host, port)) {
-        Err(error) if error.kind() == ErrorKind::AddrInUse => Err(format!(
-            "{} is in use, so the program was not started; -port=0 picks a free port",
-            host_and_port(host, port)
-        )),
-        // The program may have more privileges than we have, or be reached through NAT.
-        _ => Ok(port),
+async fn deregister(registration: &Registration<'_>) {
+    if let Err(error) = registration.end().await {
+        warn(&format!("the deregistration is not confirmed; the instance will expire: {error}"));
     }
 }
 
 /// Prints a line that can be told from the program's own.
+///
+/// Unlike other commands, the wrapper goes on if its terminal or the reader of its log is gone.
 fn warn(text: &str) {
-    output::eprint(&format!("rutter run: {text}"));
+    let line = format!("rutter run: {}\n", output::escaped(text));
+
+    if os::wrapped::stderr_has_room(MESSAGE_LIMIT) {
+        let _ = std::io::stderr().write_all(line.as_bytes());
+    }
 }

@@ -2,16 +2,27 @@
 //!
 //! Besides the program's checks it has a TTL check for the wrapper. So it goes by itself if the wrapper is killed, and the
 //! wrapper learns from its next heartbeat that an agent has lost it.
+//!
+//! Any request may be abandoned for a signal or a time limit. Each finished step is remembered, so that the next attempt
+//! continues there, and even a slow or rate-limited agent gets the registration in the end.
 
-use super::warn;
+use super::trouble::{is_refusal, within};
+use super::{Run, warn};
 use crate::output::text;
+use crate::service_token;
+use crate::services::host_and_port;
 use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::convert::Infallible;
+use std::rc::Rc;
 use std::time::Duration;
 use tokio::time::sleep;
 
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(2);
+
+/// How often an agent that is not running is tried. Its instances should be served soon after its return.
+const RECONNECT_PERIOD: Duration = Duration::from_millis(500);
 
 /// After so long without a heartbeat the instance is withheld, and so much later it is removed.
 const TTL: &str = "10s";
@@ -20,81 +31,185 @@ const REMOVAL_DELAY: &str = "1m";
 /// How long a request may take. The agent waits up to 5 seconds for the servers before it responds to a change.
 const REQUEST_LIMIT: Duration = Duration::from_secs(7);
 
-/// How long the servers may take to begin the draining.
-const DRAIN_START_LIMIT: Duration = Duration::from_secs(2);
+/// How long a request may delay the program's stop or the wrapper's exit.
+const STOP_LIMIT: Duration = Duration::from_secs(2);
+
+/// How long the wrapper waits for the failed check that stands in for a drain. The agent applies it at once.
+const WITHHOLD_LIMIT: Duration = Duration::from_millis(500);
+
+/// How long the agent may take to say whether a token still exists.
+const TOKEN_PROBE_LIMIT: Duration = Duration::from_millis(500);
 
 /// How often the agent is asked whether a draining instance is still in use.
 const DRAIN_POLL: Duration = Duration::from_millis(200);
 
-pub struct Registration<'c> {
-    client: &'c Client,
+pub struct Registration<'r> {
+    run: &'r Run,
+    /// The client with the user's token, which may be an operator's, and may change.
+    user: &'r Client,
     id: String,
     /// The id of the wrapper's check.
     heartbeat: String,
-    definition: String,
+    /// The definition of the service, without its checks.
+    service: Value,
+    host: OnceCell<String>,
+    credentials: RefCell<Option<Credentials>>,
+    /// The client with which the agent has last accepted the registration.
+    accepted: RefCell<Option<Rc<Client>>>,
+    stage: Cell<Stage>,
 }
 
-impl<'c> Registration<'c> {
-    pub fn new(client: &'c Client, mut service: Value, mut checks: Vec<Value>) -> Self {
+/// How far the registration has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stage {
+    /// An instance with our id would be that of an earlier wrapper.
+    Untouched,
+    /// The agent may have our instance, but perhaps with an earlier token.
+    Uncertain,
+    Registered,
+}
+
+/// The token with which the instance is registered and maintained.
+struct Credentials {
+    client: Rc<Client>,
+    /// The user's token at the time of the choice.
+    chosen_for: Option<String>,
+}
+
+impl<'r> Registration<'r> {
+    pub fn new(run: &'r Run, user: &'r Client, service: Value) -> Self {
         let id = text(&service["ID"]).to_owned();
-        let heartbeat = format!("run:{id}");
 
-        checks.push(json!({
-            "CheckID": heartbeat,
-            "Name": "Heartbeat of rutter run",
-            "TTL": TTL,
-            "DeregisterCriticalServiceAfter": REMOVAL_DELAY,
-        }));
-        service["Checks"] = checks.into();
-
-        Registration { client, id, heartbeat, definition: service.to_string() }
-    }
-
-    /// Registers the instance, which is critical until its checks have run.
-    pub async fn begin(&self) -> Result<(), ClientError> {
-        // An instance that a killed wrapper has left would pass on its results and its draining.
-        self.end().await?;
-        self.register().await
-    }
-
-    pub async fn end(&self) -> Result<(), ClientError> {
-        match self.put("/v1/agent/service/deregister/", &self.id).await {
-            Err(ClientError::ErrorStatus { code: 404, .. }) => Ok(()),
-            result => result,
+        Registration {
+            run,
+            user,
+            heartbeat: format!("run:{id}"),
+            id,
+            service,
+            host: run.address.clone().map(OnceCell::from).unwrap_or_default(),
+            credentials: RefCell::default(),
+            accepted: RefCell::default(),
+            stage: Cell::new(Stage::Untouched),
         }
     }
 
-    /// Sends heartbeats, and registers the instance again whenever the agent does not have it.
-    pub async fn keep_alive(&self) -> Infallible {
-        let mut is_failing = false;
+    /// The address at which clients find the instance.
+    pub async fn host(&self) -> Result<&str, ClientError> {
+        if let Some(host) = self.host.get() {
+            return Ok(host);
+        }
+
+        // Unlike `/v1/agent/self`, this needs only the permission for some service.
+        let query = Query::new().with_flag("identity", true);
+        let response = within(REQUEST_LIMIT, self.user.get("/v1/rutter/rows", &query)).await?;
+        let address = response.header("x-rutter-address").ok_or_else(|| {
+            ClientError::InvalidResponse(
+                "the agent is too old to name its address; use -address".to_owned(),
+            )
+        })?;
+
+        Ok(self.host.get_or_init(|| address.to_owned()))
+    }
+
+    /// `HOST:PORT`, if the instance has a port and its address is known.
+    pub fn endpoint(&self) -> Option<String> {
+        Some(host_and_port(self.host.get()?, self.run.port?))
+    }
+
+    /// Whether the agent may have the instance.
+    pub fn may_exist(&self) -> bool {
+        self.stage.get() != Stage::Untouched
+    }
+
+    /// Registers the instance. A new instance is critical until its checks have run, and a known one keeps its health.
+    pub async fn register(&self) -> Result<(), ClientError> {
+        let definition = self.definition(self.host().await?);
+        let client = self.choose_client().await?;
+
+        if self.stage.get() == Stage::Untouched {
+            // An instance that a killed wrapper has left would pass on its results and its draining.
+            self.deregister(self.user).await?;
+        }
+
+        self.stage.set(Stage::Uncertain);
+        within(REQUEST_LIMIT, client.put("/v1/agent/service/register", &Query::new(), definition))
+            .await?;
+
+        self.accepted.replace(Some(client));
+        self.stage.set(Stage::Registered);
+        Ok(())
+    }
+
+    /// Deregisters the instance, without waiting long for an agent in trouble.
+    pub async fn end(&self) -> Result<(), ClientError> {
+        if !self.may_exist() {
+            return Ok(());
+        }
+
+        let client = self.client().await;
+        within(STOP_LIMIT, self.deregister(&client)).await
+    }
+
+    /// Sends heartbeats, and registers the instance whenever the agent does not have it with the current token.
+    ///
+    /// `on_loss` is called when the agent turns out to have lost the instance.
+    pub async fn keep_alive(&self, on_loss: impl Fn()) -> Infallible {
+        // The start has reported why it could not register.
+        let mut is_failing = self.stage.get() != Stage::Registered;
+        let mut is_refused = false;
 
         loop {
-            let result = self.renew().await;
+            let result = self.renew(&on_loss).await;
             match &result {
-                Err(error) if !is_failing => warn(&format!(
-                    "the registration cannot be renewed; the program goes on: {error}"
-                )),
-                Ok(()) if is_failing => warn("the registration is renewed again"),
+                Err(error) if is_refusal(error) && !is_refused => {
+                    warn(&format!("the registration is refused; the program goes on: {error}"));
+                }
+                Err(error) if !is_failing => {
+                    warn(&format!(
+                        "the registration cannot be renewed; the program goes on: {error}"
+                    ));
+                }
+                Ok(()) if is_failing => {
+                    let place = self.endpoint().map(|endpoint| format!(" at {endpoint}"));
+                    warn(&format!(
+                        "{} is now registered{}",
+                        self.run.name,
+                        place.unwrap_or_default()
+                    ));
+                }
                 _ => {}
             }
 
             is_failing = result.is_err();
-            sleep(HEARTBEAT_PERIOD).await;
+            is_refused = result.as_ref().is_err_and(is_refusal);
+            if is_refused {
+                // Somebody may have deleted the token that stands in for the operator's.
+                self.forget_credentials();
+            }
+
+            match result {
+                Err(ClientError::Unreachable(_)) => sleep(RECONNECT_PERIOD).await,
+                _ => sleep(HEARTBEAT_PERIOD).await,
+            }
         }
     }
 
     /// Takes the instance out of use, and waits until the agent's sinks and the clients of its DNS have left it.
     pub async fn drain(&self) -> Result<(), ClientError> {
-        let path = match self.begin_draining().await {
+        let client = self.client().await;
+        let path = match within(STOP_LIMIT, self.begin_draining(&client)).await {
             Ok(path) => path,
             // Draining needs a leader and `node:read`. A failed check withholds the instance without them.
             Err(error) => {
-                return self.put("/v1/agent/check/fail/", &self.heartbeat).await.and(Err(error));
+                let _ =
+                    within(WITHHOLD_LIMIT, put(&client, "/v1/agent/check/fail/", &self.heartbeat))
+                        .await;
+                return Err(error);
             }
         };
 
         let query = Query::new().with_flag("by-id", true);
-        while !self.client.get_typed::<api::Drain>(&path, &query).await?.body.uses.is_empty() {
+        while !client.get_typed::<api::Drain>(&path, &query).await?.body.uses.is_empty() {
             // If the heartbeat expired, proxies would take the instance for dead.
             self.send_heartbeat().await?;
             sleep(DRAIN_POLL).await;
@@ -103,45 +218,129 @@ impl<'c> Registration<'c> {
     }
 
     /// Returns the path of the draining.
-    async fn begin_draining(&self) -> Result<String, ClientError> {
-        let [node, _] = self.client.identity().await?;
+    async fn begin_draining(&self, client: &Client) -> Result<String, ClientError> {
+        let [node, _] = client.identity().await?;
         let path = path("/v1/rutter/drain/", &format!("{}@{node}", self.id));
 
         let query = Query::new()
             .with_flag("by-id", true)
             .with_flag("stopping", true)
             .with("reason", "its program is being stopped");
-        self.client.put(&path, &query.with_timeout(DRAIN_START_LIMIT), "").await?;
+        client.put(&path, &query, "").await?;
 
         Ok(path)
     }
 
-    async fn renew(&self) -> Result<(), ClientError> {
-        match self.send_heartbeat().await {
-            Err(ClientError::ErrorStatus { code: 404, .. }) => {
-                self.register().await?;
-                self.send_heartbeat().await
+    async fn renew(&self, on_loss: &impl Fn()) -> Result<(), ClientError> {
+        if self.chosen_client().is_none() {
+            self.forget_credentials();
+        }
+
+        // The heartbeat comes first, so that a registration that fails or is slow does not let it expire.
+        if self.may_exist() {
+            match self.send_heartbeat().await {
+                Ok(()) if self.stage.get() == Stage::Registered => return Ok(()),
+                Ok(()) => {}
+                Err(ClientError::ErrorStatus { code: 404, .. }) => on_loss(),
+                // A new token may be allowed what the earlier token is not.
+                Err(error) if is_refusal(&error) && self.stage.get() == Stage::Uncertain => {}
+                Err(error) => return Err(error),
             }
+        }
+
+        self.register().await?;
+        self.send_heartbeat().await
+    }
+
+    fn definition(&self, host: &str) -> String {
+        let mut checks = self
+            .run
+            .checks
+            .definitions(host, self.run.port)
+            .expect("the start has validated the flags");
+        checks.push(json!({
+            "CheckID": self.heartbeat,
+            "Name": "Heartbeat of rutter run",
+            "TTL": TTL,
+            "DeregisterCriticalServiceAfter": REMOVAL_DELAY,
+        }));
+
+        let mut service = self.service.clone();
+        service["Checks"] = checks.into();
+        service.to_string()
+    }
+
+    /// The client for requests whose token the agent stores. It never has an operator's token.
+    async fn choose_client(&self) -> Result<Rc<Client>, ClientError> {
+        if let Some(client) = self.chosen_client() {
+            return Ok(client);
+        }
+
+        // The token is pinned, because its file may change meanwhile. A saved token is known only after a response.
+        let pinned = self.user.token().map(|secret| self.user.with_token(&secret));
+        let user = pinned.as_ref().unwrap_or(self.user);
+
+        let services = [self.run.name.as_str()];
+        let narrow =
+            within(REQUEST_LIMIT, service_token::in_place_of_operator(user, &services)).await?;
+        let chosen_for = user.token();
+
+        let secret = narrow.or_else(|| chosen_for.clone()).unwrap_or_default();
+        let client = Rc::new(self.user.with_token(&secret));
+        self.credentials.replace(Some(Credentials { client: Rc::clone(&client), chosen_for }));
+        Ok(client)
+    }
+
+    /// The result of [`Registration::choose_client`], unless the user's token has been rotated since.
+    fn chosen_client(&self) -> Option<Rc<Client>> {
+        let credentials = self.credentials.borrow();
+        let current = credentials.as_ref().filter(|it| it.chosen_for == self.user.token())?;
+
+        Some(Rc::clone(&current.client))
+    }
+
+    /// The client for requests whose token the agent does not store.
+    async fn client(&self) -> Rc<Client> {
+        if self.stage.get() == Stage::Registered
+            && let Some(client) = self.chosen_client()
+        {
+            return client;
+        }
+
+        // A new token may be mistyped, or unknown to an agent without a leader. The earlier token serves while it exists.
+        let accepted = self.accepted.borrow().clone();
+        if let Some(earlier) = accepted {
+            let query = Query::new().with_flag("stale", true);
+            let probe = within(TOKEN_PROBE_LIMIT, earlier.get("/v1/acl/token/self", &query)).await;
+            if !probe.as_ref().is_err_and(is_refusal) {
+                return earlier;
+            }
+        }
+
+        Rc::new(self.user.with_token(&self.user.token().unwrap_or_default()))
+    }
+
+    /// Has the token chosen anew, and the instance registered with it.
+    fn forget_credentials(&self) {
+        self.credentials.take();
+        if self.may_exist() {
+            self.stage.set(Stage::Uncertain);
+        }
+    }
+
+    async fn deregister(&self, client: &Client) -> Result<(), ClientError> {
+        match put(client, "/v1/agent/service/deregister/", &self.id).await {
+            Err(ClientError::ErrorStatus { code: 404, .. }) => Ok(()),
             result => result,
         }
     }
 
-    async fn register(&self) -> Result<(), ClientError> {
-        let query = Query::new().with_timeout(REQUEST_LIMIT);
-        self.client
-            .put("/v1/agent/service/register", &query, self.definition.clone())
-            .await
-            .map(drop)
-    }
-
     async fn send_heartbeat(&self) -> Result<(), ClientError> {
-        self.put("/v1/agent/check/pass/", &self.heartbeat).await
+        let client = self.client().await;
+        put(&client, "/v1/agent/check/pass/", &self.heartbeat).await
     }
+}
 
-    async fn put(&self, route: &str, id: &str) -> Result<(), ClientError> {
-        self.client
-            .put(&path(route, id), &Query::new().with_timeout(REQUEST_LIMIT), "")
-            .await
-            .map(drop)
-    }
+async fn put(client: &Client, route: &str, id: &str) -> Result<(), ClientError> {
+    within(REQUEST_LIMIT, client.put(&path(route, id), &Query::new(), "")).await.map(drop)
 }

@@ -18,6 +18,7 @@ mod stricter_agent;
 mod templates;
 mod untrusted;
 mod upgrade;
+mod wrapped;
 mod writes;
 
 use anyhow::{Context, Result, ensure};

@@ -1,5 +1,8 @@
 //! `rutter run`, and the commands with which scripts find what it has registered.
 
+mod bare;
+mod trouble;
+
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::{Cli, dev_agent};
@@ -75,6 +78,7 @@ fn a_program_is_served_from_its_first_check_and_drained_before_its_signal() -> R
         .env("CONSUL_HTTP_TOKEN", TOKEN);
     let mut process = launch.spawn()?;
     let address = printed(&process, "at ")?;
+    process.wait_for_output(&[&format!("rutter run: starting web on {address}")])?;
     ensure!(cli.run(&["services", "find", "web"])?.code == 2);
 
     let _listener = TcpListener::bind(&address)?;
@@ -97,9 +101,11 @@ fn streams_and_statuses_pass_through_and_no_failure_leaves_an_instance() -> Resu
     ensure!(ran.code == 0 && ran.out == "input" && ran.err == "127.0.0.1\n", "{ran:?}");
 
     let used = format!("-port={}", server.http.port());
-    let cases: [(&[&str], i32, &str); 7] = [
+    let cases: [(&[&str], i32, &str); 9] = [
         (&["sh", "-c", "exit 3"], 3, ""),
         (&["sh", "-c", "kill -KILL $$"], 137, "rutter run: the program was killed by SIGKILL"),
+        (&["sh", "-c", "kill -40 $$"], 168, "killed by signal 40"),
+        (&["-stop-signal=QIUT", "true"], 1, "name or number of a signal"),
         (&["/no/such/program"], 127, "No such file"),
         (&["/dev/null"], 126, "Permission denied"),
         (&[&used, "true"], 1, "is in use"),

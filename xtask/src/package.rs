@@ -10,7 +10,7 @@ use crate::components::{self, Components};
 use crate::{dist, shell};
 
 /// The files for debhelper, and the configuration that is installed.
-const SOURCES: &str = "packaging/debian";
+pub const SOURCES: &str = "packaging/debian";
 
 /// The file with the version; its modification time is the date of the Debian changelog.
 const MANIFEST: &str = "Cargo.toml";
@@ -18,6 +18,13 @@ const MANIFEST: &str = "Cargo.toml";
 /// The shells, each with the path of its completions in the build.
 const COMPLETIONS: &[(&str, &str)] =
     &[("bash", "bash/rutter"), ("zsh", "zsh/_rutter"), ("fish", "fish/rutter.fish")];
+
+/// How a package for a test differs from that of a release.
+pub struct Recipe<'a> {
+    /// The directory that is used in place of [`SOURCES`].
+    pub sources: &'a Path,
+    pub compresses: bool,
+}
 
 /// Builds the package from this program, or from one that is built first, and prints its path.
 pub fn package(program: Option<&Path>) -> Result<()> {
@@ -31,12 +38,17 @@ pub fn package(program: Option<&Path>) -> Result<()> {
 
 /// Builds the package of `program`, and returns its path.
 pub fn build(program: &Path, components: &Components) -> Result<PathBuf> {
+    build_with(&Recipe { sources: Path::new(SOURCES), compresses: true }, program, components)
+}
+
+/// Builds the package of `program` by a recipe, and returns its path.
+pub fn build_with(recipe: &Recipe, program: &Path, components: &Components) -> Result<PathBuf> {
     let architecture = Architecture::of(program)?;
     let home = shell::target_directory()?.join("package");
     shell::empty_directory(&home)?;
 
     let source = home.join("source");
-    lay(program, components, &source)?;
+    lay(recipe, program, components, &source)?;
     document(architecture, &source.join("built"))?;
 
     let mut build = Command::new("dpkg-buildpackage");
@@ -46,6 +58,9 @@ pub fn build(program: &Path, components: &Components) -> Result<PathBuf> {
         build.args(["--host-arch", architecture.name]);
         build.env("DEB_BUILD_OPTIONS", "nostrip");
     }
+    if !recipe.compresses {
+        build.env("DPKG_DEB_COMPRESSOR_TYPE", "none");
+    }
     shell::run(build.stdin(Stdio::null()).stdout(Stdio::null()))?;
 
     let package = home.join(file_name(architecture));
@@ -54,16 +69,16 @@ pub fn build(program: &Path, components: &Components) -> Result<PathBuf> {
 }
 
 /// Creates the source directory for debhelper: its own files in `debian`, all others in `built`.
-fn lay(program: &Path, components: &Components, source: &Path) -> Result<()> {
+fn lay(recipe: &Recipe, program: &Path, components: &Components, source: &Path) -> Result<()> {
     let debian = source.join("debian");
     let built = source.join("built");
     shell::make_directory(&debian)?;
     shell::make_directory(&built.join("man"))?;
-    for entry in std::fs::read_dir(SOURCES).with_context(|| format!("read {SOURCES}"))? {
+    for entry in std::fs::read_dir(recipe.sources).context("read the files for debhelper")? {
         shell::copy_into(&entry?.path(), &debian)?;
     }
     shell::write(&debian.join("changelog"), changelog()?)?;
-    shell::copy_into(&Path::new(SOURCES).join("rutter.hcl"), &built)?;
+    shell::copy_into(&debian.join("rutter.hcl"), &built)?;
     shell::write(&built.join(components::LICENCES), components.licences()?)?;
     copy_examples_and_docs(&built)?;
     shell::copy(program, &built.join("rutter"))

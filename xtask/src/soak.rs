@@ -1,5 +1,7 @@
 //! The tests of endurance: tests of the full tier, optimised and run much longer, or with the last release.
 
+mod system;
+
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::UNIX_EPOCH;
@@ -34,6 +36,9 @@ pub struct Soak {
     /// Begin the upgrade from this program instead of building one
     #[arg(long, conflicts_with = "from")]
     from_binary: Option<PathBuf>,
+    /// Leave the guest of `system` running, for `testing/system/guest run`
+    #[arg(long)]
+    keep: bool,
     /// The number of simulated clusters
     #[arg(long, default_value_t = 10_000)]
     seeds: u32,
@@ -78,6 +83,8 @@ enum Part {
     Import,
     /// Run RabbitMQ and Prometheus over HTTPS, weigh blocking queries, and compare 300 new policies with the real Consul
     Clients,
+    /// Install, upgrade and reboot the package on a Debian in QEMU, with the real systemd, resolvers and Docker
+    System,
 }
 
 impl Soak {
@@ -104,16 +111,38 @@ impl Soak {
             Part::Import => run(self
                 .black_box("stack::the_real_consul_is_copied")?
                 .env("RUTTER_SOAK_IMPORT", "1")),
+            Part::System => self.system(),
             Part::Clients => self.clients(),
             Part::Partitions => ["3", "5"].into_iter().try_for_each(|count| self.partition(count)),
         })
     }
 
-    fn upgrade(&self) -> Result<()> {
-        let older = match &self.from_binary {
-            Some(program) => std::path::absolute(program)?,
-            None => program_of(&self.from)?,
+    fn program(&self) -> Result<PathBuf> {
+        match &self.binary {
+            Some(program) => Ok(std::path::absolute(program)?),
+            None => crate::commands::build_for_development(),
+        }
+    }
+
+    fn older_program(&self) -> Result<PathBuf> {
+        match &self.from_binary {
+            Some(program) => Ok(std::path::absolute(program)?),
+            None => program_of(&self.from),
+        }
+    }
+
+    fn system(&self) -> Result<()> {
+        let test = system::SystemTest {
+            program: &self.program()?,
+            released_program: &self.older_program()?,
+            released_commit: &self.from,
+            keeps_guest: self.keep,
         };
+        test.run()
+    }
+
+    fn upgrade(&self) -> Result<()> {
+        let older = self.older_program()?;
 
         for name in ["upgrade::three_servers", "access::upgrade"] {
             run(self.black_box(name)?.env("RUTTER_OLDER_BIN", &older))?;
@@ -145,11 +174,7 @@ impl Soak {
 
     /// The command for a test that needs no optimised build, and so uses that of `make dev`.
     fn black_box(&self, name: &str) -> Result<Command> {
-        let program = match &self.binary {
-            Some(program) => std::path::absolute(program)?,
-            None => crate::commands::build_for_development()?,
-        };
-        Ok(black_box(name, &program))
+        Ok(black_box(name, &self.program()?))
     }
 
     /// Runs a kill test once for each job, with seeds that no other job has.

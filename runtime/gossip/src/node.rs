@@ -216,6 +216,12 @@ impl Gossip {
         self.shell.leave().await;
     }
 
+    /// Announces that this node goes down but stays a member, and waits up to 2 s for a confirmation. The others do not
+    /// declare it failed for `grace_s` seconds; with 0, they do so at once.
+    pub async fn announce_downtime(&self, grace_s: u8) {
+        self.shell.announce_downtime(grace_s).await;
+    }
+
     /// Lists the keys of all members that are alive. With a change, makes it at each, unless one would refuse it.
     pub async fn manage_keys(&self, change: Option<KeyChange>) -> KeyReport {
         self.shell.manage_keys(change).await

@@ -9,6 +9,7 @@
 //! | `exchange`, `state`, `offer` | the state between two nodes, and who may join |
 //! | `members` | what is published, and the limit of members |
 //! | `suspicion`, `health` | Lifeguard: a slow node gives others more time, and needs agreement |
+//! | `downtime` | more time for a node that restarts, and none for a node that shuts down |
 //! | `clock` | time in which this process did not run does not count |
 //! | `names` | the decision between two nodes of the same name |
 //! | `events` | events, repeated like other changes and part of the full state |
@@ -20,6 +21,7 @@
 
 mod clock;
 mod detector;
+mod downtime;
 mod events;
 mod exchange;
 mod fallback;
@@ -142,6 +144,8 @@ pub(crate) struct Protocol {
     /// The number of the last datagram.
     number: u64,
     is_leaving: bool,
+    /// The grace period that this node has asked for, once it has announced its downtime.
+    own_grace_s: Option<u8>,
     /// Whether no members were published yet.
     is_new: bool,
     outputs: Vec<Output>,
@@ -187,6 +191,7 @@ impl Protocol {
             timers,
             number: 0,
             is_leaving: false,
+            own_grace_s: None,
             is_new: true,
             outputs: Vec::new(),
         }

@@ -339,6 +339,16 @@ impl Shell {
 
     pub(crate) async fn leave(self: &Arc<Self>) {
         let members = self.change(Protocol::leave);
+        self.confirm_with_any(members).await;
+    }
+
+    pub(crate) async fn announce_downtime(self: &Arc<Self>, grace_s: u8) {
+        let members = self.change(|protocol| protocol.announce_downtime(grace_s));
+        self.confirm_with_any(members).await;
+    }
+
+    /// Makes sure that one of these members has this node's state, because datagrams can be lost.
+    async fn confirm_with_any(self: &Arc<Self>, members: Vec<crate::wire::Identity>) {
         let confirmed = async {
             for member in members {
                 let expected = Expected::Exactly(member.id);

@@ -76,6 +76,13 @@ impl Protocol {
                 |it: &&mut Claim| !it.is_up() && self.living(it.run.id) == Some(it.run);
             claims.iter_mut().filter(is_doubted).for_each(|claim| claim.state = State::Suspect);
         }
+
+        // The sender has missed the announcement of a restart, or its version is too old to know it.
+        for claim in claims {
+            if !claim.is_up() && !self.grace_left(claim.run).is_zero() {
+                claim.state = State::Suspect;
+            }
+        }
     }
 
     /// Whether a claim is about another node, and says more than is known.

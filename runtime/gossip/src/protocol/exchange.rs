@@ -288,7 +288,9 @@ impl Protocol {
                 }
                 Some(run.id)
             }
-            Record::Profile(Profile { id, .. }) | Record::Departure { id, .. } => Some(*id),
+            Record::Profile(Profile { id, .. })
+            | Record::Departure { id, .. }
+            | Record::Downtime { id, .. } => Some(*id),
             _ => None,
         };
         self.learn(record, sender, about.is_some_and(|id| id == sender.id || !merge.was_behind));

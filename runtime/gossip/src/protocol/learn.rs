@@ -41,6 +41,11 @@ impl Protocol {
                     self.learn_suspicion(run, incarnation, from);
                 }
             }
+            Record::Downtime { id, generation, grace_s } => {
+                if let Some(run) = self.living(id).filter(|run| run.generation == generation) {
+                    self.learn_downtime(run, grace_s, should_broadcast);
+                }
+            }
             Record::Member { member, down_s } => {
                 self.learn_member(member, down_s, sender, should_broadcast)
             }
@@ -192,7 +197,10 @@ impl Protocol {
         self.peers.update(run.id, |peer| {
             peer.set_claim(claim, now);
             if known != Some(run) {
-                peer.set_absence(|absence| absence.leaves = None);
+                peer.set_absence(|absence| {
+                    absence.leaves = None;
+                    absence.grace = None;
+                });
             }
             if known.is_some() && !was_up && claim.is_up() {
                 peer.set_absence(|absence| absence.doubted = doubted);
@@ -316,7 +324,8 @@ impl Protocol {
         if suspicion.about != about || suspicion.incarnation != incarnation {
             return;
         }
-        let left = suspicion.deadline().saturating_sub(self.clock.now());
+        let left =
+            suspicion.deadline().saturating_sub(self.clock.now()).max(self.grace_left(about));
         let period = self.timing.probe_period;
         // Thousands of nodes learn of a suspicion, and nearly all of its refutation long before the limit.
         let is_reminded = !self.is_large()

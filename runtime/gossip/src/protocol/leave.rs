@@ -6,7 +6,7 @@ use crate::wire::{Claim, Identity, Record};
 use rand::RngExt;
 
 /// How many members a leaving node notifies itself. They repeat it to the others.
-const NOTIFIED_MAX: usize = 16;
+pub(super) const NOTIFIED_MAX: usize = 16;
 
 impl Protocol {
     /// Announces that this node leaves. From now on it only repeats that. Returns members that can confirm it.

@@ -1,5 +1,6 @@
 //! What is known about another node, in 80 bytes. What only few peers need is allocated for those.
 
+use super::downtime::Grace;
 use super::window::Window;
 use super::{Time, fallback};
 use crate::member::Status;
@@ -44,6 +45,8 @@ pub(super) struct Absence {
     /// An operator has declared that it leaves, while it still seemed to be alive. When it fails, it has left; with
     /// `true`, it is forgotten. Any message of it cancels this.
     pub(super) leaves: Option<bool>,
+    /// It has announced a restart.
+    pub(super) grace: Option<Grace>,
 }
 
 /// About a node with which this one has exchanged datagrams.

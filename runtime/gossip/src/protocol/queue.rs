@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 pub(super) enum Topic {
     Profile(u128),
     Departure(u128),
+    Downtime(u128),
     /// The suspected member, and the one that suspects it.
     Suspicion(u128, u128),
 }

@@ -3,6 +3,7 @@
 mod agents;
 mod coordinates;
 mod costs;
+mod downtime;
 mod events;
 mod faults;
 mod joining;

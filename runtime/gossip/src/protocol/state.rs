@@ -137,10 +137,14 @@ impl Protocol {
         let own = self.identity();
         let mut writer = StateWriter::new(prefix, own, &self.datacenter);
         writer.push_profile(&self.own);
-        writer.push(&match self.is_leaving {
+        writer.push(&match self.is_leaving && self.own_grace_s.is_none() {
             true => Record::Departure { id: own.id, generation: own.generation, is_pruned: false },
             false => Record::Member { member: Claim::alive(own, self.incarnation), down_s: 0 },
         });
+
+        if let Some(grace_s) = self.own_grace_s {
+            writer.push(&Record::Downtime { id: own.id, generation: own.generation, grace_s });
+        }
         writer
     }
 
@@ -166,5 +170,9 @@ impl Protocol {
         let down = || peer.remembered_for(self.timing.remember).saturating_sub(left).as_secs();
         let down_s = if peer.is_up() { 0 } else { down().try_into().unwrap_or(u32::MAX) };
         writer.push(&Record::Member { member, down_s });
+
+        if let Some(downtime) = self.downtime_record(peer) {
+            writer.push(&downtime);
+        }
     }
 }

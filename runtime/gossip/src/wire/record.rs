@@ -56,6 +56,13 @@ pub(crate) enum Record {
         /// How many living members the sender knows, with itself.
         living: u32,
     },
+    /// A run of a node ends, and the node stays a member.
+    Downtime {
+        id: u128,
+        generation: u64,
+        /// For how many seconds it is not declared failed; with 0, it has failed now.
+        grace_s: u8,
+    },
 }
 
 impl Record {
@@ -111,6 +118,12 @@ impl Record {
                 out.push(13);
                 out.extend(living.to_be_bytes());
             }
+            Record::Downtime { id, generation, grace_s } => {
+                out.push(14);
+                out.extend(id.to_be_bytes());
+                out.extend(generation.to_be_bytes());
+                out.push(*grace_s);
+            }
         }
     }
 
@@ -140,6 +153,11 @@ impl Record {
             11 => Record::Receiver(reader.u128()?),
             12 => Record::ProfileQuery,
             13 => Record::Excerpt { living: reader.u32()? },
+            14 => Record::Downtime {
+                id: reader.u128()?,
+                generation: reader.u64()?,
+                grace_s: reader.u8()?,
+            },
             _ => return Ok(None),
         }))
     }

@@ -35,6 +35,11 @@ fn records() -> impl Strategy<Value = Record> {
         });
     prop_oneof![
         profiles,
+        any::<(u128, u64, u8)>().prop_map(|(id, generation, grace_s)| Record::Downtime {
+            id,
+            generation,
+            grace_s
+        }),
         any::<(u128, u64, bool)>().prop_map(|(id, generation, is_pruned)| Record::Departure {
             id,
             generation,

@@ -106,6 +106,15 @@ pub enum Input {
         /// The delay until it is first due: a random part of the interval, or the rest of the TTL.
         first: Duration,
     },
+    /// A probe continues after a restart of the agent.
+    Resume {
+        /// The check.
+        id: Folded,
+        /// Its status before the restart, if that still holds.
+        status: Option<Status>,
+        /// The longest delay until it runs.
+        first: Duration,
+    },
     /// A check was removed.
     Forget(Folded),
     /// A check's probe must run now. A run that has begun earlier does not count.
@@ -222,6 +231,10 @@ impl Checks {
                 self.watch(id, spec, status, now + first);
                 Vec::new()
             }
+            Input::Resume { id, status, first } => {
+                self.resume(id, status, now + first);
+                Vec::new()
+            }
             Input::Forget(id) => {
                 self.forget(&id);
                 Vec::new()
@@ -273,6 +286,23 @@ impl Checks {
             run: None,
         };
         self.watched.insert(id, watched);
+    }
+
+    fn resume(&mut self, id: Folded, status: Option<Status>, first: Moment) {
+        let Some(watched) = self.watched.get_mut(&id) else { return };
+
+        // A known status changes only when a threshold is reached, as it would without the restart.
+        match status {
+            Some(Status::Critical) => watched.successes = 0,
+            Some(_) => watched.failures = 0,
+            None => {}
+        }
+
+        if let Some(due) = watched.due.filter(|due| *due > first) {
+            watched.due = Some(first);
+            self.timers.remove(&(due, id.clone()));
+            self.timers.insert((first, id));
+        }
     }
 
     /// Whether the result of this run of a probe counts.

@@ -13,11 +13,12 @@ mod changes;
 mod disk;
 mod observations;
 mod refusals;
+mod restarts;
 
 use crate::alias::Aliases;
 use crate::checks::{Checks, Input};
 use crate::counters::Metrics;
-use crate::handle::{Config, Definitions, FatalError, MAX_QUEUED};
+use crate::handle::{Config, Definitions, FatalError, MAX_QUEUED, Return};
 use crate::local::{Local, Operation};
 use crate::probe::Observation;
 use crate::store::{Done, Store};
@@ -85,6 +86,10 @@ pub enum Request {
         /// Receives the result.
         reply: oneshot::Sender<Status>,
     },
+    /// Continue the checks that were read from the store.
+    Resume(Return, Reply),
+    /// Store what the next process needs for a seamless restart.
+    PrepareRestart(Reply),
     /// Apply the definitions in the agent's files, which must be complete.
     ApplyFiles {
         /// The definitions.
@@ -386,6 +391,14 @@ impl EventLoop {
                 self.observe(id, status, output, reply);
             }
             Request::FreshResult { id, reply } => self.request_result(id.fold(), reply),
+            Request::Resume(kind, reply) => {
+                self.resume(kind);
+                answer(Some(reply), Ok(()));
+            }
+            Request::PrepareRestart(reply) => {
+                self.keep_initial_statuses();
+                answer(Some(reply), Ok(()));
+            }
             Request::ApplyFiles { files, reply } => {
                 if self.defined == Defined::InLastRun {
                     self.defined = Defined::Storing;

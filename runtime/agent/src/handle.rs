@@ -192,6 +192,15 @@ fn launch(
     Agent { registrar, metrics, stop, fatal, standing, task: Mutex::new(Some(task)) }
 }
 
+/// How an agent comes back.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Return {
+    /// It has taken over directly from the previous process, so the last results of checks still hold.
+    Seamless,
+    /// It was down for an unknown time, or has never run.
+    AfterOutage,
+}
+
 /// A running agent.
 pub struct Agent {
     registrar: Arc<Handle>,
@@ -233,6 +242,29 @@ impl Agent {
     /// Completes when the agent has failed permanently. The process must then exit.
     pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
         Box::pin(rutter_core::first_failure(self.fatal.clone()))
+    }
+
+    /// Runs the stored checks now instead of within their interval. Call it just before clients are served, because a check
+    /// may need this node's own DNS or HTTP API.
+    pub async fn resume(&self, kind: Return) {
+        let (reply, answer) = oneshot::channel();
+
+        // It fails only if the agent has ended, which `fatal` reports.
+        let _ = self
+            .registrar
+            .send(&self.registrar.requests, Request::Resume(kind, reply), answer)
+            .await;
+    }
+
+    /// Makes all TTL checks keep their status over the next shutdown, even without a report.
+    pub async fn prepare_restart(&self) {
+        let (reply, answer) = oneshot::channel();
+
+        // It fails only if the agent has ended.
+        let _ = self
+            .registrar
+            .send(&self.registrar.requests, Request::PrepareRestart(reply), answer)
+            .await;
     }
 
     /// Shuts down: cancels running probes and syncs the store.

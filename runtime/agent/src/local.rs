@@ -256,6 +256,15 @@ impl Local {
         changes
     }
 
+    /// Gives an unproven check the status and output that it had before the restart. It stays unproven.
+    pub fn assume(&mut self, id: &Folded, last: &Check) {
+        let Some(held) = self.checks.get_mut(id) else { return };
+
+        let check = &mut Arc::make_mut(held).check;
+        check.status = last.status.clone();
+        check.output = last.output.clone();
+    }
+
     /// Must be called after the store was read. Checks without a valid result become critical until
     /// they have one.
     ///

@@ -33,12 +33,17 @@ impl Extensions {
     }
 
     /// Binds their ports; `with_tls` is `tls.dialects`.
-    pub fn bind(&self, with_tls: &[String]) -> anyhow::Result<Vec<BoundPort>> {
+    pub fn bind(
+        &self,
+        with_tls: &[String],
+        handover: &mut net::Handover,
+    ) -> anyhow::Result<Vec<BoundPort>> {
         let mut bound = Vec::new();
         for (of, extension) in &self.all {
             let has_tls = with_tls.iter().any(|name| of.tls_name == Some(name));
             for mut port in extension.ports(&self.setup) {
-                let sockets = Result::from_iter(port.addresses.iter().copied().map(net::listen));
+                let sockets =
+                    Result::from_iter(port.addresses.iter().map(|it| handover.listen(*it)));
                 let what = || {
                     let protocol = if port.dialects.is_empty() { "port" } else { "HTTP" };
                     format!("{protocol} of {} ({})", port.block, port.keys.join(", "))

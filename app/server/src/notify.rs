@@ -7,18 +7,27 @@
 //! Source: systemd, `sd_notify(3)`.
 
 use algorithms::sync::lock;
+use nix::sys::socket::{ControlMessage, MsgFlags, sendmsg};
 use nix::time::{ClockId, clock_gettime};
 use std::ffi::OsStr;
-use std::io;
+use std::io::{self, IoSlice, Read};
+use std::os::fd::{AsRawFd, OwnedFd};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
-use std::os::unix::net::{SocketAddr, UnixDatagram};
+use std::os::unix::net::{SocketAddr, UnixDatagram, UnixStream};
+use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 use tracing::warn;
 
 /// How long the service manager may block a message before it is dropped.
 const SEND_LIMIT: Duration = Duration::from_secs(1);
+
+/// How long the service manager may take to close the sockets in its store.
+const RELEASE_LIMIT: Duration = Duration::from_secs(5);
+
+/// The most descriptors in one message, which is Linux's `SCM_MAX_FD`.
+const MAX_DESCRIPTORS: usize = 253;
 
 /// The service manager of this process, if it has one that listens.
 pub struct Manager {
@@ -46,6 +55,40 @@ impl Manager {
         self.send_state("READY=1", false);
     }
 
+    /// Whether the service manager has a file descriptor store. systemd sets this variable from version 254 on, and the
+    /// packaged unit does so for older versions.
+    pub fn holds_sockets(&self) -> bool {
+        self.socket.is_some() && std::env::var("FDSTORE").is_ok_and(|size| size != "0")
+    }
+
+    /// Has the service manager keep these sockets open over a restart or a crash. It closes them when the unit is stopped.
+    pub fn store_sockets(&self, sockets: &[OwnedFd]) {
+        let Some(manager) = self.socket.as_ref().filter(|_| self.holds_sockets()) else { return };
+
+        for sockets in sockets.chunks(MAX_DESCRIPTORS) {
+            // Without FDPOLL=0, systemd would drop a socket at its first error.
+            if let Err(error) = send(manager, "FDSTORE=1\nFDNAME=listener\nFDPOLL=0", sockets) {
+                warn!(%error, "sockets not stored, so clients will be refused during a restart");
+            }
+        }
+    }
+
+    /// Empties the store, and waits for that: a stored socket could block an address of a changed configuration.
+    pub fn release_sockets(&self) {
+        let Some(manager) = self.socket.as_ref().filter(|_| self.holds_sockets()) else { return };
+
+        let sent = send(manager, "FDSTOREREMOVE=1\nFDNAME=listener", &[]);
+        if let Err(error) = sent.and_then(|()| wait_until_processed(manager)) {
+            warn!(%error, "the service manager may still hold the previous sockets");
+        }
+    }
+
+    /// Whether the whole machine shuts down. systemd tells that only to root, so the packaged unit leaves a marker.
+    pub fn take_shutdown_notice(&self) -> bool {
+        let marker = std::env::var_os("RUTTER_SHUTDOWN_MARKER");
+        marker.is_some_and(|marker| std::fs::remove_dir(Path::new(&marker)).is_ok())
+    }
+
     /// Reports a reload until the returned value is dropped.
     pub fn reloading(&self) -> Reloading<'_> {
         if self.socket.is_some() {
@@ -69,7 +112,7 @@ impl Manager {
             return;
         }
         *is_stopping = is_last;
-        if let Err(error) = send(socket, message) {
+        if let Err(error) = send(socket, message, &[]) {
             warn!(%error, state = message, "service manager not notified");
         }
     }
@@ -93,10 +136,25 @@ fn address(name: &OsStr) -> io::Result<SocketAddr> {
     }
 }
 
-fn send(socket: &SocketAddr, message: &str) -> io::Result<()> {
+fn send(socket: &SocketAddr, message: &str, descriptors: &[OwnedFd]) -> io::Result<()> {
     let own = UnixDatagram::unbound()?;
     own.set_write_timeout(Some(SEND_LIMIT))?;
-    own.send_to_addr(message.as_bytes(), socket).map(drop)
+    own.connect_addr(socket)?;
+
+    let numbers = Vec::from_iter(descriptors.iter().map(AsRawFd::as_raw_fd));
+    let rights = (!numbers.is_empty()).then_some(ControlMessage::ScmRights(&numbers));
+    let text = [IoSlice::new(message.as_bytes())];
+    sendmsg::<()>(own.as_raw_fd(), &text, rights.as_slice(), MsgFlags::empty(), None)?;
+    Ok(())
+}
+
+/// Waits until the service manager has processed all earlier messages, which it shows by closing a descriptor.
+fn wait_until_processed(manager: &SocketAddr) -> io::Result<()> {
+    let (mut ours, theirs) = UnixStream::pair()?;
+    send(manager, "BARRIER=1", &[theirs.into()])?;
+
+    ours.set_read_timeout(Some(RELEASE_LIMIT))?;
+    ours.read_to_end(&mut Vec::new()).map(drop)
 }
 
 #[cfg(test)]

@@ -16,6 +16,11 @@ impl File {
         }
         Ok(File(path.map(Path::to_owned)))
     }
+
+    /// Leaves the file in place, for a restart that keeps the id.
+    pub fn keep(mut self) {
+        self.0 = None;
+    }
 }
 
 impl Drop for File {

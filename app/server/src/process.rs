@@ -145,6 +145,11 @@ impl Process {
         if let Some(parts) = self.parts.get() {
             tokio::join!(parts.sinks.stop(), parts.sources.stop());
         }
+        self.stop_watches().await;
+    }
+
+    /// Ends the watches with their running handlers.
+    pub async fn stop_watches(&self) {
         if let Some(watches) = self.watches.get() {
             watches.stop().await;
         }

@@ -6,6 +6,7 @@ mod unix;
 use crate::tls::Ports;
 use anyhow::Context;
 use config::Config;
+use net::Handover;
 use rutter_core::{FindingKind, Reporter};
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener, UdpSocket};
@@ -36,26 +37,35 @@ const TRIES: usize = 32;
 
 impl Sockets {
     /// Binds all addresses of the configuration.
-    pub fn bind(config: &Config) -> anyhow::Result<Sockets> {
-        let http = listen(&config.http, config.ports.http).context("HTTP (-http-port, -client)")?;
+    ///
+    /// Only the sockets for clients are handed over. Other nodes must be refused during a restart, so that they fail over.
+    pub fn bind(config: &Config, handover: &mut Handover) -> anyhow::Result<Sockets> {
+        let http = listen(&config.http, config.ports.http, handover)
+            .context("HTTP (-http-port, -client)")?;
         let https_addresses = match config.ports.https {
             Some(_) => config.https.clone()?,
             // Invalid addresses must not stop an agent that does not use them.
             None => Vec::new(),
         };
-        let https =
-            listen(&https_addresses, config.ports.https).context("HTTPS (-https-port, -client)")?;
-        let dns_tls = listen(&config.dns_addresses, config.ports.dns_tls)
+        let https = listen(&https_addresses, config.ports.https, handover)
+            .context("HTTPS (-https-port, -client)")?;
+        let dns_tls = listen(&config.dns_addresses, config.ports.dns_tls, handover)
             .context("DNS over TLS (ports.dns_tls)")?;
-        let dns = dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns)
-            .context("DNS (-dns-port, -client)")?;
-        let server =
-            config.server.then(|| net::listen(SocketAddr::new(config.bind, config.ports.server)));
+        let dns =
+            dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns, handover)
+                .context("DNS (-dns-port, -client)")?;
+
+        let server = config.server.then(|| {
+            let address = SocketAddr::new(config.bind, config.ports.server);
+            handover.make_room(address);
+            net::listen(address)
+        });
         let server = server.transpose().context("servers (-server-port)")?;
-        let gossip = for_gossip(config)?;
-        let wan = if gossip.is_some() { for_wan(config)? } else { None };
+        let gossip = for_gossip(config, handover)?;
+        let wan = if gossip.is_some() { for_wan(config, handover)? } else { None };
+
         let unix = config.http_api.sockets.iter().map(|path| {
-            unix::listen(path, &config.http_api.socket_access)
+            unix::listen(path, &config.http_api.socket_access, handover)
                 .with_context(|| format!("HTTP (addresses.http): cannot bind {}", path.display()))
         });
         Ok(Sockets {
@@ -88,8 +98,12 @@ pub fn local_addresses(listeners: &[TcpListener]) -> io::Result<Vec<SocketAddr>>
     listeners.iter().map(TcpListener::local_addr).collect()
 }
 
-fn listen(ips: &[IpAddr], port: Option<u16>) -> anyhow::Result<Vec<TcpListener>> {
-    addresses(ips, port).into_iter().map(|address| Ok(net::listen(address)?)).collect()
+fn listen(
+    ips: &[IpAddr],
+    port: Option<u16>,
+    handover: &mut Handover,
+) -> anyhow::Result<Vec<TcpListener>> {
+    addresses(ips, port).into_iter().map(|address| Ok(handover.listen(address)?)).collect()
 }
 
 /// The socket addresses for a port; none if the port is disabled.
@@ -99,10 +113,12 @@ fn addresses(ips: &[IpAddr], port: Option<u16>) -> Vec<SocketAddr> {
 
 /// Binds the port for gossip. If another process has the default port and no other servers are expected, this one runs
 /// without it, because several agents on one machine need not differ in this port.
-fn for_gossip(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
+fn for_gossip(config: &Config, handover: &mut Handover) -> anyhow::Result<Option<gossip::Sockets>> {
     let members = &config.members;
     let address =
         SocketAddr::new(of_family(members.gossip_bind, config.advertise), config.ports.serf_lan);
+    handover.make_room(address);
+
     match bind_both(address) {
         Ok(sockets) => Ok(Some(sockets)),
         Err(error)
@@ -148,7 +164,7 @@ fn of_family(bind: IpAddr, advertised: IpAddr) -> IpAddr {
 }
 
 /// Binds the port for gossip between datacenters. Unless a server is to join others, it also runs without it.
-fn for_wan(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
+fn for_wan(config: &Config, handover: &mut Handover) -> anyhow::Result<Option<gossip::Sockets>> {
     if !config.server {
         return Ok(None);
     }
@@ -158,6 +174,8 @@ fn for_wan(config: &Config) -> anyhow::Result<Option<gossip::Sockets>> {
         of_family(config.wan.bind.unwrap_or(config.bind), config.advertise_wan()),
         port,
     );
+    handover.make_room(address);
+
     match bind_both(address) {
         Err(error) if config.wan.join.is_empty() => {
             warn!(%address, %error, "the port for other datacenters cannot be used, so none can join this server");

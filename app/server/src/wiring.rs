@@ -7,8 +7,10 @@
 
 mod config_entries;
 mod datacenters;
+mod ending;
 mod initial_tokens;
 mod protection;
+mod restart;
 mod role;
 mod settings;
 
@@ -21,14 +23,17 @@ use crate::process::{Parts, Process};
 use crate::self_check::SelfCheck;
 use crate::sockets::{Sockets, add_dns_tls, local_addresses, reachable};
 use crate::{identity, logs, nofile, pages, pid, sample};
+use agent::Return;
 use anyhow::Context;
-use client::signals;
 use config::{Config, Inputs, Loaded};
+use ending::{Ending, Signals};
 use net::connections::Connections;
 use protection::Secrets;
+use restart::Successor;
+pub use restart::release_sockets;
 use role::Ports;
 pub use role::Role;
-use rutter_core::{CatalogAccess, Datacenters, LEAVE_LIMIT, Lifecycle};
+use rutter_core::{CatalogAccess, Datacenters};
 use rutter_http::Listener;
 use rutter_http::{Identity, Settings};
 use settings::{dns_settings, http_limits, http_settings, identity_of};
@@ -57,8 +62,8 @@ pub struct Plan {
 /// After this time, a node that has joined has run all that only its start needs.
 const SETTLED: Duration = Duration::from_secs(2);
 
-/// How long an orderly end may take before the process ends in any case.
-const END_LIMIT: Duration = Duration::from_secs(5);
+/// How long it may take to accept the connections that have queued up during a restart.
+const BACKLOG_TIME: Duration = Duration::from_secs(2);
 
 /// How long an idle blocking thread is kept. Such a thread takes over other requests while one renders a large
 /// response, and its memory is released when it ends.
@@ -70,6 +75,15 @@ const TRIM_PERIOD: Duration = Duration::from_secs(5);
 /// Runs an agent until a signal or a fatal error ends it.
 pub fn run(plan: Plan) -> anyhow::Result<()> {
     let Plan { loaded, inputs, sample, invoked_as, version } = plan;
+
+    // Until it is ready, this process alone holds the inherited sockets. So they close if it fails to start.
+    let inherited = os::inheritance::take();
+    if !inherited.is_empty() {
+        release_sockets();
+        restart::reap_inherited_children();
+    }
+    let successor = Successor::find(&inputs);
+
     pages::keep_small();
     let supervision = Supervision::begin();
     let level = logs::start(&loaded.config, &invoked_as)?;
@@ -87,10 +101,21 @@ pub fn run(plan: Plan) -> anyhow::Result<()> {
         .build()?;
     runtime.spawn(Task::reported("memory-trim").supervise(trim_memory()));
 
-    let done =
-        runtime.block_on(run_until_stopped(loaded, process, supervision, sample, invoked_as));
+    let done = runtime.block_on(run_until_stopped(
+        loaded,
+        process,
+        supervision,
+        inherited,
+        &successor,
+        sample,
+        invoked_as,
+    ));
     runtime.shutdown_background();
-    done
+
+    match done? {
+        Some(sockets) => Err(successor.start(&sockets)),
+        None => Ok(()),
+    }
 }
 
 async fn trim_memory() {
@@ -118,20 +143,25 @@ fn shares() -> nofile::Shares {
     })
 }
 
+/// Returns the sockets for the next process if the agent is to restart.
 async fn run_until_stopped(
     loaded: Loaded,
     process: Arc<Process>,
     supervision: Supervision,
+    inherited: Vec<OwnedFd>,
+    successor: &Successor,
     sample: bool,
     invoked_as: String,
-) -> anyhow::Result<()> {
-    let mut signals = signals::Stop::listen()?;
-    signals::survive_others()?;
-    let mut hangups = signals::Reload::listen()?;
-
+) -> anyhow::Result<Option<Vec<OwnedFd>>> {
+    let mut signals = Signals::listen()?;
     let mut config = loaded.config.clone();
-    let sockets = Sockets::bind(&config)?;
-    let added = process.extensions.bind(&config.tls.dialects)?;
+
+    let comeback = if inherited.is_empty() { Return::AfterOutage } else { Return::Seamless };
+    let mut handover = net::Handover::new(inherited);
+    let sockets = Sockets::bind(&config, &mut handover)?;
+    let added = process.extensions.bind(&config.tls.dialects, &mut handover)?;
+    let listeners = handover.finish();
+
     config.node_id = identity::node_id(&config)?;
     config.node.id = Some(config.node_id);
     identity::remember_address(&config);
@@ -141,62 +171,51 @@ async fn run_until_stopped(
     let running = tokio::select! {
         biased;
         failure = supervision.fatal() => return Err(failure.into()),
-        running = start(&config, &loaded, sockets, added, &process) => running?,
-        signal = signals.next() => {
+        running = start(&config, &loaded, sockets, added, comeback, &process) => running?,
+        signal = signals.stop.next() => {
             info!(signal, "stopped before it was ready");
             process.manager.stopping();
-            return Ok(());
+            return Ok(None);
         }
     };
 
-    let _pid = pid::File::write(config.pid_file.as_deref())?;
+    let pid_file = pid::File::write(config.pid_file.as_deref())?;
     if config.auto_reload {
         let process = Arc::clone(&process);
         let files = loaded.files.clone();
         Task::reported("auto-reload").spawn(async move { process.follow_files(files).await });
     }
     announce(&config, &running.bound, &invoked_as);
+    process.manager.store_sockets(&listeners);
     process.manager.ready();
     if sample {
         show_sample(&config, &running).await?;
     }
 
-    let mut leaves = false;
-    let ended = loop {
-        tokio::select! {
-            signal = signals.next() => {
-                info!(signal, "stopping");
-                leaves = config.members.leaves_on(signal);
-                break Ok(());
-            }
-            () = process.leaving() => {
-                info!("leaving");
-                break Ok(());
-            }
-            // The reload logs its own result.
-            () = hangups.next() => drop(process.reload().await),
-            error = running.cluster.fatal() => break Err(error.into()),
-            error = running.agent.fatal() => break Err(error.into()),
-            failure = supervision.fatal() => break Err(failure.into()),
-        }
-    };
-
+    let ended =
+        running.wait_for_end(&config, &process, &mut signals, &supervision, successor).await;
     drop(supervision);
-    process.manager.stopping();
-    let membership = running.cluster.membership();
-    let leave = async {
-        if leaves {
-            info!("leaving the cluster");
-            // Otherwise the others see this node as failed.
-            let _ = tokio::time::timeout(LEAVE_LIMIT, membership.leave()).await;
-        }
-    };
-    tokio::select! {
-        () = async { process.stop_followers().await; leave.await; running.stop().await } => {}
-        () = tokio::time::sleep(END_LIMIT + LEAVE_LIMIT) => warn!("the end took too long and was cut short"),
-        signal = signals.next() => warn!(signal, "the end was cut short"),
+
+    // Unless another process takes over, each port must close when its server stops.
+    let ending = *ended.as_ref().unwrap_or(&Ending::Stop);
+    let listeners = (ending == Ending::Restart).then_some(listeners);
+    let keeps_its_id = ending == Ending::Restart && matches!(successor, Successor::InPlace { .. });
+    if !keeps_its_id {
+        process.manager.stopping();
     }
-    ended
+
+    tokio::select! {
+        () = running.end(ending, &process) => {}
+        signal = signals.stop.next() => {
+            warn!(signal, "the end was cut short");
+            return ended.map(|_| None);
+        }
+    }
+
+    if keeps_its_id {
+        pid_file.keep();
+    }
+    ended.map(|_| listeners)
 }
 
 /// Prints and logs that the agent runs, and what is open to others.
@@ -226,6 +245,7 @@ async fn start(
     loaded: &Loaded,
     mut sockets: Sockets,
     added: Vec<BoundPort>,
+    comeback: Return,
     process: &Arc<Process>,
 ) -> anyhow::Result<Running> {
     // Checks get the limit that this process was started with.
@@ -246,7 +266,10 @@ async fn start(
     };
 
     // The connections of agents need file descriptors from the share of HTTP.
-    let http_limits = http_limits(config, &shares);
+    let mut http_limits = http_limits(config, &shares);
+    if comeback == Return::Seamless {
+        http_limits.backlog_time = BACKLOG_TIME;
+    }
     let connections = Connections::in_pool(usize::MAX, shares.http, &http_limits.pool);
     let ports = Ports {
         server: sockets.server,
@@ -279,6 +302,7 @@ async fn start(
     config_entries::start(config, cluster.access()).await;
     initial_tokens::start(config, cluster.access());
     register_at_start(&agent, loaded, adoption).await?;
+    agent.resume(comeback).await;
 
     let core =
         Core { cluster, agent, sources, checks, table, shares, http_limits, secrets, securing };
@@ -500,19 +524,6 @@ fn numbers(
     sources.register(&mut numbers.registry);
     sinks.register(&mut numbers.registry);
     numbers
-}
-
-impl Running {
-    async fn stop(self) {
-        // The end of the cluster must not count as joining it.
-        drop(self.joining);
-        drop(self.tasks);
-        drop(self.snapshots);
-        self.http.shutdown().await;
-        self.dns.shutdown();
-        self.agent.shutdown().await;
-        self.cluster.shutdown().await;
-    }
 }
 
 fn agent_settings(config: &Config, most_probes: usize, open_files: Option<u64>) -> agent::Config {

@@ -16,6 +16,7 @@ mod presence;
 mod rejection;
 mod request_line;
 mod response_budget;
+mod retirement;
 mod seat;
 mod socket;
 mod stream;
@@ -42,6 +43,7 @@ use multiplexed::Multiplexed;
 use presence::Presence;
 use rejection::Rejections;
 use response_budget::ResponseBudget;
+use retirement::Retirement;
 use seat::{Seat, WaitFlag};
 use socket::Socket;
 use std::future::poll_fn;
@@ -98,6 +100,9 @@ pub struct Limits {
     pub answer_time: Duration,
     /// The time that running requests have to finish at shutdown.
     pub shutdown_grace: Duration,
+    /// For this time after the start, connections above the limits wait instead of being rejected. The clients that have
+    /// queued up during a restart all arrive at once.
+    pub backlog_time: Duration,
 }
 
 /// The usual largest size of a log entry. A body may be a little larger, because its encoding is longer.
@@ -130,6 +135,7 @@ impl Default for Limits {
             answers: 256 << 20,
             answer_time: Duration::from_secs(3600),
             shutdown_grace: Duration::from_millis(150),
+            backlog_time: Duration::ZERO,
         }
     }
 }
@@ -222,6 +228,7 @@ struct Shared {
     plain: crate::tls::Tls,
     bodies: Arc<BodyBudget>,
     answers: Arc<ResponseBudget>,
+    retirement: Retirement,
     ending: CancellationToken,
     tasks: TaskTracker,
 }
@@ -249,6 +256,7 @@ pub fn serve(
         rejections: Rejections::new(limits.refusing),
         plain: Default::default(),
         answers: ResponseBudget::new(limits.answers, limits.answers / 4),
+        retirement: Retirement::new(&ending),
         limits,
         ending: ending.clone(),
         tasks: tasks.clone(),
@@ -279,6 +287,20 @@ impl Server {
         Local::new(service, Arc::clone(&self.shared))
     }
 
+    /// The first step of a restart: makes clients give up their kept connections, within a second. The server still
+    /// accepts connections, but closes each after one response.
+    pub async fn end_keep_alive(&self) {
+        self.shared.retirement.begin().await;
+    }
+
+    /// The second step of a restart: leaves new connections in the listeners' queues from this call on. The future waits
+    /// until all accepted connections have ended, without a time limit.
+    pub fn drain(&self) -> impl Future<Output = ()> + '_ {
+        self.shared.retirement.draining.cancel();
+        self.tasks.close();
+        self.tasks.wait()
+    }
+
     /// Stops the server: accepts no more connections, and drops running requests after `shutdown_grace`.
     pub fn shutdown(&self) -> Pin<Box<dyn Future<Output = ()> + Send + '_>> {
         Box::pin(async move {
@@ -293,14 +315,19 @@ impl Server {
 /// Accepts connections until shutdown.
 async fn accept(listener: Listener, service: Arc<dyn Service>, shared: Arc<Shared>) {
     let mut errors = AcceptErrors::default();
+    let backlog_end = Instant::now() + shared.limits.backlog_time;
+
     loop {
         let accepted = tokio::select! {
+            biased;
+            () = shared.retirement.draining.cancelled() => return,
             accepted = listener.accept() => accepted,
-            () = shared.ending.cancelled() => return,
         };
 
         match accepted {
-            Ok((stream, peer)) => admit(stream, crate::client(peer), &service, &shared),
+            Ok((stream, peer)) => {
+                admit(stream, crate::client(peer), &service, &shared, backlog_end).await;
+            }
             // There is no free file descriptor, or the client disconnected already. The listener keeps running.
             Err(error) => {
                 shared.traffic.refuse(Limit::Descriptors);
@@ -314,8 +341,20 @@ async fn accept(listener: Listener, service: Arc<dyn Service>, shared: Arc<Share
 
 /// Serves a connection or rejects it. This is decided before the next one is accepted, so that the limits also
 /// bound the number of file descriptors.
-fn admit(stream: TcpStream, peer: SocketAddr, service: &Arc<dyn Service>, shared: &Arc<Shared>) {
-    match shared.connections.acquire(peer.ip()) {
+async fn admit(
+    stream: TcpStream,
+    peer: SocketAddr,
+    service: &Arc<dyn Service>,
+    shared: &Arc<Shared>,
+    backlog_end: Instant,
+) {
+    let mut acquired = shared.connections.acquire(peer.ip());
+    while acquired.is_err() && Instant::now() < backlog_end {
+        tokio::time::sleep(ACCEPT_PAUSE).await;
+        acquired = shared.connections.acquire(peer.ip());
+    }
+
+    match acquired {
         Ok(permit) => {
             let service = Arc::clone(service);
             shared.tasks.spawn(connection(permit, stream, peer, service, Arc::clone(shared)));
@@ -346,6 +385,7 @@ async fn connection(
     // Declared first, so that the permit is released after everything that uses the connection is dropped.
     let seat = Seat::new(permit);
     let _counted = shared.traffic.count_open();
+    let _tracked = shared.retirement.track();
 
     // Small responses must not wait for the acknowledgement of the previous one.
     let _ = stream.set_nodelay(true);
@@ -441,11 +481,11 @@ async fn engine(
                 return Some((Idle { stream: parts.io.into_inner(), unread }, parked));
             }
         },
-        () = shared.ending.cancelled() => {
+        () = shared.retirement.time_is_up() => {
             Pin::new(&mut serving).graceful_shutdown();
-            match tokio::time::timeout(shared.limits.shutdown_grace, serving).await {
-                Ok(ended) => ended,
-                Err(_elapsed) => Ok(()),
+            tokio::select! {
+                ended = serving => ended,
+                () = shared.grace_period_over() => Ok(()),
             }
         }
     };
@@ -480,7 +520,7 @@ impl Shared {
             tokio::select! {
                 biased;
                 byte = byte => byte.ok(),
-                () = self.ending.cancelled() => None,
+                () = self.retirement.time_is_up() => None,
                 () = tokio::time::sleep(self.limits.header_timeout) => {
                     self.traffic.refuse(Limit::HeadTime);
                     None

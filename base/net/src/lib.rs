@@ -11,6 +11,7 @@ pub mod connections;
 mod counts;
 pub mod dial;
 pub mod docker;
+mod handover;
 pub mod host;
 pub mod http;
 pub mod http2;
@@ -23,6 +24,7 @@ pub mod secret;
 pub mod tls;
 pub mod udp;
 
+pub use handover::Handover;
 pub use listen::{client, distinct, listen};
 pub use network::{Network, NotANetwork};
 pub use resolv_conf::ResolvConf;

@@ -14,11 +14,13 @@
 
 mod batch;
 mod bind;
+mod interrupt;
 mod pin;
 #[cfg(test)]
 mod tests;
 
 pub use batch::{Batch, Peer, Sent, Socket};
-pub(crate) use bind::refused;
 pub use bind::{BindError, Bound, bind};
+pub(crate) use bind::{complete, refused};
+pub use interrupt::interrupt_and_join;
 pub use pin::pin_to_cpu;

@@ -9,6 +9,7 @@ pub mod child;
 mod cpu;
 pub mod disk;
 pub mod files;
+pub mod inheritance;
 mod memory;
 mod program_pages;
 mod secret_command;

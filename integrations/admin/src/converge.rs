@@ -56,7 +56,7 @@ pub async fn converge(call: Call) -> Result<Answer, Problem> {
     tokio::select! {
         () = all_reached => {}
         () = tokio::time::sleep(params::wait(&call)?) => {}
-        () = call.ending.cancelled() => {}
+        () = call.draining.cancelled() => {}
     }
     let reports = sinks.map(|sinks| sinks.reports()).unwrap_or_default();
     let elsewhere = behind_elsewhere(&call, index).await;

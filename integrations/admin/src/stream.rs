@@ -72,7 +72,7 @@ pub async fn begin(call: &mut Call) -> BoxFuture<'static, ()> {
     // The connection frees its buffers only for a request that has not been answered yet.
     call.request.waits();
     tokio::task::yield_now().await;
-    call.request.ended(call.ending.clone())
+    call.request.ended(call.draining.clone())
 }
 
 /// Such a response.

@@ -14,7 +14,7 @@ use http::header::{HeaderName, HeaderValue};
 use jiff::Timestamp;
 use model::authority::{Authority, Root};
 use model::{Index, Row};
-use rutter_core::{CertificateError, Certificates, Consistency, Issued, ReadError};
+use rutter_core::{CertificateError, Certificates, Consistency, Issued};
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -48,7 +48,7 @@ async fn before(
 ) -> Result<bool, Problem> {
     tokio::select! {
         biased;
-        () = call.ending.cancelled() => Err(ReadError::Stopped.into()),
+        ended = call.end_of_waiting() => ended.map(|()| false).map_err(Problem::from),
         () = sleep_until(deadline) => Ok(false),
         () = change => Ok(true),
     }

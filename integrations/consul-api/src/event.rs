@@ -106,7 +106,7 @@ fn receive_one(shared: &HttpState, received: &PoolEvent) {
 pub async fn list(call: Call) -> Result<Answer, Problem> {
     let (known, _) = params::index_and_wait(&call.query)?;
     let wait = params::wait(&call)?;
-    let deadline = Instant::now() + wait + read::jitter(wait);
+    let mut deadline = Instant::now() + wait + read::jitter(wait);
     let mut changes = user_events(&call).subscribe();
     let mut on_overload = OnOverload::Reject;
     loop {
@@ -124,7 +124,10 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
         tokio::select! {
             changed = changes.changed() => changed.map_err(|_| ReadError::Stopped)?,
             () = sleep_until(deadline) => {}
-            () = call.ending.cancelled() => return Err(ReadError::Stopped.into()),
+            ended = call.end_of_waiting() => {
+                ended?;
+                deadline = Instant::now();
+            }
         }
     }
 }

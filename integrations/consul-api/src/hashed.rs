@@ -9,7 +9,6 @@ use algorithms::hash::{FNV_START, fnv1a};
 use catalog::Watch;
 use http::header::{HeaderName, HeaderValue};
 use model::Instance;
-use rutter_core::ReadError;
 use rutter_http::answer::{Answer, json};
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -39,17 +38,17 @@ pub async fn service(call: Call) -> Result<Answer, Problem> {
         tokio::select! {
             () = changed => {}
             () = in_catalog.changed() => {}
-            () = sleep_until(deadline) => {
-                let instance = readable_instance(&call)?;
-                return Ok(answer(&call, &instance, &hash_of(&call, &instance)));
-            }
-            () = call.ending.cancelled() => return Err(ReadError::Stopped.into()),
+            () = sleep_until(deadline) => break,
+            ended = call.end_of_waiting() => break ended?,
         }
         if let Some(answer) = changed_response(&call, &mut unchanged)? {
             return Ok(answer);
         }
         sleep(PAUSE).await;
     }
+
+    let instance = readable_instance(&call)?;
+    Ok(answer(&call, &instance, &hash_of(&call, &instance)))
 }
 
 /// The response, if the definition's hash differs from the client's. The definition is first compared with

@@ -20,7 +20,7 @@ pub async fn monitor(call: Call) -> Result<Answer, Problem> {
         Err(error) => return Ok(Answer::text(StatusCode::TOO_MANY_REQUESTS, error.to_string())),
     };
     // In a quiet log, no failing write would show that the client has disconnected.
-    let end = call.request.ended(call.ending.clone());
+    let end = call.request.ended(call.draining.clone());
     Ok(Answer::new(StatusCode::OK, Content::Stream(Stream::new(Monitor { lines, end }))))
 }
 

@@ -12,6 +12,7 @@ use crate::staleness;
 use crate::table::Table;
 use crate::tcp::Acceptor;
 use crate::zone::BadDomain;
+use net::Handover;
 use net::connections::Connections;
 use net::tls::Tls;
 use net::udp::{BindError, Bound, Socket};
@@ -46,10 +47,11 @@ pub enum StartError {
 #[derive(Debug)]
 pub struct Server {
     addresses: Vec<SocketAddr>,
-    sockets: Vec<Arc<Socket>>,
     threads: Vec<JoinHandle<()>>,
     stop: Arc<AtomicBool>,
     stop_tasks: watch::Sender<bool>,
+    /// Tells the tasks to finish. Each task that still owes a response holds a receiver.
+    draining: watch::Sender<bool>,
     metrics: Metrics,
     live: Live,
 }
@@ -71,10 +73,14 @@ impl Sockets {
 /// Binds these addresses for UDP and TCP. Port 0 selects a free port, the same for both.
 ///
 /// Separate from [`start`], so that a process can detect a port in use before it changes anything.
-pub fn bind(listen: &[SocketAddr], config: &Config) -> Result<Sockets, StartError> {
+pub fn bind(
+    listen: &[SocketAddr],
+    config: &Config,
+    handover: &mut Handover,
+) -> Result<Sockets, StartError> {
     let threads = threads(config);
     let bound: Result<Vec<Bound>, BindError> =
-        listen.iter().map(|address| net::udp::bind(*address, threads)).collect();
+        listen.iter().map(|address| handover.bind_with_udp(*address, threads)).collect();
     Ok(Sockets(bound?, Vec::new()))
 }
 
@@ -111,10 +117,10 @@ pub fn start(
     let (stop_tasks, stopped) = watch::channel(false);
     let mut server = Server {
         addresses: own,
-        sockets: Vec::new(),
         threads: Vec::new(),
         stop: Arc::new(AtomicBool::new(false)),
         stop_tasks,
+        draining: watch::Sender::new(false),
         metrics: metrics.clone(),
         live: live.clone(),
     };
@@ -124,7 +130,8 @@ pub fn start(
     let limits = config.limits;
     let (jobs, taken) = mpsc::channel(limits.slow_questions);
     let tally = metrics.tally(Transport::Udp, Path::Slow);
-    let run = Arc::clone(&slow).run(taken, limits.slow_questions, tally);
+    let run =
+        Arc::clone(&slow).run(taken, limits.slow_questions, tally, server.draining.subscribe());
     spawn_until(stopped.clone(), Task::fatal("dns-slow-path").may_finish().supervise(run));
     let acceptor = Arc::new(Acceptor {
         slow,
@@ -133,6 +140,7 @@ pub fn start(
         tally: metrics.tally(Transport::Tcp, Path::Hot),
         slow_tally: metrics.tally(Transport::Tcp, Path::Slow),
         stop: stopped,
+        draining: server.draining.subscribe(),
     });
     for (listener, tls) in with_tls {
         listener.set_nonblocking(true)?;
@@ -187,10 +195,9 @@ impl Server {
         responder: Responder,
         slow: &mpsc::Sender<Job>,
     ) -> Result<(), StartError> {
-        let socket = Arc::new(socket);
         let worker = Worker {
             responder,
-            socket: Arc::clone(&socket),
+            socket: Arc::new(socket),
             nth,
             slow: slow.clone(),
             tally: self.metrics.tally(Transport::Udp, Path::Hot),
@@ -199,7 +206,6 @@ impl Server {
         let name = format!("dns-{nth}");
         let serve = || Task::fatal("dns-udp").run(|| worker.run());
         self.threads.push(std::thread::Builder::new().name(name).spawn(serve)?);
-        self.sockets.push(socket);
         Ok(())
     }
 
@@ -223,15 +229,24 @@ impl Server {
         self.end();
     }
 
+    /// Leaves new queries in the sockets' queues for the next process, and waits until all others are answered.
+    pub async fn drain(&mut self) {
+        self.draining.send_replace(true);
+        self.end_threads();
+
+        self.draining.closed().await;
+    }
+
     fn end(&mut self) {
+        self.stop_tasks.send_replace(true);
+        self.end_threads();
+    }
+
+    fn end_threads(&mut self) {
         self.stop.store(true, Ordering::Relaxed);
-        // It fails only if all tasks have ended already.
-        let _ = self.stop_tasks.send(true);
-        for socket in self.sockets.drain(..) {
-            socket.stop();
-        }
+
         for thread in self.threads.drain(..) {
-            if thread.join().is_err() {
+            if net::udp::interrupt_and_join(thread).is_err() {
                 tracing::error!("a dns thread panicked");
             }
         }

@@ -29,7 +29,7 @@ use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 
 /// A query for the slow path.
 pub(crate) struct Job {
@@ -120,19 +120,23 @@ pub(crate) const HOST_ROUNDS: usize = 3;
 pub(crate) const ROW_ROUNDS: usize = 16;
 
 impl Slow {
-    /// Handles jobs, `most` at a time, until all senders are dropped.
+    /// Handles jobs, `most` at a time, until all senders are dropped. `unfinished` is held until the last job is answered.
     pub async fn run(
         self: Arc<Self>,
         mut jobs: mpsc::Receiver<Job>,
         most: usize,
         tally: Arc<Tally>,
+        unfinished: watch::Receiver<bool>,
     ) {
         let room = Arc::new(Semaphore::new(most));
         while let Some(job) = jobs.recv().await {
             let Ok(permit) = Arc::clone(&room).acquire_owned().await else { return };
             let slow = Arc::clone(&self);
             let tally = Arc::clone(&tally);
+            let unfinished = unfinished.clone();
+
             tokio::spawn(async move {
+                let _unfinished = unfinished;
                 let ip = job.peer.ip().unwrap_or(IpAddr::from([0; 4]));
                 let client = Client { ip, permit: Some(permit) };
                 if let Some((reply, answer)) = slow.answer(Channel::Udp, &job.packet, client).await

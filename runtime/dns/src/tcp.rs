@@ -9,12 +9,15 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, BufWriter};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 
 /// The longest accepted query, as for UDP.
 const MAX_QUESTION: usize = 4096;
+
+/// Before a restart, how long a new connection may take to send its first query. The next process waits meanwhile.
+const FIRST_QUERY_TIME: Duration = Duration::from_millis(500);
 
 /// Accepts and serves TCP connections.
 pub(crate) struct Acceptor {
@@ -26,6 +29,8 @@ pub(crate) struct Acceptor {
     /// Counts responses by the slow path.
     pub slow_tally: Arc<Tally>,
     pub stop: watch::Receiver<bool>,
+    /// Becomes true before a restart.
+    pub draining: watch::Receiver<bool>,
 }
 
 impl Acceptor {
@@ -36,6 +41,7 @@ impl Acceptor {
             let accepted = tokio::select! {
                 accepted = listener.accept() => accepted,
                 _ = stop.wait_for(|stop| *stop) => return,
+                () = self.draining_for(Duration::ZERO) => return,
             };
             match accepted {
                 Ok((stream, client)) => self.admit(stream, client, tls.clone()),
@@ -96,15 +102,32 @@ impl Acceptor {
         let mut reader = BufReader::with_capacity(2048, reader);
         let mut writer = BufWriter::with_capacity(4096, writer);
         let mut packet = Vec::new();
+        let mut patience = FIRST_QUERY_TIME;
+
         loop {
             // Responses to pipelined queries are sent together. But a response must not wait until the next
             // query is complete.
             if !holds_message(reader.buffer()) {
                 self.in_time(writer.flush()).await?;
             }
-            if !self.in_time(receive(&mut reader, &mut packet)).await? {
+
+            let next_query = async {
+                // A connection ends only between two queries, after which clients reconnect (RFC 7766 §6.2.4).
+                tokio::select! {
+                    biased;
+                    filled = reader.fill_buf() => match filled {
+                        Err(error) if error.kind() != io::ErrorKind::UnexpectedEof => return Err(error),
+                        _ => {}
+                    },
+                    () = self.draining_for(patience) => return Ok(false),
+                }
+                receive(&mut reader, &mut packet).await
+            };
+            if !self.in_time(next_query).await? {
                 return Ok(());
             }
+            patience = Duration::ZERO;
+
             let (answered, tally) = match self.slow.try_answer(Channel::Tcp, &packet, client) {
                 Ok(answered) => (answered, &self.tally),
                 Err(reason) => {
@@ -126,6 +149,16 @@ impl Acceptor {
                 writer.write_all(&answer).await
             })
             .await?;
+        }
+    }
+
+    /// Waits until the server drains, and then for `delay`.
+    async fn draining_for(&self, delay: Duration) {
+        // An error means that the server is gone.
+        let _ = self.draining.clone().wait_for(|is_draining| *is_draining).await;
+
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
         }
     }
 

@@ -44,9 +44,21 @@ pub struct HttpState {
     pub quotas: crate::access::quotas::Quotas,
     /// Cancelled at shutdown, so that waiting requests end.
     pub ending: CancellationToken,
+    /// Cancelled at shutdown, and already before a restart, while running requests may still finish.
+    pub draining: CancellationToken,
 }
 
 impl HttpState {
+    /// Waits until blocking queries must stop waiting.
+    ///
+    /// At shutdown they fail, as in Consul. Before a restart they respond as if their time were over, because clients
+    /// such as Consul's give up a lock at the first error.
+    pub async fn end_of_waiting(&self) -> Result<(), rutter_core::ReadError> {
+        self.draining.cancelled().await;
+
+        if self.ending.is_cancelled() { Err(rutter_core::ReadError::Stopped) } else { Ok(()) }
+    }
+
     /// The server's one value of this type, which `new` makes at its first use.
     pub fn state<T: Send + Sync + 'static>(&self, new: impl FnOnce() -> T) -> Arc<T> {
         let mut states = lock(&self.states);

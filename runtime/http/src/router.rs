@@ -35,6 +35,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 use tracing::{Instrument, debug, debug_span};
 use uuid::Uuid;
 
@@ -42,7 +43,8 @@ use uuid::Uuid;
 pub struct Server {
     server: net::http::Server,
     local: net::http::Local,
-    ending: CancellationToken,
+    draining: CancellationToken,
+    forwarded: TaskTracker,
     rates: Arc<crate::rates::Rates>,
 }
 
@@ -104,6 +106,7 @@ pub fn serve(
         quotas: Default::default(),
         since: Timestamp::now(),
         ending: ending.clone(),
+        draining: ending.child_token(),
     });
 
     let ids = Arc::new(RequestIds::new());
@@ -121,7 +124,8 @@ pub fn serve(
         server,
         rates: Arc::clone(&shared.context.settings.rates),
         local,
-        ending: shared.ending.clone(),
+        draining: shared.draining.clone(),
+        forwarded: TaskTracker::new(),
     })
 }
 
@@ -141,8 +145,25 @@ impl Server {
         Arc::new(ForAgents {
             rates: Arc::clone(&self.rates),
             local: self.local(),
-            ending: self.ending.clone(),
+            ending: self.draining.clone(),
+            running: self.forwarded.clone(),
         })
+    }
+
+    /// The first step of a restart: makes clients give up their kept connections, while all requests are still served.
+    pub async fn end_keep_alive(&self) {
+        self.server.end_keep_alive().await;
+    }
+
+    /// The second step of a restart: accepts no more connections, answers the blocking queries, and waits for all other
+    /// requests without a time limit.
+    pub async fn drain(&self) {
+        // In this order, a client's next blocking query waits for the next process.
+        let drained = self.server.drain();
+        self.draining.cancel();
+
+        self.forwarded.close();
+        tokio::join!(drained, self.forwarded.wait());
     }
 
     /// Stops the server. Blocking queries get a 500, and running requests have a grace period.

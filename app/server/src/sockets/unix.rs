@@ -2,6 +2,7 @@
 
 use anyhow::{Context, ensure};
 use config::SocketAccess;
+use net::Handover;
 use socket2::{Domain, SockAddr, Socket, Type};
 use std::fs;
 use std::os::fd::OwnedFd;
@@ -10,19 +11,20 @@ use std::os::unix::net::UnixStream;
 use std::path::Path;
 
 /// Listens at a path, in place of the socket of an earlier run. Nobody can connect before the permissions are set.
-pub fn listen(path: &Path, access: &SocketAccess) -> anyhow::Result<OwnedFd> {
+pub fn listen(
+    path: &Path,
+    access: &SocketAccess,
+    handover: &mut Handover,
+) -> anyhow::Result<OwnedFd> {
     let user = number(&access.user, os::users::user_id).context("unix_sockets.user")?;
     let group = number(&access.group, os::users::group_id).context("unix_sockets.group")?;
-    if let Ok(old) = fs::symlink_metadata(path) {
-        ensure!(
-            old.file_type().is_socket() || old.len() == 0,
-            "it exists and is no socket; remove it or choose another path"
-        );
-        ensure!(UnixStream::connect(path).is_err(), "another process listens there");
-        fs::remove_file(path)?;
-    }
-    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
-    socket.bind(&SockAddr::unix(path)?)?;
+
+    let socket = match handover.take_unix(path) {
+        // Nobody can reach an inherited socket whose file was removed.
+        Some(socket) if path.exists() => socket,
+        _ => bind(path)?,
+    };
+
     if user.or(group).is_some() {
         chown(path, user, group).context("unix_sockets")?;
     }
@@ -31,7 +33,24 @@ pub fn listen(path: &Path, access: &SocketAccess) -> anyhow::Result<OwnedFd> {
     }
     // The kernel lowers this to its own limit.
     socket.listen(i32::MAX)?;
+
+    handover.keep(&socket)?;
     Ok(socket.into())
+}
+
+fn bind(path: &Path) -> anyhow::Result<Socket> {
+    if let Ok(old) = fs::symlink_metadata(path) {
+        ensure!(
+            old.file_type().is_socket() || old.len() == 0,
+            "it exists and is no socket; remove it or choose another path"
+        );
+        ensure!(UnixStream::connect(path).is_err(), "another process listens there");
+        fs::remove_file(path)?;
+    }
+
+    let socket = Socket::new(Domain::UNIX, Type::STREAM, None)?;
+    socket.bind(&SockAddr::unix(path)?)?;
+    Ok(socket)
 }
 
 fn number(name: &Option<String>, find: fn(&str) -> Option<u32>) -> anyhow::Result<Option<u32>> {

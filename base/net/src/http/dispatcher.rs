@@ -13,6 +13,7 @@ use super::writer::ResponseFormat;
 use super::{Limit, Request, Response, ResponseFuture, Service, Shared};
 use super::{counted, head_size, head_too_large};
 use algorithms::sync::lock;
+use http::{HeaderValue, header};
 use hyper::body::{Body, Incoming};
 use std::future::poll_fn;
 use std::io::Error;
@@ -80,11 +81,16 @@ impl Dispatcher {
             return Ok(refusal);
         }
 
-        tokio::select! {
+        let mut response = tokio::select! {
             biased;
-            response = poll_fn(|context| self.poll(context)) => Ok(response),
-            gone = self.gone() => Err(gone),
+            response = poll_fn(|context| self.poll(context)) => response,
+            gone = self.gone() => return Err(gone),
+        };
+
+        if self.shared.retirement.has_begun() {
+            response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
+        Ok(response)
     }
 
     /// Whether the current request waits and can be taken out of the engine.
@@ -118,7 +124,8 @@ impl Dispatcher {
         // Frees the data that the response was made from, because the client may read slowly.
         drop(answer);
 
-        let is_shutting_down = self.shared.ending.is_cancelled();
+        let is_shutting_down =
+            self.shared.retirement.has_begun() || self.shared.ending.is_cancelled();
         let stays_open = Box::pin(format.write(stream, response, is_shutting_down)).await;
         stays_open.unwrap_or_else(|error| {
             debug!(peer = %self.peer, %error, "connection ended early");

@@ -9,6 +9,7 @@ mod head;
 pub(super) mod incoming;
 pub(super) mod unread;
 
+use super::retirement::LAST_REQUEST_TIME;
 use super::seat::Seat;
 use super::stream::Stream;
 use super::{Limit, Service, Shared, head_size};
@@ -103,19 +104,29 @@ impl Multiplexed {
     async fn accept_all(&mut self, engine: &mut Engine) -> Result<(), h2::Error> {
         let shared = Arc::clone(&self.shared);
         let mut is_ending = false;
+        let mut is_used = false;
+        let mut time_is_up = std::pin::pin!(shared.retirement.time_is_up());
 
         loop {
             tokio::select! {
                 accepted = engine.accept() => {
                     let Some((request, respond)) = accepted.transpose()? else { return Ok(()) };
                     self.begin(request, respond);
+                    is_used = true;
                 }
                 Some(outcome) = self.exchanges.join_next() => {
                     if matches!(outcome, Ok(Outcome::NoSeat)) {
                         engine.graceful_shutdown();
                     }
                 }
-                () = shared.ending.cancelled(), if !is_ending => {
+                // Clients take it for an error if a new connection ends before its first request.
+                () = shared.retirement.draining.cancelled(), if is_used && !is_ending => {
+                    is_ending = true;
+                    engine.graceful_shutdown();
+                }
+                // A client that does not read its idle connections never confirms the GOAWAY.
+                () = sleep(LAST_REQUEST_TIME), if is_ending && self.exchanges.is_empty() => break,
+                () = &mut time_is_up, if !is_ending => {
                     is_ending = true;
                     engine.graceful_shutdown();
                 }

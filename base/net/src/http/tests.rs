@@ -5,6 +5,7 @@
 
 mod bridge;
 mod multiplexed;
+mod restarts;
 mod targets;
 
 use super::rejection::{TOO_MANY, TOO_MANY_OF_CLIENT};

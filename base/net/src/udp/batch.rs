@@ -7,7 +7,7 @@
 use std::io;
 use std::mem::{size_of, zeroed};
 use std::net::{IpAddr, SocketAddr, UdpSocket};
-use std::os::fd::{AsRawFd, RawFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
 use std::time::Duration;
 
 /// Space for one `in6_pktinfo` with its header, aligned as the kernel requires for control messages.
@@ -224,8 +224,9 @@ fn forget_interface(peer: &mut Peer) {
 const MAPPED: [u8; 12] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xFF, 0xFF];
 
 impl Socket {
-    /// Wraps a bound socket. Receiving times out now and then, for systems where [`Socket::stop`] wakes no thread.
+    /// Wraps a bound socket. Receiving times out now and then, which also lets a signal interrupt it.
     pub(super) fn new(socket: UdpSocket, address: SocketAddr) -> io::Result<Socket> {
+        socket.set_nonblocking(false)?;
         socket.set_read_timeout(Some(Duration::from_secs(3)))?;
         let socket = Socket { socket };
         if address.ip().is_unspecified() {
@@ -249,7 +250,7 @@ impl Socket {
 
     /// Waits for a packet, then receives all that are queued, up to the number of slots.
     ///
-    /// Returns 0 after half a second without packets, after [`Socket::stop`], or if a signal arrives.
+    /// Returns 0 after a few seconds without packets, or if a signal arrives.
     pub fn receive(&self, batch: &mut Batch) -> io::Result<usize> {
         batch.received = 0;
         batch.prepare_receive();
@@ -275,11 +276,8 @@ impl Socket {
             };
         }
         batch.used = count as usize;
-        // After `stop`, the kernel returns empty packets without a sender.
-        let real = batch.headers[..count as usize].iter();
-        let real = real.take_while(|header| header.msg_hdr.msg_namelen > 0).count();
-        batch.take_received(real);
-        Ok(real)
+        batch.take_received(count as usize);
+        Ok(count as usize)
     }
 
     /// Sends the batch's responses without blocking: waiting for a full socket buffer would block the thread,
@@ -325,12 +323,11 @@ impl Socket {
         let sent = unsafe { libc::sendmsg(self.descriptor(), &header, libc::MSG_DONTWAIT) };
         if sent < 0 { Err(io::Error::last_os_error()) } else { Ok(()) }
     }
+}
 
-    /// Wakes the thread in [`Socket::receive`]. The socket then receives nothing more.
-    pub fn stop(&self) {
-        // SAFETY: shutdown of an open descriptor accesses no memory. On an unconnected socket it fails with
-        // ENOTCONN, but still wakes the readers, which is all we need.
-        unsafe { libc::shutdown(self.descriptor(), libc::SHUT_RD) };
+impl AsFd for Socket {
+    fn as_fd(&self) -> BorrowedFd<'_> {
+        self.socket.as_fd()
     }
 }
 

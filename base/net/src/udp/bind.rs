@@ -76,11 +76,28 @@ pub fn bind(address: SocketAddr, sockets: usize) -> Result<Bound, BindError> {
 
 fn bind_once(address: SocketAddr, sockets: usize) -> Result<Bound, BindError> {
     let tcp = listen::bind(address).map_err(|error| refused(address, "TCP", error))?;
+    complete(address, tcp, Vec::new(), sockets)
+}
+
+/// Gives a TCP listener `count` UDP sockets: first the `existing` sockets of its address, and then new ones.
+pub(crate) fn complete(
+    address: SocketAddr,
+    tcp: TcpListener,
+    mut existing: Vec<std::net::UdpSocket>,
+    count: usize,
+) -> Result<Bound, BindError> {
     let bound = tcp.local_addr().map_err(|error| refused(address, "TCP", error))?;
     let address = SocketAddr::new(address.ip(), bound.port());
     let udp = |error| refused(address, "UDP", error);
-    drop(plain_udp(bound, false).map_err(udp)?);
-    let sockets = (0..sockets).map(|_| Socket::new(plain_udp(bound, true)?, bound));
+
+    if existing.is_empty() {
+        drop(plain_udp(bound, false).map_err(udp)?);
+    }
+    while existing.len() < count {
+        existing.push(plain_udp(bound, true).map_err(udp)?);
+    }
+
+    let sockets = existing.into_iter().take(count).map(|socket| Socket::new(socket, bound));
     let sockets = sockets.collect::<io::Result<Vec<Socket>>>().map_err(udp)?;
     Ok(Bound { address, tcp, udp: sockets })
 }

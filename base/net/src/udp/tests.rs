@@ -84,7 +84,7 @@ fn a_truncated_packet_is_detected() {
     assert_eq!(batch.exchange(0).0, None);
 }
 
-/// How long a waiting thread takes to return after `stop`.
+/// How long a waiting thread takes to return when it is interrupted.
 fn woken_after() -> Duration {
     let bound = bind(ANY_PORT.parse().expect("an address"), 1).expect("free");
     let second = bound.udp[0].try_clone().expect("a handle");
@@ -93,15 +93,14 @@ fn woken_after() -> Duration {
         let begun = Instant::now();
         (second.receive(&mut batch).expect("sound"), begun.elapsed())
     });
-    bound.udp[0].stop();
-    let (count, waited) = waiting.join().expect("no panic");
+    let (count, waited) = interrupt_and_join(waiting).expect("no panic");
     assert_eq!(count, 0);
     waited
 }
 
 #[test]
-fn stop_wakes_a_waiting_thread() {
-    // Without `stop` it returns every half second. On a busy machine a single try may be slow.
+fn an_interrupt_wakes_a_waiting_thread() {
+    // Otherwise it returns after its receive timeout. On a busy machine a single try may be slow.
     let woken = (0..20).any(|_| woken_after() < Duration::from_millis(400));
     assert!(woken, "each time it slept on");
 }

@@ -18,6 +18,7 @@ use rutter_core::{
 };
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
 
 /// When an agent passes a request on.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -151,7 +152,18 @@ impl Call {
         let Some(server) = self.context.settings.access.server.clone() else { return Ok(None) };
         let body = self.body().await?;
         self.request.put_back(body.clone());
-        let sent = self.ending.run_until_cancelled(server.send(self.for_server(body))).await;
+
+        let is_blocking = self.request.head.method == Method::GET && self.query.has("index");
+        let interruption = if is_blocking { &self.draining } else { &self.ending };
+        let mut sent =
+            interruption.run_until_cancelled(server.send(self.for_server(body.clone()))).await;
+        if sent.is_none() && !self.ending.is_cancelled() {
+            // This agent restarts, so it asks for the current result instead of waiting for a change.
+            let mut request = self.for_server(body);
+            request.target = without_index(&request.target);
+            sent = self.ending.run_until_cancelled(server.send(request)).await;
+        }
+
         match sent.ok_or(ReadError::Stopped)? {
             Ok(response) => Ok(Some(response)),
             Err(WriteError::Unsupported(_)) if !self.here().reader.view().is_filtered() => Ok(None),
@@ -184,6 +196,13 @@ impl Call {
         let agent = self.request.peer;
         ApiRequest { method: head.method.to_string(), target, headers, body, client, agent }
     }
+}
+
+fn without_index(target: &str) -> String {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let pairs = Vec::from_iter(query.split('&').filter(|pair| !pair.starts_with("index=")));
+
+    format!("{path}?{}", pairs.join("&"))
 }
 
 /// The headers that mean the same at both nodes.
@@ -228,6 +247,8 @@ pub(crate) fn answer(ApiResponse { status, headers, body, rest }: ApiResponse) -
 pub(crate) struct ForAgents {
     pub local: net::http::Local,
     pub ending: CancellationToken,
+    /// The running requests, for which a restart waits.
+    pub running: TaskTracker,
     pub rates: std::sync::Arc<crate::rates::Rates>,
 }
 
@@ -245,6 +266,8 @@ impl ServerApi for ForAgents {
                 .fold(head, |head, (name, value)| head.header(name, value))
                 .body(body);
             let request = request.map_err(|error| WriteError::Unsupported(error.to_string()))?;
+
+            let _running = self.running.token();
             if self.ending.is_cancelled() {
                 return Err(WriteError::Stopped);
             }

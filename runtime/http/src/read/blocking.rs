@@ -147,7 +147,7 @@ impl ReadRequest<'_> {
                     biased;
                     () = subscription.changed(), if Instant::now() < deadline => {}
                     () = sleep_until(deadline) => break,
-                    () = shared.ending.cancelled() => return Err(ReadError::Stopped.into()),
+                    () = shared.draining.cancelled() => break,
                 }
             }
 
@@ -165,12 +165,16 @@ impl ReadRequest<'_> {
             if let Some(pause) = self.pace.pause(&previous.watches, pauses) {
                 pauses += 1;
                 let end = deadline.min(Instant::now() + pause);
-                if shared.ending.run_until_cancelled(sleep_until(end)).await.is_none() {
-                    return Err(ReadError::Stopped.into());
+                if shared.draining.run_until_cancelled(sleep_until(end)).await.is_none() {
+                    break;
                 }
             }
         }
 
+        // Only a shutdown is an error. Before a restart, the query responds as if its time were over.
+        if shared.ending.is_cancelled() {
+            return Err(ReadError::Stopped.into());
+        }
         Box::pin(self.evaluate_at_timeout(reader, previous)).await
     }
 

@@ -10,7 +10,7 @@ use crate::problem::Problem;
 use crate::scheduler::OnOverload;
 use crate::streaming::Recipients;
 use model::Index;
-use rutter_core::{CatalogReader, Consistency};
+use rutter_core::{CatalogReader, Consistency, ReadError};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -49,6 +49,10 @@ impl Watcher {
 
     /// Waits for a different result; `None` if there is none in this time. After an error it must not be called again.
     pub async fn next(&mut self, wait: Duration) -> Result<Option<ReadOutput>, Problem> {
+        if self.request.call.draining.is_cancelled() {
+            return Err(ReadError::Stopped.into());
+        }
+
         // The token may have expired, or the leader may be gone for too long.
         self.request.call.check_token().transpose()?;
         let known = self.previous.fingerprint;

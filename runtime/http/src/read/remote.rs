@@ -101,7 +101,8 @@ impl ReadRequest<'_> {
             if self.options.most_behind.is_some_and(|most| age > most) {
                 return Err(problem);
             }
-            if output.index.0 > self.options.index || Instant::now() >= deadline {
+            let is_time_over = Instant::now() >= deadline || self.call.draining.is_cancelled();
+            if output.index.0 > self.options.index || is_time_over {
                 self.options.consistency = None;
                 self.options.age = Some(age);
                 return Ok(self.found(output, reader));

@@ -105,6 +105,7 @@ mod queries;
 mod read_your_writes;
 mod release;
 mod resolver;
+mod restarts;
 mod route53;
 mod runbooks;
 mod secrets;

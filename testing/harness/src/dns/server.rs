@@ -44,7 +44,7 @@ pub fn start(
 ) -> Result<Server, StartError> {
     let _inside = runtime.enter();
     let listen = [address.parse().expect("an address")];
-    let sockets = dns::bind(&listen, &world.config)?;
+    let sockets = dns::bind(&listen, &world.config, &mut Default::default())?;
     dns::start(sockets, &world.config, &world.table, readers, &Metrics::default())
 }
 

@@ -1,0 +1,126 @@
+//! Passes the listening sockets to the next process, so that no client notices a restart (decision 0070).
+//!
+//! Under the packaged unit, systemd holds the sockets and starts the next process. Anywhere else, this process replaces
+//! itself and keeps its ID, so its supervisor notices nothing either.
+
+use crate::nofile;
+use crate::notify::Manager;
+use anyhow::{Context, ensure};
+use config::Inputs;
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use nix::sys::signal::Signal::{SIGHUP, SIGUSR1, SIGUSR2};
+use nix::unistd::Pid;
+use std::os::fd::OwnedFd;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+
+/// The signal that restarts an agent. It is a real-time signal, whose name differs between C libraries.
+///
+/// Older versions ignore SIGUSR2, and leave the cluster at SIGTERM. This signal kills them, which withdraws nothing.
+pub const SIGNAL: i32 = 40;
+
+/// The exit status that makes the packaged unit start the next process (`EX_TEMPFAIL`).
+const EXIT_STATUS: i32 = 75;
+
+/// How long the next program may take to print its version.
+const TRIAL_LIMIT: Duration = Duration::from_secs(10);
+
+/// Makes the service manager close the sockets of the previous process. An agent that cannot start must call this, so that
+/// clients are refused and turn elsewhere instead of waiting.
+pub fn release_sockets() {
+    Manager::from_environment().release_sockets();
+}
+
+/// How the next process is started.
+pub enum Successor {
+    /// The service manager starts it, with the sockets in its store.
+    ByManager,
+    /// This process executes the program again.
+    InPlace {
+        program: PathBuf,
+        inputs: Box<Inputs>,
+        /// The soft limit on open files before the agent raised it, which the programs of checks get.
+        open_files: Option<u64>,
+    },
+}
+
+impl Successor {
+    /// Must be called at the start, before an upgrade can replace the program's file.
+    pub fn find(inputs: &Inputs) -> Successor {
+        if Manager::from_environment().holds_sockets() {
+            return Successor::ByManager;
+        }
+
+        let inputs = Box::new(inputs.clone());
+        Successor::InPlace { program: own_program(), inputs, open_files: nofile::soft_limit() }
+    }
+
+    /// Fails if a restart would evidently end the agent or lose its data.
+    pub async fn check(&self) -> anyhow::Result<()> {
+        // A service manager waits for this process to end, and accepts no refusal.
+        let Successor::InPlace { program, inputs, .. } = self else { return Ok(()) };
+
+        let loaded = tokio::task::block_in_place(|| inputs.load())?;
+        ensure!(loaded.config.data.is_some(), "an agent without data_dir would lose its data");
+
+        try_program(program).await.with_context(|| format!("cannot run {}", program.display()))
+    }
+
+    /// Ends this process in favour of the next. Returns only if that fails.
+    pub fn start(self, sockets: &[OwnedFd]) -> anyhow::Error {
+        let Successor::InPlace { program, open_files, .. } = self else {
+            std::process::exit(EXIT_STATUS);
+        };
+
+        if let Some(soft) = open_files
+            && let Ok((_, hard)) = getrlimit(Resource::RLIMIT_NOFILE)
+        {
+            // If this fails, checks get a higher limit than before.
+            let _ = setrlimit(Resource::RLIMIT_NOFILE, soft, hard);
+        }
+
+        let mut command = Command::new(&program);
+        command.args(std::env::args_os().skip(1));
+        let ignored = [SIGNAL, SIGHUP as i32, SIGUSR1 as i32, SIGUSR2 as i32];
+        let error = os::inheritance::exec(command, sockets, &ignored);
+
+        anyhow::anyhow!("the agent has stopped, and cannot run {}: {error}", program.display())
+    }
+}
+
+async fn try_program(program: &Path) -> anyhow::Result<()> {
+    let trial = os::child::Unguarded::start(tokio::process::Command::new(program).arg("version"))?;
+    let output = tokio::time::timeout(TRIAL_LIMIT, trial.output()).await??;
+
+    ensure!(output.status.success(), "its command `version` ended with {}", output.status);
+    Ok(())
+}
+
+/// The path by which this program was started. Links are not resolved, because an upgrade may redirect them.
+fn own_program() -> PathBuf {
+    let name = PathBuf::from(std::env::args_os().next().unwrap_or_default());
+    let Ok(running) = std::env::current_exe() else { return name };
+
+    let candidates = if name.components().count() > 1 {
+        vec![name]
+    } else {
+        let search_path = std::env::var_os("PATH").unwrap_or_default();
+        std::env::split_paths(&search_path).map(|directory| directory.join(&name)).collect()
+    };
+
+    let mut candidates = candidates.into_iter();
+    candidates.find(|path| path.canonicalize().is_ok_and(|it| it == running)).unwrap_or(running)
+}
+
+/// Waits in the background for the children of the replaced program, such as interrupted checks, so that they do not stay
+/// zombies. Must be called before this program starts children of its own.
+pub fn reap_inherited_children() {
+    let children = std::fs::read_to_string("/proc/thread-self/children").unwrap_or_default();
+
+    for child in children.split_whitespace().filter_map(|id| id.parse().ok()) {
+        // Each gets a thread, because some, such as HAProxy, may never end.
+        let wait = move || nix::sys::wait::waitpid(Pid::from_raw(child), None);
+        let _detached = std::thread::Builder::new().spawn(wait);
+    }
+}

@@ -1,5 +1,8 @@
 # Configuration of the service rutter. It also reads the other .hcl and .json files in this directory.
 # `rutter validate /etc/rutter` checks all of them, and `systemctl reload rutter` reloads them.
+#
+# These settings run a single server on loopback. To create a cluster or to join one, run `rutter init` or
+# `rutter join INVITATION`, which add files that override them.
 
 server           = true
 bootstrap_expect = 1

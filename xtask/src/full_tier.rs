@@ -15,7 +15,7 @@ const PROGRAMS: &str = "
     dig=bind9-dnsutils curl=curl openssl=openssl wrk=wrk chromium-headless-shell=chromium-headless-shell
     python3=python3 /usr/bin/python3=python3 pip3=python3-pip node=nodejs npm=npm go=golang-go c++=g++
     javac=default-jdk-headless mvn=maven dh=debhelper strip=binutils
-    ip=iproute2 nft=nftables setcap=libcap2-bin sysctl=procps dbus-daemon=dbus-daemon
+    ip=iproute2 nft=nftables setcap=libcap2-bin sysctl=procps dbus-daemon=dbus-daemon systemd-analyze=systemd
     haproxy=haproxy nginx=nginx dnsmasq=dnsmasq-base named=bind9 unbound=unbound prometheus=prometheus etcd=etcd-server
     gunicorn=gunicorn supervisord=supervisor
     uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3 redis-server=redis-server pg_ctlcluster=postgresql";

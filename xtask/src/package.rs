@@ -12,6 +12,9 @@ use crate::{dist, shell};
 /// The files for debhelper, and the configuration that is installed.
 pub const SOURCES: &str = "packaging/debian";
 
+/// The unit that runs an application under `rutter run`.
+pub const APPLICATION_UNIT: &str = "packaging/systemd/rutter-run@.service";
+
 /// The file with the version; its modification time is the date of the Debian changelog.
 const MANIFEST: &str = "Cargo.toml";
 
@@ -79,6 +82,7 @@ fn lay(recipe: &Recipe, program: &Path, components: &Components, source: &Path) 
     }
     shell::write(&debian.join("changelog"), changelog()?)?;
     shell::copy_into(&debian.join("rutter.hcl"), &built)?;
+    shell::copy_into(Path::new(APPLICATION_UNIT), &built)?;
     shell::write(&built.join(components::LICENCES), components.licences()?)?;
     copy_examples_and_docs(&built)?;
     shell::copy(program, &built.join("rutter"))

@@ -147,7 +147,10 @@ pub fn run(flags: AgentFlags, invoked_as: &str, commit: &str) -> anyhow::Result<
     }
     stateful_set::restrict_bootstrap(&mut inputs)?;
 
-    let mut loaded = inputs.load().map_err(|error| with_first_steps(error, invoked_as))?;
+    let mut loaded = inputs
+        .load()
+        .inspect_err(|_| wiring::release_sockets())
+        .map_err(|error| with_first_steps(error, invoked_as))?;
     if is_in_image {
         loaded.warnings.extend(entrypoint::without_volume(&loaded.config));
     }

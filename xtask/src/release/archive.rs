@@ -46,7 +46,14 @@ fn lay(program: &Path, components: &Components, top: &Path) -> Result<()> {
     package::copy_examples_and_docs(top)?;
 
     // `/usr/bin` belongs to the package manager.
-    let unit = std::fs::read_to_string("packaging/debian/service").context("read the unit")?;
-    shell::write(&top.join("rutter.service"), unit.replace("=/usr/bin/", "=/usr/local/bin/"))?;
+    let units = [
+        ("packaging/debian/service", "rutter.service"),
+        (package::APPLICATION_UNIT, "rutter-run@.service"),
+    ];
+    for (source, name) in units {
+        let unit = std::fs::read_to_string(source).with_context(|| format!("read {source}"))?;
+        shell::write(&top.join(name), unit.replace("=/usr/bin/", "=/usr/local/bin/"))?;
+    }
+
     shell::write(&top.join(components::LICENCES), components.licences()?)
 }

@@ -172,6 +172,7 @@ fn the_package_is_installed_run_upgraded_with_its_data_removed_and_purged() -> R
         machine.run(&["test", "-x", &format!("/usr/share/rutter/examples/{example}/play")])?;
     }
     ensure!(machine.path("usr/share/rutter/examples/marathon_stand_in.py").is_file());
+    ensure!(machine.path("lib/systemd/system/rutter-run@.service").is_file());
 
     let service = machine.start()?;
     machine.host.curl(&["-X", "PUT", "-d", "kept", "http://127.0.0.1:8500/v1/kv/a"])?;

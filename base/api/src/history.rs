@@ -114,6 +114,7 @@ words! {
         Session = "session",
         Query = "query",
         Config = "config",
+        Invitation = "invitation",
     }
 }
 

@@ -10,6 +10,7 @@
 //! | the permissions that each command needs | `permit`, `config_entries`; `quotas` |
 //! | tokens, policies and roles by id or name | `directory` |
 //! | a view without the rows that a token may not read | `visible` |
+//! | what admits a new machine | `invitations`, `voucher` |
 //!
 //! Decision 0028.
 
@@ -17,13 +18,16 @@ mod authorizer;
 pub mod config_entries;
 mod directory;
 pub(crate) mod grants;
+mod invitations;
 mod permit;
 pub mod quotas;
 pub(crate) mod token_entry;
 mod visible;
+pub mod voucher;
 
 pub use authorizer::{Authorizer, Fingerprint};
 pub use directory::{Directory, Stored};
+pub use invitations::{InvitationChange, NewObject, Redemption};
 pub use permit::{Forbidden, Lack};
 pub use policy::{Access, Quota, Resource, Rules, RulesError, templates};
 
@@ -55,6 +59,7 @@ pub enum Change {
     /// Replaces an object that exists. Its name must not be that of another, and a token keeps its secret.
     Update(Object),
     /// Removes an object that exists and is not built in; with an auth method, its binding rules and tokens.
+    /// An admission is removed with its tokens.
     Remove(Key),
     /// Creates a token, and records that the cluster is bootstrapped.
     Bootstrap {
@@ -65,6 +70,8 @@ pub enum Change {
         /// The index of the last bootstrap; 0 if there must have been none.
         reset: Index,
     },
+    /// Redeems, revokes or cleans up after an invitation.
+    Invitation(InvitationChange),
 }
 
 impl Change {
@@ -73,6 +80,7 @@ impl Change {
         match self {
             Change::Create(object, _) | Change::Update(object) => object.key(),
             Change::Remove(key) => key.clone(),
+            Change::Invitation(change) => change.key(),
             Change::Bootstrap { token, .. } => acl::Kind::Token.key(token.accessor),
         }
     }

@@ -10,6 +10,7 @@ pub use version::Version;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, RowKey};
 use crate::{HistoryEntry, IfCached, InstanceKey, Interest, KvRowKey, NodeKey, ServiceKey, View};
+use model::acl::Kind;
 use model::{Folded, Index, Instance, NodeName, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,7 +18,7 @@ use std::sync::Arc;
 /// The rows whose changes are wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
-    /// Nodes, instances, checks, keys, sessions, prepared queries and config entries.
+    /// Nodes, instances, checks, keys, sessions, prepared queries, config entries and invitations.
     Everything(Tenant),
     /// Nodes, instances and checks.
     Registry(Tenant),
@@ -93,6 +94,9 @@ impl Subject {
             (Subject::Prefix(prefix), PastRow::Kv(key, _)) => key.is_below(prefix),
             (Subject::Sessions(requested), PastRow::Row(Before::Session((of, _), _))) => {
                 of == requested
+            }
+            (Subject::Everything(requested), PastRow::Row(Before::Acl((of, key), _))) => {
+                of == requested && key.is_of(Kind::Invitation)
             }
             (Subject::Everything(requested), PastRow::Kv(key, _)) => key.tenant == *requested,
             (Subject::Everything(requested), PastRow::Row(Before::ConfigEntry(key, _))) => {

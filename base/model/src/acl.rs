@@ -1,7 +1,14 @@
 //! The objects of access control: tokens, policies, roles, and what a login needs.
 
+mod invitation;
+
 use crate::{Nanos, Text, Timestamp};
 use uuid::Uuid;
+
+pub use invitation::{
+    Admission, Grant, Invitation, InvitationId, InvitationState, InvitedRole, IssuedToken,
+    TokenPurpose,
+};
 
 /// The accessor of the token that requests without one have.
 pub const ANONYMOUS: Uuid = Uuid::from_u128(2);
@@ -213,6 +220,10 @@ pub enum Object {
     Enrolment(Enrolment),
     /// A node that is or was shut out.
     Exclusion(Exclusion),
+    /// An invitation for new machines.
+    Invitation(Box<Invitation>),
+    /// A machine that has redeemed an invitation.
+    Admission(Box<Admission>),
 }
 
 /// The kinds of objects.
@@ -238,6 +249,10 @@ pub enum Kind {
     Enrolment,
     /// [`Exclusion`].
     Exclusion,
+    /// [`Invitation`].
+    Invitation,
+    /// [`Admission`].
+    Admission,
 }
 
 /// The key of an object: its kind, a slash, and its id in lower case.
@@ -259,7 +274,8 @@ impl SecretDigest {
 
 impl Kind {
     /// The kinds that are about nodes. They apply also without ACLs.
-    pub const OF_NODES: [Kind; 3] = [Kind::AgentRules, Kind::Enrolment, Kind::Exclusion];
+    pub const OF_NODES: [Kind; 5] =
+        [Kind::AgentRules, Kind::Enrolment, Kind::Exclusion, Kind::Invitation, Kind::Admission];
 
     /// Its name, which is stored in keys.
     pub fn as_str(self) -> &'static str {
@@ -274,6 +290,8 @@ impl Kind {
             Kind::AgentRules => "agent-rules",
             Kind::Enrolment => "enrolment",
             Kind::Exclusion => "exclusion",
+            Kind::Invitation => "invitation",
+            Kind::Admission => "admission",
         }
     }
 
@@ -309,6 +327,8 @@ impl Object {
             Object::AgentRules(_) => Kind::AgentRules.key(""),
             Object::Enrolment(it) => Kind::Enrolment.key(&it.node),
             Object::Exclusion(it) => Kind::Exclusion.key(&it.node),
+            Object::Invitation(it) => Kind::Invitation.key(it.id),
+            Object::Admission(it) => it.key(),
         }
     }
 
@@ -325,6 +345,8 @@ impl Object {
             Object::AgentRules(_) => Kind::AgentRules,
             Object::Enrolment(_) => Kind::Enrolment,
             Object::Exclusion(_) => Kind::Exclusion,
+            Object::Invitation(_) => Kind::Invitation,
+            Object::Admission(_) => Kind::Admission,
         }
     }
 
@@ -332,6 +354,22 @@ impl Object {
     pub fn token(&self) -> Option<&Token> {
         match self {
             Object::Token(token) => Some(token),
+            _ => None,
+        }
+    }
+
+    /// The invitation, if it is one.
+    pub fn invitation(&self) -> Option<&Invitation> {
+        match self {
+            Object::Invitation(invitation) => Some(invitation),
+            _ => None,
+        }
+    }
+
+    /// The admission, if it is one.
+    pub fn admission(&self) -> Option<&Admission> {
+        match self {
+            Object::Admission(admission) => Some(admission),
             _ => None,
         }
     }

@@ -4,7 +4,10 @@
 use super::{Change, Rules, Token};
 use crate::tables::acl::Tables;
 use crate::{IfCached, Interest, View};
-use model::acl::{AgentRules, Enabled, Enrolment, Exclusion, Key, Kind, Object, Secret};
+use model::acl::{
+    Admission, AgentRules, Enabled, Enrolment, Exclusion, Invitation, InvitationId, Key, Kind,
+    Object, Secret,
+};
 use model::{Index, Row, Tenant, Timestamp};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -55,6 +58,16 @@ impl<'v> Directory<'v> {
             return None;
         };
         Some(found)
+    }
+
+    /// An invitation, which may no longer be valid.
+    pub fn invitation(self, id: InvitationId) -> Option<&'v Invitation> {
+        self.get(Kind::Invitation.key(id))?.invitation()
+    }
+
+    /// The record of the invitation by which a node has joined.
+    pub fn admission(self, node: &str) -> Option<&'v Admission> {
+        self.get(Admission::key_of_node(node))?.admission()
     }
 
     /// Whether a node is or was shut out.

@@ -1,5 +1,7 @@
 //! Converts the objects of access control and their changes to and from their messages.
 
+mod invitations;
+
 use super::error::Fault;
 use super::wire::acl::{self as wire, Kind};
 use super::wire::{strings, text_list, uuid, uuid_bytes};
@@ -24,6 +26,9 @@ impl From<&Change> for wire::Change {
             Change::Remove(key) => {
                 wire::Change { verb: 3, key: key.0.to_string(), ..wire::Change::default() }
             }
+            Change::Invitation(change) => {
+                wire::Change { verb: 5, invitation: Some(change.into()), ..wire::Change::default() }
+            }
             Change::Bootstrap { token, secret, reset } => wire::Change {
                 reset: reset.0,
                 ..of(4, &Object::Token(token.clone()), Some(secret))
@@ -44,6 +49,10 @@ impl TryFrom<wire::Change> for Change {
             (4, Some(Object::Token(token)), Some(secret)) => {
                 Change::Bootstrap { token, secret, reset: Index(change.reset) }
             }
+            (5, ..) => {
+                let change = change.invitation.ok_or(Fault::Unknown("change of invitations"))?;
+                Change::Invitation(change.try_into()?)
+            }
             _ => return Err(Fault::Unknown("change of ACLs")),
         })
     }
@@ -58,7 +67,10 @@ impl From<&Object> for wire::Object {
             Object::Role(it) => (Some(&it.id), &it.name, &it.description),
             Object::AuthMethod(it) => (None, &it.name, &it.description),
             Object::BindingRule(it) => (Some(&it.id), none, &it.description),
-            Object::Bootstrapped | Object::AgentRules(_) => (None, none, none),
+            Object::Bootstrapped
+            | Object::AgentRules(_)
+            | Object::Invitation(_)
+            | Object::Admission(_) => (None, none, none),
             Object::Enrolment(it) => (None, &it.node, none),
             Object::Exclusion(it) => (None, &it.node, none),
             Object::Enabled(it) => (None, &it.datacenter, none),
@@ -105,6 +117,8 @@ fn kind_of(object: &Object) -> Kind {
         &Object::AgentRules(AgentRules { are_trusted, need_tokens }) => {
             Kind::AgentRules(wire::AgentRules { are_trusted, need_tokens })
         }
+        Object::Invitation(it) => Kind::Invitation(Box::new(it.as_ref().into())),
+        Object::Admission(it) => Kind::Admission(Box::new(it.as_ref().into())),
         Object::Enrolment(it) => Kind::Enrolment(it.digest.to_vec()),
         Object::Exclusion(it) => Kind::Exclusion(it.lifted.map_or(0, |time| time.0)),
         Object::Enabled(Enabled { settings, .. }) => Kind::Enabled(wire::Enabled {
@@ -122,11 +136,10 @@ impl TryFrom<wire::Object> for Object {
         let description = Text::from(object.description);
         let id = uuid(&object.id);
         let links = object.links.unwrap_or_default().try_into()?;
-        let short = |_| Fault::Damaged("a digest of the wrong length".to_owned());
         Ok(match object.kind.ok_or(Fault::Unknown("object of ACLs"))? {
             Kind::Token(it) => Object::Token(Token {
                 accessor: id?,
-                digest: SecretDigest::from_bytes(it.digest.try_into().map_err(short)?),
+                digest: digest(it.digest)?,
                 description,
                 links,
                 is_local: it.is_local,
@@ -164,10 +177,11 @@ impl TryFrom<wire::Object> for Object {
             Kind::AgentRules(wire::AgentRules { are_trusted, need_tokens }) => {
                 Object::AgentRules(AgentRules { are_trusted, need_tokens })
             }
-            Kind::Enrolment(digest) => Object::Enrolment(Enrolment {
-                node: name,
-                digest: SecretDigest::from_bytes(digest.try_into().map_err(short)?),
-            }),
+            Kind::Invitation(it) => Object::Invitation(Box::new((*it).try_into()?)),
+            Kind::Admission(it) => Object::Admission(Box::new((*it).try_into()?)),
+            Kind::Enrolment(bytes) => {
+                Object::Enrolment(Enrolment { node: name, digest: digest(bytes)? })
+            }
             Kind::Exclusion(lifted) => Object::Exclusion(Exclusion {
                 node: name,
                 lifted: (lifted > 0).then_some(Timestamp(lifted)),
@@ -178,6 +192,11 @@ impl TryFrom<wire::Object> for Object {
             }
         })
     }
+}
+
+fn digest(bytes: Vec<u8>) -> Result<SecretDigest, Fault> {
+    let digest = bytes.try_into().map(SecretDigest::from_bytes);
+    digest.map_err(|_| Fault::Damaged("a digest of the wrong length".to_owned()))
 }
 
 impl From<&Links> for wire::Links {

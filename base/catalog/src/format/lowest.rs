@@ -4,12 +4,14 @@
 //! until the first entry that it cannot read, and snapshots of the same state are the same bytes on all
 //! servers. `docs/durability.md` lists what each format added.
 
+use crate::acl;
 use crate::restore::Restores;
 use crate::state::State;
 use crate::steering::{Change, Steering};
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply, RestoredAuthority};
+use model::acl::{Key, Kind};
 use model::{Check, Index, Instance, Mesos};
 
 /// The format since which there are named ports.
@@ -60,6 +62,9 @@ const GUESTS: u32 = 16;
 /// The format since which a service port can carry HTTP.
 const HTTP_PORTS: u32 = 17;
 
+/// The format since which there are invitations and admissions.
+const INVITATIONS: u32 = 17;
+
 /// The lowest format that can represent an entry.
 pub(super) fn of_entry(entry: &Entry) -> u32 {
     let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
@@ -77,6 +82,8 @@ fn of_command(command: &Command) -> u32 {
         Command::Steer(steer) => of_change(&steer.change),
         Command::Guest(..) => GUESTS,
         Command::CloudMap(_) => CLOUD_MAP,
+        Command::Acl(change) if matches!(**change, acl::Change::Invitation(_)) => INVITATIONS,
+        Command::Acl(change) if is_of_invitations(&change.key()) => INVITATIONS,
         Command::Acl(change) if change.key().is_of_nodes() => NODE_ACCESS,
         Command::Acl(_) => ACL,
         Command::CreateQuery(_)
@@ -184,6 +191,9 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if has_invitations(state) {
+        return INVITATIONS;
+    }
     if let Some(format) = of_all_steering(state) {
         return format;
     }
@@ -289,6 +299,20 @@ fn has_session_checks(state: &State) -> bool {
     state.checks.iter().any(|(_, row)| is_new(row))
         || past.any(|row| matches!(row, PastRow::Row(Before::Check(_, Some(row))) if is_new(row)))
         || state.requests.iter().any(|(_, _, outcome)| of_outcome(outcome) == SESSION_CHECKS)
+}
+
+/// Whether a state or its history has a row that needs [`INVITATIONS`].
+fn has_invitations(state: &State) -> bool {
+    let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
+
+    state.acl.objects.keys().any(|(_, key)| is_of_invitations(key))
+        || past.any(
+            |row| matches!(row, PastRow::Row(Before::Acl((_, key), _)) if is_of_invitations(key)),
+        )
+}
+
+fn is_of_invitations(key: &Key) -> bool {
+    key.is_of(Kind::Invitation) || key.is_of(Kind::Admission)
 }
 
 fn highest(formats: impl Iterator<Item = u32>) -> u32 {

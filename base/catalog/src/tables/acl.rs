@@ -1,5 +1,7 @@
 //! The objects of access control in one table, and the secrets of tokens in another, which no agent gets.
 
+mod invitations;
+
 use super::rows::{Name, Needed, Rows, Touch, Visible, replace, stored_in};
 use crate::Interest;
 use crate::Watch;
@@ -141,7 +143,10 @@ impl Tables {
             Object::AgentRules(rules) => self.agent_rules = is_added.then_some(*rules),
             Object::Exclusion(_) if is_added => self.exclusions += 1,
             Object::Exclusion(_) => self.exclusions -= 1,
-            Object::Bootstrapped | Object::Enrolment(_) => {}
+            Object::Bootstrapped
+            | Object::Enrolment(_)
+            | Object::Invitation(_)
+            | Object::Admission(_) => {}
         }
     }
 }
@@ -194,6 +199,8 @@ impl Rows for Objects {
     const NAME: Name<Self> = |(_, key)| Some(format!("acl/{}", key.0));
     // So no node returns that was shut out since, and none is open until the leader has written its settings again.
     const KEEP: fn(&State, &mut State, u32) = |running, to, format| {
+        invitations::keep_tokens_of_nodes(running, to);
+
         let settings = (format >= crate::Restore::KEEPS_SETTINGS).then_some(Kind::Enabled);
         let kinds = Kind::OF_NODES.into_iter().chain(settings);
         for row in kinds.flat_map(|kind| running.acl.of_kind(Tenant::DEFAULT, kind)) {
@@ -215,6 +222,9 @@ impl Rows for Objects {
         row.map_or(0, |row| match &row.claim {
             Object::Policy(policy) => 256 + policy.rules.len() as u64,
             Object::AuthMethod(method) => 256 + method.config.len() as u64,
+            Object::Invitation(it) => {
+                256 + it.lineage.iter().map(|pem| pem.len() as u64).sum::<u64>()
+            }
             _ => 256,
         })
     }
@@ -243,6 +253,7 @@ impl Tx<'_> {
             Change::Update(object) => self.update_object(object),
             Change::Remove(key) => self.remove_object(key),
             Change::Bootstrap { token, secret, reset } => self.bootstrap(token, secret, reset),
+            Change::Invitation(change) => self.change_invitation(change),
         };
         done.map_or(Reply::ConditionFailed, |()| Reply::Done)
     }
@@ -297,6 +308,11 @@ impl Tx<'_> {
                 return None;
             }
             Object::Token(token) => self.write::<Secrets>(&(self.tenant, token.accessor), None),
+            Object::Admission(admission) => {
+                for owned in admission.owned_objects() {
+                    self.remove_object(owned);
+                }
+            }
             Object::AuthMethod(method) => {
                 let all = |kind| self.state.acl.of_kind(self.tenant, kind);
                 let is_its =

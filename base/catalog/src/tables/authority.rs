@@ -79,6 +79,14 @@ impl Tx<'_> {
         if old.as_ref().map_or(Index(0), |row| row.modified) != unchanged {
             return Reply::ConditionFailed;
         }
+
+        if let Some(root) = claim.active()
+            && root.created == Index(0)
+            && !root.cross_signed.is_empty()
+        {
+            self.extend_lineages(&root.cross_signed);
+        }
+
         let new = claim.roots.iter_mut().filter(|root| root.created == Index(0));
         new.for_each(|root| root.created = self.index);
         let row = self.row(claim, old.as_deref());

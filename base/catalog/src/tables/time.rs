@@ -3,7 +3,7 @@
 //! | what has a time after the new one | what happens to it |
 //! |---|---|
 //! | lock-delays, holds, tombstones, unused virtual IPs, pending health | moved back too: the time that is left stays |
-//! | the creation of a token | moved back with its expiry, so its lifetime stays; older tokens keep their end |
+//! | the creation of a token or an invitation | moved back with its expiry, so its lifetime stays; older tokens keep their end |
 //! | entries of the history | moved back, but not before an earlier entry |
 //! | operations of Cloud Map, whose ids contain the time | removed |
 //! | checks of flap damping, the chunks of a running restore | removed |
@@ -41,6 +41,34 @@ impl Step {
     fn moved(self, time: Timestamp) -> Option<Timestamp> {
         (time > self.to).then(|| Timestamp(time.0.saturating_sub(self.by_ms)))
     }
+
+    /// What an object of access control becomes; `None` if it stays.
+    fn moved_object(self, object: &Object) -> Option<Object> {
+        let move_back = |time| self.moved(time).unwrap_or(time);
+
+        match object {
+            Object::Token(token) => {
+                let created = self.moved(token.created)?;
+                let expires = token.expires.map(move_back);
+                Some(Object::Token(Token { created, expires, ..token.clone() }))
+            }
+            Object::Invitation(invitation) => {
+                let mut moved = invitation.clone();
+                moved.created = self.moved(invitation.created)?;
+                moved.expires = invitation.expires.map(move_back);
+                moved.revoked = invitation.revoked.map(move_back);
+                moved.last_used = invitation.last_used.map(move_back);
+                Some(Object::Invitation(moved))
+            }
+            Object::Admission(admission) => {
+                let mut moved = admission.clone();
+                moved.created = move_back(admission.created);
+                moved.absent_since = admission.absent_since.map(move_back);
+                (moved != *admission).then_some(Object::Admission(moved))
+            }
+            _ => None,
+        }
+    }
 }
 
 impl Entry {
@@ -67,10 +95,7 @@ impl Tx<'_> {
             Some(Some(Box::new(Assignment { unused_since, ..*row })))
         });
         let tokens = self.rewrite::<Objects>(|row| {
-            let token = row.token()?;
-            let created = step.moved(token.created)?;
-            let expires = token.expires.map(|end| step.moved(end).unwrap_or(end));
-            let claim = Object::Token(Token { created, expires, ..token.clone() });
+            let claim = step.moved_object(&row.claim)?;
             Some(Some(Arc::new(Row { claim, owner: row.owner.clone(), modified, ..*row })))
         });
         if tokens > 0 {

@@ -1,8 +1,10 @@
 //! A row of any table that people look at, as it was at some index.
 
+use crate::acl::Stored;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, RowKey};
 use crate::{ValueDigest, View};
+use model::acl::Invitation;
 use model::{
     Check, ConfigEntry, Index, Instance, KvEntry, KvKey, Node, PreparedQuery, Row, Session,
 };
@@ -25,6 +27,8 @@ pub enum Version {
     Query(Arc<Row<PreparedQuery>>),
     /// A config entry.
     ConfigEntry(Arc<Row<ConfigEntry>>),
+    /// An invitation.
+    Invitation(Arc<Row<Invitation>>),
 }
 
 impl Version {
@@ -47,6 +51,7 @@ impl Version {
             Version::Session(row) => row.modified,
             Version::Query(row) => row.modified,
             Version::ConfigEntry(row) => row.modified,
+            Version::Invitation(row) => row.modified,
         }
     }
 
@@ -66,6 +71,7 @@ impl Version {
             (Version::Session(one), Version::Session(other)) => same(one, other),
             (Version::Query(one), Version::Query(other)) => same(one, other),
             (Version::ConfigEntry(one), Version::ConfigEntry(other)) => same(one, other),
+            (Version::Invitation(one), Version::Invitation(other)) => same(one, other),
             _ => false,
         }
     }
@@ -83,8 +89,18 @@ impl Version {
             PastRow::Row(Before::Session(_, row)) => row.clone().map(Version::Session),
             PastRow::Row(Before::Query(_, row)) => row.clone().map(Version::Query),
             PastRow::Row(Before::ConfigEntry(_, row)) => row.clone().map(Version::ConfigEntry),
+            PastRow::Row(Before::Acl(_, row)) => Version::of_object(row.as_ref()?),
             PastRow::Row(_) => None,
         }
+    }
+
+    /// Of all objects of access control, only invitations have versions.
+    fn of_object(row: &Stored) -> Option<Version> {
+        let claim = row.invitation()?.clone();
+        let row =
+            Row { claim, owner: row.owner.clone(), created: row.created, modified: row.modified };
+
+        Some(Version::Invitation(Arc::new(row)))
     }
 
     /// The row that a view has.
@@ -100,6 +116,7 @@ impl Version {
             RowKey::Instance(key) => state.instance(key).cloned().map(Version::Instance),
             RowKey::Check(key) => state.check(key).cloned().map(Version::Check),
             RowKey::Session(key) => state.sessions.get(key).cloned().map(Version::Session),
+            RowKey::Acl(key) => Version::of_object(state.acl.objects.get(key)?),
             RowKey::Query(key) => state.queries.get(key).cloned().map(Version::Query),
             RowKey::ConfigEntry(key) => {
                 state.config_entries.get(key).cloned().map(Version::ConfigEntry)

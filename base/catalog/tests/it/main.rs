@@ -12,6 +12,7 @@ mod cloud_map;
 mod dedup;
 mod golden;
 mod indexes;
+mod invitations;
 mod judging;
 mod laws;
 mod logs;

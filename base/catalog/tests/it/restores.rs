@@ -62,7 +62,7 @@ fn run(view: &View, entries: impl IntoIterator<Item = Entry>) -> (View, Outcome)
     (applied.view, applied.outcomes.pop().expect("there is an entry"))
 }
 
-fn restore(view: &View, backup: &View) -> View {
+pub fn restore(view: &View, backup: &View) -> View {
     let (restored, outcome) = run(view, steps(1, &save(&backup.for_backup())));
     assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
     restored

@@ -10,7 +10,7 @@ use consul_api::types::{BareCheck, NodeService, NodeShape, SessionShape};
 use consul_api::{config, query};
 use model::{Owner, Phase};
 use rutter_http::blocked::Data;
-use rutter_http::read::ReadInput;
+use rutter_http::read::{ReadInput, time_text};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -44,6 +44,7 @@ pub fn identify(version: &Version) -> HistoryRow {
         Version::Session(row) => (RowKind::Session, row.id.to_string(), row.node.as_str()),
         Version::Query(row) => (RowKind::Query, row.id.to_string(), ""),
         Version::ConfigEntry(row) => (RowKind::Config, format!("{}/{}", row.kind, row.name), ""),
+        Version::Invitation(row) => (RowKind::Invitation, row.id.to_string(), ""),
     };
     let service = version.service().unwrap_or_default().to_owned();
     HistoryRow { kind, name, node: node.to_owned(), service, modify_index: version.modified().0 }
@@ -67,6 +68,7 @@ fn is_blocked(settings: &rutter_http::Settings, version: &Version) -> bool {
         Version::Session(_) => (Data::Sessions, name),
         Version::Query(_) => (Data::Queries, name),
         Version::ConfigEntry(_) => (Data::ConfigEntries, name),
+        Version::Invitation(_) => return settings.blocks(b"/v1/rutter/invitations"),
     };
     settings.blocked(data).has(name)
 }
@@ -85,6 +87,7 @@ fn is_permitted(auth: &Authorizer, subject: &Subject, version: &Version) -> bool
         }
         Version::Session(row) => auth.session_read(row.node.as_str()),
         Version::Query(row) => query::may_read(auth, row),
+        Version::Invitation(_) => auth.acl_read(),
         Version::ConfigEntry(row) => {
             row.kind != rutter_http::imported::KIND && config::may_read(auth, &row.kind, &row.name)
         }
@@ -139,6 +142,18 @@ pub fn fields(version: &Version) -> Fields {
             "Failover": { "NearestN": row.service.failover.nearest, "Datacenters": row.service.failover.datacenters },
         }),
         Version::ConfigEntry(row) => serde_json::from_str(&row.body).unwrap_or_default(),
+        Version::Invitation(row) => json!({
+            "Description": row.description,
+            "Role": row.grant.role.as_str(),
+            "Services": row.grant.services,
+            "LoadBalancer": row.grant.is_load_balancer,
+            "Expires": row.expires.map(time_text),
+            "Revoked": row.revoked.is_some(),
+            "MaxUses": row.max_uses,
+            "Uses": row.uses,
+            "LastUsedBy": row.last_used_by,
+            "RootRotations": row.lineage.len().saturating_sub(1),
+        }),
     };
     let mut fields = Fields::new();
     for (name, member) in value.as_object().into_iter().flatten() {

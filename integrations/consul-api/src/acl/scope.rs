@@ -197,8 +197,8 @@ pub async fn respond(
         Change::Create(object, secret) => (object, secret),
         Change::Update(object) => (object, secret),
         Change::Bootstrap { token, secret, .. } => (Object::Token(token), Some(secret)),
-        Change::Remove(key) => {
-            super::primary::copied(call, key, None).await;
+        Change::Remove(_) | Change::Invitation(_) => {
+            super::primary::copied(call, change.key(), None).await;
             return Ok(Answer::json(&true));
         }
     };

@@ -4,7 +4,7 @@ use prost::{Message, Oneof};
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Change {
-    /// 1 creates, 2 updates, 3 removes, 4 bootstraps.
+    /// 1 creates, 2 updates, 3 removes, 4 bootstraps, and 5 is the change in `invitation`.
     #[prost(uint32, tag = "1")]
     pub verb: u32,
     #[prost(message, optional, tag = "2")]
@@ -15,6 +15,8 @@ pub(in crate::format) struct Change {
     pub key: String,
     #[prost(uint64, tag = "5")]
     pub reset: u64,
+    #[prost(oneof = "InvitationChange", tags = "6, 7, 8, 9")]
+    pub invitation: Option<InvitationChange>,
 }
 
 /// Any object. Fields that its kind does not have are empty.
@@ -28,7 +30,7 @@ pub(in crate::format) struct Object {
     pub description: String,
     #[prost(message, optional, tag = "4")]
     pub links: Option<Links>,
-    #[prost(oneof = "Kind", tags = "5, 6, 7, 8, 9, 10, 11, 12, 13, 14")]
+    #[prost(oneof = "Kind", tags = "5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub kind: Option<Kind>,
 }
 
@@ -58,6 +60,11 @@ pub(in crate::format) enum Kind {
     /// When it was lifted, or 0; the name is that of the node.
     #[prost(uint64, tag = "14")]
     Exclusion(u64),
+    /// This and the following kind exist since format 17.
+    #[prost(message, boxed, tag = "15")]
+    Invitation(Box<Invitation>),
+    #[prost(message, boxed, tag = "16")]
+    Admission(Box<Admission>),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -149,4 +156,115 @@ pub(in crate::format) struct Identity {
     pub datacenters: Vec<String>,
     #[prost(string, tag = "3")]
     pub template: String,
+}
+
+/// Since format 17, like all the following messages.
+#[derive(Clone, PartialEq, Oneof)]
+pub(in crate::format) enum InvitationChange {
+    #[prost(message, boxed, tag = "6")]
+    Redeem(Box<Redemption>),
+    #[prost(uint64, tag = "7")]
+    Revoke(u64),
+    #[prost(message, tag = "8")]
+    SetAbsent(Cleanup),
+    #[prost(message, tag = "9")]
+    Forget(Cleanup),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Redemption {
+    #[prost(message, optional, tag = "1")]
+    pub admission: Option<Admission>,
+    #[prost(message, repeated, tag = "2")]
+    pub objects: Vec<NewObject>,
+    #[prost(uint64, tag = "3")]
+    pub checked_at: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct NewObject {
+    #[prost(message, optional, tag = "1")]
+    pub object: Option<Object>,
+    #[prost(string, optional, tag = "2")]
+    pub secret: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Cleanup {
+    #[prost(string, tag = "1")]
+    pub key: String,
+    #[prost(uint64, tag = "2")]
+    pub unchanged: u64,
+    #[prost(uint64, optional, tag = "3")]
+    pub absent_since: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Grant {
+    #[prost(uint32, tag = "1")]
+    pub role: u32,
+    #[prost(string, repeated, tag = "2")]
+    pub services: Vec<String>,
+    #[prost(bool, tag = "3")]
+    pub is_load_balancer: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Invitation {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    #[prost(bytes = "vec", tag = "2")]
+    pub digest: Vec<u8>,
+    #[prost(string, tag = "3")]
+    pub description: String,
+    #[prost(message, optional, tag = "4")]
+    pub grant: Option<Grant>,
+    #[prost(uint64, tag = "5")]
+    pub created: u64,
+    #[prost(uint64, optional, tag = "6")]
+    pub expires: Option<u64>,
+    #[prost(uint64, optional, tag = "7")]
+    pub revoked: Option<u64>,
+    #[prost(uint32, optional, tag = "8")]
+    pub max_uses: Option<u32>,
+    #[prost(uint32, tag = "9")]
+    pub uses: u32,
+    #[prost(uint64, optional, tag = "10")]
+    pub last_used: Option<u64>,
+    #[prost(string, tag = "11")]
+    pub last_used_by: String,
+    #[prost(string, repeated, tag = "12")]
+    pub lineage: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Admission {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(bytes = "vec", tag = "2")]
+    pub digest: Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    pub invitation: u64,
+    #[prost(message, optional, tag = "4")]
+    pub grant: Option<Grant>,
+    #[prost(bool, tag = "5")]
+    pub is_ephemeral: bool,
+    #[prost(uint64, tag = "6")]
+    pub created: u64,
+    #[prost(bytes = "vec", optional, tag = "7")]
+    pub predecessor: Option<Vec<u8>>,
+    #[prost(message, repeated, tag = "8")]
+    pub tokens: Vec<IssuedToken>,
+    #[prost(bytes = "vec", optional, tag = "9")]
+    pub policy: Option<Vec<u8>>,
+    #[prost(uint64, optional, tag = "10")]
+    pub absent_since: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct IssuedToken {
+    #[prost(uint32, tag = "1")]
+    pub purpose: u32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub accessor: Vec<u8>,
 }

@@ -23,6 +23,7 @@
 //! | `jwt` | a JWT, a set of keys, or the configuration of an auth method | it is parsed without a panic |
 //! | `http2` | frames from a client of HTTP/2 | they are rewritten the same wherever they are cut |
 //! | `peers` | frames between servers | they are read the same wherever they are cut |
+//! | `invitation` | an invitation, or a message of its redemption | a written invitation is parsed unchanged |
 //! | `gossip` | messages of other nodes, and time that passes | a node still sees itself; its datagrams are not too long |
 //! | `entry` | a log entry | valid bytes are decoded, encoded and decoded to the same value |
 //! | `snapshot` | frames of a snapshot | the same for a whole state |
@@ -66,6 +67,7 @@ pub const TARGETS: &[Target] = &[
     ("jwt", consul_api::parse_jwt),
     ("http2", net::http::rewrite_frames),
     ("peers", peers::received),
+    ("invitation", cluster::invitations::fuzz),
     ("gossip", gossip::fuzzing::received),
     ("entry", log::entry),
     ("snapshot", log::snapshot),

@@ -28,6 +28,7 @@ mod history;
 mod import;
 mod info;
 mod intention;
+mod invite;
 mod join;
 mod key_flags;
 mod keygen;
@@ -130,6 +131,8 @@ enum Command {
     Intention(intention::Intention),
     /// Make the agent join a cluster
     Join(join::Join),
+    /// Invite a machine to a secured cluster
+    Invite(invite::Invite),
     /// Generate a key for gossip encryption
     Keygen(keygen::Keygen),
     Credentials(credentials::SavedCredentials),
@@ -235,6 +238,7 @@ impl Command {
             Command::Tls(command) => command.run(),
             Command::Validate(flags) => flags.run(),
             Command::Version(command) => command.run(invoked_as, commit),
+            Command::Invite(command) => client::run(command.run()),
             Command::Weight(command) => client::run(command.run()),
             Command::Watch(command) => client::run(command.run()),
             Command::Why(command) => client::run(command.run()),

@@ -8,6 +8,7 @@
 //! | leave, reload, SIGHUP | `process` |
 //! | the watches of the configuration | `watches` |
 //! | the findings for which a node must poll | `self_check` |
+//! | the data directory of a new node | `joining` |
 //! | notifications to systemd | `notify` |
 //! | the sample service of `rutter dev` | `sample` |
 
@@ -17,6 +18,7 @@ pub mod banner;
 mod data_directory;
 mod extensions;
 mod identity;
+pub mod joining;
 mod keyring;
 mod logs;
 mod metrics;

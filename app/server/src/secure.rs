@@ -5,18 +5,22 @@
 //! Decision 0030.
 
 mod member;
+mod new_node;
 mod plan;
 
-use crate::keyring;
-use crate::tls::issued::{self, Own};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use config::steps::{self, Step};
+use catalog::View;
+use cluster::invitations::{self, Host};
+use config::steps::Step;
 use gossip::{Gossip, Status};
 use member::Request;
 pub use member::{Member, Switches};
+use model::acl::Invitation;
 use plan::Report;
-use rutter_core::{AuthorityChange, BoxFuture, Credential, Progress, Securing, SecuringError};
+use rutter_core::{
+    AuthorityChange, BoxFuture, Credential, DraftInvitation, Progress, Securing, SecuringError,
+};
 use std::sync::Arc;
 
 /// The most members that an error names; the others are counted.
@@ -33,8 +37,7 @@ pub struct Coordinator {
 
 impl Coordinator {
     /// From now on this node answers other coordinators. Must be called within a tokio runtime.
-    pub fn start(own: Member, gossip: Gossip) -> Arc<Coordinator> {
-        let own = Arc::new(own);
+    pub fn start(own: Arc<Member>, gossip: Gossip) -> Arc<Coordinator> {
         let runtime = tokio::runtime::Handle::current();
         let member = Arc::clone(&own);
         gossip.answer_with(Box::new(move |request| {
@@ -126,42 +129,6 @@ impl Coordinator {
             .map_err(|error| format!("the system has no random numbers: {error}"))?;
         Ok(STANDARD.encode(bytes))
     }
-
-    async fn files(&self, for_server: bool) -> Result<Vec<(String, String)>, String> {
-        let own = &self.own;
-        let mut steps = self.own.steps.lock().await.clone();
-        if !Step::all().all(|step| own.report(&steps).steps.has(step)) {
-            return Err(
-                "this node is not protected yet; run `rutter operator secure` first".to_owned()
-            );
-        }
-        if for_server && !own.config.server {
-            return Err("only a server has the files for a server; use its address as -http-addr"
-                .to_owned());
-        }
-        let mut files = vec![(config::KEYRING_FILE.to_owned(), keyring::text(&own.keys.keyring()))];
-        if steps.has(Step::Certificates) {
-            let new = own
-                .renewal
-                .authority
-                .node(Vec::new(), Vec::new())
-                .await
-                .map_err(|error| error.to_string())?;
-            // An agent requests its certificate itself.
-            let first = if for_server {
-                Own::from(&new)
-            } else {
-                Own { roots: new.roots, ..Own::default() }
-            };
-            files.push((issued::FILE.to_owned(), first.text()));
-        }
-
-        // This node may have its ACLs from a configuration that the new node lacks. A server without ACLs would turn them
-        // off for the cluster as soon as it leads.
-        steps.done.extend(Step::ACL);
-        files.push((steps::FILE.to_owned(), steps.text()));
-        Ok(files)
-    }
 }
 
 /// An error with these causes, if there are any.
@@ -197,6 +164,27 @@ impl Securing for Coordinator {
         &self,
         is_server: bool,
     ) -> BoxFuture<'_, Result<Vec<(String, String)>, SecuringError>> {
-        Box::pin(async move { self.files(is_server).await.map_err(SecuringError) })
+        Box::pin(async move { self.own.prepared_files(is_server).await })
+    }
+
+    fn draft_invitation<'s>(
+        &'s self,
+        view: &'s View,
+        terms: Invitation,
+        addresses: Vec<String>,
+    ) -> BoxFuture<'s, Result<DraftInvitation, SecuringError>> {
+        Box::pin(async move {
+            // An obstacle is reported now, to the operator, and not later on the new machine.
+            self.own.provisions(terms.grant.role).await?;
+
+            let members = self.gossip.members().borrow().clone();
+            invitations::draft(
+                view,
+                &members,
+                self.own.config.node.name.as_str(),
+                terms,
+                &addresses,
+            )
+        })
     }
 }

@@ -297,7 +297,7 @@ async fn start(
     cluster.report_on(&agent, process.tokens());
 
     // A node whose certificate has ended while it was down needs a new one before it can update its rows.
-    let securing = secrets.maintain(config, &cluster);
+    let securing = secrets.maintain(config, &loaded.own, &cluster);
     let is_complete = cluster.wait_until_ready().await?;
     config_entries::start(config, cluster.access()).await;
     initial_tokens::start(config, cluster.access());

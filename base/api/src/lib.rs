@@ -23,6 +23,7 @@ mod history;
 mod import;
 mod instances;
 mod integrations;
+mod invitations;
 mod operator;
 mod overview;
 #[cfg(test)]
@@ -44,6 +45,7 @@ pub use history::*;
 pub use import::*;
 pub use instances::*;
 pub use integrations::*;
+pub use invitations::*;
 pub use operator::*;
 pub use overview::*;
 pub use sink_pages::*;

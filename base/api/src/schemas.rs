@@ -17,6 +17,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<ClusterStatus>();
     generator.subschema_for::<ClusterTime>();
     generator.subschema_for::<Convergence>();
+    generator.subschema_for::<CreatedInvitation>();
     generator.subschema_for::<Digest>();
     generator.subschema_for::<Doctor>();
     generator.subschema_for::<Drain>();
@@ -31,6 +32,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<HistoryLimits>();
     generator.subschema_for::<ImportRecord>();
     generator.subschema_for::<Instances>();
+    generator.subschema_for::<Invitation>();
     generator.subschema_for::<LabelList>();
     generator.subschema_for::<ManagedEntries>();
     generator.subschema_for::<NodeFiles>();
@@ -55,6 +57,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
 fn add_requests(generator: &mut SchemaGenerator) {
     generator.subschema_for::<AgentRulesChange>();
     generator.subschema_for::<ImportUpdate>();
+    generator.subschema_for::<InvitationRequest>();
 }
 
 /// The schemas by name. A response is described as the agent writes it, and a request as the agent reads it.

@@ -1,6 +1,8 @@
 //! Gives a running cluster TLS, a gossip key and ACLs, in steps that all members take (decision 0030).
 
 use crate::{BoxFuture, Credential};
+use catalog::View;
+use model::acl::{Invitation, Secret};
 
 /// How far the cluster is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,6 +17,15 @@ pub struct Progress {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct SecuringError(pub String);
+
+/// An invitation that is not stored yet.
+#[derive(Debug, Clone)]
+pub struct DraftInvitation {
+    /// The row to store.
+    pub stored: Invitation,
+    /// The argument for `rutter join`.
+    pub text: Secret,
+}
 
 /// Sends steps to all members. An error names the members and what an operator must do.
 pub trait Securing: Send + Sync {
@@ -33,4 +44,13 @@ pub trait Securing: Send + Sync {
         &self,
         is_server: bool,
     ) -> BoxFuture<'_, Result<Vec<(String, String)>, SecuringError>>;
+
+    /// On a server: gives an invitation its ID, its secret and the root to pin. Without `addresses`, it names the
+    /// present servers. Fails if the cluster could not honour the invitation.
+    fn draft_invitation<'s>(
+        &'s self,
+        view: &'s View,
+        terms: Invitation,
+        addresses: Vec<String>,
+    ) -> BoxFuture<'s, Result<DraftInvitation, SecuringError>>;
 }

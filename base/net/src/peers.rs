@@ -20,7 +20,7 @@ mod server;
 #[cfg(test)]
 mod tests;
 
-use crate::tls::{NodeCertificate, Role, Tls};
+use crate::tls::{Connection, NodeCertificate, Role, Tls};
 use bytes::Bytes;
 use std::fmt;
 use std::net::IpAddr;
@@ -35,6 +35,10 @@ pub use server::{Server, serve};
 
 /// A boxed future that can move between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// The first bytes, within TLS, of a machine that brings an invitation instead of a key and a certificate. The greeting
+/// of a node begins with another letter.
+pub const INVITED_GREETING: &[u8; 8] = b"invited1";
 
 /// The most bytes of the requests of a connection that are not answered yet, half of it for short ones. Further
 /// requests wait. Each counts for its length and [`REQUEST_COST`], which also limits their number.
@@ -76,6 +80,14 @@ pub trait Answer: Send + Sync {
         kind: u8,
         request: Bytes,
     ) -> BoxFuture<'static, Option<Bytes>>;
+
+    /// Talks to a client that seems to begin with [`INVITED_GREETING`], of which nothing has been read yet.
+    ///
+    /// The client has proven nothing. So its connection counts against the limits for greetings, the future is dropped
+    /// when the time for a greeting is over, and the connection never carries requests.
+    fn receive_invited(&self, _stream: Connection, _from: IpAddr) -> BoxFuture<'_, ()> {
+        Box::pin(async {})
+    }
 
     /// Whether this node may be connected; the error says why not. Called again while it is.
     fn admit(&self, _client: &Identity) -> Result<(), NotAdmitted> {

@@ -30,7 +30,8 @@ impl Certificate {
         Certificate::from_der(&der).ok_or(Error::NotACertificate)
     }
 
-    pub(crate) fn from_der(bytes: &[u8]) -> Option<Certificate> {
+    /// A certificate in DER, as TLS sends it.
+    pub fn from_der(bytes: &[u8]) -> Option<Certificate> {
         let (_, read) = x509_parser::parse_x509_certificate(bytes).ok()?;
         let key_id = read.iter_extensions().find_map(|it| match it.parsed_extension() {
             ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0),
@@ -70,6 +71,42 @@ impl Certificate {
         let digest =
             aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA1_FOR_LEGACY_USE_ONLY, &self.der);
         crate::colon_hex(digest.as_ref())
+    }
+
+    /// The SHA-256 of the subject's public key, as in RFC 7469. A root and its cross-signed copies have the same.
+    pub fn key_hash(&self) -> [u8; 32] {
+        let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &self.public_key);
+        digest.as_ref().try_into().expect("SHA-256 has 32 bytes")
+    }
+
+    /// The subject's SPIFFE id.
+    pub fn uri(&self) -> Option<&str> {
+        let (_, read) = x509_parser::parse_x509_certificate(&self.der).ok()?;
+        let names = read.subject_alternative_name().ok()??;
+
+        names.value.general_names.iter().find_map(|name| match name {
+            GeneralName::URI(uri) => Some(*uri),
+            _ => None,
+        })
+    }
+
+    /// Whether this is the certificate of an authority, and was signed with the key of `predecessor`.
+    ///
+    /// Times are ignored: the link between two roots expires within days, but still proves the succession.
+    pub fn succeeds(&self, predecessor: &Certificate) -> bool {
+        let Ok((_, own)) = x509_parser::parse_x509_certificate(&self.der) else { return false };
+        let Ok((_, signer)) = x509_parser::parse_x509_certificate(&predecessor.der) else {
+            return false;
+        };
+
+        let key = &signer.public_key().subject_public_key.data;
+        let signed = own.tbs_certificate.as_ref();
+        let signature = &own.signature_value.data;
+        let provider = rustls::crypto::aws_lc_rs::default_provider();
+        let mut algorithms = provider.signature_verification_algorithms.all.iter();
+
+        self.is_authority
+            && algorithms.any(|it| it.verify_signature(key, signed, signature).is_ok())
     }
 
     /// Checks that a TLS client which trusts only `root` accepts this certificate from a server at `now`.

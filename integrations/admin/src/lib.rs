@@ -17,6 +17,7 @@ mod hidden;
 mod history;
 mod import;
 mod instances;
+mod invitations;
 mod labels;
 mod leases;
 mod overview;
@@ -98,6 +99,8 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/import/managed", Bulk, &[(Get, search(import::managed))]),
     Route::new("/v1/rutter/import/record", Write, &[(Put, act!(import::write)), (Delete, act!(import::forget))]),
     Route::new("/v1/rutter/instances", Bulk, &[(Get, search(instances::instances))]).with_dc().showing(&[Services, Nodes]),
+    Route::new("/v1/rutter/invitations", Read, &[(Get, act!(invitations::list)), (Post, act!(invitations::create))]),
+    Route::new("/v1/rutter/invitations/", Write, &[(Delete, act!(invitations::revoke))]),
     Route::new("/v1/rutter/labels/", Bulk, &[(Get, search(labels::labels))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/openapi.json", Bulk, &[(Get, act!(reference::document))]).open(),
     Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]).with_dc(),

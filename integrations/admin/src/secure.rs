@@ -1,17 +1,23 @@
 //! `/v1/rutter/secure`: the steps of `rutter operator secure`.
 
 use api::{NodeFiles, SecuringMember, SecuringProgress};
+use catalog::Command;
+use catalog::acl::voucher;
 use rutter_core::Securing;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// How long the files of a new node wait for its voucher.
+const VOUCHER_LIMIT: Duration = Duration::from_secs(5);
 
 fn problem(error: rutter_core::SecuringError) -> Problem {
     Problem::Invalid(error.to_string())
 }
 
-fn securing(call: &Call) -> Result<Arc<dyn Securing>, Problem> {
+pub fn securing(call: &Call) -> Result<Arc<dyn Securing>, Problem> {
     let securing = call.context.lifecycle.securing();
     securing.ok_or_else(|| {
         Problem::invalid("this server runs without gossip, because its port is in use")
@@ -19,7 +25,7 @@ fn securing(call: &Call) -> Result<Arc<dyn Securing>, Problem> {
 }
 
 /// A step can lock everyone else out, and the files let a node join.
-fn must_manage(call: &Call) -> Result<(), Problem> {
+pub fn must_manage(call: &Call) -> Result<(), Problem> {
     let permissions = call.authorizer();
     Problem::unless(permissions.acl_write(), "acl:write", "")?;
     Problem::unless(permissions.operator_write(), "operator:write", "")
@@ -53,8 +59,29 @@ pub async fn files(call: Call) -> Result<Answer, Problem> {
         "agent" => false,
         _ => return Err(Problem::bad("a new node is a server or an agent")),
     };
-    let files = securing(&call)?.files_for_new_node(is_server).await.map_err(problem)?;
+    let mut files = securing(&call)?.files_for_new_node(is_server).await.map_err(problem)?;
+    if !is_server && let Some(secret) = store_voucher(&call).await {
+        files.insert(0, (voucher::FILE.to_owned(), secret));
+    }
 
     let files = files.into_iter().map(|(path, text)| (path, text.into()));
     Ok(Answer::json(&NodeFiles(files.collect())))
+}
+
+/// Records that an operator has authorised a new agent, and returns the secret with which the agent proves that.
+///
+/// A failure is no error: only a reinstalled host needs the voucher, and a repair must work without a leader.
+async fn store_voucher(call: &Call) -> Option<String> {
+    let access = call.here();
+    if !access.reader.contact().has_leader {
+        return None;
+    }
+
+    let secret = uuid::Uuid::new_v4().to_string();
+    let commands = vec![Command::Acl(voucher::create(&secret, access.reader.now()).into())];
+    let permissions = call.authorizer();
+    let written =
+        tokio::time::timeout(VOUCHER_LIMIT, call.write(access, &permissions, commands, "")).await;
+
+    matches!(written, Ok(Ok(true))).then_some(secret)
 }

@@ -51,6 +51,50 @@ paths:
           description: The content of each file by its path. The files contain secrets.
           content: { application/json: { schema: { $ref: "#/components/schemas/NodeFiles" } } }
 
+  /v1/rutter/invitations:
+    get:
+      operationId: listInvitations
+      tags: [protection]
+      summary: List the invitations
+      x-permissions: "`acl:read`."
+      responses:
+        "200":
+          description: The invitations without their secrets, the oldest first.
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: "#/components/schemas/Invitation" } }
+
+    post:
+      operationId: createInvitation
+      tags: [protection]
+      summary: Invite machines to a secured cluster
+      x-permissions: "`acl:write` and `operator:write`."
+      x-traits: [body]
+      requestBody:
+        description: With an empty object, the invitation admits one client agent within an hour.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/InvitationRequest" } } }
+      responses:
+        "200":
+          description: The invitation with its secret.
+          content: { application/json: { schema: { $ref: "#/components/schemas/CreatedInvitation" } } }
+
+  /v1/rutter/invitations/{id}:
+    delete:
+      operationId: revokeInvitation
+      tags: [protection]
+      summary: Revoke an invitation
+      x-permissions: "`acl:write`."
+      parameters:
+        - { name: id, in: path, required: true, schema: { type: string }, description: The ID of the invitation. }
+      responses:
+        "200":
+          description: No further machine can redeem it. Machines that have already joined keep their access.
+          content: { application/json: { schema: { type: boolean } } }
+        "404":
+          description: No invitation has this ID.
+          content: { text/plain: {} }
+
   /v1/rutter/agents:
     get:
       operationId: readAgentRules

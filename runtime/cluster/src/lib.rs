@@ -20,6 +20,7 @@
 //! | backups; recovery from a lost majority | `backups/`; `peers_file` |
 //! | servers of different versions | `formats` |
 //! | the certificate authority | `authority/` |
+//! | how a new machine gets its keys and tokens | `invitations/` |
 //! | other datacenters | `federation/` |
 //! | metrics | `metrics`, `member_counts`, `margins` |
 //! | on which node a source or the writer of a sink runs | `leases` |
@@ -45,6 +46,7 @@ mod formats;
 mod forward;
 mod health;
 mod in_flight;
+pub mod invitations;
 mod joining;
 mod leader;
 mod leases;

@@ -70,6 +70,11 @@ impl LocalState {
         Ok(secret)
     }
 
+    /// The voucher that `operator secure -prepare` has written, with which this agent may replace a lost node.
+    pub fn voucher(&self) -> Option<String> {
+        self.read(catalog::acl::voucher::FILE)
+    }
+
     /// Whether this process has used the node's secret.
     pub fn has_node_secret(&self) -> bool {
         self.node_secret.get().is_some()

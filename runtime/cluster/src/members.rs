@@ -86,6 +86,8 @@ pub(crate) struct Members {
     pub signer: Arc<crate::authority::Signer>,
     /// Executes the requests that agents pass on, once the HTTP API runs.
     pub api: std::sync::OnceLock<Arc<dyn rutter_core::ServerApi>>,
+    /// Supplies what invited machines need from this process, once it runs.
+    pub host: std::sync::OnceLock<Arc<dyn crate::invitations::Host>>,
     pub autopilot: Arc<Settings>,
     /// Held during a change of the log's servers, also by the leader's duty.
     pub changing: Arc<tokio::sync::Mutex<()>>,

@@ -3,13 +3,14 @@
 //! While it is closed, connections are accepted and ended at once, so that others do not wait for a timeout.
 
 use crate::addresses::Addresses;
+use crate::invitations::Reception;
 use crate::network::{AgentHandler, Handler, Kind};
 use algorithms::sync::lock;
 use bytes::Bytes;
 use consensus::Consensus;
 use net::connections::Connections;
 use net::peers::{Answer, Identity, NotAdmitted, Peer, Secrets, Server};
-use net::tls::Role;
+use net::tls::{Connection, Role};
 use rutter_core::BoxFuture;
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
@@ -119,6 +120,8 @@ pub(crate) struct Answers {
     pub clock: Arc<dyn Handler>,
     /// For [`Kind::Claim`].
     pub clones: Arc<dyn Handler>,
+    /// For invited machines; `None` in simulations.
+    pub reception: Option<Arc<Reception>>,
     /// The addresses at which gossip currently sees the servers.
     pub addresses: Arc<Addresses>,
 }
@@ -152,6 +155,14 @@ impl Answer for Answers {
         };
 
         Box::pin(async move { Some(response.await) })
+    }
+
+    fn receive_invited(&self, stream: Connection, from: IpAddr) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Some(reception) = &self.reception {
+                reception.receive(stream, from).await;
+            }
+        })
     }
 
     /// Rejects a server if gossip knows a living server with the same log ID at another address. This keeps a clone out

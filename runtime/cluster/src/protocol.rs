@@ -8,6 +8,7 @@ mod failure;
 pub mod federation;
 pub mod findings;
 mod forwarded;
+pub mod invitations;
 pub mod leader;
 pub mod leases;
 pub mod operator;

@@ -431,6 +431,11 @@ impl Cluster {
         self.members.api.get_or_init(|| api);
     }
 
+    /// Admits invited machines from now on. Only the first call has an effect.
+    pub fn serve_invitations(&self, host: Arc<dyn crate::invitations::Host>) {
+        self.members.host.get_or_init(|| host);
+    }
+
     /// This node's gossip; `None` if it has no port for it.
     pub fn gossip(&self) -> Option<gossip::Gossip> {
         self.members.gossip.clone()

@@ -13,6 +13,7 @@ use crate::federation::pool::{self, ServerWan};
 use crate::following::{follow, search};
 use crate::forward::Connected;
 use crate::forward::leading::Answering;
+use crate::invitations::Reception;
 use crate::joining::{Pool, join};
 use crate::leader::members::ServerRow;
 use crate::local_state::LocalState;
@@ -140,6 +141,7 @@ fn answers(
         addresses: Arc::clone(addresses),
         root_keys: members.signer.key_handler(),
         agents: Arc::new(agents),
+        reception: Some(Arc::new(Reception::new(connected.access.clone(), Arc::clone(members)))),
         servers: Arc::new(Operator(Arc::clone(members))),
     }
 }
@@ -243,6 +245,7 @@ impl Transport<'_> {
             tls,
             signer: self.signer,
             api: Default::default(),
+            host: Default::default(),
             autopilot: self.autopilot,
             changing: Arc::default(),
         }

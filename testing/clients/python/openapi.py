@@ -305,6 +305,10 @@ def protection(call: Client) -> None:
         assert call("takeSecuringStep", step) == b""
     call("prepareNode", "agent")
 
+    invitation = call("createInvitation", body={"Services": ["web"], "MaxUses": 2})
+    call("revokeInvitation", invitation["ID"])
+    assert call("listInvitations")[0]["Status"] == "revoked"
+
 
 def main() -> None:
     address, document, public_key, jwt = sys.argv[1:]

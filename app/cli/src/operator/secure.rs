@@ -11,7 +11,7 @@ use api::{NodeFiles, SecuringProgress};
 use clap::Args;
 use client::{Client, ClientError, Query};
 use serde_json::Value;
-use std::path::{Component, Path, PathBuf};
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 const PATH: &str = "/v1/rutter/secure";
@@ -23,6 +23,10 @@ const PAUSE: Duration = Duration::from_millis(500);
 
 /// The time for a step on all members.
 const STEP_LIMIT: Duration = Duration::from_secs(120);
+
+const UNREACHABLE_ADVICE: &str = "-prepare needs the HTTP port of a node, which listens only on loopback unless \
+    client_addr is set there. An invitation needs no such port: run `rutter invite` on a server, and then \
+    `rutter join INVITATION` here.";
 
 /// What is true after each step.
 const STEPS: [(&str, &str); 10] = [
@@ -197,28 +201,25 @@ async fn prepare(client: &Client, directory: &Path, is_server: bool) -> Outcome 
         .request(http::Method::POST, &path, &Query::new(), "")
         .await
         .and_then(|it| it.parse());
-    let NodeFiles(files) =
-        files.map_err(|error| format!("No file was written: {}", cause(error)))?;
+    let NodeFiles(files) = files.map_err(|error| match error {
+        ClientError::Unreachable(_) => {
+            format!("No file was written: {error}\n{UNREACHABLE_ADVICE}")
+        }
+        other => format!("No file was written: {}", cause(other)),
+    })?;
 
-    // The file with the steps is written last, because `-if-new` concludes from it that the others exist.
-    let mut files = Vec::from_iter(&files);
-    files.sort_by_key(|(name, _)| *name == config::steps::FILE);
-
-    for (name, text) in files {
-        let is_inside =
-            Path::new(name).components().all(|part| matches!(part, Component::Normal(_)));
-        let text = match text {
-            Value::String(text) if is_inside => text,
-            _ => {
-                let why =
-                    format!("The agent has sent {name:?}, which is no file of a data directory");
-                return Err(why.into());
-            }
+    let mut texts = Vec::new();
+    for (name, content) in files {
+        let Value::String(text) = content else {
+            return Err(
+                format!("No file was written: the agent has sent no text for {name:?}").into()
+            );
         };
+        texts.push((name, text));
+    }
 
-        let file = directory.join(name);
-        os::files::replace(&file, text)
-            .map_err(|error| format!("Cannot write {}: {error}", file.display()))?;
+    let written = server::joining::write_files(directory, texts);
+    for file in written.map_err(|error| format!("Cannot write {error}"))? {
         output::print(&format!("==> Saved {}", file.display()));
     }
     Ok(())

@@ -45,6 +45,8 @@ pub struct Member {
     pub keys: Keys,
     /// Its switches.
     pub switches: Switches,
+    /// The file with the secret of its scheduled backups.
+    pub backup_secret_file: Option<std::path::PathBuf>,
 }
 
 /// Runs something that reads or writes files.

@@ -36,7 +36,12 @@ impl Secrets {
     }
 
     /// Keeps them current from now on. Returns what takes the steps, unless the node has no gossip.
-    pub fn maintain(&self, config: &Config, cluster: &Role) -> Option<Arc<dyn Securing>> {
+    pub fn maintain(
+        &self,
+        config: &Config,
+        own: &config::Own,
+        cluster: &Role,
+    ) -> Option<Arc<dyn Securing>> {
         let Secrets { keys, tls: protection, switches } = self.clone();
         Task::reported("certificate-files")
             .spawn(Arc::clone(&protection).follow_files(Arc::clone(&cluster.access().reader)));
@@ -46,8 +51,19 @@ impl Secrets {
         } else if config.tls.auto.allows {
             Task::reported("certificate-roots").spawn(renewal.clone().follow_roots());
         }
-        let steps = config.secured.clone().into();
-        let member = Member { config: config.clone(), steps, protection, renewal, keys, switches };
+
+        let member = Arc::new(Member {
+            config: config.clone(),
+            steps: config.secured.clone().into(),
+            protection,
+            renewal,
+            keys,
+            switches,
+            backup_secret_file: own.snapshot.as_ref().and_then(|it| it.secret_file.clone()),
+        });
+        if let Role::Server(server) = cluster {
+            server.serve_invitations(Arc::<Member>::clone(&member));
+        }
         Some(Coordinator::start(member, cluster.gossip()?))
     }
 }

@@ -5,7 +5,9 @@ use super::frames::{Frame, MAX_MESSAGE_BYTES};
 use super::greetings::{Greeting, Greetings};
 use super::handshake::{self, Rejection};
 use super::link::{Event, Link, PING_PERIOD, REST, prepare};
-use super::{Answer, BUDGET, BoxFuture, Identity, Peer, Secrets, cost, identity};
+use super::{
+    Answer, BUDGET, BoxFuture, INVITED_GREETING, Identity, Peer, Secret, Secrets, cost, identity,
+};
 use crate::connections::Connections;
 use crate::tls::{Presented, Refusal, Role};
 use algorithms::sync::lock;
@@ -16,6 +18,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use supervisor::Task;
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
@@ -128,36 +131,66 @@ async fn accept(
     }
 }
 
+/// A node that has completed its greeting.
+struct Accepted {
+    link: Link,
+    /// The key that it has proven.
+    secret: Option<Secret>,
+    node: Option<Identity>,
+    presented: Presented,
+    role: Role,
+}
+
 impl Shared {
-    async fn connection(self: Arc<Self>, stream: TcpStream, client: SocketAddr, permit: Greeting) {
-        let tls = &self.secrets.tls;
-        let greeting = async {
-            prepare(&stream)?;
-            let (mut stream, presented) = tls.accept_node(stream).await?;
-            match self.role(&presented) {
-                Ok(role) => {
-                    let greeted = handshake::as_server(&mut stream, &self.secrets).await?;
-                    let own = (self.secrets.identity)();
-                    let admit = |node: &_| self.admit(node, &presented, client.ip());
-                    let node = match greeted.has_identity {
-                        true => Some(identity::as_server(&mut stream, &own, admit).await?),
-                        false if presented == Presented::EndedServer => {
-                            return Err(Refusal::Expired.into());
-                        }
-                        false => None,
-                    };
-                    let may_rest =
-                        greeted.knows_rests && node.as_ref().is_some_and(|it| it.log.is_none());
-                    Ok((Link::new(stream, may_rest), (greeted.secret, node), presented, role))
-                }
-                Err(refusal) => {
-                    handshake::refuse(&mut stream, &refusal).await.and(Err(refusal.into()))
-                }
+    /// Does all that comes before the first request. `None` if the client was an invited machine, and has been served.
+    async fn greet(&self, stream: TcpStream, from: IpAddr) -> Result<Option<Accepted>, Rejection> {
+        prepare(&stream)?;
+        let (mut stream, presented) = self.secrets.tls.accept_node(stream).await?;
+
+        if presented == Presented::Nothing {
+            // The buffer only serves to look at the first byte. Longer reads bypass it.
+            let mut peekable = BufReader::with_capacity(1, stream);
+            let is_invited = peekable.fill_buf().await?.first() == INVITED_GREETING.first();
+            stream = Box::new(peekable);
+
+            if is_invited {
+                self.answer.receive_invited(stream, from).await;
+                return Ok(None);
+            }
+        }
+
+        let role = match self.role(&presented) {
+            Ok(role) => role,
+            Err(refusal) => {
+                handshake::refuse(&mut stream, &refusal).await?;
+                return Err(refusal.into());
             }
         };
-        let greeted = timeout(HANDSHAKE_TIMEOUT, greeting).await;
-        let (link, (secret, node), presented, role) = match greeted {
-            Ok(Ok(greeted)) => greeted,
+
+        let greeted = handshake::as_server(&mut stream, &self.secrets).await?;
+        let node = if greeted.has_identity {
+            let own = (self.secrets.identity)();
+            Some(
+                identity::as_server(&mut stream, &own, |it| self.admit(it, &presented, from))
+                    .await?,
+            )
+        } else if presented == Presented::EndedServer {
+            return Err(Refusal::Expired.into());
+        } else {
+            None
+        };
+
+        let may_rest = greeted.knows_rests && node.as_ref().is_some_and(|it| it.log.is_none());
+        let link = Link::new(stream, may_rest);
+        Ok(Some(Accepted { link, secret: greeted.secret, node, presented, role }))
+    }
+
+    async fn connection(self: Arc<Self>, stream: TcpStream, client: SocketAddr, permit: Greeting) {
+        let tls = &self.secrets.tls;
+        let greeted = timeout(HANDSHAKE_TIMEOUT, self.greet(stream, client.ip())).await;
+        let Accepted { link, secret, node, presented, role } = match greeted {
+            Ok(Ok(Some(accepted))) => accepted,
+            Ok(Ok(None)) => return,
             Ok(Err(Rejection::Tls(refusal))) => return tls.refuse(client, &refusal),
             Ok(Err(Rejection::Io(error))) => return debug!(%client, %error, "no greeting"),
             Ok(Err(rejection)) => return self.log_rejection(client, &rejection),

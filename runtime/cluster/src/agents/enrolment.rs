@@ -7,16 +7,19 @@
 //! | belongs to a server | (no agent gets it) |
 //! | is enrolled | the enrolled secret, a valid certificate for it, or a token that may write the node |
 //! | is in use but not enrolled, as with a certificate in a file | such a certificate or token |
+//! | was given by an invitation | the enrolled secret or such a token; a certificate may be that of a replaced machine |
+//! | belongs to a node that is gone | also a voucher from `operator secure -prepare` |
 //! | is new | the gossip key, unless the cluster requires tokens or a node with another ID has the name |
 //!
 //! The first certificate enrols the name. Leaving, `force-leave` and `leader/enrolments` free it.
 
 use super::sender::Sender;
+use crate::invitations::names::is_alive_in_catalog;
 use crate::leader::members::{is_member, is_server};
 use crate::protocol::authority::Signing;
-use catalog::acl::{Change, digest};
+use catalog::acl::{Change, digest, voucher};
 use catalog::{NodeKey, View};
-use model::acl::{Enrolment, Kind, Object, SecretDigest};
+use model::acl::{Admission, Enrolment, Key, Kind, Object, SecretDigest};
 use model::{Folded, Node, Tenant};
 use net::tls::Role;
 use rutter_core::Denied;
@@ -25,12 +28,12 @@ use std::net::IpAddr;
 /// The most enrolled names.
 const MAX_ENROLMENTS: usize = 200_000;
 
-/// Checks the request for a node's certificate. Returns the change that must be written before it is signed.
+/// Checks the request for a node's certificate. Returns the changes that must be written before it is signed.
 pub(super) fn admit(
     view: &View,
     sender: &Sender,
     signing: &Signing,
-) -> Result<Option<Change>, Denied> {
+) -> Result<Vec<Change>, Denied> {
     let name = signing.node.as_str();
     let objects = view.acl(Tenant::DEFAULT);
     let refused = |why: &str| Err(Denied::Agent(format!("no certificate for {name}: {why}")));
@@ -56,13 +59,22 @@ pub(super) fn admit(
     };
     let enrolled = objects.enrolment(name);
     if enrolled.is_some_and(|enrolled| Some(enrolled.digest) == proved) {
-        return Ok(None);
+        return Ok(Vec::new());
     }
 
-    if !has_certificate(view, sender, name) && !has_token_for(view, sender, name) {
+    let admission = objects.admission(name);
+    let is_known = match admission {
+        Some(admission) => enrolled.is_none() && Some(admission.digest) == proved,
+        None => has_certificate(view, sender, name),
+    };
+    let voucher = usable_voucher(view, signing);
+    let mut changes = Vec::from_iter(voucher.clone().map(Change::Remove));
+
+    if !is_known && !has_token_for(view, sender, name) {
         let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &name.into())).ok().flatten();
-        if enrolled.is_some() || row.is_some_and(|row| belongs_to_another_agent(view, sender, row))
-        {
+        let is_taken = enrolled.is_some()
+            || row.is_some_and(|row| belongs_to_another_agent(view, sender, row));
+        if is_taken && voucher.is_none() {
             return refused(&format!(
                 "another agent has this name. If this one replaces it, stop it and run \
                  `rutter force-leave {name}`, or set acl.tokens.agent to a token that may write \
@@ -84,16 +96,35 @@ pub(super) fn admit(
         {
             return refused(&format!("{MAX_ENROLMENTS} nodes have one, which is the limit"));
         }
+
+        // The tokens of an invited machine end when an operator replaces that machine.
+        if admission.is_some() && voucher.is_some() {
+            changes.push(Change::Remove(Admission::key_of_node(name)));
+        }
     }
 
     match stated {
         Some(digest) => {
             let enrolment = Enrolment { node: name.into(), digest };
-            Ok(Some(objects.put(Object::Enrolment(enrolment))))
+            changes.push(objects.put(Object::Enrolment(enrolment)));
+            Ok(changes)
         }
-        None if sender.is_older => Ok(None),
+        None if sender.is_older => Ok(Vec::new()),
         None => refused("the request has no digest of the node's secret"),
     }
+}
+
+/// The voucher in a request, unless the name belongs to a living agent that the servers have served.
+fn usable_voucher(view: &View, signing: &Signing) -> Option<Key> {
+    let key = voucher::find(view, signing.secret.as_ref()?.secrets.get(1)?)?;
+
+    // The new machine is itself a living member by now, but its row has no tagged addresses yet.
+    let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &signing.node.as_str().into())).ok()?;
+    let is_served = row.is_some_and(|row| row.tagged_addresses.is_some());
+    if is_served && is_alive_in_catalog(view, &signing.node) {
+        return None;
+    }
+    Some(key)
 }
 
 /// Whether the sender has a token that may write this node. Without ACLs, a token proves nothing.
@@ -122,10 +153,10 @@ pub(super) fn has_certificate(view: &View, sender: &Sender, name: &str) -> bool 
 }
 
 /// Removes the requested addresses and DNS names by which clients of HTTPS would take the agent for another member.
-pub(super) fn remove_foreign_names(view: &View, sender: &Sender, signing: &mut Signing) {
+pub(crate) fn remove_foreign_names(view: &View, from: IpAddr, signing: &mut Signing) {
     let is_other = |name: &str| !Folded::same(name, &signing.node) && is_member(view, &name.into());
     let is_foreign = |address: IpAddr| {
-        if address.is_loopback() || address == sender.peer.address {
+        if address.is_loopback() || address == from {
             return false;
         }
         let nodes = view.nodes(Tenant::DEFAULT).map(|all| all.value).unwrap_or_default();

@@ -267,18 +267,22 @@ impl Agents {
         sender: &Sender,
         mut operation: AuthorityOperation,
     ) -> Result<Response, RpcFailure> {
-        let mut enrolment = None;
+        let mut enrolment = Vec::new();
         if let AuthorityOperation::Sign(signing) = &mut operation
             && signing.service.is_empty()
         {
             enrolment = self.admit_signing(sender, signing).await?;
-            enrolment::remove_foreign_names(&self.access.reader.view(), sender, signing);
+            enrolment::remove_foreign_names(
+                &self.access.reader.view(),
+                sender.peer.address,
+                signing,
+            );
         }
 
         let signed = self.signer.for_agent(operation).await?;
 
-        if let Some(change) = enrolment {
-            match self.write_enrolment(sender, change).await {
+        if !enrolment.is_empty() {
+            match self.write_enrolment(sender, enrolment).await {
                 Ok(true) => {}
                 Ok(false) => {
                     let text = "another request for this name was faster";
@@ -293,23 +297,23 @@ impl Agents {
         Ok(Response { bytes: signed.encode_to_vec().into(), ..Response::default() })
     }
 
-    /// Checks a request for a node's certificate, and returns the enrolment to write, if any.
+    /// Checks a request for a node's certificate, and returns the changes that enrol its name, if any.
     ///
     /// Without a leader nothing can be written. A renewal then skips the enrolment, so that it still succeeds.
     async fn admit_signing(
         &self,
         sender: &Sender,
         signing: &Signing,
-    ) -> Result<Option<Change>, RpcFailure> {
-        let change = self.decide(|view| enrolment::admit(view, sender, signing)).await?;
+    ) -> Result<Vec<Change>, RpcFailure> {
+        let changes = self.decide(|view| enrolment::admit(view, sender, signing)).await?;
 
         let is_renewal =
             enrolment::has_certificate(&self.access.reader.view(), sender, &signing.node);
         let knows_leader = self.access.reader.contact().has_leader;
         if is_renewal && !knows_leader {
-            return Ok(None);
+            return Ok(Vec::new());
         }
-        Ok(change)
+        Ok(changes)
     }
 
     /// Ends the enrolment of an agent that leaves, if it has proved to be that node.
@@ -318,19 +322,26 @@ impl Agents {
         if sender.node(&view).is_some()
             && view.acl(Tenant::DEFAULT).enrolment(&sender.name).is_some()
         {
-            self.write_enrolment(sender, Change::Remove(Kind::Enrolment.key(&sender.name))).await?;
+            self.write_enrolment(sender, vec![Change::Remove(Kind::Enrolment.key(&sender.name))])
+                .await?;
         }
         Ok(Response::default())
     }
 
     /// Commits the change of an enrolment. Returns `false` if it was not applied, as when another request was faster.
-    async fn write_enrolment(&self, sender: &Sender, change: Change) -> Result<bool, WriteError> {
+    async fn write_enrolment(
+        &self,
+        sender: &Sender,
+        changes: Vec<Change>,
+    ) -> Result<bool, WriteError> {
         let actor = Owner::agent(&Folded::new(&sender.name)).as_str().into();
         let author = Author { actor, origin: Origin::Agent, ..Author::default() };
-        let proposal =
-            Proposal::reconcile(author, Owner::leader(), vec![Command::Acl(change.into())]);
+        let commands = changes.into_iter().map(|change| Command::Acl(change.into())).collect();
+        let proposal = Proposal::reconcile(author, Owner::leader(), commands);
 
         let committed = self.access.writer.propose(proposal).await?;
-        Ok(committed.outcome == Outcome::Done(vec![Reply::Done]))
+        Ok(
+            matches!(committed.outcome, Outcome::Done(replies) if !replies.contains(&Reply::ConditionFailed)),
+        )
     }
 }

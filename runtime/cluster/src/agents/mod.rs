@@ -15,7 +15,7 @@
 
 mod dispatch;
 mod encoded;
-mod enrolment;
+pub(crate) mod enrolment;
 mod execute;
 mod feed;
 mod feeds;

@@ -75,7 +75,8 @@ impl Remote {
 
         signing.digest = catalog::acl::digest(secret).to_vec();
         let uses_tls = tls.outgoing().is_enabled;
-        signing.secret = uses_tls.then(|| Tokens { secrets: vec![secret.to_owned()] });
+        let secrets = [secret.to_owned()].into_iter().chain(kept.voucher()).collect();
+        signing.secret = uses_tls.then_some(Tokens { secrets });
         Ok(())
     }
 

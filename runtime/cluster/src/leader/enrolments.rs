@@ -1,7 +1,10 @@
 //! Frees the names of nodes that are gone, so that other machines can get certificates for these
 //! names. An *enrolment* is the row that reserves a name for one client agent.
+//!
+//! The same duty removes old invitations, and the tokens of invited nodes that are gone.
 
 use super::Runner;
+use crate::invitations::cleanup;
 use catalog::acl::Change;
 use catalog::{Command, NodeKey, View};
 use model::Tenant;
@@ -26,7 +29,9 @@ impl Runner {
             let now = without_node(&self.access.reader.view());
             let gone = now
                 .intersection(&before)
-                .map(|key| Command::Acl(Change::Remove(key.clone()).into()));
+                .map(|key| Change::Remove(key.clone()))
+                .chain(cleanup::due(&self.access.reader.view(), self.clock.now()))
+                .map(|change| Command::Acl(change.into()));
             for commands in gone.collect::<Vec<_>>().chunks(AT_ONCE) {
                 // If this fails, the next run repeats it.
                 let _ = self.write(commands.to_vec()).await;

@@ -44,7 +44,7 @@ pub(crate) struct Signing {
     /// The digest of the secret with which a node proves its right to its name.
     #[prost(bytes = "vec", tag = "6")]
     pub digest: Vec<u8>,
-    /// The secret itself, which is sent only over TLS.
+    /// The secret itself, and then the node's voucher if it has one. They are sent only over TLS.
     #[prost(message, optional, tag = "7")]
     pub secret: Option<super::values::Tokens>,
 }

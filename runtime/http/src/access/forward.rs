@@ -39,6 +39,7 @@ fn when(call: &Call) -> Option<When> {
     Some(match call.endpoint.pattern {
         "/v1/acl/token/self" | "/v1/acl/replication" => return None,
         "/v1/rutter/agents" | "/v1/rutter/shut-out/" => When::Always,
+        "/v1/rutter/invitations" | "/v1/rutter/invitations/" => When::Always,
         // An agent may not write in the name of another node's source.
         "/v1/rutter/sources/" => When::Always,
         // An agent would have to hold all services or all keys for these.

@@ -1,0 +1,240 @@
+//! `rutter invite`: creates, lists and revokes invitations. Only the invitation goes to standard output.
+
+use super::failure::{CommandFailure, Outcome};
+use super::flags::ClientFlags;
+use super::output::{self, Format};
+use super::{local_time, status};
+use api::{CreatedInvitation, InvitationRequest, InvitationRole};
+use clap::{Args, Subcommand};
+use client::{ClientError, Query, Typed, path};
+use http::Method;
+use jiff::tz::TimeZone;
+use server::joining::Invitation;
+
+const PATH: &str = "/v1/rutter/invitations";
+
+/// Creates, lists or revokes invitations.
+#[derive(Args)]
+#[command(
+    args_conflicts_with_subcommands = true,
+    long_about = "Prints an invitation, with which `rutter join` adds a machine to this secured cluster. By default it \
+                  admits one client agent within an hour. Treat it like a password.",
+    after_help = "Examples:\n  $ rutter invite -server -uses=2\n  $ rutter invite -service=web\n  \
+                  $ rutter invite -service=web -uses=unlimited -ttl=2160h\n  $ rutter invite list"
+)]
+pub struct Invite {
+    #[command(subcommand)]
+    action: Option<Action>,
+    #[command(flatten)]
+    create: Create,
+}
+
+#[derive(Subcommand)]
+enum Action {
+    /// List the invitations, without their secrets
+    List(List),
+    /// Make an invitation invalid
+    Revoke(Revoke),
+}
+
+#[derive(Args)]
+struct Create {
+    /// Invite servers
+    #[arg(long)]
+    server: bool,
+    /// Give a machine without an agent, such as a laptop, a management token
+    #[arg(long, conflicts_with_all = ["server", "service", "load_balancer"])]
+    operator: bool,
+    /// Let the machines register this service; repeatable
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    service: Vec<String>,
+    /// Set up the HAProxy sink on the machines, with a token that reads all services
+    #[arg(long)]
+    load_balancer: bool,
+    /// How many machines may join, or `unlimited`
+    #[arg(long, value_name = "N", default_value = "1", value_parser = parse_uses)]
+    uses: Uses,
+    /// How long the invitation lasts, or `unlimited`
+    #[arg(long, value_name = "DURATION", default_value = "1h")]
+    ttl: String,
+    /// Where the machines reach the servers' port, in place of the servers' present addresses; repeatable
+    #[arg(long, value_name = "HOST[:PORT]")]
+    address: Vec<String>,
+    /// What the invitation is for, as the list and the history show it
+    #[arg(long, value_name = "TEXT")]
+    description: Option<String>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  $ rutter invite list")]
+struct List {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  $ rutter invite revoke 5f0c2a9e41d7b386")]
+struct Revoke {
+    /// ID of the invitation, or the invitation itself
+    id: String,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Uses {
+    AtMost(u32),
+    Unlimited,
+}
+
+fn parse_uses(text: &str) -> Result<Uses, &'static str> {
+    match text.parse() {
+        Ok(count @ 1..) => Ok(Uses::AtMost(count)),
+        _ if text == "unlimited" => Ok(Uses::Unlimited),
+        _ => Err("give a positive number, or `unlimited`"),
+    }
+}
+
+impl Invite {
+    /// Sends the request and prints its result.
+    pub async fn run(self) -> Outcome {
+        match self.action {
+            None => self.create.run().await,
+            Some(Action::List(list)) => list.run().await,
+            Some(Action::Revoke(revoke)) => revoke.run().await,
+        }
+    }
+}
+
+impl Create {
+    async fn run(self) -> Outcome {
+        let role = if self.server {
+            InvitationRole::Server
+        } else if self.operator {
+            InvitationRole::Operator
+        } else {
+            InvitationRole::Agent
+        };
+        let request = InvitationRequest {
+            role,
+            services: self.service,
+            load_balancer: self.load_balancer,
+            max_uses: if let Uses::AtMost(count) = self.uses { Some(count) } else { None },
+            unlimited_uses: self.uses == Uses::Unlimited,
+            ttl: Some(self.ttl),
+            addresses: self.address,
+            description: self.description.unwrap_or_default(),
+        };
+
+        let body = serde_json::json!(request).to_string();
+        let response = self.client.client()?.request(Method::POST, PATH, &Query::new(), body).await;
+        let created: Typed<CreatedInvitation> = response
+            .and_then(|it| it.typed())
+            .map_err(|error| failure("creating the invitation", error))?;
+
+        let CreatedInvitation { text, invitation } = &created.body;
+        self.format.print(&created.json, || text.clone())?;
+        output::eprint(&format!(
+            "Created invitation {} (grants: {}; uses: {}; expires: {}).\nOn the new machine, run: rutter join INVITATION",
+            invitation.id,
+            grants(invitation),
+            max_uses(invitation),
+            expiry(invitation)
+        ));
+        Ok(())
+    }
+}
+
+impl List {
+    async fn run(self) -> Outcome {
+        let listed =
+            self.client.client()?.get_typed::<Vec<api::Invitation>>(PATH, &Query::new()).await;
+        let listed = listed.map_err(|error| failure("listing the invitations", error))?;
+
+        self.format.print(&listed.json, || table(&listed.body))
+    }
+}
+
+impl Revoke {
+    async fn run(self) -> Outcome {
+        // Only the ID is sent, because the path of a request is logged.
+        let id = if Invitation::is_meant(std::slice::from_ref(&self.id)) {
+            let invitation = Invitation::parse(&self.id);
+            invitation.map_err(|error| format!("Nothing was revoked: {error}"))?.id.to_string()
+        } else {
+            self.id.trim().to_owned()
+        };
+
+        let path = path("/v1/rutter/invitations/", &id);
+        let revoked = self.client.client()?.request(Method::DELETE, &path, &Query::new(), "").await;
+        revoked
+            .map_err(|error| format!("Error revoking the invitation: {}", status::reason(error)))?;
+
+        output::print(&format!(
+            "Revoked invitation {id}. Machines that have already joined keep their access."
+        ));
+        Ok(())
+    }
+}
+
+fn failure(action: &str, error: ClientError) -> CommandFailure {
+    let cause = match error {
+        ClientError::ErrorStatus { code: 404, .. } => {
+            "this agent or its server runs a version without invitations; upgrade it".to_owned()
+        }
+        other => status::reason(other),
+    };
+
+    format!("Error {action}: {cause}").into()
+}
+
+fn table(invitations: &[api::Invitation]) -> String {
+    const COLUMNS: [&str; 7] =
+        ["ID", "Status", "Grants", "Uses", "Expires", "Last used by", "Description"];
+    if invitations.is_empty() {
+        return "There are no invitations".to_owned();
+    }
+
+    let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
+    for invitation in invitations {
+        rows.push(vec![
+            invitation.id.clone(),
+            invitation.status.to_string(),
+            grants(invitation),
+            format!("{}/{}", invitation.uses, max_uses(invitation)),
+            expiry(invitation),
+            output::escaped(&invitation.last_used_by).into_owned(),
+            output::escaped(&invitation.description).into_owned(),
+        ]);
+    }
+    output::columns(&rows)
+}
+
+fn grants(invitation: &api::Invitation) -> String {
+    let mut parts = vec![invitation.role.to_string()];
+
+    parts.extend(invitation.services.iter().map(|name| format!("service={name}")));
+    if invitation.load_balancer {
+        parts.push("load-balancer".to_owned());
+    }
+    parts.join(",")
+}
+
+fn max_uses(invitation: &api::Invitation) -> String {
+    invitation.max_uses.map_or_else(|| "unlimited".to_owned(), |count| count.to_string())
+}
+
+fn expiry(invitation: &api::Invitation) -> String {
+    match &invitation.expires {
+        Some(time) => local_time::time(time, &TimeZone::system()),
+        None => "never".to_owned(),
+    }
+}

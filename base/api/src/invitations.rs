@@ -1,0 +1,92 @@
+//! `/v1/rutter/invitations`: what lets new machines join a secured cluster.
+
+use crate::words::words;
+use serde::{Deserialize, Serialize};
+
+words! {
+    /// What a machine becomes by redeeming an invitation.
+    pub enum InvitationRole {
+        Agent = "agent",
+        Server = "server",
+        Operator = "operator",
+    }
+}
+
+words! {
+    /// Whether an invitation can be redeemed.
+    pub enum InvitationStatus {
+        Valid = "valid",
+        Revoked = "revoked",
+        UsedUp = "used-up",
+        Expired = "expired",
+    }
+}
+
+/// The terms of a new invitation.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
+pub struct InvitationRequest {
+    /// What the machines become. The default is `agent`.
+    pub role: InvitationRole,
+    /// The services that the machines may register.
+    pub services: Vec<String>,
+    /// Whether the machines get a token for a load balancer.
+    pub load_balancer: bool,
+    /// How many machines may redeem it. The default is 1.
+    pub max_uses: Option<u32>,
+    /// Whether any number of machines may redeem it.
+    pub unlimited_uses: bool,
+    /// Its lifetime, such as `30m`, or `unlimited`. The default is `1h`.
+    #[serde(rename = "TTL")]
+    pub ttl: Option<String>,
+    /// Where new machines reach the servers' port, as `host` or `host:port`. The default is the servers' addresses.
+    pub addresses: Vec<String>,
+    /// What it is for.
+    pub description: String,
+}
+
+/// An invitation without its secret.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Invitation {
+    /// Its public ID.
+    #[serde(rename = "ID")]
+    pub id: String,
+    /// Whether it can be redeemed.
+    pub status: InvitationStatus,
+    /// What the machines become.
+    pub role: InvitationRole,
+    /// The services that the machines may register.
+    pub services: Vec<String>,
+    /// Whether the machines get a token for a load balancer.
+    pub load_balancer: bool,
+    /// How many machines have redeemed it.
+    pub uses: u32,
+    /// How many machines may redeem it; `null` for any number.
+    pub max_uses: Option<u32>,
+    /// When it was created.
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub created: String,
+    /// When it expires; absent if it never does.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub expires: Option<String>,
+    /// The last machine that redeemed it; empty if none has.
+    pub last_used_by: String,
+    /// What it is for.
+    pub description: String,
+}
+
+/// An invitation that was just created.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "PascalCase")]
+pub struct CreatedInvitation {
+    /// The argument for `rutter join`. It contains the secret, and cannot be read again.
+    pub text: String,
+    /// Its terms.
+    #[serde(flatten)]
+    pub invitation: Invitation,
+}

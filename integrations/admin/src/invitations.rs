@@ -1,0 +1,210 @@
+//! `/v1/rutter/invitations`: creates, lists and revokes invitations. They are redeemed on the servers' port, not here.
+
+use super::secure::{must_manage, securing};
+use api::{CreatedInvitation, InvitationRequest, InvitationRole, InvitationStatus};
+use catalog::acl::{Change, InvitationChange};
+use catalog::{Command, View};
+use model::acl::{Grant, Invitation, InvitationState, InvitedRole, Kind, Object};
+use model::{Folded, Nanos, Tenant, Text, Timestamp};
+use rutter_core::Consistency;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use rutter_http::read::time_text;
+
+const TENANT: Tenant = Tenant::DEFAULT;
+
+/// The most stored invitations. At the limit, an invalid one makes room; if all are valid, a new one is refused.
+const MAX_INVITATIONS: usize = 4096;
+
+/// The most services of one invitation.
+const MAX_SERVICES: usize = 64;
+
+/// The most bytes of a description, and of a service's name.
+const MAX_TEXT_BYTES: usize = 256;
+
+const DEFAULT_TTL: &str = "1h";
+
+/// `GET`: all stored invitations, the oldest first.
+pub async fn list(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().acl_read(), "acl:read", "")?;
+    let view = call.here().reader.current(Consistency::Default).await?;
+    let now = log_time(&call, &view);
+
+    let mut all = Vec::from_iter(stored(&view));
+    all.sort_by_key(|invitation| invitation.created);
+    Ok(Answer::json(&Vec::from_iter(all.into_iter().map(|it| describe(it, now)))))
+}
+
+/// `POST`. Every invitation yields tokens and most yield the gossip key, so all roles need the same permissions.
+pub async fn create(mut call: Call) -> Result<Answer, Problem> {
+    must_manage(&call)?;
+    let body = call.body().await?;
+    let request: InvitationRequest = if body.is_empty() {
+        InvitationRequest::default()
+    } else {
+        serde_json::from_slice(&body).map_err(|error| Problem::Decode(error.to_string()))?
+    };
+
+    let view = call.here().reader.current(Consistency::Default).await?;
+    let now = log_time(&call, &view);
+    let terms = terms(&request, now)?;
+    let draft = securing(&call)?.draft_invitation(&view, terms, request.addresses).await;
+    let draft = draft.map_err(|error| Problem::Bad(error.to_string()))?;
+
+    if let Some(removal) = make_room(&view, now)? {
+        // If its condition fails, a concurrent request has removed the same invitation.
+        write(&call, removal).await?;
+    }
+
+    let invitation = describe(&draft.stored, now);
+    if !write(&call, Change::Create(Object::Invitation(draft.stored.into()), None)).await? {
+        return Err(Problem::invalid("another invitation has the same ID; try again"));
+    }
+    Ok(Answer::json(&CreatedInvitation { text: draft.text.0.to_string(), invitation }))
+}
+
+/// `DELETE :id`. The machines that have already joined keep their access.
+pub async fn revoke(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+    let id = call.required_name("ID")?;
+    let view = call.here().reader.current(Consistency::Default).await?;
+
+    // The error does not repeat the ID, in case the caller has sent a whole invitation in its place.
+    let row = view.acl(TENANT).get(Kind::Invitation.key(id));
+    let invitation = row.and_then(|row| row.invitation()).ok_or_else(|| {
+        Problem::Absent("no invitation has this ID; `rutter invite list` shows the IDs".to_owned())
+    })?;
+
+    write(&call, Change::Invitation(InvitationChange::Revoke(invitation.id))).await?;
+    Ok(Answer::json(&true))
+}
+
+/// The time by which the log judges an expiry. After a wrong clock, it can be ahead of the time of day.
+fn log_time(call: &Call, view: &View) -> Timestamp {
+    call.here().reader.now().max(view.time())
+}
+
+fn stored(view: &View) -> impl Iterator<Item = &Invitation> {
+    view.acl(TENANT).all(Kind::Invitation).filter_map(|row| row.invitation())
+}
+
+fn terms(request: &InvitationRequest, now: Timestamp) -> Result<Invitation, Problem> {
+    if request.description.len() > MAX_TEXT_BYTES {
+        return Err(Problem::Bad(format!("a description has at most {MAX_TEXT_BYTES} bytes")));
+    }
+
+    let max_uses = match request.max_uses {
+        Some(_) if request.unlimited_uses => {
+            return Err(Problem::bad("give either MaxUses or UnlimitedUses"));
+        }
+        Some(0) => return Err(Problem::bad("an invitation needs at least one use")),
+        None if request.unlimited_uses => None,
+        given => Some(given.unwrap_or(1)),
+    };
+
+    let expires = match request.ttl.as_deref().unwrap_or(DEFAULT_TTL) {
+        "unlimited" => None,
+        ttl => match gocompat::duration::parse(ttl) {
+            Ok(nanos) if nanos > 0 => Some(now.after(Nanos(nanos))),
+            _ => {
+                return Err(Problem::bad(
+                    "the TTL must be a positive duration such as 30m or 720h, or `unlimited`",
+                ));
+            }
+        },
+    };
+
+    Ok(Invitation {
+        description: request.description.as_str().into(),
+        grant: grant(request)?,
+        created: now,
+        expires,
+        max_uses,
+        ..Invitation::default()
+    })
+}
+
+fn grant(request: &InvitationRequest) -> Result<Grant, Problem> {
+    let role = match &request.role {
+        InvitationRole::Agent => InvitedRole::Agent,
+        InvitationRole::Server => InvitedRole::Server,
+        InvitationRole::Operator => InvitedRole::Operator,
+        InvitationRole::Other(word) if word.is_empty() => InvitedRole::Agent,
+        InvitationRole::Other(_) => {
+            return Err(Problem::bad("the role must be agent, server or operator"));
+        }
+    };
+    if role == InvitedRole::Operator && (request.load_balancer || !request.services.is_empty()) {
+        return Err(Problem::bad(
+            "an operator's machine runs no agent, and so no service or load balancer",
+        ));
+    }
+    if request.services.len() > MAX_SERVICES {
+        return Err(Problem::Bad(format!("an invitation has at most {MAX_SERVICES} services")));
+    }
+
+    let mut services =
+        request.services.iter().map(|it| service(it)).collect::<Result<Vec<_>, _>>()?;
+    services.sort();
+    services.dedup();
+    Ok(Grant { role, services, is_load_balancer: request.load_balancer })
+}
+
+fn service(name: &str) -> Result<Text, Problem> {
+    let is_plain = name.chars().all(|it| it.is_alphanumeric() || "-_.".contains(it));
+    if !is_plain || !name.starts_with(char::is_alphanumeric) || name.len() > MAX_TEXT_BYTES {
+        return Err(Problem::Bad(format!(
+            "{name:?} is no valid service name: use up to {MAX_TEXT_BYTES} letters, digits, `-`, `_` and `.`, and \
+             begin with a letter or a digit"
+        )));
+    }
+    if Folded::same(name, "consul") {
+        return Err(Problem::bad(
+            "the service `consul` lists the servers, so no invitation grants it",
+        ));
+    }
+
+    Ok(Folded::new(name).as_str().into())
+}
+
+/// At the limit, the removal of the invitation that has been invalid for longest.
+fn make_room(view: &View, now: Timestamp) -> Result<Option<Change>, Problem> {
+    if stored(view).count() < MAX_INVITATIONS {
+        return Ok(None);
+    }
+
+    let invalid = stored(view).filter(|it| it.state(now) != InvitationState::Valid);
+    match invalid.min_by_key(|it| it.invalid_since(now)) {
+        Some(oldest) => Ok(Some(Change::Remove(Kind::Invitation.key(oldest.id)))),
+        None => Err(Problem::Bad(format!(
+            "{MAX_INVITATIONS} invitations are valid, which is the limit; revoke some of them"
+        ))),
+    }
+}
+
+fn describe(invitation: &Invitation, now: Timestamp) -> api::Invitation {
+    api::Invitation {
+        id: invitation.id.to_string(),
+        status: match invitation.state(now) {
+            InvitationState::Valid => InvitationStatus::Valid,
+            InvitationState::Revoked => InvitationStatus::Revoked,
+            InvitationState::UsedUp => InvitationStatus::UsedUp,
+            InvitationState::Expired => InvitationStatus::Expired,
+        },
+        role: invitation.grant.role.as_str().into(),
+        services: invitation.grant.services.iter().map(Text::to_string).collect(),
+        load_balancer: invitation.grant.is_load_balancer,
+        uses: invitation.uses,
+        max_uses: invitation.max_uses,
+        created: time_text(invitation.created),
+        expires: invitation.expires.map(time_text),
+        last_used_by: invitation.last_used_by.to_string(),
+        description: invitation.description.to_string(),
+    }
+}
+
+/// Returns whether the condition of the change has held.
+async fn write(call: &Call, change: Change) -> Result<bool, Problem> {
+    call.write(call.here(), &call.authorizer(), vec![Command::Acl(change.into())], "").await
+}

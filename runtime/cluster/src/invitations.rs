@@ -1,0 +1,149 @@
+//! Invitations: how a machine that has no key, certificate or token joins a secured cluster.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | the text that a user pastes | `text` |
+//! | what the new machine does, and how it verifies the cluster | `redeem`, `trust`; `error` |
+//! | what a server does | `reception`; `throttle` for wrong secrets |
+//! | which machine gets which node name, and which tokens | `names`, `tokens` |
+//! | when invitations and the tokens of lost nodes are removed | `cleanup` |
+//!
+//! The messages are in `protocol/invitations`. The catalog counts the uses. Decision 0068.
+
+pub(crate) mod cleanup;
+mod error;
+pub(crate) mod names;
+mod reception;
+mod redeem;
+#[cfg(test)]
+mod tests;
+mod text;
+mod throttle;
+mod tokens;
+mod trust;
+
+use crate::protocol::invitations::{Application, Hello, Introduction, Verdict};
+use crate::tags::{ServerTags, server_address, servers};
+use catalog::View;
+use gossip::{Member, Status};
+use model::acl::{self, InvitationId, InvitedRole, Secret};
+use prost::Message;
+use rutter_core::{BoxFuture, DraftInvitation, SecuringError};
+use std::net::SocketAddr;
+
+pub use error::RedeemError;
+pub(crate) use reception::Reception;
+pub use redeem::{Applicant, Welcome, redeem};
+pub use text::{Invitation, InvitationError};
+
+/// What only a server's process knows of the things that a new machine needs.
+pub struct Provisions {
+    /// The server's datacenter.
+    pub datacenter: String,
+    /// Its DNS domain.
+    pub domain: String,
+    /// The port on which it serves HTTPS at its advertised address, if any.
+    pub https_port: Option<u16>,
+    /// For a node: the files of its data directory by their paths, except for its certificate.
+    pub files: Vec<(String, String)>,
+    /// For a server: the secret of scheduled backups.
+    pub backup_secret: Option<Secret>,
+}
+
+/// The process of a server.
+pub trait Host: Send + Sync {
+    /// What a machine with this role gets. Fails if this server cannot admit such a machine.
+    fn provisions(&self, role: InvitedRole) -> BoxFuture<'_, Result<Provisions, SecuringError>>;
+}
+
+/// Gives an invitation its ID, its secret and the active root. Without `addresses`, it names the servers among the
+/// members, beginning with the server `own`.
+pub fn draft(
+    view: &View,
+    members: &[Member],
+    own: &str,
+    terms: acl::Invitation,
+    addresses: &[String],
+) -> Result<DraftInvitation, SecuringError> {
+    let root = view.authority().ok().flatten().and_then(|authority| authority.active());
+    let root = root.and_then(|it| pki::Certificate::from_pem(it.certificate.as_bytes()).ok());
+    let present = present_servers(members, own);
+    let (Some(root), Some(first)) = (root, present.first()) else {
+        return Err(SecuringError("the cluster is still starting; try again".to_owned()));
+    };
+
+    let servers = if addresses.is_empty() {
+        present.iter().map(|server| server.address.clone()).collect()
+    } else {
+        text::with_ports(addresses, first.port).map_err(SecuringError)?
+    };
+
+    let no_randomness = |error| SecuringError(format!("cannot create a secret: {error}"));
+    let invitation = Invitation {
+        id: InvitationId(pki::random_serial().map_err(no_randomness)? as u64),
+        role: terms.grant.role,
+        is_load_balancer: terms.grant.is_load_balancer,
+        servers,
+        root_hash: root.key_hash(),
+        secret: pki::random_serial().map_err(no_randomness)?,
+    };
+    let stored = acl::Invitation {
+        id: invitation.id,
+        digest: catalog::acl::digest(&invitation.secret_text()),
+        lineage: vec![root.pem().into()],
+        ..terms
+    };
+
+    Ok(DraftInvitation { stored, text: Secret(invitation.encode().into()) })
+}
+
+/// How a server is reached.
+struct PresentServer {
+    gossip: SocketAddr,
+    /// The servers' port, as `ip:port`.
+    address: String,
+    port: u16,
+}
+
+/// The servers that have not left: first `own`, then the other living servers, then the failed ones.
+fn present_servers(members: &[Member], own: &str) -> Vec<PresentServer> {
+    let mut present: Vec<(&Member, ServerTags)> = servers(members)
+        .filter(|(member, tags)| member.status != Status::Left && !tags.is_removed)
+        .collect();
+    present.sort_by_key(|(member, _)| (member.name != own, member.status != Status::Alive));
+    present.truncate(text::MAX_SERVERS);
+
+    present
+        .iter()
+        .map(|(member, tags)| PresentServer {
+            gossip: member.address,
+            address: server_address(member, tags),
+            port: tags.port,
+        })
+        .collect()
+}
+
+/// For the fuzzer: reads bytes as an invitation and as each message. An accepted invitation must survive encoding.
+#[doc(hidden)]
+pub fn fuzz(bytes: &[u8]) {
+    Invitation::is_meant(&[String::from_utf8_lossy(bytes).into_owned()]);
+
+    // The fuzzer would hardly find a valid checksum, so the bytes also get one.
+    for parsed in
+        [Invitation::read(bytes), Invitation::parse(&text::wrap(bytes))].into_iter().flatten()
+    {
+        assert_eq!(Invitation::parse(&parsed.encode()), Ok(parsed));
+    }
+
+    let _ = Hello::decode(bytes);
+    let _ = Verdict::decode(bytes);
+    if let Ok(application) = Application::decode(bytes) {
+        let _ = names::check_syntax(&application.name);
+        let _ = pki::PublicKey::from_der(&application.public_key);
+    }
+    if let Ok(introduction) = Introduction::decode(bytes) {
+        let chain = trust::certificates(&introduction.roots);
+        let pin = chain.first().map(pki::Certificate::key_hash).unwrap_or_default();
+        let _ = trust::verify(&pin, &chain, &introduction, 0);
+    }
+}

@@ -1,0 +1,125 @@
+//! Decides whether an invited machine gets the node name that it asks for. This module does no I/O.
+//!
+//! | the name, in any case | goes to |
+//! |---|---|
+//! | is shut out | nobody |
+//! | belongs to a server, even a failed one | no client agent |
+//! | belongs to a living node, or to a machine that is about to start | only the machine with that node's secret |
+//! | belongs to a node that has failed or left | any invited machine, which replaces that node |
+
+use crate::leader::members::{is_member, is_server};
+use crate::tags::ServerTags;
+use catalog::why::LIVENESS;
+use catalog::{NodeKey, View};
+use gossip::{Member, Status};
+use model::acl::{Admission, InvitedRole};
+use model::{Folded, Nanos, Tenant};
+use std::net::SocketAddr;
+use uuid::Uuid;
+
+/// How long a name stays reserved for a machine that has redeemed an invitation, but has not started yet.
+const RESERVED_MINUTES: i64 = 5;
+
+/// Why a machine does not get a name.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(super) enum Obstacle {
+    #[error(
+        "a name has 1 to {} bytes, without spaces, quotes, `\\`, `/`, `$` or `*`; choose another with -node",
+        gossip::NAME_MAX
+    )]
+    Invalid,
+    #[error("an operator has shut it out; `rutter operator shut-out -undo` admits it again")]
+    ShutOut,
+    #[error(
+        "it is in use by a server, and this invitation is for client agents; choose another with -node"
+    )]
+    OfServer,
+    #[error("it is in use by a living node at {}; stop that node, or choose another name with -node", .0.ip())]
+    Living(SocketAddr),
+    #[error("it is in use by a node that the cluster has not yet declared failed")]
+    NotYetFailed,
+    #[error(
+        "it is in use by another machine that has just joined. Choose another name with -node; if that machine never \
+         starts, the name is free after {RESERVED_MINUTES} minutes"
+    )]
+    Reserved,
+}
+
+/// The name becomes a part of a policy's rules, of keys and of log lines, so it must need no escaping.
+pub(super) fn check_syntax(name: &str) -> Result<(), Obstacle> {
+    let has_special =
+        name.contains(|it: char| it.is_control() || it.is_whitespace() || "\"'\\/$*".contains(it));
+
+    if has_special || name.is_empty() || name.len() > gossip::NAME_MAX {
+        return Err(Obstacle::Invalid);
+    }
+    Ok(())
+}
+
+/// The ID of the member with exactly this name, or else of the node in the catalog.
+pub(super) fn holder(view: &View, members: &[Member], name: &str) -> Option<Uuid> {
+    match members.iter().find(|member| member.name == name) {
+        Some(member) => Some(Uuid::from_u128(member.id)),
+        None => view.node_row(&NodeKey::new(Tenant::DEFAULT, &name.into())).ok()??.id,
+    }
+}
+
+/// Checks that a machine may have the name in its new admission.
+pub(super) fn check(view: &View, members: &[Member], new: &Admission) -> Result<(), Obstacle> {
+    let name = new.name.as_str();
+    let objects = view.acl(Tenant::DEFAULT);
+    if objects.exclusion(name).is_some_and(|it| it.lifted.is_none()) {
+        return Err(Obstacle::ShutOut);
+    }
+
+    let namesakes = Vec::from_iter(
+        members.iter().filter(|it| it.status != Status::Left && Folded::same(&it.name, name)),
+    );
+    let former = objects.admission(name);
+    let is_of_server = is_server(&name.into(), view) != Ok(false)
+        || namesakes.iter().any(|it| ServerTags::of(it).is_some());
+    if is_of_server && new.grant.role != InvitedRole::Server {
+        return Err(Obstacle::OfServer);
+    }
+
+    // The enrolment is the newer of the two if a machine has taken the name over without an invitation.
+    let owner = objects.enrolment(name).map(|it| it.digest).or(former.map(|it| it.digest));
+    if owner == Some(new.digest) {
+        return Ok(());
+    }
+
+    if let Some(living) = namesakes.iter().find(|member| member.status != Status::Failed) {
+        return Err(Obstacle::Living(living.address));
+    }
+
+    // This server's gossip may be cut off from the node, or may just have started, so the leader must agree. But a
+    // cluster that was rebuilt from a backup still lists its lost servers as alive.
+    let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &name.into())).ok().flatten();
+    let is_restored_server =
+        is_of_server && row.is_some_and(|row| row.modified <= view.tables().restored);
+    if is_alive_in_catalog(view, name) && !is_restored_server {
+        return Err(Obstacle::NotYetFailed);
+    }
+
+    if let Some(former) = former {
+        let is_recent = new.created < former.created.after(Nanos::seconds(60 * RESERVED_MINUTES));
+        let last_holder = holder(view, members, &former.name);
+        let has_started = last_holder.is_some_and(|id| Some(id) != former.predecessor);
+        // Leaving and `force-leave` remove the enrolment of an agent.
+        let is_released =
+            former.grant.role == InvitedRole::Agent && objects.enrolment(name).is_none();
+
+        if is_recent && !has_started && !is_released {
+            return Err(Obstacle::Reserved);
+        }
+    }
+    Ok(())
+}
+
+/// Whether the leader has registered this node as a member, and has not recorded its failure.
+pub(crate) fn is_alive_in_catalog(view: &View, name: &str) -> bool {
+    let key = NodeKey::new(Tenant::DEFAULT, &name.into()).check(&LIVENESS.into());
+    let check = view.check(&key).ok().flatten();
+
+    is_member(view, &name.into()) && check.is_some_and(|it| it.status != model::Status::Critical)
+}

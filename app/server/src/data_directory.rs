@@ -1,8 +1,11 @@
-//! Makes the data directory private, also one that an earlier version wrote or that was copied with other modes.
+//! Knows rutter's own entries in the data directory: makes them private, also if an earlier version wrote them or they
+//! were copied with other modes, and moves them aside when the machine joins another cluster.
 //!
 //! `data_dir` may be `/tmp`, or contain a socket or a rendered file that other users need. So only rutter's own entries
 //! are changed, and the directory itself only if nothing else in it is open to others.
 
+use crate::tls::issued;
+use anyhow::Context;
 use os::files::{self, OF_OTHERS};
 use rutter_core::{FindingKind, Reporter};
 use std::os::unix::fs::MetadataExt;
@@ -13,7 +16,8 @@ use tracing::warn;
 
 /// The files and directories that rutter creates in the data directory.
 const OWN: &str = "acl-tokens.json adopting agent ca clone cluster held held-changes identity incomplete joinable left lock \
-                   log members node-id node-secret raft removed reserve secure.json serf snapshots synced wan-members";
+                   log members node-id node-secret raft recovery.secret removed reserve secure.json serf snapshots \
+                   synced wan-members";
 
 /// The bit of a directory that several users share.
 const STICKY: u32 = 0o1000;
@@ -44,6 +48,41 @@ pub fn retry_if_exposed(data: &Path) {
         IS_EXPOSED.store(false, Ordering::Relaxed);
         EXPOSURE.clear();
     }
+}
+
+fn own_entries(data: &Path) -> impl Iterator<Item = &'static str> {
+    OWN.split(' ').chain([issued::FILE]).filter(|name| data.join(name).exists())
+}
+
+/// Whether a node has left anything in this directory.
+pub fn has_data(data: &Path) -> bool {
+    own_entries(data).next().is_some()
+}
+
+/// Moves a stopped node's data into another directory of the same file system. Can be repeated after an interruption.
+pub fn move_data(data: &Path, destination: &Path) -> io::Result<()> {
+    files::create_directory(destination)?;
+
+    for name in own_entries(data) {
+        let from = data.join(name);
+        let to = destination.join(name);
+
+        files::create_directory(to.parent().unwrap_or(destination))?;
+        fs::rename(&from, &to)?;
+        files::sync_name(&to)?;
+        files::sync_name(&from)?;
+    }
+    Ok(())
+}
+
+/// The roots of the cluster's certificate authority that a secured node has stored, as PEM.
+pub fn roots(data: &Path) -> anyhow::Result<String> {
+    let file = data.join(issued::FILE);
+    let bytes = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
+
+    // The parser's error may quote the key.
+    let own = serde_json::from_slice::<issued::Own>(&bytes).ok();
+    Ok(own.with_context(|| format!("{} is damaged", file.display()))?.roots)
 }
 
 fn restrict_own_files(data: &Path) -> io::Result<()> {

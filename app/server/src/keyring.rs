@@ -86,7 +86,8 @@ pub fn text(keyring: &Keyring) -> String {
     keyring.keys.iter().map(text).collect::<serde_json::Value>().to_string()
 }
 
-fn write(file: &Path, keyring: &Keyring) -> io::Result<()> {
+/// Stores the keys and their version.
+pub fn write(file: &Path, keyring: &Keyring) -> io::Result<()> {
     replace(file, text(keyring))?;
     match keyring.version {
         0 => Ok(()),

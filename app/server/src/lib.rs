@@ -3,6 +3,7 @@
 //! | to find | look in |
 //! |---|---|
 //! | the order in which parts start and end | `wiring` |
+//! | how `rutter init` creates a cluster | `wiring/founding` |
 //! | what the integrations serve | `extensions` |
 //! | which ports are bound | `sockets` |
 //! | leave, reload, SIGHUP | `process` |
@@ -15,7 +16,7 @@
 mod access;
 mod adoption;
 pub mod banner;
-mod data_directory;
+pub mod data_directory;
 mod extensions;
 mod identity;
 pub mod joining;
@@ -35,3 +36,5 @@ mod sockets;
 mod tls;
 mod watches;
 pub mod wiring;
+
+pub use sockets::reachable;

@@ -8,6 +8,7 @@
 mod config_entries;
 mod datacenters;
 mod ending;
+pub mod founding;
 mod initial_tokens;
 mod protection;
 mod restart;

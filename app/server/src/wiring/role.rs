@@ -63,7 +63,7 @@ pub fn largest_entry(config: &Config) -> usize {
     usual.max(config.kv_max_value_size.max(config.txn_max_req_len) + ENTRY_OVERHEAD)
 }
 
-fn log_limits(config: &Config, own: &Own) -> consensus::Limits {
+pub(super) fn log_limits(config: &Config, own: &Own) -> consensus::Limits {
     consensus::Limits {
         disk_reserve_bytes: own.disk_reserve_bytes,
         max_entry_bytes: largest_entry(config),
@@ -202,7 +202,7 @@ async fn start_server(
 }
 
 /// What a server needs for ACLs, and as the certificate authority.
-fn setups(
+pub(super) fn setups(
     config: &Config,
     switches: crate::secure::Switches,
 ) -> (cluster::AclSetup, cluster::AuthoritySetup) {

@@ -1,0 +1,205 @@
+//! Creates a secured cluster in a data directory, for `rutter init`.
+//!
+//! The log and the catalog run without any socket, so nobody can reach the cluster before it is secured. The directory
+//! ends up as `operator secure` would have left it. Every step can be repeated after an interruption.
+//!
+//! Decision 0069.
+
+use super::role;
+use crate::extensions::Extensions;
+use crate::secure::Switches;
+use crate::sockets::Sockets;
+use crate::tls::issued;
+use crate::{identity, keyring};
+use anyhow::{Context, bail};
+use bytes::Bytes;
+use catalog::acl::Change;
+use catalog::{Command, Outcome, View};
+use cluster::{Cluster, ServerRow};
+use config::steps::{Step, Steps};
+use config::{CONSUL_VERSION, Config, Loaded};
+use model::acl::{AgentRules, GLOBAL_MANAGEMENT, Links, Object, Secret, Templated, Token};
+use model::{Author, Origin, Owner, Tenant, Timestamp};
+use rutter_core::{Consistency, Credential, Proposal, RestoreRequest};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+use uuid::Uuid;
+
+/// How long the server may take to elect itself and to write its own rows, after it has loaded its data.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What the new cluster begins with.
+pub struct Founding {
+    /// The secret of the operator's token.
+    pub management_token: Secret,
+    /// The secret of the token with which nodes answer DNS queries.
+    pub dns_token: Secret,
+    /// The gossip key, unless the node or the backup already has keys.
+    pub gossip_key: gossip::Key,
+    /// The backup of the lost cluster that the new cluster replaces.
+    pub backup: Option<Backup>,
+}
+
+/// A verified backup.
+pub struct Backup {
+    /// The contents of its file.
+    pub archive: Bytes,
+    /// The secret that decrypts its keys.
+    pub secret: Secret,
+    /// The settings that the secret has decrypted.
+    pub recovery: cluster::Recovery,
+}
+
+/// Fails if an agent with this configuration could not bind its ports now. No connection is accepted.
+pub fn check_ports(loaded: &Loaded) -> anyhow::Result<()> {
+    let mut handover = net::Handover::default();
+    let _sockets = Sockets::bind(&loaded.config, &mut handover)?;
+
+    Extensions::new(loaded.own.setup(&loaded.config))
+        .bind(&loaded.config.tls.dialects, &mut handover)?;
+    Ok(())
+}
+
+/// Secures the catalog in the configuration's data directory, and creates that catalog if there is none.
+pub fn found(loaded: &Loaded, founding: &Founding) -> anyhow::Result<()> {
+    let mut config = loaded.config.clone();
+    let data = config.data.clone().context("the configuration has no data_dir")?;
+    config.node_id = identity::node_id(&config)?;
+    config.node.id = Some(config.node_id);
+
+    let runtime =
+        tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    runtime.block_on(async {
+        let cluster = cluster::start(options(&config, &loaded.own)).await?;
+
+        let secured = tokio::select! {
+            secured = secure(&cluster, &config, &data, founding) => secured,
+            error = cluster.fatal() => Err(error.into()),
+        };
+
+        cluster.shutdown().await;
+        secured
+    })
+}
+
+fn options(config: &Config, own: &config::Own) -> cluster::Options {
+    let switches = Switches { authority: Arc::new(AtomicBool::new(true)), ..Switches::default() };
+    let (acl_setup, authority) = role::setups(config, switches);
+
+    cluster::Options {
+        data: config.data.clone(),
+        server: ServerRow {
+            node: config.node.clone(),
+            port: config.ports.server,
+            version: CONSUL_VERSION.into(),
+        },
+        acl: config.access.acl,
+        acl_setup,
+        authority,
+        damping: own.flap_damping,
+        format: own.format,
+        limits: role::log_limits(config, own),
+        projections: Vec::new(),
+        network: None,
+    }
+}
+
+async fn secure(
+    cluster: &Cluster,
+    config: &Config,
+    data: &Path,
+    founding: &Founding,
+) -> anyhow::Result<()> {
+    let ready = tokio::time::timeout(LEADER_TIMEOUT, cluster.ready()).await;
+    ready.ok().with_context(|| {
+        format!("the log in {} accepts no writes; check the free space on its disk", data.display())
+    })?;
+
+    let keyring_file = data.join(config::KEYRING_FILE);
+    if let Some(backup) = &founding.backup {
+        restore(cluster, backup).await?;
+        keyring::write(&keyring_file, &backup.recovery.keyring)?;
+    } else if !keyring_file.exists() {
+        let key = config.members.key.as_ref().unwrap_or(&founding.gossip_key);
+        keyring::write(&keyring_file, &gossip::Keyring { keys: vec![key.clone()], version: 0 })?;
+    }
+
+    write_access_rules(cluster, founding).await?;
+
+    let names = config.tls.auto.dns_names.clone();
+    let certificate = cluster.certificates().node(names, vec![config.advertise]).await?;
+    os::files::replace(&data.join(issued::FILE), issued::Own::from(&certificate).text())?;
+
+    // The data of a version without clusters admits no other node until an operator asks for that, as `init` does.
+    os::files::replace(&data.join("joinable"), "")?;
+
+    Ok(Steps { done: Step::all().collect() }.store(data)?)
+}
+
+fn author() -> Author {
+    Author { actor: "rutter init".into(), origin: Origin::Http, ..Author::default() }
+}
+
+async fn restore(cluster: &Cluster, backup: &Backup) -> anyhow::Result<()> {
+    let (sender, chunks) = tokio::sync::mpsc::channel(1);
+    sender.send(backup.archive.clone()).await?;
+    drop(sender);
+
+    let request = RestoreRequest {
+        chunks,
+        author: author(),
+        credential: Credential::OWN,
+        force: false,
+        secret: Some(backup.secret.clone()),
+        // ACLs keep denying by default, whatever the backup says.
+        check: Box::new(|_| Ok(true)),
+    };
+    cluster.backups().restore(request).await.context("the backup was not restored")?;
+    Ok(())
+}
+
+async fn write_access_rules(cluster: &Cluster, founding: &Founding) -> anyhow::Result<()> {
+    let access = cluster.access();
+    let view = access.reader.current(Consistency::Default).await?;
+
+    let changes = access_rules(&view, founding, access.reader.now());
+    let commands = changes.into_iter().map(|change| Command::Acl(Box::new(change))).collect();
+    let proposal = Proposal::reconcile(author(), Owner::leader(), commands);
+
+    if let Outcome::Refused(refusal) = access.writer.propose(proposal).await?.outcome {
+        bail!("the first tokens were not created: {refusal}");
+    }
+    Ok(())
+}
+
+/// The rule that agents need tokens, and the tokens that the catalog lacks.
+fn access_rules(view: &View, founding: &Founding, now: Timestamp) -> Vec<Change> {
+    let known = view.acl(Tenant::DEFAULT);
+    let rules = AgentRules { are_trusted: false, need_tokens: true };
+    let mut changes = vec![known.put(Object::AgentRules(rules))];
+
+    if known.presented(&catalog::Token::new(&founding.management_token.0)).is_none() {
+        let links = Links { policies: vec![GLOBAL_MANAGEMENT], ..Links::default() };
+        changes.push(Change::Bootstrap {
+            token: token("Operator, from rutter init", links, now),
+            secret: founding.management_token.clone(),
+            reset: known.bootstrapped(),
+        });
+    }
+
+    if known.presented(&catalog::Token::new(&founding.dns_token.0)).is_none() {
+        let dns = Templated { template: "builtin/dns".into(), ..Templated::default() };
+        let links = Links { templated: vec![dns], ..Links::default() };
+        let token = token("DNS, from rutter init", links, now);
+        changes.push(Change::Create(Object::Token(token), Some(founding.dns_token.clone())));
+    }
+
+    changes
+}
+
+fn token(description: &str, links: Links, created: Timestamp) -> Token {
+    let description = description.into();
+    Token { accessor: Uuid::new_v4(), description, links, created, ..Token::default() }
+}

@@ -9,7 +9,7 @@ use server::wiring;
 use std::path::PathBuf;
 
 /// Flags of `rutter agent`; each overrides the configuration key of the same meaning.
-#[derive(Args, Default)]
+#[derive(Args, Clone, Default)]
 #[command(
     after_help = "Examples:\n  $ rutter agent -dev\n  $ rutter agent -server -bootstrap-expect=1 -data-dir=/var/lib/rutter -config-file=/etc/rutter/agent.hcl\n  $ rutter agent -server -data-dir=/var/lib/rutter -retry-join=10.0.0.1\n  $ rutter agent -data-dir=/var/lib/rutter -retry-join=10.0.0.1\n\n\
                   With the block cloud_map, the AWS CLI and SDKs find the agent after:\n  \
@@ -133,6 +133,9 @@ pub struct AgentFlags {
     /// Port for connections from other servers; 0 for any free port
     #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
     server_port: Option<i64>,
+    /// The directory of the `init` or `join` that has become this agent, and that reports when it is ready
+    #[arg(long, hide = true, value_name = "DIR")]
+    setup_dir: Option<PathBuf>,
     /// Whether the entry point of the container image has started it.
     #[arg(skip)]
     pub(super) is_in_image: bool,
@@ -141,6 +144,7 @@ pub struct AgentFlags {
 /// Runs an agent until it is stopped.
 pub fn run(flags: AgentFlags, invoked_as: &str, commit: &str) -> anyhow::Result<()> {
     let is_in_image = flags.is_in_image;
+    let setup_dir = flags.setup_dir.clone();
     let mut inputs = flags.into_inputs();
     if is_in_image {
         entrypoint::prepare(&mut inputs)?;
@@ -154,6 +158,10 @@ pub fn run(flags: AgentFlags, invoked_as: &str, commit: &str) -> anyhow::Result<
     if is_in_image {
         loaded.warnings.extend(entrypoint::without_volume(&loaded.config));
     }
+    if let Some(directory) = setup_dir {
+        crate::setup::finish_in_background(directory, loaded.config.clone());
+    }
+
     wiring::run(wiring::Plan {
         loaded,
         inputs,
@@ -187,7 +195,7 @@ impl AgentFlags {
     }
 
     /// The inputs from which the configuration is loaded.
-    fn into_inputs(self) -> Inputs {
+    pub(super) fn into_inputs(self) -> Inputs {
         Inputs {
             paths: self.config_file.clone(),
             format: self.config_format,

@@ -97,7 +97,6 @@ impl Dns {
 }
 
 /// Does what `rutter dns install` does without flags. `client` leads to the agent of this machine.
-#[allow(dead_code)]
 pub async fn install(client: &Client) -> Outcome {
     Options::default().run(client).await
 }

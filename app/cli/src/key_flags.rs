@@ -90,7 +90,7 @@ const HELP: &[(&str, &str, &str)] = &[
 ];
 
 /// The flags that were given, as the members of a configuration file.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct KeyFlags(Vec<Member>);
 
 impl KeyFlags {

@@ -48,6 +48,7 @@ mod reload;
 mod rtt;
 mod service_token;
 mod services;
+mod setup;
 mod sinks;
 mod snapshot;
 mod sources;
@@ -127,12 +128,14 @@ enum Command {
     Import(import::Import),
     /// Print statistics of the agent
     Info(info::Info),
+    /// Create a secured cluster, with this machine as its first server
+    Init(Box<setup::Init>),
     /// Read and change which services may connect to which
     Intention(intention::Intention),
-    /// Make the agent join a cluster
-    Join(join::Join),
     /// Invite a machine to a secured cluster
     Invite(invite::Invite),
+    /// Add this machine to a cluster with an invitation, or make its agent join an address
+    Join(Box<join::Join>),
     /// Generate a key for gossip encryption
     Keygen(keygen::Keygen),
     Credentials(credentials::SavedCredentials),
@@ -212,8 +215,9 @@ impl Command {
             Command::History(command) => client::run(command.run()),
             Command::Import(command) => client::run(command.run()),
             Command::Info(command) => client::run(command.run()),
+            Command::Init(command) => command.run().map_err(Into::into),
             Command::Intention(command) => client::run(command.run()),
-            Command::Join(command) => client::run(command.run()),
+            Command::Join(command) => command.run(),
             Command::Keygen(command) => command.run(),
             Command::Credentials(command) => command.run(),
             Command::Keyring(command) => client::run(command.run()),

@@ -31,6 +31,7 @@ mod registration;
 pub mod relay;
 pub mod rng;
 pub mod server;
+pub mod setup;
 pub mod shim;
 pub mod stories;
 pub mod sync_delay;

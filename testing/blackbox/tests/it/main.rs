@@ -81,6 +81,7 @@ mod haproxy;
 mod healing;
 mod history;
 mod import_consul;
+mod init_and_join;
 mod join_by_srv;
 mod kubernetes;
 mod kv_and_sessions;

@@ -1,0 +1,30 @@
+//! `rutter init` and `rutter join INVITATION`, which turn a machine into a node of a secured cluster.
+//!
+//! Both check everything that can fail locally before they change anything. They then record what they are doing, so
+//! that a repeated command continues an interrupted one, and only starts a node that is already set up.
+//!
+//! | to find | look in |
+//! |---|---|
+//! | what each command decides | `init`, `join` |
+//! | the steps that both share, and their order | `installation` |
+//! | the directories; the system service | `place`; `systemd` |
+//! | the configuration that is written; the agent's flags in it | `configuration`; `flags` |
+//! | what a repeated command remembers | `state` |
+//! | starting the agent, and the advice that follows | `launch` |
+//!
+//! Decision 0069.
+
+mod configuration;
+mod flags;
+mod init;
+mod installation;
+mod join;
+mod launch;
+mod place;
+mod state;
+mod systemd;
+
+pub use flags::SetupFlags;
+pub use init::Init;
+pub use join::join;
+pub use launch::finish_in_background;

@@ -1,0 +1,310 @@
+//! `rutter join INVITATION`: makes this machine a node of a secured cluster, or gives an operator access to it.
+
+use super::configuration::{self, LOAD_BALANCER, Machine, Membership};
+use super::flags::SetupFlags;
+use super::installation::{Installation, MACHINE_SECRET};
+use super::place::Place;
+use super::state::{Origin, State};
+use super::systemd;
+use crate::output;
+use anyhow::{Context, bail, ensure};
+use client::credentials::{self, Credentials};
+use config::Config;
+use model::acl::Secret;
+use server::data_directory;
+use server::joining::{self, Applicant, Invitation, InvitedRole, Welcome};
+use server::wiring::founding::check_ports;
+use std::fs;
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::path::Path;
+
+/// Sets up the node unless that is done, and starts it. A node that is set up needs no invitation.
+pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow::Result<()> {
+    let invitation = match invitation {
+        Ok(invitation) if invitation.role == InvitedRole::Operator => {
+            return join_as_operator(&invitation, &flags);
+        }
+        Err(error) if flags.dir.is_none() || error.is::<joining::InvitationError>() => {
+            return Err(error);
+        }
+        // The file with the invitation may have been deleted since the node joined.
+        other => other,
+    };
+
+    let place = Place::choose(flags.dir.as_deref(), "join INVITATION")?;
+    let mut installation = Installation::open(place, flags)?;
+
+    let state = match (installation.member(), invitation) {
+        (None, invitation) => enrol(&mut installation, &invitation?)?,
+        (Some(state), Ok(invitation)) if state.origin != origin(&invitation) => {
+            join_again(&mut installation, state, &invitation)?
+        }
+        (Some(state), _) => {
+            output::print("This node is already set up, and keeps its data.");
+            state
+        }
+    };
+    installation.start(state)
+}
+
+fn origin(invitation: &Invitation) -> Origin {
+    Origin::Join(invitation.id.to_string())
+}
+
+/// Sets up a machine that is no member yet, or has lost its data.
+fn enrol(installation: &mut Installation, invitation: &Invitation) -> anyhow::Result<State> {
+    let Checked { machine, config } =
+        check_machine(installation, invitation).context("the invitation was not used")?;
+
+    let welcome = redeem_for_node(installation, invitation, &config)?;
+    let mut state = configure(installation, invitation, &machine, &welcome)?;
+
+    let written = installation.begin(&mut state).and_then(|()| write_data(installation, &welcome));
+    written.context("the node is not complete yet; repeat the command with the same invitation")?;
+    Ok(state)
+}
+
+/// A machine on which an agent could start.
+struct Checked {
+    machine: Machine,
+    config: Config,
+}
+
+/// Finds the local causes of failure, before they can cost a use of the invitation.
+fn check_machine(
+    installation: &mut Installation,
+    invitation: &Invitation,
+) -> anyhow::Result<Checked> {
+    let is_server = invitation.role == InvitedRole::Server;
+    let machine = installation.describe(is_server, &server_addresses(invitation))?;
+    if invitation.is_load_balancer {
+        add_load_balancer(installation, "");
+    }
+
+    let loaded = installation.configure(&machine, &installation.configured_cluster())?;
+    if installation.member().is_none() {
+        installation.claim_data()?;
+        check_ports(&loaded)?;
+    }
+    Ok(Checked { machine, config: loaded.config })
+}
+
+/// Handles a new invitation on a member. A client agent gets new tokens and the servers' current addresses from it.
+fn join_again(
+    installation: &mut Installation,
+    state: State,
+    invitation: &Invitation,
+) -> anyhow::Result<State> {
+    let afresh = format!(
+        "run `rutter leave`, move {} away, and repeat the command",
+        installation.data.display()
+    );
+    ensure!(
+        invitation.is_for(&data_directory::roots(&installation.data)?),
+        "the invitation is for another cluster than the one in which this machine is {}; nothing changed. To move \
+         the machine, {afresh}",
+        state.node
+    );
+    ensure!(
+        state.is_server == (invitation.role == InvitedRole::Server),
+        "this machine is already a member, with another role than the invitation's; nothing changed. To change its \
+         role, {afresh}"
+    );
+
+    if state.is_server {
+        output::print(&format!(
+            "This server is already set up, so the invitation was not used. To join as a new server, {afresh}."
+        ));
+        return Ok(state);
+    }
+    if installation.place != Place::Service {
+        installation.check_stopped()?;
+    }
+
+    let files_of_flags = installation.files.clone();
+    let Checked { machine, config } = check_machine(installation, invitation)?;
+    ensure!(machine.node == state.node, "this node is {}; to rename it, {afresh}", state.node);
+
+    let welcome = match redeem_for_node(installation, invitation, &config) {
+        Ok(welcome) => welcome,
+        // A boot script with the newest invitation must start the node while the servers are down.
+        Err(error) => {
+            output::eprint(&format!("Warning: the node keeps its earlier tokens: {error:#}"));
+            installation.files = files_of_flags;
+            return Ok(state);
+        }
+    };
+
+    let renewed = configure(installation, invitation, &machine, &welcome)?;
+    write_data(installation, &welcome)?;
+    Ok(renewed)
+}
+
+/// The servers whose names resolve. Redeeming the invitation reports the others.
+fn server_addresses(invitation: &Invitation) -> Vec<SocketAddr> {
+    invitation.servers.iter().filter_map(|server| server.to_socket_addrs().ok()).flatten().collect()
+}
+
+fn redeem_for_node(
+    installation: &Installation,
+    invitation: &Invitation,
+    config: &Config,
+) -> anyhow::Result<Welcome> {
+    let auto = &config.tls.auto;
+    let addresses = auto.addresses.iter().copied().chain([config.advertise]).collect();
+
+    redeem(invitation, &installation.secret_directory(), |secret| Applicant {
+        node: config.node.name.to_string(),
+        secret,
+        datacenter: installation.written.datacenter.as_deref().map(str::to_lowercase),
+        dns_names: auto.dns_names.clone(),
+        addresses,
+    })
+}
+
+/// Redeems the invitation. The machine's secret is stored in `records` first, so that a repetition takes no further use.
+fn redeem(
+    invitation: &Invitation,
+    records: &Path,
+    applicant: impl FnOnce(Secret) -> Applicant,
+) -> anyhow::Result<Welcome> {
+    let is_first_attempt = !records.join(MACHINE_SECRET).exists();
+    let secret = joining::machine_secret(records).with_context(|| {
+        format!("the invitation was not used: cannot write to {}", records.display())
+    })?;
+    let applicant = applicant(secret);
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let redeemed = runtime.block_on(joining::redeem(invitation, &applicant));
+    runtime.shutdown_background();
+
+    if is_first_attempt && redeemed.as_ref().is_err_and(|error| !error.may_be_used()) {
+        // A secret that remains does no harm.
+        let _ = fs::remove_file(records.join(MACHINE_SECRET));
+    }
+    Ok(redeemed?)
+}
+
+/// Drafts the configuration for the cluster that has answered, and returns the node's record.
+fn configure(
+    installation: &mut Installation,
+    invitation: &Invitation,
+    machine: &Machine,
+    welcome: &Welcome,
+) -> anyhow::Result<State> {
+    let tokens = [
+        ("agent", &welcome.agent_token),
+        ("dns", &welcome.dns_token),
+        ("config_file_service_registration", &welcome.service_token),
+    ];
+    let tokens =
+        tokens.iter().filter_map(|(key, token)| Some((*key, token.as_ref()?.0.to_string())));
+    let cluster = Membership {
+        datacenter: welcome.datacenter.clone(),
+        domain: welcome.domain.clone(),
+        servers: welcome.gossip_addresses.clone(),
+        tokens: tokens.collect(),
+    };
+
+    if let Some(token) = &welcome.load_balancer_token {
+        add_load_balancer(installation, &token.0);
+        warn_without_haproxy();
+    }
+    let config = installation.configure(machine, &cluster)?.config;
+
+    Ok(State {
+        origin: origin(invitation),
+        node: config.node.name.to_string(),
+        datacenter: config.datacenter,
+        is_server: machine.is_server,
+        user_token: welcome.user_token.0.to_string(),
+        services: welcome.services.clone(),
+        ..State::default()
+    })
+}
+
+fn add_load_balancer(installation: &mut Installation, token: &str) {
+    // The service has the capability for low ports. A port that is in use may be held by this node's own HAProxy.
+    let opens_web_ports = match TcpListener::bind((Ipv4Addr::UNSPECIFIED, 80)) {
+        Ok(_) => true,
+        Err(error) => {
+            error.kind() == std::io::ErrorKind::AddrInUse
+                && installation.place.config().join(LOAD_BALANCER).exists()
+        }
+    };
+
+    let text = configuration::load_balancer(&installation.place, token, opens_web_ports);
+    installation.files.insert(LOAD_BALANCER, text);
+}
+
+fn warn_without_haproxy() {
+    let path = crate::flags::variable("PATH").unwrap_or_default() + ":/usr/local/sbin:/usr/sbin";
+
+    if !std::env::split_paths(&path).any(|directory| directory.join("haproxy").exists()) {
+        output::eprint(
+            "Warning: HAProxy is not installed. The load balancer starts once you install it.",
+        );
+    }
+}
+
+fn write_data(installation: &Installation, welcome: &Welcome) -> anyhow::Result<()> {
+    let data = &installation.data;
+    let machine_secret = fs::read(installation.secret_directory().join(MACHINE_SECRET))?;
+
+    if installation.place == Place::Service
+        && let Some(token) = &welcome.service_token
+    {
+        for service in &welcome.services {
+            systemd::write_for_applications(&format!("{service}.token"), &token.0)?;
+        }
+    }
+
+    let written = installation.place.as_agent(|| {
+        os::files::replace(&data.join(MACHINE_SECRET), machine_secret)?;
+        if let Some(secret) = &welcome.backup_secret {
+            os::files::replace(
+                &data.join(cluster::RECOVERY_SECRET_FILE),
+                format!("{}\n", secret.0),
+            )?;
+        }
+        Ok(joining::write_welcome(data, welcome)?)
+    });
+    written.with_context(|| format!("cannot write to {}", data.display()))
+}
+
+/// Saves an operator's credentials, and sets up no node.
+fn join_as_operator(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Result<()> {
+    if flags.dns {
+        bail!("-dns needs an agent, and an operator's invitation starts none; it was not used");
+    }
+
+    let store = credentials::Store::of_user().context("the invitation was not used")?;
+    let directory = store.file().with_file_name("");
+    let host = net::host::name().context("cannot read the host name")?;
+    let welcome = redeem(invitation, &directory, |secret| Applicant {
+        node: host,
+        secret,
+        datacenter: None,
+        dns_names: Vec::new(),
+        addresses: Vec::new(),
+    })?;
+
+    let server_name = format!("server.{}.{}", welcome.datacenter, welcome.domain.trim_matches('.'));
+    let saved = credentials::save(&Credentials {
+        roots: welcome.roots.clone(),
+        token: welcome.user_token.0.to_string(),
+        is_operator: true,
+        servers: welcome.https_addresses.clone(),
+        server_name: Some(server_name),
+        ..Credentials::default()
+    });
+    let file =
+        saved.context("your credentials were not saved; correct that, and repeat the command")?;
+
+    output::print(&format!(
+        "Your credentials are saved in {}.\nYou are an operator of {}, and need no agent. Try `rutter status`.",
+        file.display(),
+        welcome.datacenter
+    ));
+    Ok(())
+}

@@ -1,0 +1,231 @@
+//! Starts a node that is set up, waits until it is a member of its cluster, and tells the user what to do next.
+
+use super::configuration::FLAGS;
+use super::init::SECRET_VARIABLE;
+use super::place::Place;
+use super::state::{Origin, State};
+use super::systemd::{self, systemctl};
+use crate::output::{self, items};
+use anyhow::{Context, anyhow, ensure};
+use client::credentials::{self, Credentials};
+use client::{Client, Query};
+use config::Config;
+use server::data_directory;
+use std::net::SocketAddr;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+/// How long a started node may take to become a member before the user is told why it has not.
+const READY_TIMEOUT: Duration = Duration::from_secs(30);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// Saves the user's credentials. A node must start even without a home directory, so a failure is only a warning.
+pub fn save_credentials(state: &State, config: &Config, data: &Path) {
+    let saved = data_directory::roots(data).and_then(|roots| {
+        Ok(credentials::save(&Credentials {
+            roots,
+            token: state.user_token.clone(),
+            is_operator: state.is_server,
+            agent: local_api(config).map(|address| address.to_string()),
+            data_dir: Some(data.to_owned()),
+            ..Credentials::default()
+        })?)
+    });
+
+    match saved {
+        Ok(file) => output::print(&format!("Your credentials are saved in {}.", file.display())),
+        Err(error) => output::eprint(&format!(
+            "Warning: your credentials were not saved: {error:#}. Correct that, and repeat the command."
+        )),
+    }
+}
+
+/// Where this machine reaches the agent's HTTP port; `None` if it is off, or not known before the start.
+fn local_api(config: &Config) -> Option<SocketAddr> {
+    let port = config.ports.http.filter(|port| *port != 0)?;
+    server::reachable(&Vec::from_iter(config.http.iter().map(|ip| SocketAddr::new(*ip, port))))
+}
+
+/// Prints the one secret that the operator must keep.
+pub fn print_recovery_secret(data: &Path) -> anyhow::Result<()> {
+    let file = data.join(cluster::RECOVERY_SECRET_FILE);
+    let secret = server::snapshots::read_secret(&file)
+        .with_context(|| format!("cannot read {}", file.display()))?;
+
+    output::print(&format!(
+        "\nRecovery secret: {}\n\nKeep it away from the servers, such as in your password manager. If you lose all \
+         servers,\n`rutter init -restore=FILE` rebuilds the cluster from a backup and this secret.\n",
+        secret.0
+    ));
+    Ok(())
+}
+
+/// Enables and starts the system service.
+pub fn start_service(config: &Config, has_changed_config: bool) -> anyhow::Result<()> {
+    if let Some(address) = local_api(config)
+        && address.to_string() != "127.0.0.1:8500"
+        && !Path::new(systemd::APPLICATIONS).join("agent.conf").exists()
+    {
+        systemd::write_for_applications("agent.conf", &format!("CONSUL_HTTP_ADDR={address}"))?;
+    }
+
+    systemctl("enable")?;
+
+    systemctl(if has_changed_config { "restart" } else { "start" }).context(
+        "the node is set up, but its service did not start. Read `journalctl -u rutter`, and repeat the command",
+    )
+}
+
+/// What the agent reads after its own directory: the user's paths, and then the saved flags again, which override them.
+pub fn later_paths(config_paths: &[PathBuf], flags: Option<PathBuf>) -> Vec<PathBuf> {
+    let flags = flags.filter(|_| !config_paths.is_empty());
+    config_paths.iter().cloned().chain(flags).collect()
+}
+
+/// Replaces this process by the agent, which also takes the invitation out of the process list. Returns only an error.
+pub fn become_agent(directory: &Path, state: &State) -> anyhow::Error {
+    let program = match std::env::current_exe() {
+        Ok(program) => program,
+        Err(error) => return anyhow!("cannot find this program to start the agent: {error}"),
+    };
+    let config = Place::Directory(directory.to_owned()).config();
+    let flags = Some(config.join(FLAGS)).filter(|file| file.exists());
+
+    let mut agent = Command::new(&program);
+    agent.arg("agent").arg(format!("-config-dir={}", config.display()));
+    for path in later_paths(&state.config_paths, flags) {
+        agent.arg("-config-file").arg(path);
+    }
+    agent.arg(format!("-setup-dir={}", directory.display())).env_remove(SECRET_VARIABLE);
+
+    anyhow!("cannot run {}: {}", program.display(), agent.exec())
+}
+
+/// Runs [`finish`] beside the agent that [`become_agent`] has started.
+pub fn finish_in_background(directory: PathBuf, config: Config) {
+    std::thread::spawn(move || {
+        let place = Place::Directory(directory);
+        let Ok(Some(state)) = State::load(&place) else { return };
+
+        if let Err(error) = finish(&place, &state, &config) {
+            output::eprint(&format!("Warning: {error:#}"));
+        }
+    });
+}
+
+/// Waits until the running node is a member, installs DNS if that was requested, and prints the next steps.
+pub fn finish(place: &Place, state: &State, config: &Config) -> anyhow::Result<()> {
+    let Some(address) = local_api(config) else {
+        server::banner::say(&next_steps(place, state, config));
+        ensure!(
+            !state.installs_dns,
+            "-dns needs a fixed HTTP port; run `rutter dns install -http-addr=ADDRESS`"
+        );
+        return Ok(());
+    };
+
+    // The variables of the user's shell may name another agent or token.
+    let client = Client::new(client::Settings {
+        transport: client::Transport::parse(&address.to_string(), false)?,
+        token: Some(state.user_token.clone()),
+        explain_token: None,
+        auth: None,
+        namespace: None,
+        partition: None,
+        tls: client::Tls::default(),
+    })?;
+    let client = client.without_notice();
+
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(wait_until_member(&client, state)).with_context(|| {
+        format!(
+            "{} is set up and keeps trying, but is not yet a full member. Check that the servers run, and that all \
+             nodes reach each other at the gossip port ({}, TCP and UDP); `rutter status` shows more. The last \
+             attempt found",
+            state.node, config.ports.serf_lan
+        )
+    })?;
+    server::banner::say(&next_steps(place, state, config));
+
+    if state.installs_dns {
+        runtime.block_on(crate::dns::install(&client)).map_err(|failure| {
+            anyhow!(
+                "the node runs, but -dns failed; `rutter dns install` tries again.\n{}",
+                failure.text
+            )
+        })?;
+    }
+    Ok(())
+}
+
+async fn wait_until_member(client: &Client, state: &State) -> anyhow::Result<()> {
+    let deadline = Instant::now() + READY_TIMEOUT;
+
+    loop {
+        let checked = check_member(client, state).await;
+        if checked.is_ok() || Instant::now() >= deadline {
+            return checked;
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+async fn check_member(client: &Client, state: &State) -> anyhow::Result<()> {
+    let query = Query::new().with_timeout(READY_TIMEOUT);
+
+    let checks = client.get_json(&client::path("/v1/health/node/", &state.node), &query).await?;
+    let is_alive =
+        items(&checks).iter().any(|it| it["CheckID"] == "serfHealth" && it["Status"] == "passing");
+    ensure!(is_alive, "the leader does not list the node as alive");
+
+    if state.is_server {
+        let raft = client.get_json("/v1/operator/raft/configuration", &query).await?;
+        let votes = items(&raft["Servers"])
+            .iter()
+            .any(|it| it["Node"] == state.node && it["Voter"] == true);
+        ensure!(votes, "the server has no vote");
+    }
+    Ok(())
+}
+
+fn next_steps(place: &Place, state: &State, config: &Config) -> String {
+    let role = if state.is_server { "a server" } else { "a client agent" };
+    let mut text = format!(
+        "{} is ready as {role} of {}, at {}. Its configuration is in {}.\n",
+        state.node,
+        state.datacenter,
+        config.advertise,
+        place.config().display()
+    );
+
+    if let Some(port) = config.ports.https.filter(|port| state.is_server && *port != 0) {
+        text += &format!(
+            "The web UI is at https://{}/ui/. `rutter credentials -roots` prints the CA for your browser,\n\
+             and `rutter credentials -token` prints your token.\n",
+            SocketAddr::new(config.advertise, port)
+        );
+    }
+
+    if config.advertise.is_loopback() {
+        text += "Other machines cannot reach that address. To let them join, repeat the command with -advertise=IP.\n";
+    }
+
+    let shell = if *place == Place::Service { "" } else { ", in another shell" };
+    text += &match (&state.origin, state.services.first()) {
+        (Origin::Init | Origin::Restore(_), _) => format!(
+            "\nNext{shell}, create invitations, and run `rutter join INVITATION` on the other machines:\n\n  \
+             rutter invite -server -uses=2    # for two more servers\n  \
+             rutter invite -service=web       # for a machine that runs the service web\n"
+        ),
+        (Origin::Join(_), Some(service)) => format!(
+            "\nNext{shell}, start your program:\n\n  rutter run -name={service} -port=0 -- PROGRAM\n"
+        ),
+        (Origin::Join(_), None) => {
+            format!("\nNext{shell}, list the nodes with `rutter members`.\n")
+        }
+    };
+    text
+}

@@ -1,0 +1,80 @@
+//! What `init` and `join` remember about a node. It is written before the first change, and contains secrets.
+
+use super::place::Place;
+use anyhow::Context;
+use serde::{Deserialize, Serialize};
+use std::path::PathBuf;
+use std::{fs, io};
+
+const FILE: &str = "state.json";
+
+/// The command that has set up a node.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Origin {
+    /// `rutter init`.
+    #[default]
+    Init,
+    /// `rutter init -restore`, with the ID of the backup.
+    Restore(String),
+    /// `rutter join`, with the public ID of the invitation.
+    Join(String),
+}
+
+/// The record of a node.
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct State {
+    pub origin: Origin,
+    pub node: String,
+    pub datacenter: String,
+    pub is_server: bool,
+    /// The token for the credentials of the user who runs the command.
+    pub user_token: String,
+    /// The first server's DNS token, so that a repeated `init` creates no second one.
+    pub dns_token: String,
+    /// The services that the invitation has granted.
+    pub services: Vec<String>,
+    /// The directory into which earlier data is being moved; `None` when all of it is there.
+    pub moving_to: Option<PathBuf>,
+    /// Whether the configuration and the data directory are complete. Until then, the agent was never started.
+    pub is_complete: bool,
+    /// Whether the recovery secret has yet to be printed.
+    pub owes_secret: bool,
+    /// The paths of `-config-file` and `-config-dir`.
+    pub config_paths: Vec<PathBuf>,
+    /// Whether the last command had `-dns`.
+    pub installs_dns: bool,
+}
+
+impl State {
+    /// Reads the record; `None` if neither command has run here.
+    pub fn load(place: &Place) -> anyhow::Result<Option<State>> {
+        let file = place.records().join(FILE);
+        let bytes = match fs::read(&file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+            read => read.with_context(|| format!("cannot read {}", file.display()))?,
+        };
+
+        // The parser's error may quote a secret.
+        let state = serde_json::from_slice(&bytes).ok().with_context(|| {
+            format!(
+                "{} is damaged; nothing changed. You can still start the node with `rutter agent -config-dir={}`",
+                file.display(),
+                place.config().display()
+            )
+        })?;
+        Ok(Some(state))
+    }
+
+    /// Writes the record durably. An unchanged record is not written, so that a node also starts on a full disk.
+    pub fn store(&self, place: &Place) -> anyhow::Result<()> {
+        if State::load(place)?.as_ref() == Some(self) {
+            return Ok(());
+        }
+
+        let file = place.records().join(FILE);
+        os::files::replace(&file, serde_json::to_string_pretty(self)? + "\n")
+            .with_context(|| format!("cannot write {}", file.display()))
+    }
+}

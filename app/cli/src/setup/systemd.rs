@@ -1,0 +1,119 @@
+//! Installs and controls the system service. A unit that exists, such as the package's, is used as it is.
+
+use crate::output;
+use anyhow::{Context, ensure};
+use nix::unistd::User;
+use os::files::Draft;
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+const UNIT: &str = "rutter.service";
+const UNIT_TEXT: &str = include_str!("../../../../packaging/debian/service");
+const UNIT_FILE: &str = "/etc/systemd/system/rutter.service";
+const USER: &str = "rutter";
+
+/// The settings of the units that run applications.
+pub const APPLICATIONS: &str = "/etc/rutter-run";
+
+/// Where the package puts the program.
+const PACKAGED_PROGRAM: &str = "/usr/bin/rutter";
+
+/// Where a program from an archive is copied, because the service cannot read home directories.
+const LOCAL_PROGRAM: &str = "/usr/local/bin/rutter";
+
+/// Whether systemd manages this machine, by the test of `sd_booted(3)`.
+pub fn is_running() -> bool {
+    Path::new("/run/systemd/system").is_dir()
+}
+
+/// The user of the service.
+pub fn user() -> anyhow::Result<User> {
+    User::from_name(USER)?.with_context(|| format!("the user {USER} does not exist"))
+}
+
+/// Creates the user, the program and the unit, as far as they are missing. Does not enable the service.
+pub fn install() -> anyhow::Result<()> {
+    if user().is_err() {
+        let account = ["--home-dir=/var/lib/rutter", "--shell=/usr/sbin/nologin", USER];
+        run("/usr/sbin/useradd", &[&["--system", "--user-group"], &account[..]].concat())?;
+    }
+    if systemctl("cat").is_ok() {
+        return Ok(());
+    }
+
+    let own = std::env::current_exe().context("cannot find this program")?;
+    let program = if own == Path::new(PACKAGED_PROGRAM) { PACKAGED_PROGRAM } else { LOCAL_PROGRAM };
+    if own != Path::new(program) {
+        install_file(program, &fs::read(&own)?, 0o755)?;
+    }
+
+    install_file(UNIT_FILE, UNIT_TEXT.replace(PACKAGED_PROGRAM, program).as_bytes(), 0o644)?;
+    run("systemctl", &["daemon-reload"])
+}
+
+fn install_file(path: &str, content: &[u8], mode: u32) -> anyhow::Result<()> {
+    let written = Draft::beside(Path::new(path)).and_then(|draft| {
+        draft.file().set_permissions(Permissions::from_mode(mode))?;
+        draft.with(content)?.commit(Path::new(path))
+    });
+    written.with_context(|| format!("cannot write {path}"))?;
+
+    output::print(&format!("Installed {path}."));
+    Ok(())
+}
+
+/// Writes a file of one line for the units `rutter-run@NAME`. Only root may read it, and systemd passes it on.
+pub fn write_for_applications(name: &str, line: &str) -> anyhow::Result<()> {
+    ensure!(!name.contains('/'), "{name:?} cannot be the name of a file");
+
+    let file = Path::new(APPLICATIONS).join(name);
+    let written = fs::create_dir_all(APPLICATIONS)
+        .and_then(|()| os::files::replace(&file, format!("{line}\n")));
+    written.with_context(|| format!("cannot write {}", file.display()))
+}
+
+/// Runs a command of `systemctl` on the unit.
+pub fn systemctl(verb: &str) -> anyhow::Result<()> {
+    run("systemctl", &[verb, UNIT])
+}
+
+fn run(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
+    let result = Command::new(program).args(arguments).stdin(Stdio::null()).output();
+    let result = result.with_context(|| format!("cannot run {program}"))?;
+
+    let said = String::from_utf8_lossy(&result.stderr);
+    ensure!(result.status.success(), "`{program} {}` failed: {}", arguments.join(" "), said.trim());
+    Ok(())
+}
+
+/// The stopped service. If it was running, it is started again when this is dropped.
+pub struct Pause {
+    resumes: bool,
+}
+
+impl Pause {
+    /// Stops the service.
+    pub fn begin() -> anyhow::Result<Pause> {
+        let resumes = systemctl("is-active").is_ok();
+        systemctl("stop")?;
+
+        Ok(Pause { resumes })
+    }
+
+    /// Leaves the service stopped.
+    pub fn keep_stopped(mut self) {
+        self.resumes = false;
+    }
+}
+
+impl Drop for Pause {
+    fn drop(&mut self) {
+        if self.resumes
+            && let Err(error) = systemctl("start")
+        {
+            output::eprint(&format!("Warning: the service was not started again: {error:#}"));
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Secured clusters as users make them: with `rutter init` and `rutter join`, on machines that each have their own
+//! network, host name and home directory.
+
+use std::fs::{self, File};
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use anyhow::{Context, Result, ensure};
+use tempfile::TempDir;
+
+use crate::binary::rutter;
+use crate::cluster::eventually;
+use crate::netns::{Host, Network};
+use crate::tools::{printed, require};
+
+/// What `init` and `join` print when the node is a full member.
+const READY: &str = " is ready as ";
+
+/// The network 10.0.0.0/24, without a default route.
+pub struct Site {
+    network: Network,
+}
+
+impl Site {
+    /// A network without machines.
+    pub fn new() -> Result<Site> {
+        require(&["ip", "nsenter", "unshare"]);
+        Ok(Site { network: Network::new()? })
+    }
+
+    /// An empty machine at 10.0.0.`number`.
+    pub fn machine(&self, name: &str, number: u8) -> Result<Machine> {
+        let host = self.network.host(name, Ipv4Addr::new(10, 0, 0, number))?;
+        Ok(Machine { host, home: TempDir::with_prefix("rutter-home-")?, agent: None })
+    }
+}
+
+/// A machine with at most one node, which is killed when the machine is dropped.
+pub struct Machine {
+    /// Runs other programs there.
+    pub host: Host,
+    home: TempDir,
+    agent: Option<Child>,
+}
+
+impl Machine {
+    /// The home directory of its user.
+    pub fn home(&self) -> &Path {
+        self.home.path()
+    }
+
+    /// The directory of `-dir`.
+    pub fn dir(&self) -> PathBuf {
+        self.home().join("node")
+    }
+
+    /// A command of rutter in the user's home directory, with no variables but `HOME` and `PATH`.
+    pub fn command(&self, arguments: &[&str]) -> Command {
+        let mut command = self.host.command(&["env", "--chdir"]);
+        command.arg(self.home()).arg(rutter()).args(arguments).stdin(Stdio::null());
+
+        command.env_clear().env("HOME", self.home());
+        command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
+        command
+    }
+
+    /// The standard output of a command that must succeed, without its last line break.
+    pub fn rutter(&self, arguments: &[&str]) -> Result<String> {
+        Ok(printed(self.command(arguments))?.trim_end().to_owned())
+    }
+
+    /// Runs `rutter init`, and waits until the server is ready.
+    pub fn init(&mut self, flags: &[&str]) -> Result<()> {
+        self.spawn(&[&["init"], flags].concat())?;
+        self.wait_until_ready()
+    }
+
+    /// Runs `rutter join`, and waits until the node is a full member.
+    pub fn join(&mut self, invitation: &str, flags: &[&str]) -> Result<()> {
+        self.spawn(&[&["join", invitation], flags].concat())?;
+        self.wait_until_ready()
+    }
+
+    /// Kills the node if it runs, and starts `init` or `join` with `-dir` and a new log.
+    pub fn spawn(&mut self, arguments: &[&str]) -> Result<()> {
+        self.kill();
+
+        let log = File::create(self.home().join("rutter.log"))?;
+        let mut command = self.command(arguments);
+        command.arg("-dir=node").stdout(log.try_clone()?).stderr(log);
+
+        self.agent = Some(command.spawn()?);
+        Ok(())
+    }
+
+    /// Waits until the command of [`Machine::spawn`] is ready. If it ends instead, the error has its output.
+    pub fn wait_until_ready(&mut self) -> Result<()> {
+        let status = eventually("a ready node", || {
+            let status = self.agent.as_mut().context("nothing was started")?.try_wait()?;
+            ensure!(status.is_some() || self.log().contains(READY), "{}", self.log());
+            Ok(status)
+        })?;
+
+        match status {
+            Some(status) => anyhow::bail!("{status}\n{}", self.log()),
+            None => Ok(()),
+        }
+    }
+
+    /// The process id of the node.
+    pub fn pid(&self) -> Result<u32> {
+        Ok(self.agent.as_ref().context("no node runs")?.id())
+    }
+
+    /// Ends the node with SIGKILL.
+    pub fn kill(&mut self) {
+        if let Some(mut agent) = self.agent.take() {
+            let _ = agent.kill();
+            let _ = agent.wait();
+        }
+    }
+
+    /// All that the last `init` or `join` and its agent have printed.
+    pub fn log(&self) -> String {
+        fs::read_to_string(self.home().join("rutter.log")).unwrap_or_default()
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        self.kill();
+    }
+}
+
+/// The recovery secret in the output of `rutter init`.
+pub fn recovery_secret(output: &str) -> Option<String> {
+    output.lines().find_map(|line| line.strip_prefix("Recovery secret: ")).map(str::to_owned)
+}

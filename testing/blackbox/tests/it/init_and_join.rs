@@ -69,7 +69,10 @@ fn seven_commands_secure_five_machines() -> Result<()> {
         contains(&anonymous, &["Permission denied"])?;
 
         let arguments = fs::read_to_string(format!("/proc/{}/cmdline", machine.pid()?))?;
-        ensure!(!arguments.contains("rutter1_"), "the process list has the invitation");
+        ensure!(
+            !arguments.contains(&for_servers) && !arguments.contains(&for_agents),
+            "{arguments}"
+        );
     }
 
     let roots = first.home().join("roots.pem").display().to_string();

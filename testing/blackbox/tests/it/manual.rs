@@ -50,6 +50,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("kubernetes.md", "{\n  \"JWKSURL", By("a_pod_logs_in_with_the_token_of_its_account")),
     ("kubernetes.md", "rutter ", By("a_pod_logs_in_with_the_token_of_its_account")),
     ("other-programs.md", ALL, By("a_job_keeps_the_tokens_of_its_logins")),
+    ("own-ca.md", ALL, By("the_guide_for_an_own_ca_leads_to_a_secured_cluster")),
     ("production.md", ALL, By("the_production_guide_leads_to_a_protected_cluster")),
     ("resolvers.md", "# rutter dns", By("dns_install_forwards_through_systemd_resolved")),
     ("resolvers.md", "# /etc/resolv.conf", By("dnsmasq_forwards_as_printed")),

@@ -1,4 +1,4 @@
-//! Follows `docs/manual/production.md` on four machines: from the archive, outside the checkout and without root.
+//! Follows the guides `production.md` and `own-ca.md` on several machines, from the archive and outside the checkout.
 //!
 //! A comment `<!-- on: s1 s2 -->` in the page names the machines of the commands after it. Each machine has one shell
 //! for the whole page.
@@ -16,11 +16,29 @@ use blackbox::cluster::eventually;
 use blackbox::expect::contains;
 use blackbox::manual::Page;
 use blackbox::netns::{Host, Network};
+use blackbox::setup::recovery_secret;
 use blackbox::tools::{require, run};
 use nix::unistd::geteuid;
 use tempfile::TempDir;
 
-const MACHINES: [&str; 4] = ["s1", "s2", "s3", "a1"];
+/// Who types the commands.
+#[derive(Clone, Copy)]
+enum Login {
+    /// An ordinary user.
+    User,
+    /// Root, with private system directories and a script in place of systemd.
+    Root,
+}
+
+/// Gives a host its own copies of all directories that installing a service changes. `$1` is an empty directory.
+const PRIVATE_SYSTEM: &str = r#"
+for directory in /run /var/lib /var/log; do mount -t tmpfs -o mode=755 tmpfs $directory; done
+mkdir -p /run/systemd/system /run/etc /run/etc-work "$1"
+mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/etc-work overlay /etc
+mount --bind "$1" /usr/local/bin
+rm -rf /etc/rutter /etc/systemd/system
+mkdir -p /etc/systemd/system
+"#;
 
 /// The user and group `nobody`.
 const USER: u32 = 65534;
@@ -36,7 +54,7 @@ const SCP: &str = r#"#!/bin/sh
 exec cp "$1" "$HOME/../${2%%:*}/${2#*:}"
 "#;
 
-/// A host with the shell of an ordinary user. All that the shell has started ends with it.
+/// A host with the shell of a user. All that the shell has started ends with it.
 struct Machine {
     shell: Child,
     output: BufReader<ChildStdout>,
@@ -45,19 +63,31 @@ struct Machine {
 }
 
 impl Machine {
-    fn log_in(host: Host, home: PathBuf, tools: &Path) -> Result<Machine> {
+    fn log_in(host: Host, home: PathBuf, tools: &Path, login: Login) -> Result<Machine> {
         let mut command = host.command(&["timeout", "--signal=KILL", LIMIT]);
         command.args(["unshare", "--pid", "--fork", "--kill-child", "--mount-proc"]);
         // The first process stays, because a change of the user would clear its signal for the parent's end.
         command.args(["sh", "-c", "\"$@\"; exit", "sh", "setpriv"]);
-        if geteuid().is_root() {
-            std::os::unix::fs::chown(&home, Some(USER), Some(USER))?;
-            command.args([format!("--reuid={USER}"), format!("--regid={USER}")]);
-            command.arg("--clear-groups");
+
+        let mut path = format!("PATH={}:/usr/bin:/bin", tools.display());
+        match login {
+            Login::Root => {
+                let programs = home.with_extension("bin").display().to_string();
+                host.run(&["sh", "-ec", PRIVATE_SYSTEM, "sh", &programs])?;
+                path = path.replacen(':', ":/usr/local/bin:", 1);
+            }
+            Login::User => {
+                if geteuid().is_root() {
+                    std::os::unix::fs::chown(&home, Some(USER), Some(USER))?;
+                    command.args([format!("--reuid={USER}"), format!("--regid={USER}")]);
+                    command.arg("--clear-groups");
+                }
+                command.arg("--bounding-set=-all");
+            }
         }
-        command.args(["--bounding-set=-all", "--no-new-privs", "env", "--ignore-environment"]);
+
+        command.args(["--no-new-privs", "env", "--ignore-environment", &path]);
         command.arg(format!("HOME={}", home.display()));
-        command.arg(format!("PATH={}:/usr/bin:/bin", tools.display()));
         command.args(["sh", "-c", "cd && exec sh 2>&1"]);
         let mut shell = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let output = BufReader::new(shell.stdout.take().context("stdout is piped")?);
@@ -106,31 +136,86 @@ fn archive(directory: &Path) -> Result<PathBuf> {
     Ok(files.lines().find(|it| it.ends_with(".tar.gz")).context("no archive")?.into())
 }
 
-/// Machines whose home directories are in `homes` and contain only the archive.
-fn machines(network: &Network, homes: &Path) -> Result<Machines> {
-    let archive = archive(homes)?;
-    let tools = homes.join("tools");
+/// Runs a scenario on machines whose home directories contain only the file that `download` returns.
+fn with_machines(
+    logins: &[(&'static str, Login)],
+    download: fn(&Path) -> Result<PathBuf>,
+    scenario: impl FnOnce(&mut Machines) -> Result<()>,
+) -> Result<()> {
+    require(&["haproxy", "/usr/bin/python3"]);
+    require(&["curl", "dig", "ip", "make", "nsenter", "setpriv", "tar", "timeout", "unshare"]);
+    if !geteuid().is_root() && logins.iter().any(|(_, login)| matches!(login, Login::Root)) {
+        testkit::skip("creating the user of a service needs root");
+    }
+
+    let network = Network::new()?;
+    let homes = TempDir::with_prefix("rutter-production-")?;
+    ensure!(!homes.path().starts_with(workspace()), "the temporary directory is in the checkout");
+
+    let tools = homes.path().join("tools");
     std::fs::create_dir(&tools)?;
     std::fs::write(tools.join("scp"), SCP)?;
-    for path in [homes, &tools, &tools.join("scp")] {
+    std::fs::write(tools.join("systemctl"), include_str!("systemctl.sh"))?;
+    for path in [homes.path(), &tools, &tools.join("scp"), &tools.join("systemctl")] {
         std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o755))?;
     }
-    let machine = |(name, number)| {
+
+    let file = download(homes.path())?;
+    let mut machines = Machines::new();
+    for (&(name, login), number) in logins.iter().zip(1..) {
         let host = network.host(name, Ipv4Addr::new(10, 0, 0, number))?;
-        let home = homes.join(name);
+        let home = homes.path().join(name);
         std::fs::create_dir(&home)?;
-        std::fs::copy(&archive, home.join(archive.file_name().context("it has a name")?))?;
-        Ok((name, Machine::log_in(host, home, &tools)?))
-    };
-    MACHINES.into_iter().zip(1..).map(machine).collect()
+        std::fs::copy(&file, home.join(file.file_name().context("it has a name")?))?;
+        machines.insert(name, Machine::log_in(host, home, &tools, login)?);
+    }
+
+    scenario(&mut machines)
+        .with_context(|| machines.values().map(Machine::logs).collect::<String>())
+}
+
+/// The program alone, which is quicker to install than an archive.
+fn program(directory: &Path) -> Result<PathBuf> {
+    let link = directory.join("rutter");
+    std::os::unix::fs::symlink(rutter(), &link)?;
+    Ok(link)
+}
+
+/// What the reader copies from the output of one command into a later command.
+#[derive(Default)]
+struct Clipboard {
+    invitation: String,
+    recovery_secret: String,
+}
+
+impl Clipboard {
+    fn copy(&mut self, output: &str) {
+        if output.contains("Created invitation")
+            && let Some(line) = output.lines().find(|line| !line.contains(' '))
+        {
+            line.clone_into(&mut self.invitation);
+        }
+        if let Some(secret) = recovery_secret(output) {
+            self.recovery_secret = secret;
+        }
+    }
+
+    fn paste(&self, command: &str) -> String {
+        if command.starts_with("rutter init -restore") {
+            return format!("echo {} | {command}", self.recovery_secret);
+        }
+        command.replace("INVITATION", &self.invitation)
+    }
 }
 
 fn on<'m>(machines: &'m mut Machines, name: &str) -> Result<&'m mut Machine> {
     machines.get_mut(name).with_context(|| format!("there is no machine {name}"))
 }
 
-fn follow_the_guide(machines: &mut Machines) -> Result<()> {
-    let guide = std::fs::read_to_string(workspace().join("docs/manual/production.md"))?;
+fn follow_the_guide(machines: &mut Machines, page: &str) -> Result<()> {
+    let guide = std::fs::read_to_string(workspace().join("docs/manual").join(page))?;
+    let mut clipboard = Clipboard::default();
+
     let mut parts = guide.split("<!-- on: ");
     let introduction = Page::read(parts.next().unwrap_or_default());
     ensure!(introduction.examples.is_empty(), "the first commands have no machine");
@@ -140,7 +225,8 @@ fn follow_the_guide(machines: &mut Machines) -> Result<()> {
         ensure!(page.others.is_empty(), "nothing runs {:?}", page.others);
         for name in names.split(' ') {
             for example in &page.examples {
-                let output = on(machines, name)?.run(&example.command)?;
+                let output = on(machines, name)?.run(&clipboard.paste(&example.command))?;
+                clipboard.copy(&output);
                 ensure!(example.fits(&output), "{name}: {}\n{output}", example.command);
             }
         }
@@ -148,7 +234,7 @@ fn follow_the_guide(machines: &mut Machines) -> Result<()> {
     Ok(())
 }
 
-/// What the guide promises and its commands do not show.
+/// What `own-ca.md` promises and its commands do not show.
 fn check_the_result(machines: &mut Machines) -> Result<()> {
     for machine in machines.values_mut() {
         ensure!(machine.home.join("data/node-id").metadata()?.uid() != 0, "root runs the agent");
@@ -181,13 +267,109 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
+fn the_guide_for_an_own_ca_leads_to_a_secured_cluster_and_restores_it() -> Result<()> {
+    let logins = ["s1", "s2", "s3", "a1"].map(|name| (name, Login::User));
+
+    with_machines(&logins, archive, |machines| {
+        follow_the_guide(machines, "own-ca.md")?;
+        check_the_result(machines)
+    })
+}
+
+#[test]
+#[ignore = "full tier: root and other programs"]
 fn the_production_guide_leads_to_a_protected_cluster_and_restores_it() -> Result<()> {
-    require(&["haproxy", "/usr/bin/python3"]);
-    require(&["curl", "dig", "ip", "make", "nsenter", "setpriv", "tar", "timeout", "unshare"]);
-    let network = Network::new()?;
-    let homes = TempDir::with_prefix("rutter-production-")?;
-    ensure!(!homes.path().starts_with(workspace()), "the temporary directory is in the checkout");
-    let mut machines = machines(&network, homes.path())?;
-    let result = follow_the_guide(&mut machines).and_then(|()| check_the_result(&mut machines));
-    result.with_context(|| machines.values().map(Machine::logs).collect::<String>())
+    let logins = ["s1", "s2", "s3", "a1", "lb"].map(|name| (name, Login::Root));
+
+    with_machines(&logins, archive, |machines| {
+        follow_the_guide(machines, "production.md")?;
+
+        for machine in machines.values_mut() {
+            let exposed =
+                "find /var/lib/rutter ! -user rutter; find /etc/rutter* -type f -perm /o+r";
+            let exposed = machine.run(exposed)?;
+            ensure!(exposed.is_empty(), "wrong owners or modes:\n{exposed}");
+        }
+
+        let server = on(machines, "s1")?;
+        contains(&server.run("curl -sS http://10.0.0.2:8500/")?, &["(status 7)"])?;
+        eventually("a healthy cluster after the restore", || {
+            contains(&server.run("rutter status")?, &["5 alive", "Nothing needs attention"])
+        })
+    })
+}
+
+/// Starts the server on loopback that the package starts, with an edit of the user and with data.
+fn start_packaged_server(machine: &mut Machine) -> Result<()> {
+    let package = workspace().join("packaging/debian");
+    std::fs::copy(package.join("service"), machine.home.join("service"))?;
+    std::fs::copy(package.join("rutter.hcl"), machine.home.join("rutter.hcl"))?;
+
+    machine.run(
+        r#"/usr/sbin/useradd --system --user-group rutter; mv rutter /usr/local/bin
+           sed s,/usr/bin/rutter,/usr/local/bin/rutter, service > /etc/systemd/system/rutter.service
+           echo 'node_meta { rack = "r7" }' >> rutter.hcl; install -D -m 644 -t /etc/rutter rutter.hcl
+           systemctl start rutter"#,
+    )?;
+    eventually("the package's server", || {
+        contains(&machine.run("rutter kv put owner $(hostname)")?, &["Success"])
+    })
+}
+
+#[test]
+#[ignore = "full tier: root and other programs"]
+fn init_and_join_keep_the_data_and_the_edits_of_the_packaged_server() -> Result<()> {
+    with_machines(&[("s1", Login::Root), ("a1", Login::Root)], program, |machines| {
+        machines.values_mut().try_for_each(start_packaged_server)?;
+
+        let server = on(machines, "s1")?;
+        contains(&server.run("rutter init")?, &["ready as a server of dc1, at 10.0.0.1"])?;
+        contains(&server.run("rutter init")?, &["already set up", "ready as a server"])?;
+        ensure!(server.run("rutter kv get owner")? == "s1\n", "the data is lost");
+        let invitation = server.run("rutter invite 2> errors")?;
+
+        let agent = on(machines, "a1")?;
+        contains(&agent.run(&format!("rutter join -node=s1 {invitation}"))?, &["(status 1)"])?;
+        eventually("the earlier server after a refused join", || {
+            ensure!(agent.run("rutter kv get owner")? == "a1\n");
+            Ok(())
+        })?;
+
+        contains(&agent.run(&format!("rutter join {invitation}"))?, &["ready as a client agent"])?;
+        contains(&agent.run("ls /var/lib/rutter/previous.1")?, &["identity", "log"])?;
+
+        for machine in machines.values_mut() {
+            let changes = machine.run("diff rutter.hcl /etc/rutter/rutter.hcl")?;
+            ensure!(changes.is_empty(), "{changes}");
+            eventually("the edit in effect", || {
+                let nodes = machine.run("rutter catalog nodes -node-meta=rack=r7")?;
+                contains(&nodes, &["10.0.0.1", "10.0.0.2"])
+            })?;
+        }
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_load_balancer_joins_without_root() -> Result<()> {
+    with_machines(&[("s1", Login::User), ("lb", Login::User)], program, |machines| {
+        let server = on(machines, "s1")?;
+        contains(&server.run("./rutter init")?, &["rutter init -dir=", "(status 1)"])?;
+
+        server.run("./rutter init -dir=node > rutter.log 2>&1 &")?;
+        eventually("the server", || contains(&server.logs(), &["is ready as"]))?;
+        let invitation = server.run("./rutter invite -load-balancer 2> errors")?;
+        server.run(
+            "mkdir site; echo hello > site/index.html
+             ./rutter run -name=web -port=8080 -service-port=10000 -- python3 -m http.server -d site 8080 > errors 2>&1 &",
+        )?;
+
+        let balancer = on(machines, "lb")?;
+        let join = format!("./rutter join {}", invitation.trim());
+        contains(&balancer.run(&format!("{join} -dir=/node"))?, &["cannot write", "(status 1)"])?;
+
+        balancer.run(&format!("{join} -dir=node > rutter.log 2>&1 &"))?;
+        eventually("an answer", || contains(&balancer.run("curl -sS 10.0.0.2:10000")?, &["hello"]))
+    })
 }

@@ -10,6 +10,7 @@
 
 mod aliases;
 mod changes;
+mod departures;
 mod disk;
 mod observations;
 mod refusals;
@@ -163,6 +164,7 @@ pub struct EventLoop {
     /// The rows that are registered here, but that another reconciler owns in the catalog.
     conflicts: BTreeSet<Conflict>,
     refusals: refusals::Refusals,
+    departures: departures::Departures,
     outputs: Outputs,
     disk: DiskState,
     /// Why the store no longer accepts operations.
@@ -262,6 +264,7 @@ impl EventLoop {
             probes: HashMap::new(),
             conflicts: BTreeSet::new(),
             refusals: refusals::Refusals::new(),
+            departures: departures::Departures::default(),
             outputs,
             disk: DiskState::default(),
             broken: None,
@@ -376,7 +379,7 @@ impl EventLoop {
             && let Some(pass) = self.syncer.begin(self.now())
         {
             let access = self.access.clone();
-            let local = self.local.clone();
+            let local = self.departures.added_to(&self.local);
             let token_for_files = self.config.tokens.get(rutter_core::TokenUse::Registration);
             self.tasks.spawn(async move {
                 Task::Synced(sync::run(access, local, pass, token_for_files).await)
@@ -496,6 +499,9 @@ impl EventLoop {
                 }
 
                 let up_to = self.syncer.succeeded(now, &mut self.jitter);
+                if let Some(reports) = self.departures.written() {
+                    self.syncer.changed(&reports, None, now);
+                }
                 if !self.conflicts.is_empty() {
                     self.syncer.retry_conflicts(has_new_conflicts, now);
                 }

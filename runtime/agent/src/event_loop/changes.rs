@@ -188,6 +188,10 @@ impl EventLoop {
             }
         }
 
+        if let Operation::Deregister(id) = &operation {
+            self.departures.keep(&id.fold(), &self.local, &self.access.reader.view());
+        }
+
         self.warn_undiscoverable(&operation);
         // An earlier change may have made this one invalid after it was checked.
         let touched = match self.local.apply(operation) {

@@ -3,6 +3,7 @@
 use crate::world::{Narrow, World, catalog, elsewhere, marathon, put_instance, ttl};
 use agent::Config;
 use catalog::Command;
+use catalog::ending::EndingKind;
 use model::{Author, Check, Instance, InstanceDetails, Registration, Status, Tenant};
 use rutter_core::{
     CatalogReader, ExistingChecks, Leadership, Proposal, RegisterError, WriteError, Writer,
@@ -330,4 +331,29 @@ async fn concurrent_registrations_cannot_exceed_the_limit_on_copies_together() {
 
     assert_eq!(with_checks, Ok(()));
     assert!(matches!(with_tags, Err(RegisterError::TooManyCopies(_))), "{with_tags:?}");
+}
+
+#[tokio::test]
+async fn crashes_without_a_leader_reach_the_history_and_spare_their_successors() {
+    let world = World::new().await;
+    world.register("gone", vec![]).await.unwrap();
+    world.register("restarted", vec![]).await.unwrap();
+
+    world.catalog.set_leadership(Leadership::default());
+    world.register("never-synced", vec![]).await.unwrap();
+    for id in ["gone", "never-synced", "restarted"] {
+        let name = EndingKind::Crashed.check_name().into();
+        let report = Check { name, instance: id.into(), ..ttl(id, 60) };
+        world.registrar.register_check(report, None, Author::default()).await.unwrap();
+        world.deregister(id).await.unwrap();
+    }
+    world.register("restarted", vec![]).await.unwrap();
+
+    world.catalog.set_leadership(elsewhere());
+    world.becomes(&["agent/n1 restarted"]).await;
+
+    let view = world.catalog.view();
+    let reports = view.endings(Tenant::DEFAULT, model::Index(0)).map(|past| past.check);
+    let found = Vec::from_iter(reports.map(|it| format!("{} {}", it.instance, it.status.as_str())));
+    assert_eq!(found, ["gone critical", "never-synced critical", "restarted passing"]);
 }

@@ -24,6 +24,7 @@ tests:
       - {series: 'rutter_service_instances{job="s",service="web",status="passing"}', values: 2x60}
       - {series: 'rutter_service_instances{job="s",service="web",status="warning"}', values: 0x60}
       - {series: 'rutter_service_instances{job="s",service="web",status="critical"}', values: 1x60}
+      - {series: 'rutter_service_min_healthy{job="s",service="web"}', values: 2x60}
       - {series: 'rutter_services_omitted{job="s"}', values: 0x60}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 55m, exp_samples: []}
@@ -177,6 +178,17 @@ tests:
       - {series: 'rutter_service_instances{job="s",service="web",status="critical"}', values: 2x20}
     promql_expr_test:
       - expr: count(ALERTS{alertname="RutterServiceDegraded",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterServiceBelowMinimum
+    interval: 1m
+    input_series:
+      - {series: 'rutter_service_min_healthy{job="s",instance="a",service="web"}', values: 2x20}
+      - {series: 'rutter_service_min_healthy{job="s",instance="b",service="web"}', values: 2x20}
+      - {series: 'rutter_service_instances{job="s",instance="a",service="web",status="passing"}', values: 1x20}
+      - {series: 'rutter_service_instances{job="s",instance="b",service="web",status="passing"}', values: 1x20}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterServiceBelowMinimum",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
   - name: RutterServiceGone

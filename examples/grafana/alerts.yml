@@ -124,7 +124,7 @@ groups:
         annotations:
           summary: A node has not got its next certificate from the cluster's authority.
           description: The node's log has the cause.
-      # These three need a job that scrapes /v1/rutter/service-metrics.
+      # These four need a job that scrapes /v1/rutter/service-metrics.
       - alert: RutterServiceDown
         expr: >-
           max by (job, service) (rutter_service_instances{status!="critical"}) == 0
@@ -142,6 +142,15 @@ groups:
         annotations:
           summary: At least half of the instances of {{ $labels.service }} are critical.
           description: "`rutter why` shows the causes."
+      - alert: RutterServiceBelowMinimum
+        expr: >-
+          max by (job, service) (
+          0 < sum without (status) (rutter_service_instances{status!="critical"}) < rutter_service_min_healthy)
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: The service {{ $labels.service }} has fewer healthy instances than it needs.
+          description: "`rutter why` shows how the others have ended."
       - alert: RutterServiceGone
         expr: >-
           (max by (job, service) (max_over_time(rutter_service_instances{status="passing"}[1h])) > 0

@@ -5,6 +5,7 @@
 //! and runs beside the wait for signals.
 
 mod children;
+mod ending;
 mod launch;
 mod program;
 mod registration;
@@ -17,8 +18,10 @@ pub mod witness;
 use crate::failure::Outcome;
 use crate::flags::ClientFlags;
 use crate::services::check_flags::CheckFlags;
+use crate::services::min_healthy::MinHealthyFlag;
 use crate::services::register::parse_meta;
 use crate::{output, status};
+use catalog::ending::Ending;
 use clap::Args;
 use os::wrapped::SignalNumber;
 use program::{Event, Exit, Program};
@@ -67,6 +70,8 @@ pub struct Run {
     #[arg(long, value_name = "KEY=VALUE")]
     meta: Vec<String>,
     #[command(flatten)]
+    minimum: MinHealthyFlag,
+    #[command(flatten)]
     checks: CheckFlags,
     /// Serve the program as long as it runs, for example if it uses only UDP
     #[arg(long, conflicts_with_all = ["check_http", "check_tcp", "check_grpc"])]
@@ -109,7 +114,7 @@ impl Run {
         let admission = tokio::select! {
             admission = start::admit(&self, &registration, &service_port) => admission,
             Ok(signal) = signals::cancellation() => {
-                tokio::join!(deregister(&registration), service_port.cancel());
+                tokio::join!(deregister(&registration, None), service_port.cancel());
                 return Exit::Signal(signal).outcome();
             }
         };
@@ -130,7 +135,8 @@ impl Run {
         let mut program = match Program::start(command, signals, self.stop_signal) {
             Ok(program) => program,
             Err(failure) => {
-                tokio::join!(deregister(&registration), service_port.cancel());
+                let ending = ending::of_failed_start(failure.code);
+                tokio::join!(deregister(&registration, Some(ending)), service_port.cancel());
                 return Err(failure);
             }
         };
@@ -140,7 +146,11 @@ impl Run {
         os::release_program_pages();
 
         let exit = self.accompany(&mut program, &registration, &service_port).await;
-        tokio::join!(deregister(&registration), program.clean_up(exit, self.stop_timeout));
+        let ending = ending::of_exit(exit, program.is_planned(exit));
+        tokio::join!(
+            deregister(&registration, Some(ending)),
+            program.clean_up(exit, self.stop_timeout)
+        );
         program.finish(exit)
     }
 
@@ -175,7 +185,7 @@ impl Run {
             "Address": self.address.as_deref().unwrap_or_default(),
             "Port": self.port.unwrap_or_default(),
             "Tags": self.tag,
-            "Meta": parse_meta(&self.meta)?,
+            "Meta": self.minimum.added_to(parse_meta(&self.meta)?),
         }))
     }
 
@@ -237,8 +247,8 @@ impl Run {
     }
 }
 
-async fn deregister(registration: &Registration<'_>) {
-    if let Err(error) = registration.end().await {
+async fn deregister(registration: &Registration<'_>, ending: Option<Ending>) {
+    if let Err(error) = registration.end(ending).await {
         warn(&format!("the deregistration is not confirmed; the instance will expire: {error}"));
     }
 }

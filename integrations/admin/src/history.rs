@@ -10,6 +10,7 @@ mod subject;
 
 use super::why::authors;
 use api::{Action, BlamedField, BlamedRow, History};
+use catalog::ending::Ending;
 use catalog::timeline::{Change, RowId, Subject, Version};
 use fields::{Fields, differences, fields, identify, may_read};
 use model::Index;
@@ -113,7 +114,14 @@ fn since(input: &ReadInput) -> Result<Option<At>, Problem> {
 }
 
 fn fields_of(version: Option<&Version>) -> Fields {
-    version.map(fields).unwrap_or_default()
+    let mut fields = version.map(fields).unwrap_or_default();
+
+    if let Some(Version::Check(check)) = version
+        && let Some(ending) = Ending::of(check)
+    {
+        fields.insert("Program".to_owned(), ending.text);
+    }
+    fields
 }
 
 /// A change as the caller may see it; `None` if that is nothing.

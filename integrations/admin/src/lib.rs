@@ -20,6 +20,7 @@ mod instances;
 mod invitations;
 mod labels;
 mod leases;
+mod min_healthy;
 mod overview;
 mod overviews;
 mod ready;
@@ -102,6 +103,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/invitations", Read, &[(Get, act!(invitations::list)), (Post, act!(invitations::create))]),
     Route::new("/v1/rutter/invitations/", Write, &[(Delete, act!(invitations::revoke))]),
     Route::new("/v1/rutter/labels/", Bulk, &[(Get, search(labels::labels))]).with_dc().showing(&[Services, Nodes]),
+    Route::new("/v1/rutter/min-healthy/", Bulk, &[(Get, act!(min_healthy::get)), (Put, act!(min_healthy::put))]).showing(&[Services]),
     Route::new("/v1/rutter/openapi.json", Bulk, &[(Get, act!(reference::document))]).open(),
     Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]).with_dc(),
     Route::new("/v1/rutter/ready", Read, &[(Get, act!(ready::api))]),

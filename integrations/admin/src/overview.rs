@@ -238,7 +238,7 @@ impl HealthCounts<'_> {
 }
 
 /// Counts the instances of a service that a token may read; `None` if there is none.
-fn health_counts<'v>(
+pub(crate) fn health_counts<'v>(
     view: &'v View,
     permissions: &Authorizer,
     name: &Folded,

@@ -2,7 +2,8 @@
 //!
 //! They are not among the agent's own metrics, because those are not filtered by what a token may read.
 
-use crate::overview::HealthCounts;
+use api::ServiceCounts;
+use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Health, IfCached, Interest, View};
 use http::StatusCode;
 use model::{Folded, Instance, Tenant};
@@ -11,10 +12,10 @@ use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{Body, ReadOutput};
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Write};
 
-/// The most services in a response. Each has three series.
+/// The most services in a response. Each has three series, and a fourth if it states a minimum.
 const MAX_SERVICES: usize = 20_000;
 
 const STATUSES: [&str; 3] = ["passing", "warning", "critical"];
@@ -27,6 +28,7 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
 
     let evaluate = |view: &View| -> Result<ReadOutput, Stop> {
         view.require(Interest::Registry(permissions.tenant()))?;
+        view.require(Interest::ConfigEntries(permissions.tenant()))?;
 
         let services = count(view, &permissions)?;
         let text = render(services, MAX_SERVICES).expect("a string takes any text");
@@ -74,15 +76,12 @@ impl Failures {
     }
 }
 
-/// Counts the instances that a token may read.
-pub(crate) fn count<'v>(
-    view: &'v View,
-    permissions: &Authorizer,
-) -> IfCached<Vec<HealthCounts<'v>>> {
+/// Counts the instances that a token may read. A service that states a minimum is listed even without any.
+pub(crate) fn count(view: &View, permissions: &Authorizer) -> IfCached<Vec<ServiceCounts>> {
     let tenant = permissions.tenant();
     let failures = Failures::of(view, tenant)?;
 
-    let mut services: Vec<HealthCounts<'v>> = Vec::new();
+    let mut services: Vec<ServiceCounts> = Vec::new();
     for row in view.services(tenant)?.value {
         if !permissions.instance_read(row) || view.served_instead(tenant, row).is_some() {
             continue;
@@ -96,20 +95,53 @@ pub(crate) fn count<'v>(
 
         // The instances of a service follow each other.
         let name = row.service.as_str();
-        let known = services.pop_if(|last| Folded::same(last.name, name));
-        let mut service = known.unwrap_or(HealthCounts { name, by_health: [0; 3] });
-        service.by_health[health as usize] += 1;
+        let known = services.pop_if(|last| Folded::same(&last.name, name));
+        let mut service = known.unwrap_or_else(|| without_instances(name));
+        match health {
+            Health::Passing => service.passing += 1,
+            Health::Warning => service.warning += 1,
+            Health::Critical => service.critical += 1,
+        }
         services.push(service);
     }
 
+    add_minimums(&mut services, view, permissions);
     Ok(services)
 }
 
-fn render(mut services: Vec<HealthCounts<'_>>, limit: usize) -> Result<String, fmt::Error> {
+fn without_instances(name: &str) -> ServiceCounts {
+    ServiceCounts { name: name.to_owned(), ..ServiceCounts::default() }
+}
+
+fn add_minimums(services: &mut Vec<ServiceCounts>, view: &View, permissions: &Authorizer) {
+    // Such a token sees no instance, which does not mean that there is none.
+    if !permissions.allows_any(Resource::Node, Access::Read) {
+        return;
+    }
+
+    // Without a leader, a client agent counts the instances that it holds even if it lacks the minimums.
+    let all = view.all_min_healthy(permissions.tenant()).into_iter().flatten();
+    let readable = all.filter(|(name, _)| permissions.service_read(name));
+    let mut minimums: BTreeMap<_, _> =
+        readable.map(|(name, count)| (Folded::new(name), u64::from(count))).collect();
+
+    for service in services.iter_mut() {
+        service.min_healthy = minimums.remove(&Folded::new(&service.name)).unwrap_or_default();
+    }
+    for (name, min_healthy) in minimums {
+        services.push(ServiceCounts { min_healthy, ..without_instances(name.as_str()) });
+    }
+}
+
+fn label_value(text: &str) -> String {
+    text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
+}
+
+fn render(mut services: Vec<ServiceCounts>, limit: usize) -> Result<String, fmt::Error> {
     // Beyond the limit, the services with the fewest healthy instances are kept, because alerts are about those.
     let omitted = services.len().saturating_sub(limit);
     if omitted > 0 {
-        services.sort_unstable_by_key(|service| (service.healthy(), service.name));
+        services.sort_by_key(|it| (!it.is_below_minimum(), it.passing + it.warning));
         services.truncate(limit);
     }
 
@@ -119,14 +151,27 @@ fn render(mut services: Vec<HealthCounts<'_>>, limit: usize) -> Result<String, f
         "# HELP rutter_service_instances Instances of a service by the worst status of their checks."
     )?;
     writeln!(text, "# TYPE rutter_service_instances gauge")?;
-    for service in services {
-        let name = service.name.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n");
-        for (status, count) in STATUSES.iter().zip(service.by_health) {
+    for service in &services {
+        let name = label_value(&service.name);
+        for (status, count) in
+            STATUSES.iter().zip([service.passing, service.warning, service.critical])
+        {
             writeln!(
                 text,
                 r#"rutter_service_instances{{service="{name}",status="{status}"}} {count}"#
             )?;
         }
+    }
+
+    writeln!(text, "# HELP rutter_service_min_healthy Healthy instances that a service needs.")?;
+    writeln!(text, "# TYPE rutter_service_min_healthy gauge")?;
+    for service in services.iter().filter(|service| service.min_healthy > 0) {
+        let name = label_value(&service.name);
+        writeln!(
+            text,
+            r#"rutter_service_min_healthy{{service="{name}"}} {}"#,
+            service.min_healthy
+        )?;
     }
 
     writeln!(
@@ -146,8 +191,8 @@ mod tests {
     #[test]
     fn the_limit_keeps_a_service_that_is_down_and_its_name_stays_text() {
         let services = vec![
-            HealthCounts { name: "a", by_health: [1, 0, 0] },
-            HealthCounts { name: "b\"\n\\", by_health: [0, 0, 2] },
+            ServiceCounts { passing: 1, ..without_instances("a") },
+            ServiceCounts { critical: 2, ..without_instances("b\"\n\\") },
         ];
         let text = render(services, 1).unwrap();
 

@@ -7,6 +7,7 @@
 pub(super) mod authors;
 mod denied;
 mod edges;
+mod losses;
 mod options;
 mod outcome;
 mod policies;
@@ -119,6 +120,8 @@ impl Explainer<'_, '_> {
             (answer.clients, answer.more_clients) =
                 crate::subscribers::of_service(input.call, &key);
         }
+        answer.minimum = losses::minimum(input, &key)?;
+        answer.endings = losses::endings(input, Some(&query.service), query.node.as_deref());
         answer.gone = self.gone(&key, query.node.as_deref());
         (answer.instances, answer.more_instances) = render_instances(input, judged);
         answer.protocols = protocols;
@@ -258,6 +261,7 @@ impl Explainer<'_, '_> {
         let tenant = self.input.tenant();
         let mut answer = types::explanation(NameKind::Node, node, input);
         answer.node = node.to_owned();
+        answer.endings = losses::endings(input, None, Some(node));
         answer.tag = self.options.tag.clone().unwrap_or_default();
         let key = NodeKey::new(tenant, &NodeName::new(node));
 

@@ -250,6 +250,36 @@ paths:
           description: The report, even if the cluster is unhealthy.
           content: { application/json: { schema: { $ref: "#/components/schemas/Health" } } }
 
+  /v1/rutter/min-healthy/{service}:
+    get:
+      operationId: readMinHealthy
+      tags: [diagnosis]
+      summary: Read how many healthy instances a service needs
+      x-permissions: "`service:read`."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+      responses:
+        "200":
+          description: The minimum, or 0 if the service has none.
+          content: { application/json: { schema: { type: integer } } }
+
+    put:
+      operationId: setMinHealthy
+      tags: [diagnosis]
+      summary: State how many healthy instances a service needs
+      x-permissions: "`service:write`."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+        - name: count
+          in: query
+          required: true
+          schema: { type: integer, minimum: 0 }
+          description: It holds until a new instance states another number. 0 withdraws the minimum.
+      responses:
+        "200":
+          description: The minimum is stored.
+          content: { application/json: { schema: { type: boolean } } }
+
   /v1/rutter/service-metrics:
     get:
       operationId: scrapeServiceMetrics
@@ -260,5 +290,5 @@ paths:
       x-traits: [dc]
       responses:
         "200":
-          description: The gauge `rutter_service_instances` by service and status, for at most 20,000 services.
+          description: The gauges `rutter_service_instances` by service and status and `rutter_service_min_healthy`, for at most 20,000 services.
           content: { text/plain: {} }

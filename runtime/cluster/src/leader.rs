@@ -12,6 +12,7 @@ pub(crate) mod holds;
 mod leases;
 pub(crate) mod member_sync;
 pub(crate) mod members;
+mod min_healthy;
 pub(crate) mod own_node;
 mod registration;
 mod renamed;
@@ -213,6 +214,7 @@ impl Runner {
                     () = self.run_schedule(term) => {}
                     () = self.follow_flapping() => {}
                     () = self.follow_leases() => {}
+                    () = self.follow_min_healthy() => {}
                 }
             }
         };

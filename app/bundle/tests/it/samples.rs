@@ -29,6 +29,7 @@ pub fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/rutter/instances" | "/v1/rutter/trend" => {
             return (format!("{pattern}?service=web"), "");
         }
+        "/v1/rutter/min-healthy/" => "web?count=2",
         "/v1/rutter/stream/" => "kv/k",
         p if p.contains("/check/") => "c1",
         p if p.contains("/node") => "n1",

@@ -188,6 +188,7 @@ fn attention(status: &ClusterStatus, resolver_fault: Option<&str>) -> String {
         ));
     }
     lines.extend(status.services.as_ref().and_then(services_down));
+    lines.extend(status.services.as_ref().and_then(services_below_minimum));
     if let Some(fault) = resolver_fault {
         let text = format!("The setup of this machine's resolver is out of date: {fault}");
         lines.push(item(&text, "run `rutter dns install` as root"));
@@ -213,6 +214,21 @@ fn services_down(services: &ServiceSummary) -> Option<String> {
     }
 
     let cause = format!("Services that are down: {}", list(names, services.down));
+    Some(item(&cause, "run `rutter why SERVICE` for the cause"))
+}
+
+fn services_below_minimum(services: &ServiceSummary) -> Option<String> {
+    let below = services.worst.iter().filter(|it| it.is_below_minimum() && !it.is_down());
+    let names = Vec::from_iter(below.take(MAX_SERVICES).map(|service| {
+        let healthy = service.passing + service.warning;
+        format!("{} ({healthy} of {})", output::escaped(&service.name), service.min_healthy)
+    }));
+    if names.is_empty() {
+        return None;
+    }
+
+    let names = list(names, services.below_minimum);
+    let cause = format!("Services with too few healthy instances: {names}");
     Some(item(&cause, "run `rutter why SERVICE` for the cause"))
 }
 

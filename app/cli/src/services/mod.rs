@@ -5,6 +5,7 @@ mod deregister;
 mod files;
 mod find;
 mod list;
+pub mod min_healthy;
 pub mod port;
 pub mod register;
 
@@ -27,6 +28,8 @@ enum Command {
     Find(Box<find::Find>),
     /// List the services of the datacenter, with the health of their instances
     List(Box<list::List>),
+    /// Print, state or withdraw how many healthy instances a service needs
+    MinHealthy(Box<min_healthy::MinHealthy>),
     /// Print, reserve or release the fixed port of a service at proxies
     Port(Box<port::Port>),
     /// Register services with the local agent
@@ -40,6 +43,7 @@ impl Services {
             Command::Deregister(command) => command.run().await,
             Command::Find(command) => command.run().await,
             Command::List(command) => command.run().await,
+            Command::MinHealthy(command) => command.run().await,
             Command::Port(command) => command.run().await,
             Command::Register(command) => command.run().await,
         }

@@ -1,6 +1,7 @@
 //! `rutter services register`.
 
 use super::check_flags::CheckFlags;
+use super::min_healthy::MinHealthyFlag;
 use super::{files, node_address, port};
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
@@ -39,6 +40,8 @@ pub struct Register {
     /// Metadata; may be repeated
     #[arg(long, value_name = "KEY=VALUE")]
     meta: Vec<String>,
+    #[command(flatten)]
+    minimum: MinHealthyFlag,
     /// Additional address under a name such as lan; may be repeated
     #[arg(long, value_name = "NAME=HOST:PORT")]
     tagged_address: Vec<String>,
@@ -138,7 +141,7 @@ impl Register {
         if !self.tag.is_empty() {
             service.insert("tags".to_owned(), json!(self.tag));
         }
-        let meta = parse_meta(&self.meta)?;
+        let meta = self.minimum.added_to(parse_meta(&self.meta)?);
         if !meta.is_empty() {
             service.insert("meta".to_owned(), Value::Object(meta));
         }

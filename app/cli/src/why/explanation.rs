@@ -81,6 +81,7 @@ impl Display for Explanation<'_> {
                 &denied.reason,
             )?;
         }
+        self.losses(f)?;
         for warning in &self.response.warnings {
             writeln!(f, "  warning: {}", escaped(warning))?;
         }
@@ -325,6 +326,39 @@ impl Explanation<'_> {
         // People paste this output into tickets, so it names a variable instead of the secret.
         let token = if self.has_token { r#" -H "X-Consul-Token: $CONSUL_HTTP_TOKEN""# } else { "" };
         writeln!(f, "        curl -X {method} '{}{path}' -d '{body}'{token}", self.url)
+    }
+
+    /// Prints how many instances the service needs, and how its latest programs have ended.
+    fn losses(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        if let Some(api::Minimum { needed, healthy }) = self.response.minimum {
+            let counts = format!("{healthy} healthy, minimum {needed}");
+            if healthy < needed {
+                writeln!(f, "  {}", self.colours.bad(format!("too few instances: {counts}")))?;
+                writeln!(
+                    f,
+                    "        start more, or change the minimum with `rutter services min-healthy`"
+                )?;
+            } else {
+                writeln!(f, "  enough instances: {counts}")?;
+            }
+        }
+
+        for ending in &self.response.endings {
+            let mut text = format!("{} on {} {}", ending.id, ending.node, ending.text);
+            if let Some(Ok(then)) =
+                ending.recorded.time.as_deref().map(str::parse::<jiff::Timestamp>)
+            {
+                text +=
+                    &format!(", {}", ago(self.now.as_second().saturating_sub(then.as_second())));
+            }
+
+            if ending.is_crash {
+                writeln!(f, "  {}", self.colours.bad(format!("crash: {}", escaped(&text))))?;
+            } else {
+                writeln!(f, "  ended: {}", escaped(&text))?;
+            }
+        }
+        Ok(())
     }
 
     fn gone(&self, f: &mut Formatter<'_>, gone: &Gone) -> fmt::Result {

@@ -7,10 +7,11 @@
 //! continues there, and even a slow or rate-limited agent gets the registration in the end.
 
 use super::trouble::{is_refusal, within};
-use super::{Run, warn};
+use super::{Run, ending, warn};
 use crate::output::text;
 use crate::service_token;
 use crate::services::host_and_port;
+use catalog::ending::{Ending, HEARTBEAT};
 use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
 use std::cell::{Cell, OnceCell, RefCell};
@@ -127,6 +128,8 @@ impl<'r> Registration<'r> {
         let client = self.choose_client().await?;
 
         if self.stage.get() == Stage::Untouched {
+            ending::report_predecessor(&client, &self.id).await;
+
             // An instance that a killed wrapper has left would pass on its results and its draining.
             self.deregister(self.user).await?;
         }
@@ -140,14 +143,23 @@ impl<'r> Registration<'r> {
         Ok(())
     }
 
-    /// Deregisters the instance, without waiting long for an agent in trouble.
-    pub async fn end(&self) -> Result<(), ClientError> {
+    /// Reports how the program has ended and deregisters the instance, without waiting long for an agent in trouble.
+    pub async fn end(&self, ending: Option<Ending>) -> Result<(), ClientError> {
         if !self.may_exist() {
             return Ok(());
         }
 
         let client = self.client().await;
-        within(STOP_LIMIT, self.deregister(&client)).await
+        // The agent stores the token of a check, so the report must not use an operator's token.
+        let reporter = self.accepted.borrow().clone().or_else(|| self.chosen_client());
+
+        let requests = async {
+            if let (Some(reporter), Some(ending)) = (reporter, ending) {
+                ending::report(&reporter, &self.id, &ending).await;
+            }
+            self.deregister(&client).await
+        };
+        within(STOP_LIMIT, requests).await
     }
 
     /// Sends heartbeats, and registers the instance whenever the agent does not have it with the current token.
@@ -260,7 +272,7 @@ impl<'r> Registration<'r> {
             .expect("the start has validated the flags");
         checks.push(json!({
             "CheckID": self.heartbeat,
-            "Name": "Heartbeat of rutter run",
+            "Name": HEARTBEAT,
             "TTL": TTL,
             "DeregisterCriticalServiceAfter": REMOVAL_DELAY,
         }));

@@ -5,7 +5,7 @@
 
 use super::BLOCKED;
 use crate::service_metrics;
-use api::{ClusterStatus, ServiceCounts, ServiceSummary, StatusPart, UnseenReason};
+use api::{ClusterStatus, ServiceSummary, StatusPart, UnseenReason};
 use catalog::acl::{Access, Resource};
 use catalog::{Interest, View};
 use rutter_http::answer::json;
@@ -88,12 +88,11 @@ async fn count_here(call: &Call) -> Option<ServiceSummary> {
 fn count(call: &Call, view: &View) -> Result<ReadOutput, Stop> {
     let permissions = view.authorizer(&call.token);
     view.require(Interest::Registry(permissions.tenant()))?;
+    if call.here().reader.contact().has_leader {
+        view.require(Interest::ConfigEntries(permissions.tenant()))?;
+    }
 
-    let services = service_metrics::count(view, &permissions)?.into_iter().map(|service| {
-        let [passing, warning, critical] = service.by_health;
-        ServiceCounts { name: service.name.to_owned(), passing, warning, critical, min_healthy: 0 }
-    });
-
+    let services = service_metrics::count(view, &permissions)?;
     let body = Body::Raw(json(&ServiceSummary::of(services)));
     Ok(ReadOutput { body, index: view.index(), watches: Vec::new(), filtered: false })
 }

@@ -2,7 +2,7 @@
 
 import { Failure, ROOT, changed, following, place, read, remember } from "./api.js";
 import { causes, checkList, metadata, traced } from "./details.js";
-import { badge, capital, copier, copyable, digits, facts, h, muted, notice, short, update } from "./dom.js";
+import { badge, capital, copier, copyable, digits, facts, h, muted, notice, short, time, update } from "./dom.js";
 import { EntryPoints } from "./entry-points.js";
 import { InstanceTable } from "./instances.js";
 import { nodeButtons } from "./operations.js";
@@ -19,6 +19,28 @@ const MOST_FAILING = 3;
 /** The most removed instances that are named for a service without any. */
 const MOST_GONE = 3;
 
+/**
+ * The latest crash of a program, and the latest ending if that was no crash. The time line has the earlier endings.
+ * @type {(all: Api.Ending[]) => Child}
+ */
+function endings(all) {
+  const lastCrash = all.find((it) => it.IsCrash);
+  const shown = all.filter((it) => it === all[0] || it === lastCrash);
+
+  return shown.map(({ ID, Node, Text, IsCrash, Recorded }) => {
+    const sentence = [`${short(ID)} on ${short(Node)} ${short(Text)}, `, time(Recorded.Time ?? ""), "."];
+    return IsCrash ? notice("warning", h("b", {}, "Last crash: "), sentence) : h("p", {}, muted(sentence));
+  });
+}
+
+/** @type {(minimum: Api.Minimum) => Child} */
+function minimum({ Needed, Healthy }) {
+  const counts = `${digits(Healthy)} healthy, minimum ${digits(Needed)}.`;
+  if (Healthy >= Needed) return h("p", {}, muted(`Enough instances: ${counts}`));
+
+  return notice("critical", h("b", {}, "Too few instances: "), counts);
+}
+
 /** @type {(why: Ui.Why) => Child} */
 function notices(why) {
   const nearest = why.Nearest && [
@@ -28,6 +50,8 @@ function notices(why) {
   ];
   return [
     why.Absence && notice("critical", `${capital(why.Absence.Text)}.`, nearest),
+    why.Minimum && minimum(why.Minimum),
+    endings(why.Endings ?? []),
     why.Absence &&
       why.Gone.slice(0, MOST_GONE).map((it) =>
         h("p", {}, `${short(it.ID)} on ${short(it.Node)} was removed `, traced(it.Removed), "."),

@@ -82,10 +82,19 @@ function verdict(status) {
     const down = Services.Worst.slice(0, Services.Down).map((it) => it.Name);
     const count = `${digits(Services.Down)} of ${counted(Services.Total, "service")}`;
     const sentence = `${count} ${Services.Down === 1 ? "is" : "are"} down: `;
-    return notice("critical", h("b", {}, sentence), links("services", down, Services.Down));
+    return [notice("critical", h("b", {}, sentence), links("services", down, Services.Down)), belowMinimum(Services)];
   }
+  if (Services?.BelowMinimum) return belowMinimum(Services);
 
   return Leader && !status.Unseen.length && !Findings.length && notice("passing", "Nothing needs attention.");
+}
+
+/** @type {(services: Api.ServiceSummary) => Child} */
+function belowMinimum({ Worst, Down, BelowMinimum = 0 }) {
+  const names = Worst.slice(Down, Down + BelowMinimum).map((it) => it.Name);
+  const title = h("b", {}, "Too few healthy instances: ");
+
+  return names.length > 0 && notice("warning", title, links("services", names, BelowMinimum));
 }
 
 /** @type {(section: string, names: string[], total: number) => Child} */

@@ -35,7 +35,8 @@ function row(change) {
       change.Action === "changed" ? [value(Name, Before), " → ", value(Name, After)] : value(Name, Before ?? After),
     );
   const fields = h("ul", {}, change.Fields.map(field));
-  const title = [subject(change), ` ${change.Action} `];
+  const ending = change.Fields.find((it) => it.Name === "Program")?.After;
+  const title = [subject(change), ` ${change.Action} `, ending && h("b", {}, `(the program ${short(ending)}) `)];
   return h(
     "div",
     {},

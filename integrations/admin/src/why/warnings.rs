@@ -5,7 +5,7 @@ use super::ReadInput;
 use super::outcome::JudgedInstance;
 use crate::{sources, subscribers};
 use catalog::why::LIVENESS;
-use catalog::{NodeKey, ServiceKey};
+use catalog::{NodeKey, ServiceKey, min_healthy};
 use model::{Folded, NodeName};
 use rutter_core::FindingKind;
 use std::collections::BTreeSet;
@@ -30,7 +30,12 @@ pub(super) fn of(input: &ReadInput, service: &str, judged: &[JudgedInstance<'_>]
         "" => format!("{}; {}", it.detail, it.remedy()),
         id => format!("{id} on {}: {}; {}", it.subject.node, it.detail, it.remedy()),
     });
-    old_results(input, judged).into_iter().chain(texts).chain(of_sinks(input, service)).collect()
+    old_results(input, judged)
+        .into_iter()
+        .chain(unreadable_minimum(judged))
+        .chain(texts)
+        .chain(of_sinks(input, service))
+        .collect()
 }
 
 /// What this agent's sinks cannot do for the service, such as opening its port.
@@ -60,6 +65,19 @@ fn of_sinks(input: &ReadInput, service: &str) -> Vec<String> {
 
     texts.truncate(MOST);
     texts
+}
+
+/// Metadata may be any text, so no registration is refused for this mistake.
+fn unreadable_minimum(judged: &[JudgedInstance<'_>]) -> Option<String> {
+    let mut instances = judged.iter().map(|it| it.offer.instance);
+    let row = instances.find(|row| matches!(min_healthy::stated_by(row), Some(Err(_))))?;
+
+    Some(format!(
+        "{} on {}: its metadata {} is ignored; make it a whole number",
+        row.id,
+        row.node,
+        min_healthy::META_KEY
+    ))
 }
 
 /// How old the results are of the instances on nodes that no server hears from.

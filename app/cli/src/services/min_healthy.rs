@@ -1,0 +1,64 @@
+//! `rutter services min-healthy`, and the flag `-min-healthy` of the commands that register.
+
+use crate::failure::Outcome;
+use crate::flags::ClientFlags;
+use crate::output::Format;
+use crate::status;
+use catalog::min_healthy::META_KEY;
+use clap::Args;
+use client::{Query, path};
+use serde_json::{Map, Value};
+
+/// Prints, states or withdraws the minimum of a service.
+#[derive(Args)]
+#[command(
+    long_about = "A service with fewer healthy instances than its minimum needs attention in `rutter status`, and raises an \
+                  alert. The command prints the minimum, or 0 if the service has none. With COUNT it states the minimum \
+                  first, which holds until a new instance states another one.",
+    after_help = "Examples:\n  $ rutter services min-healthy web 3\n  $ rutter services min-healthy web 0"
+)]
+pub struct MinHealthy {
+    /// Name of the service
+    name: String,
+    /// Number of healthy instances that it needs; 0 withdraws the minimum
+    count: Option<u32>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+/// The flag with which an instance states the minimum of its service.
+#[derive(Args)]
+pub struct MinHealthyFlag {
+    /// Number of healthy instances that the service needs; it outlives this instance, and 0 withdraws it
+    #[arg(long, value_name = "COUNT")]
+    min_healthy: Option<u32>,
+}
+
+impl MinHealthy {
+    /// Sends the requests and prints the minimum.
+    pub async fn run(self) -> Outcome {
+        let client = self.client.client()?;
+        let path = path("/v1/rutter/min-healthy/", &self.name);
+
+        if let Some(count) = self.count {
+            let query = Query::new().with("count", &count.to_string());
+            client.put(&path, &query, "").await.map_err(status::reason)?;
+        }
+
+        let found = client.get_typed::<u32>(&path, &Query::new()).await.map_err(status::reason)?;
+        self.format.print(&found.json, || found.body.to_string())
+    }
+}
+
+impl MinHealthyFlag {
+    /// Adds the statement to the metadata of an instance.
+    pub fn added_to(&self, mut meta: Map<String, Value>) -> Map<String, Value> {
+        if let Some(count) = self.min_healthy {
+            meta.insert(META_KEY.to_owned(), count.to_string().into());
+        }
+        meta
+    }
+}

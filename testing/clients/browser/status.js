@@ -97,6 +97,22 @@ module.exports = {
     await sees(page, /Silenced: no-tolerance.*intended/);
   },
 
+  async crash(page) {
+    await api("PUT", "agent/service/register", { Name: "web", Port: 8080 });
+    shell(`rutter run -http-addr=${origin} -name=web -id=web-2 -min-healthy=3 -- sh -c 'exit 7' || true`);
+
+    await page.goto(origin);
+    await sees(page, "Too few healthy instances: web");
+    await inspect(page, "minimum");
+
+    await page.getByRole("link", { name: "web", exact: true }).first().click();
+    await sees(page, "Too few instances: 1 healthy, minimum 3");
+    await sees(page, /Last crash: web-2 on \S+ exited with status 7/);
+    await tab(page, "Time line");
+    await sees(page, "the program exited with status 7");
+    await inspect(page, "crash");
+  },
+
   // The server has ACLs and xDS.
   async firstService(page) {
     await page.goto(origin);

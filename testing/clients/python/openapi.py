@@ -166,6 +166,9 @@ def deployments(call: Client) -> None:
     call("reserveServicePort", "other", port=port, status=409)
     assert call("listServicePorts") and call("readServicePort", "web")
     call("releaseServicePort", "web")
+    call("setMinHealthy", "web", count=1)
+    assert call("readMinHealthy", "web") == 1
+    call("setMinHealthy", "web", count=0)
 
 
 def integrations(call: Client) -> None:

@@ -1,5 +1,8 @@
 //! The gauges of services, and the webhook.
 
+mod crashes;
+mod receivers;
+
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
@@ -44,6 +47,15 @@ impl Delivery {
     }
 }
 
+/// A socket for deliveries, and the block of a webhook with these settings that posts to it.
+fn receiver(settings: &str) -> Result<(TcpListener, String)> {
+    let receiver = TcpListener::bind("127.0.0.1:0")?;
+    receiver.set_nonblocking(true)?;
+
+    let url = format!("http://{}/s3cret", receiver.local_addr()?);
+    Ok((receiver, format!(r#"sink "webhook" "ops" {{ url = "{url}" {settings} }}"#)))
+}
+
 fn set_status(server: &Server, service: &str, status: &str) -> Result<()> {
     let check =
         json!({ "Name": service, "ServiceID": service, "Status": status, "Output": "disk full" });
@@ -58,12 +70,7 @@ fn set_status(server: &Server, service: &str, status: &str) -> Result<()> {
 #[test]
 #[ignore = "full tier: several servers"]
 fn an_outage_is_reported_once_over_a_failing_receiver_and_a_takeover() -> Result<()> {
-    let receiver = TcpListener::bind("127.0.0.1:0")?;
-    receiver.set_nonblocking(true)?;
-    let block = format!(
-        r#"sink "webhook" "ops" {{ url = "http://{}/s3cret" delay = "0s" }}"#,
-        receiver.local_addr()?
-    );
+    let (receiver, block) = receiver(r#"delay = "0s""#)?;
     let mut servers = Vec::from(three_on_loopback_with(|launch| launch.hcl(&block))?);
 
     set_status(&servers[0], "web", "critical")?;
@@ -113,6 +120,21 @@ fn a_receiver_that_refuses_alerts_is_a_finding_until_it_accepts_them() -> Result
         receiver.answer(200);
         Ok(())
     })
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn a_source_that_cannot_be_read_does_not_silence_alerts() -> Result<()> {
+    let (receiver, block) = receiver(r#"delay = "0s""#)?;
+    let marathon = Web::start()?;
+    marathon.answer(503);
+    let source = format!(r#"source "marathon" "main" {{ urls = ["http://{}"] }}"#, marathon.addr);
+    let server = Launch::dev().hcl(&block).hcl(&source).listen()?;
+
+    set_status(&server, "web", "critical")?;
+
+    ensure!(Delivery::receive(&receiver)?.respond(200)?["Service"] == "web");
+    Ok(())
 }
 
 #[test]

@@ -365,3 +365,9 @@ fn labels_instances_and_trends_have_only_what_the_token_may_read() -> Result<()>
     http.get(&format!("/v1/rutter/labels/nodes?token={ROOT}{words}"))?.expect_status(400)?;
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_crash_and_a_missed_minimum_are_shown() -> Result<()> {
+    browse("crash", Launch::dev(), |_| Ok(()))
+}

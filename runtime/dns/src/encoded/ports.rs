@@ -23,8 +23,8 @@ pub(crate) fn port_drafts(
 ) -> BTreeMap<Folded, Draft> {
     let own = |port: &NamedPort| {
         let mut own = Draft { tags: Vec::new(), ..draft.clone() };
-        // Consul accepts any port number and returns its low 16 bits.
-        own.srv[4..6].copy_from_slice(&(port.number as u16).to_be_bytes());
+        // The low 16 bits of a number that is no port could be another service's port.
+        own.srv[4..6].copy_from_slice(&u16::try_from(port.number).unwrap_or(0).to_be_bytes());
         own.row.identity = identity(&own.srv);
         (Folded::new(&port.name), own)
     };

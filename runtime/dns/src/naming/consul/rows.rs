@@ -108,8 +108,9 @@ impl Consul {
             Health::Passing => instance.served_weights().passing,
             _ => instance.served_weights().warning,
         };
-        // Consul accepts any port number and returns its low 16 bits.
-        let srv = self.srv_data(input.node, target, &addresses, weight, instance.port as u16);
+        // A number that is no port counts as none. Consul returns its low 16 bits, which may be another service's port.
+        let port = u16::try_from(instance.port).unwrap_or(0);
+        let srv = self.srv_data(input.node, target, &addresses, weight, port);
         let tags = &instance.tags;
         let ports = &instance.ports;
         let kinds = RecordKinds::All;

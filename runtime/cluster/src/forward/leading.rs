@@ -14,16 +14,18 @@ use crate::network::{Handler, Kind};
 use crate::protocol::leader::{self as wire, Done, LeaderFailure};
 use crate::protocol::leases;
 use bytes::Bytes;
+use catalog::drain::succession::{self, Succession};
 use catalog::{Command, Entry, REQUEST_WINDOW, format};
 use consensus::planted::{self, Bug};
 use consensus::{Applied, Priority, ProposeError};
 use futures_util::future::select;
-use model::{SessionId, Tenant, Timestamp};
+use model::{Author, SessionId, Tenant, Timestamp};
 use prost::Message;
 use rutter_core::{BoxFuture, ReadError};
 use std::sync::Arc;
-use tokio::sync::RwLock;
+use tokio::sync::{Mutex, RwLock};
 use tokio::time::Instant;
+use tracing::debug;
 
 /// The leader's part of a server. If another one leads, each method fails without an effect.
 pub(crate) struct Leading {
@@ -33,6 +35,8 @@ pub(crate) struct Leading {
     /// An entry that sets the log's time holds it exclusively. Otherwise an entry that was stamped
     /// by the former time could follow it, and undo the change.
     pub stamping: RwLock<()>,
+    /// Held while drains pass to new instances. Otherwise one succession could forget what another has prepared.
+    pub succeeding: Mutex<()>,
     pub published: Arc<Published>,
     pub in_flight: Arc<InFlight>,
     pub results: ResultSpace,
@@ -66,7 +70,61 @@ impl Leading {
     /// Gives an entry its timestamp, appends it and waits until it is applied here.
     /// Also returns the encoded entry, with which the caller can repeat it.
     pub async fn append(&self, entry: Entry) -> (Bytes, Result<Applied, LeaderFailure>) {
-        self.stamp_and_append(entry, Stamp::Now).await
+        self.append_keeping_drains(entry, Stamp::Now).await
+    }
+
+    async fn append_keeping_drains(
+        &self,
+        entry: Entry,
+        stamp: Stamp,
+    ) -> (Bytes, Result<Applied, LeaderFailure>) {
+        if Succession::plan(&self.published.view.load(), &entry).is_none() {
+            return self.stamp_and_append(entry, stamp).await;
+        }
+
+        // Boxed, so that this rare case does not enlarge the future of every write.
+        Box::pin(self.append_with_succession(entry, stamp)).await
+    }
+
+    /// Appends a registration between the entries that pass an operator's drain on to its instance.
+    async fn append_with_succession(
+        &self,
+        entry: Entry,
+        stamp: Stamp,
+    ) -> (Bytes, Result<Applied, LeaderFailure>) {
+        let _alone = self.succeeding.lock().await;
+        let succession = Succession::plan(&self.published.view.load(), &entry).unwrap_or_default();
+        let author = entry.author.clone();
+
+        debug!(request = %author.request, "a registration changes kept drains");
+        if let Err(error) = self.change_drains(succession.preparation.clone(), &author).await {
+            return (format::encode_entry(&entry), Err(error));
+        }
+
+        let (bytes, applied) = self.stamp_and_append(entry, stamp).await;
+        if applied.is_ok() {
+            let conclusion = succession.conclusion(&self.published.view.load());
+            if let Err(error) = self.change_drains(conclusion, &author).await {
+                debug!(?error, "outdated drains stay until an operator ends them");
+            }
+        }
+
+        (bytes, applied)
+    }
+
+    async fn change_drains(
+        &self,
+        commands: Vec<Command>,
+        author: &Author,
+    ) -> Result<(), LeaderFailure> {
+        if commands.is_empty() {
+            return Ok(());
+        }
+
+        let entry =
+            Entry { author: author.clone(), ..Entry::new(self.published.clock.now(), commands) };
+        let (_bytes, applied) = self.stamp_and_append(entry, Stamp::Now).await;
+        applied.map(drop)
     }
 
     async fn stamp_and_append(
@@ -102,6 +160,8 @@ impl Leading {
             Stamp::Now => now.max(entry.first_tried.unwrap_or(now)),
             Stamp::Unchanged => plausible(entry.time),
         };
+
+        succession::protect(&self.published.view.load(), &mut entry);
 
         let bytes = format::encode_entry(&entry);
         let priority = priority(&entry.commands);
@@ -144,7 +204,7 @@ impl Leading {
             entry.first_tried = None;
         }
 
-        let (_bytes, applied) = self.stamp_and_append(entry, stamp).await;
+        let (_bytes, applied) = self.append_keeping_drains(entry, stamp).await;
         applied
     }
 

@@ -81,6 +81,7 @@ pub(crate) fn connect(parts: Parts) -> Connected {
     let route = Arc::new(Route::new(Arc::clone(&log), messenger, own));
     let leading = Arc::new(Leading {
         stamping: Default::default(),
+        succeeding: Default::default(),
         results: Default::default(),
         in_flight,
         own,

@@ -9,6 +9,7 @@ use crate::ports::meet;
 use crate::recursors;
 use crate::values::{OwnSetting, members_of};
 use crate::watches::{self, Watches};
+use catalog::drain::Scope;
 use catalog::{Interest, Interests};
 use gocompat::settings::{Adapter, Configured, Diagnostic, Settings};
 use gocompat::tree::Member;
@@ -21,6 +22,8 @@ use std::time::Duration;
 pub struct Own {
     /// Writes are rejected if less than this is free on the disk, in bytes.
     pub disk_reserve_bytes: u64,
+    /// Which later instances a drain covers, if the configuration says so.
+    pub drain_scope: Option<Scope>,
     /// Whether a client agent holds the whole catalog.
     pub is_full_replica: bool,
     /// After how long a client agent releases rows that nobody requests.
@@ -177,6 +180,7 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
     let conflicts = sinks::conflicts(&own.sinks).into_iter();
     diagnostics.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
     own.disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
+    own.drain_scope = drain_scope(&settings, typed, &mut diagnostics);
     own.is_full_replica = is_full_replica(&settings, typed, &mut diagnostics);
     own.replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
     own.replica_max_bytes = settings.whole(&own::REPLICA_MAX_BYTES).unsigned_abs();
@@ -201,6 +205,22 @@ fn format(settings: &Settings, typed: &[OwnSetting], diagnostics: &mut Vec<Strin
         diagnostics.push(format!("{place}: max_format = {format}: use {lowest} or more"));
     }
     format
+}
+
+/// Reads the key `drain_scope`.
+fn drain_scope(
+    settings: &Settings,
+    typed: &[OwnSetting],
+    diagnostics: &mut Vec<String>,
+) -> Option<Scope> {
+    let name = settings.text(&own::DRAIN_SCOPE);
+    let scope = Scope::parse(&name.to_ascii_lowercase());
+
+    if scope.is_none() && !name.is_empty() {
+        let place = place(typed, own::DRAIN_SCOPE.name);
+        diagnostics.push(format!("{place}: drain_scope = {name:?}: use {}", Scope::NAMES));
+    }
+    scope
 }
 
 /// Reads the key `replica`.

@@ -30,6 +30,7 @@ const WATCH: Duration = Duration::from_secs(1);
 /// The process.
 pub struct Process {
     inputs: Inputs,
+    node: model::NodeName,
     /// The settings as they were written when the process started.
     started_with: Value,
     /// The warnings about that configuration, which a reload does not repeat to its caller.
@@ -50,6 +51,8 @@ pub struct Process {
     pub extensions: Extensions,
     /// The parts that accept new settings; empty until they run.
     parts: OnceLock<Parts>,
+    /// The proxies of all hosts; empty until the parts run.
+    proxies: OnceLock<Arc<cluster::ClusterProxies>>,
     /// Empty until the HTTP API runs.
     watches: OnceLock<watches::Running>,
     adapters: std::sync::Mutex<Adapters>,
@@ -103,6 +106,7 @@ impl Process {
         rates.set(loaded.config.http_api.rates);
         Process {
             inputs,
+            node: loaded.config.node.name.clone(),
             started_with: loaded.typed.clone(),
             warned_at_start: loaded.warnings.clone(),
             version,
@@ -114,6 +118,7 @@ impl Process {
             leaving,
             manager,
             parts,
+            proxies: OnceLock::new(),
             watches,
             adapters,
             reloading,
@@ -130,7 +135,15 @@ impl Process {
 
     /// Sets the running parts.
     pub fn runs(&self, parts: Parts) {
+        let proxies = cluster::ClusterProxies::start(
+            self.node.to_string(),
+            Arc::clone(&parts.role.access().reader),
+            Arc::<sinks::Running>::clone(&parts.sinks),
+            parts.role.gossip(),
+        );
+
         // The parts are started once.
+        let _ = self.proxies.set(Arc::new(proxies));
         let _ = self.parts.set(parts);
     }
 
@@ -180,6 +193,9 @@ impl Process {
         {
             parts.sources.follow(&adapters.own.sources);
             parts.sinks.follow(&adapters.own.sinks);
+            if let Some(proxies) = self.proxies.get() {
+                proxies.announce();
+            }
         }
     }
 
@@ -350,6 +366,14 @@ impl Lifecycle for Process {
 
     fn port_security(&self) -> Option<PortSecurity> {
         Some(self.parts.get()?.protection.port_security())
+    }
+
+    fn proxies(&self) -> Option<Arc<dyn rutter_core::Proxies>> {
+        Some(Arc::<cluster::ClusterProxies>::clone(self.proxies.get()?))
+    }
+
+    fn drain_scope(&self) -> Option<catalog::drain::Scope> {
+        lock(&self.adapters).own.drain_scope
     }
 
     fn last_backup(&self) -> Option<CompletedBackup> {

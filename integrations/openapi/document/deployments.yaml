@@ -19,6 +19,10 @@ paths:
           schema: { type: string }
           description: "`SERVICE@NODE`, or `ID@NODE` for one instance."
         - { name: reason, in: query, schema: { type: string }, description: A note for other operators. }
+        - name: scope
+          in: query
+          schema: { type: string, enum: [registration, program, service] }
+          description: Which later instances the drain covers. The default is the setting `drain_scope`.
         - name: stopping
           in: query
           schema: { type: boolean, enum: [true] }
@@ -95,6 +99,110 @@ paths:
           content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } }
         "404":
           description: There is no such node or instance.
+          content: { text/plain: {} }
+
+  /v1/rutter/drain-tag/{service}:
+    put:
+      operationId: beginTagDrain
+      tags: [deployments]
+      summary: Drain the present and later instances with a tag
+      x-permissions: "`service:write`, and `node:read` for the node or else for all nodes."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+        - { name: tag, in: query, required: true, schema: { type: string }, description: Selects the instances with this tag. }
+        - { name: node, in: query, schema: { type: string }, description: Selects only the instances on this node. }
+        - { name: reason, in: query, schema: { type: string }, description: A note for other operators. }
+      responses:
+        "200":
+          description: The instances are draining.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } }
+        "404":
+          description: No instance has the tag.
+          content: { text/plain: {} }
+
+    get:
+      operationId: readTagDrain
+      tags: [deployments]
+      summary: Find what still uses the instances with a tag
+      x-permissions: "`service:read`, and `node:read` for the node or else for all nodes."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+        - { name: tag, in: query, required: true, schema: { type: string }, description: Selects the instances with this tag. }
+        - { name: node, in: query, schema: { type: string }, description: Selects only the instances on this node. }
+        - name: wait
+          in: query
+          schema: { $ref: "#/components/schemas/Duration" }
+          description: Waits up to this long until the uses differ from `uses`.
+        - name: uses
+          in: query
+          schema: { type: string }
+          description: The uses of an earlier response, as `BY:STATE` and separated by commas.
+      responses:
+        "200":
+          description: The instances and their uses.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } }
+        "404":
+          description: No instance has the tag.
+          content: { text/plain: {} }
+
+    delete:
+      operationId: endTagDrain
+      tags: [deployments]
+      summary: End the drain of a tag
+      x-permissions: "`service:write`, and `node:read` for the node or else for all nodes."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+        - { name: tag, in: query, required: true, schema: { type: string }, description: Selects the instances with this tag. }
+        - { name: node, in: query, schema: { type: string }, description: Selects only the instances on this node. }
+      responses:
+        "200":
+          description: The instances. Those that another drain covers are still draining.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } }
+        "404":
+          description: There is no such drain, and no instance has the tag.
+          content: { text/plain: {} }
+
+  /v1/rutter/drains/:
+    get:
+      operationId: listDrains
+      tags: [deployments]
+      summary: List all drains
+      x-permissions: "Shows only drains with `service:read` and `node:read`."
+      responses:
+        "200":
+          description: The drains that outlive their instances.
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/DrainRule" } } } }
+
+  /v1/rutter/drains/{service}:
+    get:
+      operationId: listServiceDrains
+      tags: [deployments]
+      summary: List the drains of a service
+      x-permissions: "Shows only drains with `service:read` and `node:read`."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+      responses:
+        "200":
+          description: The drains that outlive their instances.
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/DrainRule" } } } }
+
+  /v1/rutter/served/{service}:
+    get:
+      operationId: readServing
+      tags: [deployments]
+      summary: Find out whether all proxies serve an instance
+      x-permissions: "`service:read`, and with `node` also `node:read`."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+        - { name: id, in: query, schema: { type: string }, description: The ID of the instance. The default is the service. }
+        - { name: node, in: query, schema: { type: string }, description: Its node. The default is the agent's node. }
+        - { name: brief, in: query, schema: { type: boolean, enum: [true] }, description: Asks no proxy. }
+      responses:
+        "200":
+          description: The state of the instance.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Serving" } } }
+        "404":
+          description: There is no such instance.
           content: { text/plain: {} }
 
   /v1/rutter/flapping/{instances}:

@@ -301,6 +301,10 @@ impl SinkAccess for Access {
         true
     }
 
+    fn serves_service_ports(&self) -> bool {
+        self.options.service_ports.is_some()
+    }
+
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(async move {
             let (planned, fronts) = self.fronts().await?;

@@ -64,6 +64,7 @@ mod peers_file;
 mod pool;
 mod port;
 mod protocol;
+mod proxies;
 mod reader;
 #[cfg(test)]
 mod sim;
@@ -88,5 +89,6 @@ pub use options::{ClientOptions, Expect, Join, Network, Options};
 pub use options::{DatacenterOptions, DatacenterProjection};
 pub use peers_file::{PeersFileError, lacks_catalog};
 pub use pool::pool;
+pub use proxies::ClusterProxies;
 pub use start::{Cluster, start};
 pub use tags::{VERSION_TAG, backup_tags};

@@ -12,6 +12,7 @@ pub mod invitations;
 pub mod leader;
 pub mod leases;
 pub mod operator;
+pub(crate) mod proxies;
 pub mod servers;
 mod values;
 

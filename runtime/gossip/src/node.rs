@@ -146,7 +146,16 @@ impl Gossip {
 
     /// Publishes further tags, which [`Gossip::set_tags`] leaves in place.
     pub fn set_extra_tags(&self, tags: Tags) -> Result<(), ProfileError> {
-        self.change_tags(|own| own.extra = tags)
+        self.change_tags(|own| own.extra.extend(tags))
+    }
+
+    /// Withdraws a tag of [`Gossip::set_extra_tags`], if it is published.
+    pub fn remove_extra_tag(&self, name: &str) -> Result<(), ProfileError> {
+        if !lock(&self.tags).extra.contains_key(name) {
+            return Ok(());
+        }
+
+        self.change_tags(|own| own.extra.retain(|known, _| known != name))
     }
 
     fn change_tags(&self, change: impl FnOnce(&mut OwnTags)) -> Result<(), ProfileError> {
@@ -249,6 +258,16 @@ impl Gossip {
     /// Sets what answers the requests of [`Gossip::request_all`]; only the first call counts.
     pub fn answer_with(&self, answerer: Answerer) {
         self.shell.answerer.get_or_init(|| answerer);
+    }
+
+    /// Sends a request to the living member with this name.
+    pub async fn request(&self, name: &str, request: Vec<u8>) -> Result<Vec<u8>, RequestError> {
+        self.shell.send_to_named(name, request).await
+    }
+
+    /// Sets what answers the requests that start with `topic`. The answerer gets the rest of each request.
+    pub fn answer_topic(&self, topic: &'static [u8], answerer: Answerer) {
+        lock(&self.shell.topics).insert(topic, answerer);
     }
 
     /// What this node has counted.

@@ -33,7 +33,7 @@ use algorithms::sync::lock;
 use counters::Counters;
 use exchange::{Extent, LARGE_MAX};
 use report::{Notices, Rejections};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -75,6 +75,8 @@ pub(crate) struct Shell {
     tls: net::tls::Tls,
     /// Answers the requests of the users of other nodes.
     pub(crate) answerer: std::sync::OnceLock<Answerer>,
+    /// The answerers that take precedence for requests with a certain start.
+    pub(crate) topics: Mutex<BTreeMap<&'static [u8], Answerer>>,
     /// Held while this node lists or changes the keys of all members.
     managing: tokio::sync::Mutex<()>,
     /// Events that this node has fired for another datacenter.
@@ -141,6 +143,7 @@ impl Shell {
             keys: options.keys.clone(),
             tls: options.tls.clone(),
             answerer: std::sync::OnceLock::new(),
+            topics: Mutex::default(),
             managing: tokio::sync::Mutex::default(),
             relayed: Mutex::default(),
             options: options.clone(),
@@ -207,7 +210,7 @@ impl Shell {
         self.has_events.notify_one();
     }
 
-    pub(crate) fn coordinates(&self) -> std::collections::BTreeMap<u128, Coordinate> {
+    pub(crate) fn coordinates(&self) -> BTreeMap<u128, Coordinate> {
         self.lock().coordinates()
     }
 

@@ -158,6 +158,15 @@ def deployments(call: Client) -> None:
     call("readDrain", "web@n1")
     call("converge", wait="10ms")
 
+    for operation in ["beginTagDrain", "readTagDrain"]:
+        call(operation, "web", tag="blue", node="n2")
+        call(operation, "web", tag="unknown", status=404)
+    assert call("listDrains") and call("listServiceDrains", "web")
+    call("endTagDrain", "web", tag="blue", node="n2")
+    call("endTagDrain", "web", tag="unknown", status=404)
+    call("readServing", "web", node="n2")
+    call("readServing", "unknown", status=404)
+
     call("setWeight", "web", weight=9, tag="blue")
     assert call("listWeights") and call("readWeights", "web")
     call("removeWeight", "web", tag="blue")

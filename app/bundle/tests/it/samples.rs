@@ -52,6 +52,8 @@ pub fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/config" => r#"{"Kind":"mesh"}"#,
         "/v1/query" => r#"{"Name":"new","Service":{"Service":"web"}}"#,
         "/v1/rutter/silences/" => return (format!("{pattern}clock"), ""),
+        "/v1/rutter/drain-tag/" => return (format!("{pattern}web?tag=v1"), ""),
+        "/v1/rutter/served/" => return (format!("{pattern}web?id=w1&node=n1"), ""),
         "/v1/rutter/drain/" | "/v1/rutter/flapping/" => return (format!("{pattern}{name}@n1"), ""),
         _ => "",
     };

@@ -14,6 +14,13 @@ pub const DISK_RESERVE_BYTES: Key = Key::whole(
     i64::MAX,
 );
 
+/// Which later instances a drain covers.
+pub const DRAIN_SCOPE: Key = Key::text_or(
+    "drain_scope",
+    "[which later instances a drain covers](deployments.md#how-long-a-drain-lasts): `registration`, `program` or `service`; if it is empty, a server uses `program`, and a client agent follows its server",
+    "",
+);
+
 /// Which rows a client agent holds.
 pub const REPLICA: Key = Key::text_or(
     "replica",
@@ -53,7 +60,7 @@ pub const LOWEST_MAX_FORMAT: u32 = 6;
 
 /// All keys outside of blocks.
 pub const KEYS: &[Key] =
-    &[DISK_RESERVE_BYTES, MAX_FORMAT, REPLICA, REPLICA_IDLE_TIME, REPLICA_MAX_BYTES];
+    &[DISK_RESERVE_BYTES, DRAIN_SCOPE, MAX_FORMAT, REPLICA, REPLICA_IDLE_TIME, REPLICA_MAX_BYTES];
 
 /// The block that defines a source: `source "KIND" "NAME" { … }`.
 pub const SOURCE: &str = "source";

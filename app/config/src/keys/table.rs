@@ -218,6 +218,7 @@ pub const TOP_LEVEL: &[Key] = &[
 
     // rutter's own keys and blocks, and the watches.
     own_key(&own::DISK_RESERVE_BYTES),
+    own_key(&own::DRAIN_SCOPE).reloadable(),
     own_key(&own::MAX_FORMAT),
     own_key(&own::REPLICA),
     own_key(&own::REPLICA_IDLE_TIME),

@@ -1,93 +1,230 @@
-//! Drains that outlive their instances.
+//! Begins, lists and ends the drains that outlive their instances. This runs on servers.
 
-use super::write_for_subject;
-use crate::weights::steer;
-use api::{Drain, DrainedInstance};
-use catalog::steering::{Change, Selector};
-use catalog::{IfCached, View, drain};
+use super::subject::{Tagged, subject, with_writable_subject};
+use super::{reason, state, write_for_subject};
+use crate::weights::writable_service;
+use api::{Drain, DrainRule, DrainedInstance};
+use catalog::drain::kept::{self, KeptDrain};
+use catalog::drain::{self, Ids, Scope, Selection};
+use catalog::steering::{MAX_DRAINS, MAX_SERVICES};
+use catalog::{Authorizer, Command, View};
 use consul_api::params;
-use model::{Check, Folded, Instance, Tenant};
-use rutter_core::WriteError;
+use model::{Folded, ServiceName, Tenant};
+use rutter_core::{Consistency, WriteError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
+use std::collections::{BTreeMap, BTreeSet};
 
-/// The most characters of a reason that are kept, because one row has all drains of a service.
-const MAX_REASON: usize = 256;
+/// How often the end of a drain is written. A program that restarts at that moment inherits the drain once more.
+const END_ATTEMPTS: usize = 3;
 
 /// Makes the drains of the request's instances last.
-pub(super) async fn keep(call: &Call) -> Result<(), Problem> {
-    let commands = |view: &View, row: &Instance| {
+pub(super) async fn keep(call: &Call, scope: Scope) -> Result<(), Problem> {
+    let written = write_for_subject(call, |view, row| {
         // The check may belong to another row of the same task.
         let own = view.draining(Tenant::DEFAULT, row).filter(|check| check.instance == row.id);
-        let selection = drain::Selection::of_instance(view, row);
-        own.map(|it| drain::kept::keep(view, row, &shortened(it), selection)).unwrap_or_default()
-    };
+        let Some(check) = own else { return Vec::new() };
 
-    match write_for_subject(call, commands).await {
+        let selection = if Named::of(call).is_service(&row.service) {
+            Selection::of_service(view, row, scope)
+        } else {
+            Selection::of_instance(view, row)
+        };
+        kept::keep(view, row, check, selection)
+    });
+
+    match written.await {
         // Until all servers are upgraded, a drain ends with its instance.
         Err(Problem::Write(WriteError::Unsupported(_))) => Ok(()),
         result => result,
     }
 }
 
-fn shortened(check: &Check) -> Check {
-    let reason: String = check.output.chars().take(MAX_REASON).collect();
+/// `PUT drain-tag`: drains the instances that have a tag now or get it later.
+pub async fn begin_tag(call: Call) -> Result<Answer, Problem> {
+    writable_service(&call)?;
+    let Tagged { service, selection } = Tagged::of(&call)?;
+    let view = with_writable_subject(&call).await?;
+    if subject(&call, &view)?.len() >= MAX_DRAINS {
+        return Err(Problem::Bad(format!(
+            "a drain must select fewer than {MAX_DRAINS} instances; nothing changed"
+        )));
+    }
 
-    Check { output: reason.into(), ..check.clone() }
+    // The selection comes first, so that it covers an instance that registers during this request.
+    let began = call.now().to_string();
+    let commands = kept::keep_tag(&view, &service, &selection, reason(&call), &began);
+    if !call.write(call.here(), &call.authorizer(), commands, "").await? {
+        return Err(Problem::Bad(format!(
+            "only {MAX_SERVICES} services can have drains, weights or ports; nothing changed"
+        )));
+    }
+
+    write_for_subject(&call, |view, row| {
+        let check = drain::check(row, reason(&call), &began);
+        let mut commands = kept::keep(view, row, &check, selection.clone());
+        if !view.is_draining(Tenant::DEFAULT, row) {
+            commands.push(Command::PutCheck(Box::new(check)));
+        }
+        commands
+    })
+    .await?;
+
+    state(&call).await
 }
 
-/// Ends the drains of instances that are not registered at the moment. Returns `None` if the request means no such drain.
-pub(super) async fn end(call: &mut Call) -> Result<Option<Answer>, Problem> {
-    // A client agent would have to fetch all services for this.
+/// `DELETE drain-tag`: ends the drain that was begun with the same parameters.
+pub async fn end_tag(call: Call) -> Result<Answer, Problem> {
+    writable_service(&call)?;
+    let Tagged { service, selection } = Tagged::of(&call)?;
+
+    let absent = match with_writable_subject(&call).await {
+        Ok(_) => None,
+        Err(absent @ Problem::Absent(_)) => Some(absent),
+        Err(other) => return Err(other),
+    };
+    let was_kept = write_end(&call, |view| kept::end_tag(view, &service, &selection)).await?;
+
+    match absent {
+        None => state(&call).await,
+        Some(_) if was_kept => Ok(Answer::json(&Drain::default())),
+        Some(absent) => Err(absent),
+    }
+}
+
+/// Ends the kept drains of a service that `NAME@NODE` means, whether their instances are registered or not.
+pub(super) async fn end(call: &Call, service: &ServiceName) -> Result<(), Problem> {
+    let named = Named::of(call);
+
+    write_end(call, |view| kept::end(view, service, |drain| named.means(drain))).await.map(drop)
+}
+
+/// Returns whether there was anything to end.
+async fn write_end(call: &Call, plan: impl Fn(&View) -> Vec<Command>) -> Result<bool, Problem> {
+    for attempt in 0..END_ATTEMPTS {
+        let commands = plan(&call.here().reader.view());
+        if commands.is_empty() {
+            return Ok(attempt > 0);
+        }
+
+        call.write(call.here(), &call.authorizer(), commands, "").await?;
+    }
+
+    Ok(true)
+}
+
+/// Ends the drains of instances that are not on the named node at the moment. Returns `None` if there is no such drain.
+pub(super) async fn end_absent(call: &mut Call) -> Result<Option<Answer>, Problem> {
     if let Some(answer) = call.forward(false).await? {
         return Ok(Some(answer));
     }
 
-    let mut instances = find(call, &call.here().reader.view()).unwrap_or_default();
-    if instances.is_empty() {
+    let named = Named::of(call);
+    let mut drains = readable(&call.here().reader.view(), &call.authorizer(), "");
+    drains.retain(|drain| named.means(drain));
+    if drains.is_empty() {
         return Ok(None);
     }
 
     // No check of an absent instance passes, so a request that waits for that changes nothing yet.
-    if !params::passing(&call.query)? {
-        for instance in &mut instances {
-            let selector = Selector {
-                id: Folded::new(&instance.id),
-                node: Folded::new(&instance.node),
-                ..Selector::default()
-            };
-            steer(call, &instance.service, Change::ForgetDrains(selector)).await?;
-            instance.is_draining = false;
+    let is_draining = params::passing(&call.query)?;
+    if !is_draining {
+        let services: BTreeSet<_> =
+            drains.iter().map(|drain| drain.check.service.clone()).collect();
+        for service in services {
+            end(call, &service).await?;
         }
     }
 
-    Ok(Some(Answer::json(&Drain { instances, are_last: Some(false), ..Drain::default() })))
+    let instances = drains.iter().map(|KeptDrain { check, .. }| DrainedInstance {
+        node: check.node.to_string(),
+        id: check.instance.to_string(),
+        service: check.service.to_string(),
+        is_draining,
+        reason: check.output.to_string(),
+    });
+    let drain = Drain { instances: instances.collect(), are_last: Some(false), ..Drain::default() };
+    Ok(Some(Answer::json(&drain)))
 }
 
-fn find(call: &Call, view: &View) -> IfCached<Vec<DrainedInstance>> {
-    let subject = call.name();
-    let (name, node) = subject.rsplit_once('@').unwrap_or_default();
+/// `GET drains`: the selections of a service, or without a name those of all services.
+pub async fn list(call: Call) -> Result<Answer, Problem> {
+    let view = call.here().reader.current(Consistency::Default).await?;
     let permissions = call.authorizer();
-    let mut found = Vec::new();
+    let mut rules = BTreeMap::new();
 
-    for check in view.all_steering(Tenant::DEFAULT)?.flat_map(|(_, steering)| &steering.drains) {
-        let names_service = !call.query.has("by-id") && Folded::same(check.service.as_str(), name);
-        let is_named = names_service || Folded::same(check.instance.as_str(), name);
+    for drain in readable(&view, &permissions, &call.name()) {
+        for selection in &drain.selections {
+            if !selection.node.is_empty() && !permissions.node_read(selection.node.as_str()) {
+                continue;
+            }
 
-        if is_named
-            && Folded::same(check.node.as_str(), node)
-            && permissions.service_read(check.service.as_str())
-        {
-            found.push(DrainedInstance {
-                node: check.node.to_string(),
-                id: check.instance.to_string(),
-                service: check.service.to_string(),
-                is_draining: true,
-                reason: check.output.to_string(),
-            });
+            let key = (drain.check.service.fold(), selection.clone());
+            let rule = rules.entry(key).or_insert_with(|| rule(&drain, selection));
+            if drain.is_registered(&view) {
+                rule.instances += 1;
+            }
         }
     }
 
-    Ok(found)
+    Ok(Answer::json(&Vec::from_iter(rules.into_values())))
+}
+
+fn rule(drain: &KeptDrain, selection: &Selection) -> DrainRule {
+    DrainRule {
+        service: drain.check.service.fold().to_string(),
+        node: selection.node.to_string(),
+        address: selection.address.to_string(),
+        id: match &selection.ids {
+            Ids::Any => String::new(),
+            Ids::Exactly(id) => id.to_string(),
+            Ids::Generated(stem) => format!("{stem}*"),
+        },
+        tag: selection.tag.to_string(),
+        reason: drain.check.output.to_string(),
+        since: drain::began(&drain.check).unwrap_or_default().to_owned(),
+        instances: 0,
+    }
+}
+
+/// The kept drains that the token may read: of one service, or of all if its name is empty.
+fn readable(view: &View, permissions: &Authorizer, service: &str) -> Vec<KeptDrain> {
+    let mut drains = if service.is_empty() {
+        let rows = view.all_steering(Tenant::DEFAULT).into_iter().flatten();
+        rows.flat_map(|(_, steering)| &steering.drains).map(KeptDrain::read).collect()
+    } else {
+        kept::of_service(view, &service.into())
+    };
+
+    drains.retain(|drain| {
+        permissions.service_read(drain.check.service.as_str())
+            && (drain.is_placeholder() || permissions.node_read(drain.check.node.as_str()))
+    });
+    drains
+}
+
+/// `NAME@NODE` in the path of a request.
+struct Named {
+    name: Folded,
+    node: Folded,
+    is_id: bool,
+}
+
+impl Named {
+    fn of(call: &Call) -> Named {
+        let path = call.name();
+        let (name, node) = path.rsplit_once('@').unwrap_or_default();
+
+        Named { name: Folded::new(name), node: Folded::new(node), is_id: call.query.has("by-id") }
+    }
+
+    fn is_service(&self, service: &ServiceName) -> bool {
+        !self.is_id && service.fold() == self.name
+    }
+
+    fn means(&self, drain: &KeptDrain) -> bool {
+        drain.is_on(&self.node)
+            && (self.is_service(&drain.check.service) || drain.check.instance.fold() == self.name)
+    }
 }

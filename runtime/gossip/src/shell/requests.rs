@@ -1,12 +1,13 @@
-//! Requests of the node's user to all members, over TCP. This crate interprets only that for the time.
+//! Requests of the node's user to other members, over TCP. This crate interprets only that for the time.
 
 use super::Shell;
 use super::calls::CallError;
 use crate::RequestError;
 use crate::introduction::Expected;
-use crate::member::Member;
+use crate::member::{Member, Status};
 use crate::stream::ReadError;
 use crate::wire::{Nonce, UserRequest, decode_answer, encode_answer};
+use algorithms::sync::lock;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -35,6 +36,14 @@ impl Shell {
         body: Vec<u8>,
     ) -> Vec<(Member, Result<Vec<u8>, RequestError>)> {
         self.for_each(self.alive(), move |node, member| node.send_to(member, body.clone())).await
+    }
+
+    pub(crate) async fn send_to_named(self: &Arc<Self>, name: &str, body: Vec<u8>) -> Answered {
+        let is_named = |member: &&Member| member.name == name && member.status == Status::Alive;
+        let member = self.members.borrow().iter().find(is_named).cloned();
+        let member = member.ok_or_else(|| RequestError("it is not alive".to_owned()))?;
+
+        Arc::clone(self).send_to(member, body).await.map_err(RequestError)
     }
 
     pub(crate) async fn read_clocks(self: &Arc<Self>) -> Vec<(Member, Result<i64, RequestError>)> {
@@ -96,8 +105,15 @@ impl Shell {
             return Ok(wall_clock_ms().to_be_bytes().to_vec());
         }
 
-        let answerer = self.answerer.get().ok_or("it is still starting")?;
-        answerer(body).await.map_err(|RequestError(reason)| reason)
+        let of_topic = lock(&self.topics).iter().find_map(|(topic, answerer)| {
+            body.strip_prefix(*topic).map(|rest| answerer(rest.to_vec()))
+        });
+        let answering = match of_topic {
+            Some(answering) => answering,
+            None => self.answerer.get().ok_or("it is still starting")?(body),
+        };
+
+        answering.await.map_err(|RequestError(reason)| reason)
     }
 }
 

@@ -46,6 +46,8 @@ fn when(call: &Call) -> Option<When> {
         "/v1/rutter/weights/" | "/v1/rutter/service-ports/" | "/v1/rutter/session-keys/" => {
             When::Always
         }
+        "/v1/rutter/drains/" => When::Always,
+        "/v1/rutter/drain-tag/" if call.request.head.method != Method::GET => When::Always,
         "/v1/query/" if call.rest.ends_with(b"/execute") => When::Distant,
         "/v1/event/fire/" => When::Distant,
         "/v1/catalog/services" if call.query.has("filter") || call.query.has("node-meta") => {

@@ -1,0 +1,186 @@
+//! Lets any node ask the proxies of all hosts about an instance.
+//!
+//! A node with proxies announces that in a gossip tag, and is asked directly. So nothing is counted or sent while nobody
+//! waits, and the caller needs no token for the other agent. Decision 0056.
+
+mod local;
+
+use crate::protocol::proxies::{Question, Response, TOPIC};
+use crate::tags::VERSION_TAG;
+use gossip::{Gossip, Member, RequestError, Status, Tags};
+use local::LocalProxies;
+use prost::Message;
+use rutter_core::{
+    BoxFuture, CatalogReader, MemberError, Proxies, ProxyDelay, ProxyHost, ProxyQuestion,
+    ProxyReach, Sinks,
+};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+use tracing::{debug, warn};
+
+/// The tag of a node with proxies, and its values with and without service ports.
+const TAG: &str = "rutter_proxy";
+const WITH_PORTS: &str = "ports";
+const WITHOUT_PORTS: &str = "1";
+
+/// How long a host may take to respond.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(3);
+
+/// This node's access to all proxies of its datacenter.
+pub struct ClusterProxies {
+    node: String,
+    local: Arc<LocalProxies>,
+    gossip: Option<Gossip>,
+}
+
+impl ClusterProxies {
+    /// From now on this node responds to other nodes. Must be called within a tokio runtime.
+    pub fn start(
+        node: String,
+        reader: Arc<dyn CatalogReader>,
+        sinks: Arc<dyn Sinks>,
+        gossip: Option<Gossip>,
+    ) -> ClusterProxies {
+        let local = Arc::new(LocalProxies::new(reader, sinks));
+        if let Some(gossip) = &gossip {
+            gossip.answer_topic(TOPIC, answerer(&local));
+        }
+
+        ClusterProxies { node, local, gossip }
+    }
+
+    /// Tells the other nodes whether this node runs proxies. Call it whenever the set of sinks may have changed.
+    pub fn announce(&self) {
+        let Some(gossip) = &self.gossip else { return };
+
+        let result = match self.own_host() {
+            Some(host) => {
+                let value = if host.serves_service_ports { WITH_PORTS } else { WITHOUT_PORTS };
+                gossip.set_extra_tags(Tags::from([(TAG.to_owned(), value.to_owned())]))
+            }
+            None => gossip.remove_extra_tag(TAG),
+        };
+
+        if let Err(error) = result {
+            warn!(%error, "cannot announce this node's proxies, so drains elsewhere ignore them");
+        }
+    }
+
+    fn own_host(&self) -> Option<ProxyHost> {
+        let proxies = self.local.all();
+
+        (!proxies.is_empty()).then(|| ProxyHost {
+            node: self.node.clone(),
+            reach: ProxyReach::Local,
+            serves_service_ports: proxies.iter().any(|proxy| proxy.access.serves_service_ports()),
+        })
+    }
+
+    async fn request(
+        &self,
+        host: &ProxyHost,
+        question: &ProxyQuestion,
+    ) -> Result<Vec<ProxyDelay>, MemberError> {
+        let gossip = match &self.gossip {
+            Some(gossip) if host.reach != ProxyReach::Local => gossip,
+            _ => return Ok(self.local.delays(question).await),
+        };
+
+        let request = [TOPIC, &Question::from(question).encode_to_vec()].concat();
+        let bytes =
+            gossip.request(&host.node, request).await.map_err(|error| MemberError(error.0))?;
+        let response =
+            Response::decode(&bytes[..]).map_err(|error| MemberError(error.to_string()))?;
+
+        Ok(response.delays.into_iter().map(ProxyDelay::from).collect())
+    }
+}
+
+impl Proxies for ClusterProxies {
+    fn hosts(&self) -> Vec<ProxyHost> {
+        let members = self.gossip.as_ref().map(|gossip| Arc::clone(&gossip.members().borrow()));
+        let members = members.unwrap_or_default();
+        let others = members.iter().filter(|member| member.name != self.node);
+
+        self.own_host().into_iter().chain(others.filter_map(host)).collect()
+    }
+
+    fn ask<'a>(
+        &'a self,
+        host: &'a ProxyHost,
+        question: &'a ProxyQuestion,
+    ) -> BoxFuture<'a, Result<Vec<ProxyDelay>, MemberError>> {
+        Box::pin(async move {
+            let result = timeout(RESPONSE_LIMIT, self.request(host, question)).await;
+            let result =
+                result.unwrap_or_else(|_| Err(MemberError("no response in time".to_owned())));
+
+            debug!(node = host.node, ?result, "asked the proxies of a host");
+            result
+        })
+    }
+}
+
+fn host(member: &Member) -> Option<ProxyHost> {
+    let tag = member.tags.get(TAG);
+    let reach = match (tag, member.status == Status::Alive) {
+        (Some(_), true) => ProxyReach::Alive,
+        (Some(_), false) => ProxyReach::Down,
+        // Both tags were introduced by the same release.
+        (None, true) if !member.tags.contains_key(VERSION_TAG) => ProxyReach::Older,
+        (None, _) => return None,
+    };
+
+    let serves_service_ports = tag.is_some_and(|value| value == WITH_PORTS);
+    Some(ProxyHost { node: member.name.clone(), reach, serves_service_ports })
+}
+
+/// Responds on the caller's runtime, so that the thread of gossip stays free for its probes.
+fn answerer(local: &Arc<LocalProxies>) -> gossip::Answerer {
+    let runtime = tokio::runtime::Handle::current();
+    // The sinks end when they are dropped, so gossip must not keep them.
+    let local = Arc::downgrade(local);
+
+    Box::new(move |request| {
+        let local = local.upgrade();
+        let responding = runtime.spawn(async move {
+            let question = Question::decode(&request[..]).ok()?.into();
+            let delays = timeout(RESPONSE_LIMIT, local?.delays(&question)).await.ok()?;
+
+            Some(Response { delays: delays.into_iter().map(Into::into).collect() }.encode_to_vec())
+        });
+
+        Box::pin(async move {
+            let response = responding.await.ok().flatten();
+            response.ok_or_else(|| RequestError("it cannot query its proxies now".to_owned()))
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_member_is_a_host_unless_it_is_known_to_run_no_proxy() {
+        for (tags, status, expected) in [
+            (&[VERSION_TAG, TAG][..], Status::Alive, Some(ProxyReach::Alive)),
+            (&[VERSION_TAG, TAG], Status::Failed, Some(ProxyReach::Down)),
+            (&[VERSION_TAG, TAG], Status::Left, Some(ProxyReach::Down)),
+            (&[VERSION_TAG], Status::Alive, None),
+            (&[], Status::Alive, Some(ProxyReach::Older)),
+            (&[], Status::Left, None),
+        ] {
+            let member = Member {
+                name: "n1".into(),
+                id: 1,
+                address: "127.0.0.1:8301".parse().unwrap(),
+                tags: tags.iter().map(|name| ((*name).to_owned(), "1".to_owned())).collect(),
+                status,
+            };
+
+            assert_eq!(host(&member).map(|host| host.reach), expected, "{member:?}");
+        }
+    }
+}

@@ -3,6 +3,7 @@
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, escaped};
+use super::progress::Wait;
 use super::status;
 use api::Convergence;
 use clap::Args;
@@ -38,10 +39,10 @@ impl Converge {
         // A limit of zero would be the agent's default.
         let wait = self.timeout.max(Duration::from_millis(1));
         let query = Query::new().blocking("index", self.index, wait);
-        let found = client
-            .get_typed::<Convergence>("/v1/rutter/converge", &query)
-            .await
-            .map_err(status::reason)?;
+        let request = client.get_typed::<Convergence>("/v1/rutter/converge", &query);
+        let goal = "DNS and the sinks to apply the catalog; `rutter sinks` shows their state";
+        let found = Wait::default().announcing(goal, request).await.map_err(status::reason)?;
+
         let text = describe(&found.body);
         if found.body.missing.is_empty() {
             return self.format.print(&found.json, || text);

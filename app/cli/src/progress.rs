@@ -1,7 +1,13 @@
-//! A progress line for long commands, on stderr; only shown on a terminal.
+//! What commands say on stderr besides errors: warnings, what they wait for, and on a terminal a progress line.
 
+use algorithms::sync::lock;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
+use std::io::Write;
+use std::sync::Mutex;
 use std::time::Duration;
+
+/// How long a command waits in silence.
+const QUIET_TIME: Duration = Duration::from_secs(2);
 
 /// How often the line is drawn while nothing is counted, to show that the command still runs.
 const TICK: Duration = Duration::from_millis(200);
@@ -31,4 +37,53 @@ fn line(what: String, total: Option<u64>, template: &str) -> ProgressBar {
         line.enable_steady_tick(TICK);
     }
     line
+}
+
+/// A wait that says what it waits for if it takes long, and again whenever its obstacle changes.
+#[derive(Default)]
+pub struct Wait {
+    obstacle: Mutex<String>,
+}
+
+impl Wait {
+    /// Records why the wait is not over.
+    pub fn set_obstacle(&self, obstacle: String) {
+        *lock(&self.obstacle) = obstacle;
+    }
+
+    /// The last obstacle; empty if none is known.
+    pub fn obstacle(&self) -> String {
+        lock(&self.obstacle).clone()
+    }
+
+    /// Runs `work`. The text `goal` completes "Still waiting for".
+    pub async fn announcing<T>(&self, goal: &str, work: impl Future<Output = T>) -> T {
+        let mut work = std::pin::pin!(work);
+        let mut announced = None;
+
+        loop {
+            if let Ok(result) = tokio::time::timeout(QUIET_TIME, &mut work).await {
+                return result;
+            }
+
+            let obstacle = self.obstacle();
+            if announced.as_ref() != Some(&obstacle) {
+                let separator = if obstacle.is_empty() { "" } else { ": " };
+                remark(&format!("Still waiting for {goal}{separator}{obstacle}"));
+                announced = Some(obstacle);
+            }
+        }
+    }
+}
+
+/// Prints each warning on a line of its own.
+pub fn warn(warnings: &[String]) {
+    for warning in warnings {
+        remark(&format!("Warning: {warning}"));
+    }
+}
+
+/// Unlike an error, a remark must not change the exit status, even if stderr is closed.
+fn remark(line: &str) {
+    let _is_lost = writeln!(std::io::stderr(), "{line}");
 }

@@ -23,7 +23,7 @@ pub struct Ran {
     pub code: i32,
     /// Its standard output.
     pub out: String,
-    /// Its standard error.
+    /// Its standard error, without the notices of a long wait.
     pub err: String,
 }
 
@@ -106,7 +106,11 @@ impl Cli {
             Ok(bytes) => Ok(String::from_utf8(bytes)?),
             Err(_) => Err(anyhow!("a reader panicked")),
         };
-        Ok(Ran { code: status.code().unwrap_or(-1), out: text(out)?, err: text(err)? })
+        Ok(Ran {
+            code: status.code().unwrap_or(-1),
+            out: text(out)?,
+            err: without_wait_notices(&text(err)?),
+        })
     }
 
     /// The output of a command that must succeed and write nothing to stderr.
@@ -157,6 +161,11 @@ fn all_of(pipe: Option<impl Read + Send + 'static>) -> Reader {
         }
         bytes
     })
+}
+
+/// Removes what a command says after two seconds of waiting, because that depends on the load of the machine.
+pub fn without_wait_notices(text: &str) -> String {
+    text.split_inclusive('\n').filter(|line| !line.starts_with("Still waiting for ")).collect()
 }
 
 /// The same text with each UUID as `<uuid>`.

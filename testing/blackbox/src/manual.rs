@@ -223,6 +223,7 @@ impl Example {
     /// Whether the output matches the page. White space within lines is ignored, and records of `dig` may be in any
     /// order.
     pub fn fits(&self, printed: &str) -> bool {
+        let printed = &crate::commands::without_wait_notices(printed);
         let squeezed = |line: &str| line.split_whitespace().collect::<String>();
         let expected: Vec<String> = self.prints.iter().map(|line| squeezed(line)).collect();
         let expected: Vec<&String> = expected.iter().filter(|line| !line.is_empty()).collect();

@@ -182,8 +182,11 @@ impl Lock {
         self.verbose("Attempting lock acquisition");
         let deadline = u64::try_from(self.timeout).ok().filter(|nanos| *nanos > 0);
         let deadline = deadline.map(|nanos| Instant::now() + Duration::from_nanos(nanos));
+
+        let wait = crate::progress::Wait::default();
+        let goal = format!("the lock at {prefix}");
         let acquired = tokio::select! {
-            acquired = lock.acquire(deadline) => acquired,
+            acquired = wait.announcing(&goal, lock.acquire(deadline)) => acquired,
             _ = shutdown.next() => Ok(false),
         };
         match acquired {

@@ -1,12 +1,16 @@
 //! `rutter services find`: the addresses of a service's healthy instances, for scripts.
 
 use super::host_and_port;
+use crate::drain::wait::{Waited, until_served};
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ConnectionFlags;
 use crate::output::{self, Format, items, text};
+use crate::progress::{self, Wait};
 use crate::status;
+use api::DrainedInstance;
 use clap::Args;
 use client::{Client, ClientError, path};
+use model::Folded;
 use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -30,6 +34,15 @@ pub struct Find {
     /// Only instances with this tag; may be repeated
     #[arg(long, value_name = "TAG")]
     tag: Vec<String>,
+    /// Only the instance with this id; implies -served
+    #[arg(long, value_name = "ID", conflicts_with = "datacenter")]
+    id: Option<String>,
+    /// Only instances on this node
+    #[arg(long, value_name = "NODE")]
+    node: Option<String>,
+    /// Require that the proxies of all hosts serve the instances
+    #[arg(long, conflicts_with = "datacenter")]
+    served: bool,
     /// Wait for the first instance, by default for 10m
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "10m", value_parser = status::duration)]
     wait: Option<Duration>,
@@ -45,14 +58,23 @@ struct Found {
     instances: Vec<Value>,
     /// Whether the token may not read the service, or some nodes.
     may_hide_instances: bool,
+    /// Why proxies do not serve the healthy instances, which are then left out.
+    obstacles: Vec<String>,
 }
 
 impl Find {
     /// Prints the instances, or fails if there is none.
     pub async fn run(self) -> Outcome {
         let name = &self.name;
-        let found = self.wait_for_instances(&self.connection.client()?).await;
-        let Found { instances, may_hide_instances } =
+        let client = self.connection.client()?;
+        let goal = match &self.id {
+            Some(id) => format!("the instance {id} of {name}"),
+            None => format!("a healthy instance of {name}"),
+        };
+
+        let wait = Wait::default();
+        let found = wait.announcing(&goal, self.wait_for_instances(&client, &wait)).await;
+        let Found { instances, may_hide_instances, obstacles } =
             found.map_err(|error| format!("Error finding {name}: {error}"))?;
 
         match self.format {
@@ -67,17 +89,77 @@ impl Find {
             }
         }
 
+        if !obstacles.is_empty() {
+            let text = format!("{name} is not served everywhere: {}", obstacles.join("; "));
+            return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
+        }
         if instances.is_empty() {
+            let id = self.id.as_ref().map(|id| format!(" {id}")).unwrap_or_default();
+            let node = self.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
             let which = if may_hide_instances { " that this token may read" } else { "" };
-            let text =
-                format!("{name} has no healthy instance{which}; `rutter why` shows the cause");
+            let text = format!(
+                "{name} has no healthy instance{id}{node}{which}; `rutter why` shows the cause"
+            );
             return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
         }
         Ok(())
     }
 
-    async fn wait_for_instances(&self, client: &Client) -> Result<Found, ClientError> {
-        let ends = Instant::now() + self.wait.unwrap_or_default();
+    async fn wait_for_instances(&self, client: &Client, wait: &Wait) -> Result<Found, ClientError> {
+        let deadline = Instant::now() + self.wait.unwrap_or_default();
+
+        loop {
+            let result = self.attempt(client, deadline, wait).await;
+            if Instant::now() >= deadline {
+                return result;
+            }
+
+            match result {
+                // An instance was deregistered before the proxies served it.
+                Ok(found) if found.instances.is_empty() => {}
+                // The agent may start at the same time as the script.
+                Err(error) if error.is_transient() => wait.set_obstacle(error.to_string()),
+                result => return result,
+            }
+            sleep(RETRY_PAUSE).await;
+        }
+    }
+
+    async fn attempt(
+        &self,
+        client: &Client,
+        deadline: Instant,
+        wait: &Wait,
+    ) -> Result<Found, ClientError> {
+        let mut found = self.wait_until_healthy(client, deadline, wait).await?;
+        if !self.served && self.id.is_none() {
+            return Ok(found);
+        }
+
+        let instances = Vec::from_iter(found.instances.iter().map(|instance| DrainedInstance {
+            service: self.name.clone(),
+            id: text(&instance["ID"]).to_owned(),
+            node: text(&instance["Node"]).to_owned(),
+            ..DrainedInstance::default()
+        }));
+
+        match until_served(client, &instances, deadline, wait).await? {
+            Waited::Reached { warnings } => progress::warn(&warnings),
+            Waited::Gone => found.instances.clear(),
+            Waited::TimedOut { obstacles } => {
+                found.instances.clear();
+                found.obstacles = obstacles;
+            }
+        }
+        Ok(found)
+    }
+
+    async fn wait_until_healthy(
+        &self,
+        client: &Client,
+        deadline: Instant,
+        wait: &Wait,
+    ) -> Result<Found, ClientError> {
         let path = path("/v1/health/service/", &self.name);
         let query =
             self.tag.iter().fold(self.connection.query(), |query, tag| query.with("tag", tag));
@@ -85,32 +167,41 @@ impl Find {
 
         loop {
             // A wait of zero would be the agent's default.
-            let wait = ends
-                .saturating_duration_since(Instant::now())
-                .clamp(Duration::from_millis(1), ROUND);
-            let result = client.get(&path, &query.clone().blocking("index", index, wait)).await;
-            let has_time = Instant::now() < ends;
+            let left =
+                deadline.duration_since(Instant::now()).clamp(Duration::from_millis(1), ROUND);
+            let response = client.get(&path, &query.clone().blocking("index", index, left)).await?;
+            let may_hide_instances = response.may_hide_results();
 
-            match result {
-                Ok(response) => {
-                    let instances: Vec<Value> =
-                        items(&response.json()?).iter().filter_map(healthy_instance).collect();
-                    if !instances.is_empty() || !has_time {
-                        return Ok(Found {
-                            instances,
-                            may_hide_instances: response.may_hide_results(),
-                        });
-                    }
-                    index = response.index();
-                }
-                // The agent may start at the same time as the script.
-                Err(error) if error.is_transient() && has_time => {
-                    index = 0;
-                    sleep(RETRY_PAUSE).await;
-                }
-                Err(error) => return Err(error),
+            let body = response.json()?;
+            let rows = Vec::from_iter(items(&body).iter().filter(|row| self.selects(row)));
+            let instances = Vec::from_iter(rows.iter().copied().filter_map(healthy_instance));
+            if !instances.is_empty() || Instant::now() >= deadline {
+                return Ok(Found { instances, may_hide_instances, obstacles: Vec::new() });
             }
+
+            wait.set_obstacle(obstacle(&rows, may_hide_instances));
+            index = response.index();
         }
+    }
+
+    fn selects(&self, row: &Value) -> bool {
+        self.id.as_ref().is_none_or(|id| Folded::same(id, text(&row["Service"]["ID"])))
+            && self.node.as_ref().is_none_or(|node| Folded::same(node, text(&row["Node"]["Node"])))
+    }
+}
+
+/// Why none of the selected instances is healthy.
+fn obstacle(rows: &[&Value], may_hide_instances: bool) -> String {
+    let mut checks = rows.iter().flat_map(|row| items(&row["Checks"]));
+
+    match checks.find(|check| check["Status"] == "critical") {
+        Some(check) => format!(
+            "the check {} on {} is critical; `rutter why` shows the cause",
+            output::cell(&check["CheckID"]),
+            output::cell(&check["Node"])
+        ),
+        None if may_hide_instances => "none is registered that this token may read".to_owned(),
+        None => "none is registered".to_owned(),
     }
 }
 

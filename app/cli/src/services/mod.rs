@@ -8,6 +8,7 @@ mod list;
 pub mod min_healthy;
 pub mod port;
 pub mod register;
+pub mod warnings;
 
 use super::failure::Outcome;
 use clap::{Args, Subcommand};

@@ -2,10 +2,10 @@
 
 use super::check_flags::CheckFlags;
 use super::min_healthy::MinHealthyFlag;
-use super::{files, node_address, port};
+use super::{files, node_address, port, warnings};
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
-use crate::output;
+use crate::{output, progress};
 use clap::Args;
 use client::{Client, Query};
 use serde_json::{Map, Value, json};
@@ -77,7 +77,9 @@ impl Register {
         };
         let client = self.connection.client()?;
         for mut service in services {
-            if !self.checks.is_empty() {
+            progress::warn(&warnings::of_definition(&service));
+
+            if !self.checks.is_empty() || self.checks.check_failures.is_some() {
                 service = self.with_checks(&client, service).await?;
             }
 
@@ -88,6 +90,7 @@ impl Register {
 
     async fn register(&self, client: &Client, service: Map<String, Value>) -> Outcome {
         let name = files::name(&service);
+        let id = files::id(&service);
         let reservation = self.service_port.reserve(client, &name).await?;
 
         let body = Value::Object(service).to_string();
@@ -99,9 +102,12 @@ impl Register {
         }
 
         output::print(&format!("Registered service: {name}"));
-        if let Some(reservation) = reservation {
-            output::print(&format!("Service port: {}", reservation.port));
+        let port = reservation.map(|reservation| reservation.port);
+        if let Some(port) = port {
+            output::print(&format!("Service port: {port}"));
         }
+
+        progress::warn(&warnings::after_registration(client, &name, &id, port).await);
         Ok(())
     }
 

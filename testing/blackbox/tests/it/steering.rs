@@ -13,7 +13,12 @@ use blackbox::tools::run;
 use fakes::http::Reply;
 
 fn rutter(cli: &Cli, line: &str) -> Result<String> {
-    cli.output(&Vec::from_iter(line.split(' ')))
+    let ran = cli.run(&Vec::from_iter(line.split(' ')))?;
+
+    // A registration warns if no proxy runs, or if a drain withholds it.
+    let only_warns = ran.err.lines().all(|line| line.starts_with("Warning: "));
+    ensure!(ran.code == 0 && only_warns, "{line}: {ran:?}");
+    Ok(ran.out)
 }
 
 fn is_refused(cli: &Cli, line: &str, cause: &str) -> Result<()> {

@@ -1,0 +1,137 @@
+//! Warnings about registrations that the agent accepts, as Consul's does, but that will get no traffic.
+
+use crate::output::{escaped, items, text};
+use api::{DrainedInstance, Serving};
+use client::{Client, Query, path};
+use serde_json::{Map, Value};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+/// How long a warning may delay its command.
+const REQUEST_LIMIT: Duration = Duration::from_secs(2);
+
+/// The warnings about all addresses and ports of a service definition.
+pub fn of_definition(service: &Map<String, Value>) -> Vec<String> {
+    let service = Value::Object(service.clone());
+    let tagged = field(&service, "taggedaddresses").as_object().into_iter().flat_map(Map::values);
+    let mut warnings = Vec::new();
+
+    for endpoint in [&service].into_iter().chain(tagged).chain(items(field(&service, "ports"))) {
+        warnings.extend(of_address(text(field(endpoint, "address"))));
+
+        if let Some(port) = field(endpoint, "port").as_i64()
+            && u16::try_from(port).is_err()
+        {
+            warnings.push(format!("no client can use the port {port}: ports go from 1 to 65535"));
+        }
+    }
+
+    warnings
+}
+
+/// Files may spell a key in any case, and with underscores.
+fn field<'v>(object: &'v Value, name: &str) -> &'v Value {
+    let mut members = object.as_object().into_iter().flatten();
+    let found = members.find(|(key, _)| key.replace('_', "").eq_ignore_ascii_case(name));
+
+    found.map_or(&Value::Null, |(_, value)| value)
+}
+
+/// The warning about an instance's address, if no client can connect to it. An empty address stands for the node's.
+pub fn of_address(address: &str) -> Option<String> {
+    let cause = match address.parse::<IpAddr>() {
+        Ok(ip) if ip.is_unspecified() => "it is only for listening; give an address of the machine",
+        Ok(ip) if ip.is_multicast() || ip == IpAddr::from([255; 4]) => "it names no single machine",
+        Ok(_) => return None,
+        Err(_) if address.is_empty() || is_host_name(address) => return None,
+        Err(_) if address.contains("://") => "it is a URL; give only its host",
+        Err(_) if has_port(address) => "it contains a port; give that with -port",
+        Err(_) => "it is neither an IP address nor a host name",
+    };
+
+    Some(format!("no client can use the address {address:?}: {cause}"))
+}
+
+fn has_port(address: &str) -> bool {
+    address.parse::<SocketAddr>().is_ok()
+        || address.split_once(':').is_some_and(|(_, port)| port.parse::<u32>().is_ok())
+}
+
+fn is_host_name(address: &str) -> bool {
+    let name = address.strip_suffix('.').unwrap_or(address);
+    let last_label = name.rsplit('.').next().unwrap_or_default();
+    let is_mistyped_ip = last_label.bytes().all(|byte| byte.is_ascii_digit());
+
+    name.len() <= 253 && name.split('.').all(is_label) && !is_mistyped_ip
+}
+
+fn is_label(label: &str) -> bool {
+    (1..=63).contains(&label.len())
+        && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+}
+
+/// The warnings about an instance that was just registered with the agent. There are none if the agent cannot tell.
+pub async fn after_registration(
+    client: &Client,
+    service: &str,
+    id: &str,
+    service_port: Option<u16>,
+) -> Vec<String> {
+    let query = Query::new().with("id", id).with_flag("brief", true).with_timeout(REQUEST_LIMIT);
+    let found = client.get_typed::<Serving>(&path("/v1/rutter/served/", service), &query).await;
+    let Ok(found) = found else { return Vec::new() };
+    let mut warnings = Vec::new();
+
+    let DrainedInstance { node, reason, is_draining, .. } = &found.body.instance;
+    if *is_draining {
+        warnings.push(format!(
+            "an earlier drain withholds {id} ({}); to serve it, run `rutter drain -undo {id}@{}`",
+            escaped(reason),
+            escaped(node)
+        ));
+    }
+
+    if let Some(port) = service_port
+        && found.body.lacks_port_proxy
+    {
+        warnings.push(format!(
+            "no proxy serves the service port {port} yet; add a sink \"haproxy\", or a sink \"vip\" with service_ports"
+        ));
+    }
+
+    warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn only_what_no_client_can_use_gets_a_warning() {
+        for (definition, expected) in [
+            (json!({"address": "", "port": 0}), None),
+            (json!({"address": "127.0.0.1", "port": 65535}), None),
+            (json!({"address": "fd00::5"}), None),
+            (json!({"address": "db_1.example.com."}), None),
+            (json!({"port": 65536}), Some("port 65536")),
+            (json!({"Port": -1}), Some("port -1")),
+            (json!({"ports": [{"name": "a", "port": 80800}]}), Some("port 80800")),
+            (json!({"address": "10.0.0.5:80"}), Some("-port")),
+            (json!({"address": "db:80"}), Some("-port")),
+            (json!({"address": "[::1]:80"}), Some("-port")),
+            (json!({"address": "http://10.0.0.5"}), Some("URL")),
+            (json!({"address": "10.0.0.256"}), Some("neither")),
+            (json!({"address": "10.0.0.5/24"}), Some("neither")),
+            (json!({"address": "10.0.0.5 "}), Some("neither")),
+            (json!({"address": "[::1]"}), Some("neither")),
+            (json!({"address": "224.0.0.1"}), Some("single")),
+            (json!({"tagged_addresses": {"wan": {"address": "0.0.0.0"}}}), Some("listening")),
+        ] {
+            let warnings = of_definition(definition.as_object().unwrap()).concat();
+
+            assert_eq!(warnings.is_empty(), expected.is_none(), "{definition}: {warnings}");
+            assert!(warnings.contains(expected.unwrap_or_default()), "{definition}: {warnings}");
+        }
+    }
+}

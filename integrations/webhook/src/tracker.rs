@@ -50,8 +50,18 @@ struct Tracked {
     /// The last crash of the present trouble, and the last other ending after it.
     last_crash: Option<String>,
     last_stop: Option<String>,
+    /// The number of its instances at the previous update.
+    last_size: u32,
+    loss: Option<Loss>,
     /// When it last had an instance, or was first seen.
     last_seen: Instant,
+}
+
+/// What a service had before its recent crashes.
+#[derive(Clone, Copy)]
+struct Loss {
+    size_before: u32,
+    last_crash: Instant,
 }
 
 /// A service that deserves another alert than the reported one.
@@ -195,7 +205,7 @@ impl Tracker {
         let mut parts = Vec::from_iter(tracked.census.shortage(tracked.min_healthy));
         parts.extend(tracked.degraded.repetition(now).or_else(|| tracked.down.repetition(now)));
         if parts.is_empty() {
-            parts.push("it has not been healthy for long yet".to_owned());
+            parts.push("it has not fully recovered yet".to_owned());
         }
 
         parts.extend(tracked.last_crash.clone());
@@ -215,6 +225,8 @@ impl Tracked {
             is_still_degraded: false,
             last_crash: None,
             last_stop: None,
+            last_size: 0,
+            loss: None,
             last_seen: now,
         }
     }
@@ -238,6 +250,9 @@ impl Tracked {
             EndingKind::Crashed | EndingKind::Lost => {
                 self.degraded.record_crash(now);
                 self.is_still_degraded = true;
+
+                let size_before = self.loss.map_or(self.last_size, |loss| loss.size_before);
+                self.loss = Some(Loss { size_before, last_crash: now });
 
                 if self.was_last_instance(past) {
                     self.down.record_crash(now);
@@ -292,19 +307,32 @@ impl Tracked {
             self.is_still_degraded = true;
         }
 
-        if self.degraded.verdict(now) == Verdict::Clear {
+        if self.degraded.verdict(now) == Verdict::Clear && !self.awaits_replacements(now) {
+            self.loss = None;
             self.last_crash = None;
             self.last_stop = None;
         }
+
+        self.last_size = self.census.registered;
         if self.census.registered > 0 {
             self.last_seen = now;
         }
+    }
+
+    /// Whether a service without a minimum still lacks several crashed instances, so that "recovered" would be untrue.
+    ///
+    /// A single missing instance may be the new version of an abandoned rollout.
+    fn awaits_replacements(&self, now: Instant) -> bool {
+        let Some(loss) = self.loss.filter(|_| self.min_healthy == 0) else { return false };
+
+        self.census.registered + 1 < loss.size_before && now < loss.last_crash + MEMORY
     }
 
     /// The alert that the service deserves. While the alarms are undecided, that is the reported alert.
     fn level(&self, reported: Option<Level>, now: Instant) -> Option<Level> {
         match (self.down.verdict(now), self.degraded.verdict(now)) {
             (Verdict::Raised, _) => Some(Level::Down),
+            _ if reported == Some(Level::Degraded) && self.awaits_replacements(now) => reported,
             (Verdict::Clear, Verdict::Clear) => None,
             // The two alarms of one outage begin and end a little apart, which must not cause further messages.
             _ if self.census.healthy == 0 => reported,
@@ -413,7 +441,7 @@ mod tests {
             (0, "prprpr", "...D.........U"),
             (0, "gxxxx", "...D.."),
             (0, "p prprpr", "...d.........U"),
-            (0, "p px px", "...d.....U"),
+            (0, "p px pxggggggggggp", "...d........U"),
             (0, "pspspspsp", "............"),
             // Minimums.
             (2, "p p px", "......"),

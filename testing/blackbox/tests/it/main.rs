@@ -82,6 +82,7 @@ mod healing;
 mod history;
 mod import_consul;
 mod init_and_join;
+mod invitations;
 mod join_by_srv;
 mod kept_drains;
 mod kubernetes;

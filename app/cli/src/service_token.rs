@@ -42,6 +42,31 @@ pub async fn in_place_of_operator(
     Ok(Some(text(&token["SecretID"]).to_owned()))
 }
 
+/// A client to use instead of one that would send an operator's saved credentials.
+///
+/// A token that the user has named is left alone, because existing scripts expect Consul's behaviour.
+pub async fn in_place_of_saved(
+    client: &Client,
+    services: &[&str],
+) -> Result<Option<Client>, ClientError> {
+    // Saved credentials are chosen by the agent's certificate, so it takes a request to know them.
+    if !client.has_token() {
+        // The caller's own request will report any error.
+        let _ = client.get("/v1/status/leader", &Query::new()).await;
+    }
+
+    // If the agent comes up only now, the caller's request must not pick up the saved token after all.
+    if !client.has_token() {
+        return Ok(Some(client.with_token("")));
+    }
+    if !client.uses_saved_token() {
+        return Ok(None);
+    }
+
+    let secret = in_place_of_operator(client, services).await?;
+    Ok(secret.map(|secret| client.with_token(&secret)))
+}
+
 /// Whether the token may create tokens. It must also be allowed to register, or we would widen its permissions.
 async fn is_operator(client: &Client, services: &[&str]) -> Result<bool, ClientError> {
     let mut needed = vec![json!({ "Resource": "acl", "Access": "write" })];

@@ -2,13 +2,15 @@
 
 use super::check_flags::CheckFlags;
 use super::min_healthy::MinHealthyFlag;
+use super::warnings::field;
 use super::{files, node_address, port, warnings};
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
-use crate::{output, progress};
+use crate::{output, progress, service_token};
 use clap::Args;
-use client::{Client, Query};
+use client::{Client, ClientError, Query};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 
 /// Registers services with the local agent.
@@ -93,8 +95,7 @@ impl Register {
         let id = files::id(&service);
         let reservation = self.service_port.reserve(client, &name).await?;
 
-        let body = Value::Object(service).to_string();
-        if let Err(error) = client.put("/v1/agent/service/register", &Query::new(), body).await {
+        if let Err(error) = send(client, &Value::Object(service)).await {
             port::cancel(client, &name, reservation).await;
             return Err(
                 format!("Error registering service {}: {error}", gocompat::quote(&name)).into()
@@ -161,6 +162,28 @@ impl Register {
         }
         Ok(service)
     }
+}
+
+/// Sends a definition to the agent, which stores the request's token with it.
+async fn send(client: &Client, service: &Value) -> Result<(), ClientError> {
+    let narrow = service_token::in_place_of_saved(client, &written_services(service)).await?;
+    let client = narrow.as_ref().unwrap_or(client);
+
+    client.put("/v1/agent/service/register", &Query::new(), service.to_string()).await.map(drop)
+}
+
+/// The services for which a definition needs `service:write`, apart from a sidecar with the default name.
+fn written_services(service: &Value) -> Vec<&str> {
+    let sidecar = field(field(service, "connect"), "sidecarservice");
+    let mut names = BTreeSet::new();
+
+    for definition in [service, sidecar] {
+        names.extend(field(definition, "name").as_str());
+        names.extend(field(field(definition, "proxy"), "destinationservicename").as_str());
+    }
+
+    names.remove("");
+    names.into_iter().collect()
 }
 
 /// Reads the values of the flag `-meta`.

@@ -30,7 +30,7 @@ pub fn of_definition(service: &Map<String, Value>) -> Vec<String> {
 }
 
 /// Files may spell a key in any case, and with underscores.
-fn field<'v>(object: &'v Value, name: &str) -> &'v Value {
+pub fn field<'v>(object: &'v Value, name: &str) -> &'v Value {
     let mut members = object.as_object().into_iter().flatten();
     let found = members.find(|(key, _)| key.replace('_', "").eq_ignore_ascii_case(name));
 

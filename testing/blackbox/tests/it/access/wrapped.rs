@@ -137,3 +137,33 @@ fn an_operators_token_is_replaced_by_one_token_for_each_service() -> Result<()> 
     ensure!(!site.agent_stores(ROOT)?);
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn saved_credentials_stay_out_of_registrations() -> Result<()> {
+    let site = blackbox::setup::Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    server.init(&[])?;
+    let mut agent = site.machine("a1", 2)?;
+    agent.join(&server.rutter(&["invite"])?, &[])?;
+
+    let secret = server.rutter(&["credentials", "-token"])?;
+    let as_operator = |words: &[&str]| {
+        let mut command = agent.command(words);
+        command.env("HOME", server.home());
+        blackbox::tools::printed(command)
+    };
+
+    let definition =
+        r#"service { name = "db" port = 1 connect { sidecar_service { name = "gate" } } }"#;
+    std::fs::write(agent.home().join("db.hcl"), definition)?;
+    as_operator(&["services", "register", "db.hcl"])?;
+    server.rutter(&["services", "find", "db", "-wait=30s"])?;
+
+    let script = "env; /proc/$PPID/exe services find web -wait=30s";
+    ensure!(!as_operator(&["run", "-name=web", "sh", "-c", script])?.contains(&secret));
+
+    let search = Command::new("grep").args(["-rlF", &secret]).arg(agent.dir()).output()?;
+    ensure!(search.status.code() == Some(1), "{search:?}");
+    Ok(())
+}

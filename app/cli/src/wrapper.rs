@@ -15,11 +15,15 @@ mod start;
 pub mod trouble;
 pub mod witness;
 
+use crate::drain::wait::Waited;
 use crate::failure::Outcome;
 use crate::flags::ClientFlags;
+use crate::progress::Wait;
 use crate::services::check_flags::CheckFlags;
 use crate::services::min_healthy::MinHealthyFlag;
+use crate::services::port::ServicePortFlags;
 use crate::services::register::parse_meta;
+use crate::services::warnings;
 use crate::{output, status};
 use catalog::ending::Ending;
 use clap::Args;
@@ -32,7 +36,10 @@ use signals::Signals;
 use std::ffi::OsString;
 use std::io::Write;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout_at};
+
+/// How long a drain waits in silence.
+const QUIET_TIME: Duration = Duration::from_secs(2);
 
 /// How long a message waits for a full pipe before it is dropped. No signal is passed on meanwhile.
 const MESSAGE_LIMIT: Duration = Duration::from_millis(500);
@@ -54,9 +61,8 @@ pub struct Run {
     /// Port on which the program listens; 0 picks a free one
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
-    /// Fixed port of the service at proxies; 0 lets the cluster assign one
-    #[arg(long, value_name = "PORT", requires = "port")]
-    service_port: Option<u16>,
+    #[command(flatten)]
+    proxy: ServicePortFlags,
     /// Address of the instance; default: that of the agent's node
     #[arg(long, value_name = "ADDRESS")]
     address: Option<String>,
@@ -159,9 +165,15 @@ impl Run {
         if self.name.is_empty() {
             return Err("-name must not be empty".to_owned());
         }
+        if self.proxy.service_port.is_some() && self.port.is_none() {
+            return Err("-service-port needs -port".to_owned());
+        }
+        if let Some(warning) = self.address.as_deref().and_then(warnings::of_address) {
+            warn(&warning);
+        }
 
         if self.port == Some(0) {
-            self.port = Some(start::pick_port(self.service_port)?);
+            self.port = Some(start::pick_port(self.proxy.service_port)?);
         }
         if self.port.is_some() && self.checks.is_empty() && !self.no_check {
             self.checks.check_tcp = true;
@@ -198,7 +210,7 @@ impl Run {
     ) -> Exit {
         let event = tokio::select! {
             event = program.next_event() => event,
-            never = registration.keep_alive(|| service_port.confirm_soon()) => match never {},
+            never = registration.keep_alive(service_port) => match never {},
             never = service_port.keep_reserved() => match never {},
         };
         let first = match event {
@@ -234,17 +246,35 @@ impl Run {
             return;
         }
 
-        let (drained, ()) = tokio::join!(
-            timeout(self.drain_timeout, registration.drain()),
-            sleep(self.drain_delay)
-        );
+        let wait = Wait::default();
+        let deadline = Instant::now() + self.drain_timeout;
+        let draining = timeout_at(deadline, registration.drain(deadline, &wait));
+        let (drained, ()) =
+            tokio::join!(announce_if_slow(draining, &wait), sleep(self.drain_delay));
 
         match drained {
-            Ok(Ok(())) => {}
+            Ok(Ok(Waited::Reached { warnings })) => warnings.iter().for_each(|text| warn(text)),
+            Ok(Ok(Waited::Gone)) => {}
             Ok(Err(error)) => warn(&format!("the instance cannot be drained: {error}")),
-            Err(_) => warn("the instance may still be in use; -drain-timeout gives it more time"),
+            Ok(Ok(Waited::TimedOut { .. })) | Err(_) => warn(&format!(
+                "the instance may still be in use ({}); -drain-timeout gives it more time",
+                wait.obstacle()
+            )),
         }
     }
+}
+
+/// Says once what a drain waits for. [`Wait::announcing`] could block on a full pipe.
+async fn announce_if_slow<T>(draining: impl Future<Output = T>, wait: &Wait) -> T {
+    let mut draining = std::pin::pin!(draining);
+    wait.set_obstacle("the agent has not responded".to_owned());
+
+    if let Ok(result) = timeout_at(Instant::now() + QUIET_TIME, &mut draining).await {
+        return result;
+    }
+
+    warn(&format!("still waiting for the drain: {}", wait.obstacle()));
+    draining.await
 }
 
 async fn deregister(registration: &Registration<'_>, ending: Option<Ending>) {

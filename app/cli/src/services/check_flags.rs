@@ -13,7 +13,7 @@ use std::time::Duration;
 pub struct CheckFlags {
     /// Check that this path at the instance's port, or this URL, responds with success
     #[arg(long, value_name = "PATH|URL", value_parser = path_or_url)]
-    check_http: Option<String>,
+    pub check_http: Option<String>,
     /// Header that the HTTP check sends; may be repeated
     #[arg(long, value_name = "NAME:VALUE", requires = "check_http")]
     check_header: Vec<String>,

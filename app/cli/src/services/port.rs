@@ -3,7 +3,7 @@
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::output::{self, Format};
-use crate::status;
+use crate::{progress, status};
 use api::{PortProtocol, PortReservation, ServicePort};
 use clap::Args;
 use client::{Client, Query, path};
@@ -51,10 +51,10 @@ impl ServicePortFlags {
 
         // An older server ignores the parameter.
         if self.protocol.is_some_and(|protocol| protocol != reservation.protocol) {
-            output::eprint(&format!(
-                "Warning: the servers are too old for -protocol, so port {} is balanced by connection; upgrade them",
+            progress::warn(&[format!(
+                "the servers are too old for -protocol, so port {} is balanced by connection; upgrade them",
                 reservation.port
-            ));
+            )]);
         }
         Ok(Some(reservation))
     }
@@ -137,15 +137,6 @@ fn table(ports: &[ServicePort]) -> String {
     }));
 
     output::columns(&rows)
-}
-
-/// Reserves a port for a service, or with 0 any free port.
-pub async fn reserve(client: &Client, service: &str, port: u16) -> Result<PortReservation, String> {
-    let response = client.put(&path(ROUTE, service), &Query::new().with("port", port), "").await;
-
-    response.and_then(|response| response.parse()).map_err(|error| {
-        format!("Error reserving a service port for {service}: {}", status::reason(error))
-    })
 }
 
 async fn release(client: &Client, service: &str) -> Result<(), String> {

@@ -6,11 +6,14 @@
 //! Any request may be abandoned for a signal or a time limit. Each finished step is remembered, so that the next attempt
 //! continues there, and even a slow or rate-limited agent gets the registration in the end.
 
+use super::service_port::ServicePort;
 use super::trouble::{is_refusal, within};
 use super::{Run, ending, warn};
+use crate::drain::wait::{Waited, until_unused};
 use crate::output::text;
+use crate::progress::Wait;
 use crate::service_token;
-use crate::services::host_and_port;
+use crate::services::{host_and_port, warnings};
 use catalog::ending::{Ending, HEARTBEAT};
 use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
@@ -18,7 +21,7 @@ use std::cell::{Cell, OnceCell, RefCell};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(2);
 
@@ -40,9 +43,6 @@ const WITHHOLD_LIMIT: Duration = Duration::from_millis(500);
 
 /// How long the agent may take to say whether a token still exists.
 const TOKEN_PROBE_LIMIT: Duration = Duration::from_millis(500);
-
-/// How often the agent is asked whether a draining instance is still in use.
-const DRAIN_POLL: Duration = Duration::from_millis(200);
 
 pub struct Registration<'r> {
     run: &'r Run,
@@ -163,15 +163,13 @@ impl<'r> Registration<'r> {
     }
 
     /// Sends heartbeats, and registers the instance whenever the agent does not have it with the current token.
-    ///
-    /// `on_loss` is called when the agent turns out to have lost the instance.
-    pub async fn keep_alive(&self, on_loss: impl Fn()) -> Infallible {
+    pub async fn keep_alive(&self, service_port: &ServicePort<'_>) -> Infallible {
         // The start has reported why it could not register.
         let mut is_failing = self.stage.get() != Stage::Registered;
         let mut is_refused = false;
 
         loop {
-            let result = self.renew(&on_loss).await;
+            let result = self.renew(service_port).await;
             match &result {
                 Err(error) if is_refusal(error) && !is_refused => {
                     warn(&format!("the registration is refused; the program goes on: {error}"));
@@ -188,6 +186,7 @@ impl<'r> Registration<'r> {
                         self.run.name,
                         place.unwrap_or_default()
                     ));
+                    self.print_warnings(service_port).await;
                 }
                 _ => {}
             }
@@ -206,8 +205,8 @@ impl<'r> Registration<'r> {
         }
     }
 
-    /// Takes the instance out of use, and waits until the agent's sinks and the clients of its DNS have left it.
-    pub async fn drain(&self) -> Result<(), ClientError> {
+    /// Takes the instance out of use, and waits until all proxies and the clients of DNS have left it.
+    pub async fn drain(&self, deadline: Instant, wait: &Wait) -> Result<Waited, ClientError> {
         let client = self.client().await;
         let path = match within(STOP_LIMIT, self.begin_draining(&client)).await {
             Ok(path) => path,
@@ -221,12 +220,31 @@ impl<'r> Registration<'r> {
         };
 
         let query = Query::new().with_flag("by-id", true);
-        while !client.get_typed::<api::Drain>(&path, &query).await?.body.uses.is_empty() {
+        tokio::select! {
+            waited = until_unused(&client, &path, &query, deadline, wait, |_| {}) => waited,
             // If the heartbeat expired, proxies would take the instance for dead.
-            self.send_heartbeat().await?;
-            sleep(DRAIN_POLL).await;
+            never = self.only_send_heartbeats() => match never {},
         }
-        Ok(())
+    }
+
+    /// Prints why the registered instance will get no traffic, if the agent knows a reason.
+    pub async fn print_warnings(&self, service_port: &ServicePort<'_>) {
+        let port = service_port.port();
+
+        for warning in warnings::after_registration(self.user, &self.run.name, &self.id, port).await
+        {
+            warn(&warning);
+        }
+    }
+
+    /// Keeps the instance alive without ever registering it, which would serve it again.
+    async fn only_send_heartbeats(&self) -> Infallible {
+        loop {
+            sleep(HEARTBEAT_PERIOD).await;
+
+            // The drain reports any trouble of the agent.
+            let _ = self.send_heartbeat().await;
+        }
     }
 
     /// Returns the path of the draining.
@@ -243,7 +261,7 @@ impl<'r> Registration<'r> {
         Ok(path)
     }
 
-    async fn renew(&self, on_loss: &impl Fn()) -> Result<(), ClientError> {
+    async fn renew(&self, service_port: &ServicePort<'_>) -> Result<(), ClientError> {
         if self.chosen_client().is_none() {
             self.forget_credentials();
         }
@@ -253,7 +271,7 @@ impl<'r> Registration<'r> {
             match self.send_heartbeat().await {
                 Ok(()) if self.stage.get() == Stage::Registered => return Ok(()),
                 Ok(()) => {}
-                Err(ClientError::ErrorStatus { code: 404, .. }) => on_loss(),
+                Err(ClientError::ErrorStatus { code: 404, .. }) => service_port.confirm_soon(),
                 // A new token may be allowed what the earlier token is not.
                 Err(error) if is_refusal(&error) && self.stage.get() == Stage::Uncertain => {}
                 Err(error) => return Err(error),

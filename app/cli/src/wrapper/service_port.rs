@@ -5,7 +5,7 @@ use super::{Run, warn};
 use crate::services::port;
 use crate::status;
 use api::PortReservation;
-use client::{Client, ClientError, Query, path};
+use client::{Client, ClientError};
 use std::cell::RefCell;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -68,8 +68,13 @@ impl<'r> ServicePort<'r> {
     pub fn announce(&self) {
         let Some(reservation) = &*self.reservation.borrow() else { return };
 
-        if self.run.service_port == Some(0) {
+        if self.run.proxy.service_port == Some(0) {
             warn(&format!("{} has the service port {}", self.run.name, reservation.port));
+        }
+        if self.run.checks.check_http.is_some()
+            && let Some(hint) = self.run.proxy.protocol_hint(reservation)
+        {
+            warn(&hint);
         }
     }
 
@@ -113,11 +118,9 @@ impl<'r> ServicePort<'r> {
     }
 
     async fn reserve(&self) -> Result<(), ClientError> {
-        let Some(port) = self.run.service_port else { return Ok(()) };
-        let path = path("/v1/rutter/service-ports/", &self.run.name);
-        let response = self.client.put(&path, &Query::new().with("port", port), "").await?;
+        let reservation = self.run.proxy.try_reserve(self.client, &self.run.name).await?;
 
-        self.reservation.replace(Some(response.parse()?));
+        self.reservation.replace(reservation);
         Ok(())
     }
 }

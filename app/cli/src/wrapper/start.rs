@@ -43,9 +43,14 @@ pub async fn admit(
         verdict?;
     }
 
-    if let Err(error) = before(deadline, registration.register()).await {
-        ensure_tolerable(run, &error)?;
-        report_delay(run, &error);
+    match before(deadline, registration.register()).await {
+        Ok(()) => {
+            let _ = timeout_at(deadline, registration.print_warnings(service_port)).await;
+        }
+        Err(error) => {
+            ensure_tolerable(run, &error)?;
+            report_delay(run, &error);
+        }
     }
     Ok(host.to_owned())
 }

@@ -121,6 +121,26 @@ fn streams_and_statuses_pass_through_and_no_failure_leaves_an_instance() -> Resu
 }
 
 #[test]
+fn the_wrapper_warns_of_what_will_get_no_traffic() -> Result<()> {
+    let server = Launch::dev().args(&["-node=n1"]).start()?;
+    let cli = Cli::of(server.http);
+    cli.output(&["services", "register", "-name=web", "-id=one"])?;
+    ensure!(cli.run(&["drain", "one@n1"])?.code == 0);
+
+    for (flags, warning) in [
+        ("-id=one", "an earlier drain withholds one"),
+        ("-address=127.0.0.1:80", "no client can use the address"),
+        ("-port=0 -service-port=10000", "no proxy serves the service port 10000"),
+        ("-port=0 -service-port=10000 -check-http=/", "add -protocol=http"),
+    ] {
+        let line = format!("run -name=web {flags} true");
+        let ran = cli.run(&Vec::from_iter(line.split(' ')))?;
+        ensure!(ran.code == 0 && ran.err.contains(warning), "{flags}: {ran:?}");
+    }
+    Ok(())
+}
+
+#[test]
 fn a_signal_that_was_passed_on_is_not_reported() -> Result<()> {
     let (_server, cli) = dev_agent()?;
 

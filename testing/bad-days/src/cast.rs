@@ -144,8 +144,10 @@ impl Orchestrator {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Protection {
     None,
-    /// As in the production guide: servers have certificates in files, and agents get theirs from the servers.
+    /// As in `own-ca.md`: servers have certificates in files, and agents get theirs from the servers.
     AutoEncrypt,
     /// By `rutter operator secure`, after the servers had started.
     OperatorSecure,
+    /// By `rutter init` and invitations, as in the production guide.
+    Init,
 }

@@ -27,8 +27,8 @@ pub struct Plan {
 
 impl Plan {
     pub(crate) fn protection(&self) -> Protection {
-        use Protection::{AutoEncrypt, OperatorSecure};
-        let weighted = [Protection::None, AutoEncrypt, AutoEncrypt, OperatorSecure, OperatorSecure];
+        use Protection::{AutoEncrypt, Init, OperatorSecure};
+        let weighted = [Protection::None, AutoEncrypt, Init, OperatorSecure, OperatorSecure];
 
         Dice::new(self.seed, "protection").pick(&weighted)
     }

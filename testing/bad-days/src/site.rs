@@ -153,10 +153,26 @@ impl Site {
 
     /// Gives a node with an empty data directory what the manual prescribes before its first start.
     pub fn prepare_new_node(&self, node: Node) -> Result<()> {
-        if self.protection != Protection::OperatorSecure {
-            return Ok(());
+        match self.protection {
+            Protection::None | Protection::AutoEncrypt => Ok(()),
+            Protection::OperatorSecure => self.prepare_data_directory(node),
+            Protection::Init => self.invite_and_join(node),
         }
+    }
 
+    fn invite_and_join(&self, node: Node) -> Result<()> {
+        let invite: &[&str] = if node.is_server() { &["invite", "-server"] } else { &["invite"] };
+
+        // A restore or a new root may void an invitation, so each try gets its own.
+        self.persist(&format!("`rutter join` on {node}"), |server| {
+            let printed = self.rutter(server, invite)?;
+            let invitation = printed.lines().next().context("no invitation was printed")?;
+
+            self.machine(node).set_up(&["join", invitation])
+        })
+    }
+
+    fn prepare_data_directory(&self, node: Node) -> Result<()> {
         let prepare = format!("-prepare={}", self.machine(node).data().display());
         let mut words = vec!["operator", "secure", &prepare];
         if node.is_server() {

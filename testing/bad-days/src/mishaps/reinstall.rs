@@ -14,7 +14,7 @@ fn befall(scene: &mut Scene) -> Result<()> {
     let _trouble = scene.begin(Trouble::Down(worker));
     let outage = scene.site.machine(worker).kill()?;
     scene.world.lose_machine(worker);
-    outage.wipe()?;
+    outage.reinstall()?;
 
     scene.hold();
     scene.site.prepare_new_node(worker)

@@ -13,7 +13,7 @@ fn befall(scene: &mut Scene) -> Result<()> {
 
     let _trouble = scene.begin(Trouble::Left(server));
     let outage = site.machine(server).kill()?;
-    outage.wipe()?;
+    outage.reinstall()?;
 
     scene.hold_briefly_or_long();
 

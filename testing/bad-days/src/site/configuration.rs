@@ -30,12 +30,13 @@ impl Site {
         };
         let parts = [self.common_settings(node), role, self.protection_settings(node)];
 
-        self.machine(node).configure("node.hcl", &parts.join("\n"))
+        // The name sorts after `setup.hcl`, so the DNS token that a mishap deletes overrides the token from `join`.
+        self.machine(node).configure("site.hcl", &parts.join("\n"))
     }
 
     /// Gives all nodes the gossip key with which a new node begins.
     pub fn configure_gossip_key(&self, key: &str) -> Result<()> {
-        // After `operator secure`, a new node gets the key by `-prepare`.
+        // Otherwise a new node gets the key by `-prepare` or with its invitation.
         if self.protection != Protection::AutoEncrypt {
             return Ok(());
         }
@@ -64,10 +65,12 @@ impl Site {
         let marathon = url(Orchestrator::Marathon);
         let mesos = url(Orchestrator::Mesos);
         let ecs = url(Orchestrator::Ecs);
+        let expected_servers =
+            if self.protection == Protection::Init { 0 } else { Node::SERVERS.len() };
 
         format!(
             r#"server = true
-            bootstrap_expect = 3
+            bootstrap_expect = {expected_servers}
             autopilot {{ server_stabilization_time = "1s" }}
             {FURTHER_PROTOCOLS}
             source "marathon" "main" {{ urls = ["{marathon}"] resync = "5s" }}
@@ -114,7 +117,7 @@ impl Site {
 
     fn protection_settings(&self, node: Node) -> String {
         let dns = self.secret(Token::Dns);
-        let tokens = match node.is_server() {
+        let tokens = match node.is_server() || self.protection == Protection::Init {
             true => format!(r#"tokens {{ dns = "{dns}" }}"#),
             false => format!(
                 r#"tokens {{ dns = "{dns}" agent = "{}" }}"#,
@@ -124,10 +127,10 @@ impl Site {
 
         match self.protection {
             Protection::None => String::new(),
-            Protection::OperatorSecure if node.is_server() => {
+            Protection::OperatorSecure | Protection::Init if node.is_server() => {
                 format!("acl {{ {tokens} }}\n{SHORT_CERTIFICATES}")
             }
-            Protection::OperatorSecure => format!("acl {{ {tokens} }}"),
+            Protection::OperatorSecure | Protection::Init => format!("acl {{ {tokens} }}"),
             Protection::AutoEncrypt => {
                 let tls = self.tls_settings(node);
                 format!("acl {{ enabled = true default_policy = \"deny\" {tokens} }}\n{tls}")
@@ -135,7 +138,7 @@ impl Site {
         }
     }
 
-    /// As in steps 3 and 5 of the production guide.
+    /// The settings for TLS from `own-ca.md`.
     fn tls_settings(&self, node: Node) -> String {
         let authority = self.file("consul-agent-ca.pem");
 

@@ -18,13 +18,11 @@ impl Site {
             self.write_configuration(node)?;
         }
 
-        for server in Node::SERVERS {
-            self.machine(server).switch_on();
-        }
+        self.start_servers()?;
         self.wait_for_voters()?;
 
         match self.protection {
-            Protection::None => {}
+            Protection::None | Protection::Init => {}
             Protection::AutoEncrypt => self.bootstrap_acls()?,
             Protection::OperatorSecure => self.secure()?,
         }
@@ -40,11 +38,30 @@ impl Site {
         Ok(())
     }
 
+    fn start_servers(&self) -> Result<()> {
+        for server in Node::SERVERS {
+            let machine = self.machine(server);
+
+            match (self.protection, server) {
+                (Protection::Init, Node::S1) => {
+                    machine.set_up(&["init"])?;
+                    self.use_management_token(machine.saved_token()?.trim());
+                }
+                (Protection::Init, _) => self.prepare_new_node(server)?,
+                _ => {}
+            }
+
+            machine.switch_on();
+        }
+
+        Ok(())
+    }
+
     pub fn new_gossip_key(&self) -> Result<String> {
         Ok(Cli::new().output(&["keygen"])?.trim().to_owned())
     }
 
-    /// Step 2 of the production guide.
+    /// Creates the secrets as in `own-ca.md`.
     fn create_secrets(&self) -> Result<()> {
         let tls = |words: &[&str]| {
             let mut command = Cli::new().command(&[&["tls"], words].concat());

@@ -2,8 +2,10 @@
 //!
 //! Mishaps overlap, so several can keep one node down. The node starts again when the last of them lets go.
 
+use std::io::{BufRead, BufReader};
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -15,7 +17,7 @@ use blackbox::http::Http;
 use blackbox::netns::{Host, Network};
 use blackbox::server::{Launch, Process};
 use blackbox::sync_delay::SyncDelay;
-use blackbox::tools::run;
+use blackbox::tools::{printed, run};
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
@@ -36,6 +38,9 @@ const COMMAND_TIMEOUT: &str = "25";
 
 /// The node prints this when it has read its configuration and handles signals.
 const READY: &str = "agent running";
+
+/// `init` and `join` print this when the node's files are complete, just before they become the agent.
+const SET_UP: &str = "credentials are saved";
 
 /// A machine and its node.
 pub struct Machine {
@@ -140,6 +145,34 @@ impl Machine {
         let draft = self.file(&format!("{name}.new"));
         std::fs::write(&draft, text)?;
         Ok(std::fs::rename(draft, self.file("config").join(name))?)
+    }
+
+    /// Runs `init` or `join` until the node's files are complete. Only the service manager starts the node, because
+    /// another mishap may keep it down.
+    pub(super) fn set_up(&self, words: &[&str]) -> Result<()> {
+        let mut command = self.command_as_user(words);
+        command.arg("-dir").arg(&self.directory).stdout(Stdio::piped()).stderr(Stdio::piped());
+        let mut child = command.spawn().context("start rutter")?;
+
+        let output = BufReader::new(child.stdout.take().expect("the output is piped"));
+        let is_set_up = output.lines().map_while(Result::ok).any(|line| line.contains(SET_UP));
+
+        child.kill()?;
+        let errors = child.wait_with_output()?.stderr;
+        ensure!(is_set_up, "{}", String::from_utf8_lossy(&errors).trim());
+        Ok(())
+    }
+
+    /// The token that [`Machine::set_up`] has saved for the machine's user.
+    pub(super) fn saved_token(&self) -> Result<String> {
+        printed(self.command_as_user(&["credentials", "-token"]))
+    }
+
+    fn command_as_user(&self, words: &[&str]) -> Command {
+        let mut command = self.host.command(&[&rutter().to_string_lossy()]);
+        command.args(words).env("XDG_CONFIG_HOME", self.file("home")).env_remove("SUDO_USER");
+
+        command
     }
 
     /// Starts the node for the first time.
@@ -285,6 +318,13 @@ impl Outage<'_> {
         self.0.mend_disk()?;
 
         run(&["rm", "-rf", &self.0.data().to_string_lossy()]).map(drop)
+    }
+
+    /// Replaces the machine by a new one, which also lacks the secret by which the servers would recognise it.
+    pub fn reinstall(&self) -> Result<()> {
+        self.wipe()?;
+
+        run(&["rm", "-rf", &self.0.file("setup").to_string_lossy()]).map(drop)
     }
 
     /// Replaces the data directory by a copy of another one.

@@ -211,3 +211,14 @@ fn data_of_format_16_keeps_weights_service_ports_and_drains() -> Result<()> {
     ensure!(checks[0]["Status"] == "critical", "{checks}");
     Ok(())
 }
+
+/// It is from `rutter init`, without its keys. It has two invitations, an invited operator, and a service port for HTTP.
+#[test]
+fn data_of_format_17_is_served_unchanged_with_its_invitations() -> Result<()> {
+    let token = "901de000-0000-4000-8000-000000000017";
+    let acl = format!(
+        r#"acl {{ enabled = true default_policy = "deny" tokens {{ default = "{token}" }} }}"#
+    );
+
+    check_with(17, &acl).map(drop)
+}

@@ -13,6 +13,23 @@ use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+/// Prints the requests that it gets. Its argument is the directory of its certificate.
+const HTTPS_RECEIVER: &str = r#"
+import http.server, socketserver, ssl, sys
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_POST(self):
+        print(self.headers, self.rfile.read(int(self.headers["Content-Length"])))
+        self.send_response(204)
+        self.end_headers()
+
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain(sys.argv[1] + "/cert", sys.argv[1] + "/key")
+server = socketserver.TCPServer(("192.0.2.1", 8443), Handler)
+server.socket = tls.wrap_socket(server.socket, server_side=True)
+server.serve_forever()
+"#;
+
 /// Runs another program. Its words are separated by white space.
 fn program(name: &str, words: &str) -> Launch {
     Launch::bare(&Vec::from_iter(words.split_whitespace())).program(Path::new(name))
@@ -76,7 +93,7 @@ fn alertmanager_has_one_alert_for_a_service_even_after_its_restart() -> Result<(
 #[test]
 #[ignore = "full tier: other programs"]
 fn alerts_go_through_the_proxy_of_the_environment() -> Result<()> {
-    on_own_machine(&["tinyproxy", "openssl"], || {
+    on_own_machine(&["tinyproxy", "openssl", "python3"], || {
         let files = tempfile::tempdir()?;
         let dir = files.path().display();
 
@@ -87,8 +104,8 @@ fn alerts_go_through_the_proxy_of_the_environment() -> Result<()> {
              -addext subjectAltName=IP:192.0.2.1 -addext basicConstraints=CA:FALSE"
         );
         ensure!(program("openssl", &certificate).run()?.0.success());
-        let serve = format!("s_server -quiet -accept 8443 -key {dir}/key -cert {dir}/cert");
-        let secure = program("openssl", &serve).spawn()?;
+        let secure =
+            program("python3", "-u -c").args(&[HTTPS_RECEIVER]).args(&[files.path()]).spawn()?;
         let plain = std::net::TcpListener::bind("192.0.2.1:8080")?;
         plain.set_nonblocking(true)?;
 

@@ -113,7 +113,7 @@ fn a_name_goes_to_one_machine_at_a_time() -> Result<()> {
     ensure!(second.log().contains("in use"), "{}", second.log());
 
     for words in
-        ["services register -name=web -port=80", "why web", "status", "drain web", "reload"]
+        ["services register -name=web -port=80", "why web", "status", "drain web@a1", "reload"]
     {
         eventually(words, || first.rutter(&Vec::from_iter(words.split(' '))))?;
     }
@@ -154,11 +154,39 @@ fn the_other_servers_admit_the_replacement_of_the_first() -> Result<()> {
     let for_server = first.rutter(&["invite", "-server"])?;
     first.kill();
 
-    let mut replacement = site.machine("s1", 4)?;
+    let mut replacement = site.machine("new", 4)?;
     let for_agent = eventually("a leader", || others[0].rutter(&["invite"]))?;
-    refused(replacement.join(&for_agent, &[]), "in use by a server")?;
-    replacement.join(&for_server, &[])?;
+    refused(replacement.join(&for_agent, &["-node=s1"]), "in use by a server")?;
+    replacement.join(&for_server, &["-node=s1"])?;
     has_three_voters(&replacement, "10.0.0.4:")
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn the_port_closes_each_conversation_that_leaves_the_protocol() -> Result<()> {
+    // For each input, prints how many messages arrive until the server closes the connection.
+    const SCRIPT: &str = r"
+import socket, ssl
+context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+context.check_hostname = False
+context.verify_mode = ssl.CERT_NONE
+for sent in [b'invited9', b'invited1\xff\xff\xff\xff', b'invited1' + bytes(4), b'invited1' + bytes(40)]:
+    stream = context.wrap_socket(socket.create_connection(('10.0.0.1', 8300), 40))
+    stream.sendall(sent)
+    reader, count = stream.makefile('rb'), 0
+    while length := reader.read(4):
+        reader.read(int.from_bytes(length, 'big'))
+        count += 1
+    print(count, end=' ')";
+
+    require(&["python3"]);
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    server.init(&[])?;
+
+    let counts = printed(server.host.command(&["python3", "-c", SCRIPT]))?;
+    ensure!(counts.trim() == "0 0 1 2", "{counts}");
+    Ok(())
 }
 
 fn has_three_voters(server: &Machine, address: &str) -> Result<()> {

@@ -258,7 +258,7 @@ async fn start(
         http: local_addresses(&sockets.http)?,
         https: local_addresses(&sockets.https)?,
         added,
-        dns: Vec::new(),
+        dns: sockets.dns.addresses(),
         dns_tls: add_dns_tls(&mut sockets.dns, sockets.dns_tls, &secrets.tls.ports)?,
         server: sockets.server.as_ref().map(TcpListener::local_addr).transpose()?,
         gossip_port: identity.serf_lan_port,
@@ -416,7 +416,7 @@ fn serve(
         dns: dns.live(),
     });
 
-    let mut bound = Bound { dns: dns.addresses().to_vec(), ..sockets.bound };
+    let mut bound = sockets.bound;
     identity.dns_port = bound.dns.first().map_or(0, SocketAddr::port);
     let access = access::settings(&config.access, process.tokens(), cluster.client())?;
     let rates = Arc::clone(&process.rates);

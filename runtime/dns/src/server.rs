@@ -64,6 +64,11 @@ const MAX_THREADS: usize = 4;
 pub struct Sockets(Vec<Bound>, Vec<(std::net::TcpListener, Tls)>);
 
 impl Sockets {
+    /// The addresses that are bound for UDP and TCP.
+    pub fn addresses(&self) -> Vec<SocketAddr> {
+        self.0.iter().map(|bound| bound.address).collect()
+    }
+
     /// Adds a port for DNS over TLS.
     pub fn add_tls(&mut self, listener: std::net::TcpListener, tls: Tls) {
         self.1.push((listener, tls));

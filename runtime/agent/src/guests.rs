@@ -245,6 +245,7 @@ impl Guests {
             self.copy_settings(&guest.instance, author).await.map_err(RegisterError::Elsewhere)?;
 
             self.agent.register(registration, ExistingChecks::Keep, author.clone()).await?;
+            self.store_heartbeats(guest).await;
         }
         drop(naming);
 
@@ -257,6 +258,16 @@ impl Guests {
             self.agent.deregister(id.clone(), author.clone()).await?;
         }
         Ok(())
+    }
+
+    /// Repeats the last heartbeats of a guest that has moved here. A restart keeps a heartbeat, but not an initial status.
+    async fn store_heartbeats(&self, guest: &Guest) {
+        for check in portable::newest_checks(guest).into_iter().filter(portable::has_ttl) {
+            let output = check.output.to_string();
+            if let Err(error) = self.agent.observe(check.id, check.status, output).await {
+                debug!(instance = %guest.instance.id, %error, "heartbeat of a moved guest is not stored");
+            }
+        }
     }
 
     /// Whether a guest would replace no instance on this node but an earlier copy of itself.

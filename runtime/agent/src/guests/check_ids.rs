@@ -4,7 +4,7 @@
 //! The later check therefore gets the id `CHECK:INSTANCE`. That cannot work for a TTL check, whose heartbeats name nothing
 //! but its id, so it is refused.
 
-use super::{Guests, servers};
+use super::{Guests, portable, servers};
 use catalog::NodeKey;
 use catalog::assessment::is_maintenance_for_consul;
 use model::{Check, CheckId, InstanceId, Tenant};
@@ -48,8 +48,7 @@ impl Guests {
         arrival: Arrival,
     ) -> Result<CheckId, RegisterError> {
         let qualified = CheckId::new(format!("{}:{instance}", check.id));
-        let has_ttl = check.definition.as_ref().is_some_and(|definition| definition.ttl.0 > 0);
-        let can_rename = !has_ttl && !instance.is_empty();
+        let can_rename = !portable::has_ttl(check) && !instance.is_empty();
 
         // A repeated registration updates its check, whoever else has come or gone since.
         if self.has_check(instance, &check.id) {

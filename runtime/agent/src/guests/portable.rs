@@ -102,6 +102,11 @@ pub(super) fn proves_itself(guest: &Guest) -> bool {
     guest.checks.iter().any(|check| check.definition.is_some())
 }
 
+/// Whether a check gets its status from heartbeats.
+pub(super) fn has_ttl(check: &Check) -> bool {
+    check.definition.as_ref().is_some_and(|definition| definition.ttl.0 > 0)
+}
+
 /// The checks of a guest, with the heartbeats that its host may have missed.
 pub(super) fn newest_checks(guest: &Guest) -> Vec<Check> {
     let mut checks = guest.checks.clone();

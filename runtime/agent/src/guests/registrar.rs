@@ -242,12 +242,10 @@ impl Registrar for Guests {
 
 /// The id of a guest's check as it was registered, if that check accepts heartbeats.
 fn ttl_check(guest: &Guest, id: &CheckId) -> Result<CheckId, RegisterError> {
-    let has_ttl =
-        |check: &Check| check.definition.as_ref().is_some_and(|definition| definition.ttl.0 > 0);
     let check = guest.checks.iter().find(|check| Folded::same(check.id.as_str(), id.as_str()));
 
     match check {
-        Some(check) if has_ttl(check) => Ok(check.id.clone()),
+        Some(check) if portable::has_ttl(check) => Ok(check.id.clone()),
         _ => Err(RegisterError::NotTtl(id.to_string())),
     }
 }

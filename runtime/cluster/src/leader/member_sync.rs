@@ -7,7 +7,7 @@
 //! | is a client agent that is alive again | critical until the agent has corrected its rows |
 //! | is a client agent that no server hears from | passing, with a note that says since when (`silence`) |
 //! | has failed | the liveness check is critical, and so are all services on the node |
-//! | has left | removed, with everything that its agent registered |
+//! | has left | removed, with everything that its agent registered; a server is critical first, until its guests have moved |
 //! | was forgotten by gossip, `reconnect_timeout` after it failed | removed |
 //! | was never known to this leader | critical after [`UNKNOWN_FOR`], and removed after `reconnect_timeout` |
 //!
@@ -26,6 +26,7 @@ use super::silence::Silent;
 use crate::autopilot::Settings;
 use crate::members::Members;
 use crate::tags::{ServerTags, is_client, vouched};
+use catalog::assessment::NodeDependence;
 use catalog::why::LIVENESS;
 use catalog::{Command, IfCached, NodeKey, ServiceKey, View};
 use consensus::Consensus;
@@ -42,6 +43,10 @@ use tracing::warn;
 /// How long a registered node may be unknown to gossip before it counts as failed. After a restart
 /// of all servers, the members need time to join again.
 const UNKNOWN_FOR: Duration = Duration::from_secs(30);
+
+/// How long the node of a server that has left waits for its guests to move, and how often it is looked at meanwhile.
+const TAKEOVER_LIMIT: Duration = Duration::from_secs(10);
+const TAKEOVER_PERIOD: Duration = Duration::from_millis(250);
 
 /// Up to this many members, all are compared after each change. That also repairs rows that were deregistered.
 const FEW: usize = 256;
@@ -98,6 +103,8 @@ pub(crate) struct SyncState {
     missing_since: BTreeMap<Folded, Instant>,
     /// Nodes that were members during this leader's term. Gossip has forgotten those that are missing now.
     seen: BTreeSet<Folded>,
+    /// Since when the nodes of servers that have left wait for their guests to move.
+    vacating_since: BTreeMap<Folded, Instant>,
     /// The digests of the members at the last comparison, in the order of gossip's list.
     compared: Vec<Digest>,
     /// Until then, only changed members are compared.
@@ -129,6 +136,33 @@ impl SyncState {
     /// Makes the next comparison one of all members.
     pub fn invalidate(&mut self) {
         self.valid_until = None;
+    }
+
+    /// Fails the servers that still list guests, instead of removing them. The failure starts the takeover, whereas a
+    /// removal would take the guests out of all answers until they have moved.
+    fn wait_for_guests(
+        &mut self,
+        expected: &mut Expected,
+        view: &View,
+        now: Instant,
+    ) -> IfCached<()> {
+        let before = std::mem::take(&mut self.vacating_since);
+
+        for name in std::mem::take(&mut expected.gone) {
+            let since = before.get(&name.fold()).copied().unwrap_or(now);
+            if now >= since + TAKEOVER_LIMIT || !has_movable_guests(&name, view)? {
+                expected.gone.push(name);
+                continue;
+            }
+
+            self.vacating_since.insert(name.fold(), since);
+            self.valid_until = Some(now + TAKEOVER_PERIOD);
+            if is_passing(&name, view)? {
+                expected.failed.push(name);
+            }
+        }
+
+        Ok(())
     }
 
     /// The members that are servers, new, or changed since the last call; `None` if all have to be compared.
@@ -214,7 +248,9 @@ impl MemberSync {
             && members.len() > FEW
         {
             state.seen.extend(changed.iter().map(|member| Folded::new(&member.name)));
-            return compare(&self.own_row(), changed, knowledge, cluster, view);
+            let mut expected = compare(&self.own_row(), changed, knowledge, cluster, view)?;
+            state.wait_for_guests(&mut expected, view, now)?;
+            return Ok(expected);
         }
 
         let mut expected = compare(&self.own_row(), members.iter(), knowledge, cluster, view)?;
@@ -224,6 +260,7 @@ impl MemberSync {
 
         let period = if state.missing_since.is_empty() { PERIOD } else { UNKNOWN_FOR };
         state.valid_until = Some(now + period);
+        state.wait_for_guests(&mut expected, view, now)?;
         Ok(expected)
     }
 
@@ -403,6 +440,15 @@ fn node_of(member: &Member, view: &View) -> IfCached<Node> {
         Some(row) => row.claim.clone(),
         None => Node { name, id, address: Text::from(address.as_str()), ..Node::default() },
     })
+}
+
+/// Whether a node lists agentless instances that another server can take over.
+fn has_movable_guests(name: &NodeName, view: &View) -> IfCached<bool> {
+    let instances = view.instances_on(&NodeKey::new(Tenant::DEFAULT, name))?;
+
+    Ok(instances
+        .iter()
+        .any(|row| view.node_dependence(Tenant::DEFAULT, row) == NodeDependence::Independent))
 }
 
 /// Whether a node has a liveness check that is not critical.

@@ -117,9 +117,9 @@ fn register_with(at: &Node, id: &str, check: &serde_json::Value) -> Result<u16> 
 fn a_guest_shares_neither_the_health_nor_the_check_ids_of_a_server() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_three(|cluster| {
-            let leader = cluster.whole()?;
-            let [follower, _] = cluster.others(leader);
-            let [stays, fails] = cluster.nodes.get_disjoint_mut([leader, follower])?;
+            let [stays, fails, third] = &mut cluster.nodes[..] else {
+                unreachable!("it has three hosts")
+            };
             becomes_served_on(fails, "consul", &["n1", "n2", "n3"])?;
 
             // The first probe comes at a random time within the interval, so in effect never.
@@ -134,10 +134,11 @@ fn a_guest_shares_neither_the_health_nor_the_check_ids_of_a_server() -> Result<(
             ensure!(register_with(stays, "first", &heartbeat)? == 200);
             ensure!(register_with(fails, "second", &heartbeat)? == 409);
 
-            // The leader cannot take this guest over, because its own instance has the same id.
+            // No server can take this guest over, because each has an instance with the same id.
             register(stays, "twin", "")?;
+            register(third, "twin", "")?;
             register(fails, "twin", "10.1.0.8")?;
-            for server in [&*stays, &*fails] {
+            for server in [&*stays, &*fails, &*third] {
                 ensure!(put(server, "check/pass/service:twin")? == 200);
                 ensure!(put(server, "maintenance?enable=true")? == 200);
             }
@@ -150,10 +151,41 @@ fn a_guest_shares_neither_the_health_nor_the_check_ids_of_a_server() -> Result<(
             for (service, check) in
                 [("blog", "alive"), ("cart", "alive:cart"), ("shop", "alive:shop")]
             {
-                becomes_served_on(stays, service, &[&stays.name])?;
+                eventually(service, || {
+                    let checks = stays.http().get_json(&format!("/v1/health/checks/{service}"))?;
+                    ensure!(checks[0]["CheckID"] == check && checks[1].is_null(), "{checks}");
+                    ensure!(checks[0]["Node"] != "n2" && stays.passing(service)?.len() == 1);
+                    Ok(())
+                })?;
+            }
+            Ok(())
+        })
+    })
+}
 
-                let checks = stays.http().get_json(&format!("/v1/health/checks/{service}"))?;
-                ensure!(checks[0]["CheckID"] == check && checks[1].is_null(), "{checks}");
+#[test]
+#[ignore = "full tier: root"]
+fn a_guest_is_served_at_every_index_while_its_server_leaves() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_three(|cluster| {
+            let [stays, leaves, _] = &cluster.nodes[..] else { unreachable!("it has three hosts") };
+            becomes_served_on(leaves, "consul", &["n1", "n2", "n3"])?;
+            register_with(leaves, "shop", &json!({ "TTL": "10m", "Status": "passing" }))?;
+            becomes_served_on(stays, "shop", &["n2"])?;
+            let first = stays.http().get("/v1/health/service/shop")?.index()?;
+
+            ensure!(put(leaves, "leave")? == 200);
+            let last = eventually("the removal of the node", || {
+                let node = stays.http().get("/v1/catalog/node/n2")?;
+                ensure!(node.json()?.is_null());
+                node.index()
+            })?;
+
+            for index in first..=last {
+                let served = stays
+                    .http()
+                    .get_json(&format!("/v1/health/service/shop?passing&at={index}"))?;
+                ensure!(served[0].is_object(), "nothing is served at index {index}");
             }
             Ok(())
         })

@@ -44,7 +44,8 @@ pub struct Installation {
     installs_dns: bool,
     /// The address to advertise, if the user has left the choice to rutter.
     address: Option<IpAddr>,
-    has_changed_config: bool,
+    /// Whether a running service has to be restarted, because its files have changed.
+    pub needs_restart: bool,
     pause: Option<systemd::Pause>,
     directories: NewDirectories,
     _lock: File,
@@ -86,7 +87,7 @@ impl Installation {
             server_flag: is_server,
             installs_dns,
             address: None,
-            has_changed_config: false,
+            needs_restart: false,
             pause: None,
             directories,
             _lock: lock,
@@ -316,7 +317,7 @@ impl Installation {
     /// Writes the pending files. The user may have edited the files that they replace, so those are kept.
     pub fn write_config(&mut self) -> anyhow::Result<()> {
         if self.changed_files().next().is_some() {
-            self.has_changed_config = true;
+            self.needs_restart = true;
         }
 
         for (name, text) in self.changed_files() {
@@ -369,7 +370,7 @@ impl Installation {
         }
 
         match &self.place {
-            Place::Service => launch::start_service(&config, self.has_changed_config)?,
+            Place::Service => launch::start_service(&config, self.needs_restart)?,
             Place::Directory(_) if self.check_stopped().is_err() => {
                 output::print("The agent is already running.");
             }

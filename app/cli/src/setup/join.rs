@@ -137,6 +137,7 @@ fn join_again(
 
     let renewed = configure(installation, invitation, &machine, &welcome)?;
     write_data(installation, &welcome)?;
+    installation.needs_restart = true;
     Ok(renewed)
 }
 

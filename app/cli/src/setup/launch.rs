@@ -64,7 +64,7 @@ pub fn print_recovery_secret(data: &Path) -> anyhow::Result<()> {
 }
 
 /// Enables and starts the system service.
-pub fn start_service(config: &Config, has_changed_config: bool) -> anyhow::Result<()> {
+pub fn start_service(config: &Config, needs_restart: bool) -> anyhow::Result<()> {
     if let Some(address) = local_api(config)
         && address.to_string() != "127.0.0.1:8500"
         && !Path::new(systemd::APPLICATIONS).join("agent.conf").exists()
@@ -74,7 +74,7 @@ pub fn start_service(config: &Config, has_changed_config: bool) -> anyhow::Resul
 
     systemctl("enable")?;
 
-    systemctl(if has_changed_config { "restart" } else { "start" }).context(
+    systemctl(if needs_restart { "restart" } else { "start" }).context(
         "the node is set up, but its service did not start. Read `journalctl -u rutter`, and repeat the command",
     )
 }

@@ -127,6 +127,10 @@ fn a_scheduled_backup_and_one_secret_bring_back_the_cluster_and_its_agents() -> 
     prints(&second, &["snapshot", "list", "node/backups"], &[".snap"])?;
     let backup = second.home().join(second.rutter(&["snapshot", "list", "node/backups"])?);
 
+    let mut late = site.machine("late", 4)?;
+    late.join(&first.rutter(&["invite"])?, &[])?;
+
+    late.kill();
     second.kill();
     first.kill();
     fs::remove_dir_all(first.dir())?;
@@ -145,6 +149,9 @@ fn a_scheduled_backup_and_one_secret_bring_back_the_cluster_and_its_agents() -> 
     first.rutter(&["kv", "put", "mode", "later"])?;
     first.init(&flags)?;
     prints(&first, &["kv", "get", "mode"], &["later"])?;
+
+    // The backup lacks the tokens of this agent.
+    late.join(&first.rutter(&["invite"])?, &[])?;
 
     define_web(&agent, 8081)?;
     prints(&first, &["services", "find", "web"], &["10.0.0.3:8081"]).with_context(|| agent.log())

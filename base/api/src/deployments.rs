@@ -202,7 +202,8 @@ pub struct ServicePort {
     pub service: String,
     /// The port that is reserved for it.
     pub port: u16,
-    /// What the port carries.
+    /// What the port carries. It is omitted for `tcp`.
+    #[serde(skip_serializing_if = "crate::is_default")]
     pub protocol: PortProtocol,
 }
 

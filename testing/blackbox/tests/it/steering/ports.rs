@@ -158,9 +158,7 @@ fn a_reservation_needs_an_allowed_port_and_a_known_protocol() -> Result<()> {
 
     for protocol in ["http", "tcp"] {
         rutter(&cli, &format!("services port web -protocol={protocol}"))?;
-        ensure!(
-            server.client().get_json("/v1/rutter/service-ports/web")?[0]["Protocol"] == protocol
-        );
+        contains(&rutter(&cli, "services port")?, &[protocol])?;
     }
     Ok(())
 }

@@ -208,7 +208,13 @@ impl<'r> Registration<'r> {
     /// Takes the instance out of use, and waits until all proxies and the clients of DNS have left it.
     pub async fn drain(&self, deadline: Instant, wait: &Wait) -> Result<Waited, ClientError> {
         let client = self.client().await;
-        let path = match within(STOP_LIMIT, self.begin_draining(&client)).await {
+
+        // Slow servers are worth waiting for, because a stop without a drain fails requests. Absent servers are not.
+        let begun = tokio::select! {
+            begun = within(REQUEST_LIMIT, self.begin_draining(&client)) => begun,
+            error = loss_of_leader(&client) => Err(error),
+        };
+        let path = match begun {
             Ok(path) => path,
             // Draining needs a leader and `node:read`. A failed check withholds the instance without them.
             Err(error) => {
@@ -368,6 +374,24 @@ impl<'r> Registration<'r> {
     async fn send_heartbeat(&self) -> Result<(), ClientError> {
         let client = self.client().await;
         put(&client, "/v1/agent/check/pass/", &self.heartbeat).await
+    }
+}
+
+/// Resolves when the agent hangs or knows no leader, but not before [`STOP_LIMIT`], in which an election may end.
+async fn loss_of_leader(client: &Client) -> ClientError {
+    let query = Query::new();
+
+    loop {
+        let request = within(STOP_LIMIT, client.get_json("/v1/status/leader", &query));
+        let (leader, ()) = tokio::join!(request, sleep(STOP_LIMIT));
+
+        match leader {
+            Ok(leader) if leader == "" => {
+                return ClientError::NoResponse("the agent reaches no leader".to_owned());
+            }
+            Ok(_) => {}
+            Err(error) => return error,
+        }
     }
 }
 

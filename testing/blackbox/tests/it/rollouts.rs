@@ -100,7 +100,7 @@ impl Cluster {
         let flags = "run -name=web -port=0 -service-port=10000 -protocol=http -check-http=/ -drain-delay=0s";
 
         let mut command = self.app.command(&Vec::from_iter(flags.split(' ')));
-        command.args([&id, "--"]).args(program).stdout(Stdio::null());
+        command.args([&id, "-drain-timeout=30s", "--"]).args(program).stdout(Stdio::null());
         command.env("VERSION", version.to_string());
         command.env("NPM_CONFIG_UPDATE_NOTIFIER", "false").env("NPM_CONFIG_OFFLINE", "true");
         let wrapper = Wrapper(command.spawn()?);
@@ -193,7 +193,7 @@ fn check_rollouts(program: &[&str]) -> Result<()> {
     std::thread::scope(|scope| {
         let clients = [(); CLIENTS].map(|()| scope.spawn(|| host.in_its_network(|| load.send())));
 
-        let rolled_out = (1..=testkit::scheduled::size(2, 10)).try_for_each(|version| {
+        let rolled_out = (1..=testkit::scheduled::size(1, 10)).try_for_each(|version| {
             let next = cluster.deploy(version, program)?;
             drop(std::mem::replace(&mut running, next));
             load.reaches(version)

@@ -183,6 +183,8 @@ fn shell(script: &Path, bin: &Path, home: &Path, here: &Path) -> Result<String> 
     command.args(["--net", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"]);
     command.args(["sh", "-c", "exec sh \"$0\" 2>&1"]).arg(script);
     command.env("PATH", std::env::join_paths(paths)?).env("HOME", home).current_dir(here);
+    // With these, `rutter init` would save credentials outside that home directory.
+    command.env_remove("XDG_CONFIG_HOME").env_remove("SUDO_USER");
     for (name, _) in std::env::vars_os() {
         if name.to_string_lossy().starts_with("CONSUL_") {
             command.env_remove(name);

@@ -376,7 +376,7 @@ impl Installation {
             }
             Place::Directory(directory) => return Err(launch::become_agent(directory, &state)),
         }
-        launch::finish(&self.place, &state, &config)
+        launch::finish(&self.place, &state, &config, launch::OnTimeout::Fail)
     }
 }
 

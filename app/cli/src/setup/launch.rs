@@ -6,7 +6,7 @@ use super::place::Place;
 use super::state::{Origin, State};
 use super::systemd::{self, systemctl};
 use crate::output::{self, items};
-use anyhow::{Context, anyhow, ensure};
+use anyhow::{Context, anyhow, bail, ensure};
 use client::credentials::{self, Credentials};
 use client::{Client, Query};
 use config::Config;
@@ -20,7 +20,17 @@ use std::time::{Duration, Instant};
 /// How long a started node may take to become a member before the user is told why it has not.
 const READY_TIMEOUT: Duration = Duration::from_secs(30);
 
-const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(2);
+
+/// What happens if the node is no member after [`READY_TIMEOUT`].
+#[derive(Clone, Copy)]
+pub enum OnTimeout {
+    /// The command fails, and leaves the agent running.
+    Fail,
+    /// The agent in the foreground warns once, and keeps waiting.
+    Warn,
+}
 
 /// Saves the user's credentials. A node must start even without a home directory, so a failure is only a warning.
 pub fn save_credentials(state: &State, config: &Config, data: &Path) {
@@ -110,14 +120,19 @@ pub fn finish_in_background(directory: PathBuf, config: Config) {
         let place = Place::Directory(directory);
         let Ok(Some(state)) = State::load(&place) else { return };
 
-        if let Err(error) = finish(&place, &state, &config) {
+        if let Err(error) = finish(&place, &state, &config, OnTimeout::Warn) {
             output::eprint(&format!("Warning: {error:#}"));
         }
     });
 }
 
 /// Waits until the running node is a member, installs DNS if that was requested, and prints the next steps.
-pub fn finish(place: &Place, state: &State, config: &Config) -> anyhow::Result<()> {
+pub fn finish(
+    place: &Place,
+    state: &State,
+    config: &Config,
+    on_timeout: OnTimeout,
+) -> anyhow::Result<()> {
     let Some(address) = local_api(config) else {
         server::banner::say(&next_steps(place, state, config));
         ensure!(
@@ -140,14 +155,7 @@ pub fn finish(place: &Place, state: &State, config: &Config) -> anyhow::Result<(
     let client = client.without_notice();
 
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(wait_until_member(&client, state)).with_context(|| {
-        format!(
-            "{} is set up and keeps trying, but is not yet a full member. Check that the servers run, and that all \
-             nodes reach each other at the gossip port ({}, TCP and UDP); `rutter status` shows more. The last \
-             attempt found",
-            state.node, config.ports.serf_lan
-        )
-    })?;
+    runtime.block_on(wait_until_member(&client, state, config, on_timeout))?;
     server::banner::say(&next_steps(place, state, config));
 
     if state.installs_dns {
@@ -161,16 +169,33 @@ pub fn finish(place: &Place, state: &State, config: &Config) -> anyhow::Result<(
     Ok(())
 }
 
-async fn wait_until_member(client: &Client, state: &State) -> anyhow::Result<()> {
-    let deadline = Instant::now() + READY_TIMEOUT;
+async fn wait_until_member(
+    client: &Client,
+    state: &State,
+    config: &Config,
+    on_timeout: OnTimeout,
+) -> anyhow::Result<()> {
+    let began = Instant::now();
+    let mut has_warned = false;
 
-    loop {
-        let checked = check_member(client, state).await;
-        if checked.is_ok() || Instant::now() >= deadline {
-            return checked;
+    while let Err(cause) = check_member(client, state).await {
+        if began.elapsed() >= READY_TIMEOUT && !has_warned {
+            let problem = format!(
+                "{} is set up and keeps trying, but is not yet a full member: {cause:#}. Check that the servers run, \
+                 and that all nodes reach each other at the gossip port ({}, TCP and UDP)",
+                state.node, config.ports.serf_lan
+            );
+            match on_timeout {
+                OnTimeout::Fail => bail!(problem),
+                OnTimeout::Warn => output::eprint(&format!("Warning: {problem}")),
+            }
+            has_warned = true;
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+
+        // Back off, because many nodes may be waiting for the same busy server.
+        tokio::time::sleep((began.elapsed() / 5).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)).await;
     }
+    Ok(())
 }
 
 async fn check_member(client: &Client, state: &State) -> anyhow::Result<()> {

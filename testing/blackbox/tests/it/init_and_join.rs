@@ -252,16 +252,34 @@ fn init_and_join_continue_wherever_they_are_killed() -> Result<()> {
     Ok(())
 }
 
+/// A machine that needs no ARP to reach the machines up to the number `last`.
+///
+/// All namespaces share the kernel's 1,024 dynamic neighbour entries, which 33 gossiping machines exhaust.
+fn with_static_neighbours(site: &Site, number: u8, last: u8) -> Result<Machine> {
+    let machine = site.machine(&format!("n{number}"), number)?;
+
+    let mut batch = format!("link set eth0 address 02:00:00:00:00:{number:02x}\n");
+    for other in (1..=last).filter(|other| *other != number) {
+        batch +=
+            &format!("neighbour add 10.0.0.{other} lladdr 02:00:00:00:00:{other:02x} dev eth0\n");
+    }
+
+    let file = machine.home().join("neighbours");
+    fs::write(&file, batch)?;
+    machine.host.run(&["ip", "-batch", &file.display().to_string()])?;
+    Ok(machine)
+}
+
 #[test]
 #[ignore = "full tier: namespaces"]
 fn many_agents_join_at_once_and_a_reinstalled_one_returns() -> Result<()> {
     let count = testkit::scheduled::size(3, 50);
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let mut server = with_static_neighbours(&site, 1, count + 1)?;
     server.init(&[])?;
     let invitation = server.rutter(&["invite", &format!("-uses={}", count + 1)])?;
 
-    let agents = (0..count).map(|number| site.machine(&format!("a{number}"), 10 + number));
+    let agents = (0..count).map(|number| with_static_neighbours(&site, number + 2, count + 1));
     let mut agents = agents.collect::<Result<Vec<_>>>()?;
     for agent in &mut agents {
         agent.spawn(&["join", &invitation])?;

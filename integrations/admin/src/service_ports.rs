@@ -143,7 +143,7 @@ fn protocol_of(steering: &Steering) -> PortProtocol {
 /// Finds a free port. Within the operator's range it prefers [`ASSIGNED`], which other systems leave alone.
 fn assign(used: &UsedPorts, allowed: Option<RangeInclusive<u16>>) -> Result<NonZeroU16, Problem> {
     let range = allowed.unwrap_or(ASSIGNED);
-    let preferred = ASSIGNED.into_iter().filter(|port| range.contains(port));
+    let preferred = ASSIGNED.filter(|port| range.contains(port));
 
     let mut candidates = preferred.chain(range.clone());
     let free = candidates.find(|port| {

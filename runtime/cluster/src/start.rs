@@ -222,9 +222,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let Started { wan, mut tasks, failure } = transport.start(network, &connected, &feeds)?;
     let members = Arc::clone(&wan.members);
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
-    tasks.extend(
-        comparison.map(|it| Task::reported("clock-comparison").may_finish().spawn(it.run())),
-    );
+    let comparing = Task::reported("clock-comparison").may_finish();
+    tasks.extend(comparison.map(|comparison| comparing.spawn(comparison.run())));
     tasks.extend(start_upkeep(&core, &members, &feeds));
     let surroundings = follow_nodes(&members, &access, &server.node, &mut tasks);
 

@@ -44,7 +44,7 @@ impl MinHealthy {
         let path = path("/v1/rutter/min-healthy/", &self.name);
 
         if let Some(count) = self.count {
-            let query = Query::new().with("count", &count.to_string());
+            let query = Query::new().with("count", count);
             client.put(&path, &query, "").await.map_err(explain)?;
         }
 

@@ -79,9 +79,23 @@ pub fn watches() -> Vec<Watch> {
     all
 }
 
+const HELD: &str = "a server holds everything";
+
+fn all_services(view: &View, tenant: model::Tenant) -> Answer {
+    let services = view.services(tenant).expect(HELD);
+    let settings = view.all_steering(tenant).expect(HELD);
+
+    Answer {
+        instances: services.value.into_iter().cloned().collect(),
+        apps: view.apps(tenant).expect(HELD).cloned().collect(),
+        service_ports: settings.filter_map(|(_, steering)| steering.port).collect(),
+        indexes: vec![services.index],
+        ..Answer::default()
+    }
+}
+
 /// The rows of a view that a watch covers.
 pub fn answer(view: &View, watch: &Watch) -> Answer {
-    const HELD: &str = "a server holds everything";
     let mut answer = Answer::default();
     match watch {
         // `acl.rs` has their test.
@@ -99,14 +113,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
             answer.checks = checks.value.into_iter().cloned().collect();
             answer.indexes = vec![node.index, checks.index];
         }
-        Watch::Services(tenant) => {
-            let services = view.services(*tenant).expect(HELD);
-            answer.instances = services.value.into_iter().cloned().collect();
-            answer.apps = view.apps(*tenant).expect(HELD).cloned().collect();
-            let settings = view.all_steering(*tenant).expect(HELD);
-            answer.service_ports = settings.filter_map(|(_, it)| it.port).collect();
-            answer.indexes = vec![services.index];
-        }
+        Watch::Services(tenant) => answer = all_services(view, *tenant),
         Watch::Service(key) => {
             for offer in view.service(key).expect(HELD) {
                 answer.nodes.push(Arc::clone(offer.node));

@@ -26,7 +26,7 @@ fn with_tcp_proxy(launch: Launch) -> Launch {
 fn site(name: &'static str, port: u16) -> Result<fakes::http::Server> {
     let page = move |_: &_| Reply::of(200, "text/plain", name.to_owned());
 
-    Ok(fakes::http::Server::start(([127, 0, 0, 1], port).into(), 1, Box::new(page))?)
+    fakes::http::Server::start(([127, 0, 0, 1], port).into(), 1, Box::new(page))
 }
 
 fn leads_to(port: u16, name: &str) -> Result<()> {

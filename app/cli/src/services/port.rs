@@ -136,6 +136,13 @@ fn table(ports: &[ServicePort]) -> String {
         vec![row.service.clone(), row.port.to_string(), row.protocol.name().to_owned()]
     }));
 
+    // Scripts read two fields from each line, so the third appears only for those who use `-protocol`.
+    if ports.iter().all(|row| row.protocol == PortProtocol::Tcp) {
+        for row in &mut rows {
+            row.pop();
+        }
+    }
+
     output::columns(&rows)
 }
 

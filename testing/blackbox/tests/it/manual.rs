@@ -84,7 +84,8 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
 ];
 
 /// Pages that have no example.
-const PROSE: &[&str] = &["coming-from-consul-k8s.md", "comparison.md", "concepts.md"];
+const PROSE: &[&str] =
+    &["coming-from-consul-k8s.md", "comparison.md", "concepts.md", "credentials.md"];
 
 /// The sorted names in a directory of the workspace that `selects` accepts.
 fn names(directory: &str, selects: fn(&Path) -> bool) -> Result<Vec<String>> {

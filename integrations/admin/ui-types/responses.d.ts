@@ -144,6 +144,7 @@ declare namespace Api {
   export interface Drain {
     Instances: DrainedInstance[];
     Uses: DrainUse[];
+    Unknown?: UnknownProxy[];
     AreLast?: boolean;
   }
   export interface DrainedInstance {
@@ -158,6 +159,10 @@ declare namespace Api {
     State?: string;
     Connections?: number;
     Seconds?: number;
+    Text: string;
+  }
+  export interface UnknownProxy {
+    IsTemporary: boolean;
     Text: string;
   }
   export interface EntryPointList {
@@ -465,6 +470,7 @@ declare namespace Api {
     Findings: HealthFinding[];
     Silenced: number;
     Unseen: Unseen[];
+    DNS?: DnsSummary;
   }
   export interface StatusLeader {
     Name: string | null;
@@ -506,6 +512,7 @@ declare namespace Api {
     Instances: number;
     Down: number;
     Degraded: number;
+    BelowMinimum?: number;
     Worst: ServiceCounts[];
   }
   export interface ServiceCounts {
@@ -513,11 +520,17 @@ declare namespace Api {
     Passing: number;
     Warning: number;
     Critical: number;
+    MinHealthy?: number;
   }
   export interface Unseen {
     Part: string;
     Reason: string;
     Text: string;
+  }
+  export interface DnsSummary {
+    Address: string;
+    Zones: string[];
+    OmittedZones: number;
   }
   export interface Trend {
     Index: number;
@@ -558,6 +571,9 @@ declare namespace Api {
     Unsynced: ExplainedInstance[];
     MoreUnsynced?: number;
     Gone: Gone[];
+    ClaimsPort?: boolean;
+    Endings?: Ending[];
+    Minimum?: Minimum;
   }
   export interface Absence {
     Name: string;
@@ -685,6 +701,17 @@ declare namespace Api {
     Node: string;
     Owner: string;
     Removed: Trace;
+  }
+  export interface Ending {
+    ID: string;
+    Node: string;
+    Text: string;
+    IsCrash: boolean;
+    Recorded: Trace;
+  }
+  export interface Minimum {
+    Needed: number;
+    Healthy: number;
   }
   export interface Session {
     ID: string;

@@ -63,7 +63,10 @@ impl Manager {
 
     /// Has the service manager keep these sockets open over a restart or a crash. It closes them when the unit is stopped.
     pub fn store_sockets(&self, sockets: &[OwnedFd]) {
-        let Some(manager) = self.socket.as_ref().filter(|_| self.holds_sockets()) else { return };
+        let Some(manager) = &self.socket else { return };
+        if !self.holds_sockets() {
+            return;
+        }
 
         for sockets in sockets.chunks(MAX_DESCRIPTORS) {
             // Without FDPOLL=0, systemd would drop a socket at its first error.
@@ -75,7 +78,10 @@ impl Manager {
 
     /// Empties the store, and waits for that: a stored socket could block an address of a changed configuration.
     pub fn release_sockets(&self) {
-        let Some(manager) = self.socket.as_ref().filter(|_| self.holds_sockets()) else { return };
+        let Some(manager) = &self.socket else { return };
+        if !self.holds_sockets() {
+            return;
+        }
 
         let sent = send(manager, "FDSTOREREMOVE=1\nFDNAME=listener", &[]);
         if let Err(error) = sent.and_then(|()| wait_until_processed(manager)) {

@@ -116,7 +116,11 @@ fn endings_in(tenant: Tenant, index: Index, entry: &HistoryEntry) -> Vec<PastEnd
 
     for row in &entry.rows {
         let PastRow::Row(Before::Check(key, Some(check))) = row else { continue };
-        let Some(ending) = Ending::of(check).filter(|_| key.tenant == tenant) else { continue };
+        if key.tenant != tenant {
+            continue;
+        }
+
+        let Some(ending) = Ending::of(check) else { continue };
         let instance = key.node_key().instance(&check.instance);
 
         // If the instance stays, the heartbeat has only resumed.

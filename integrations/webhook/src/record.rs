@@ -91,7 +91,8 @@ impl Record {
 fn alert_of(row: &KvEntry) -> Alert {
     let is_degraded = *row.value == *Level::Degraded.word().as_bytes();
     // Older versions store no time.
-    let began = Timestamp::from_second(row.flags.cast_signed()).ok().filter(|_| row.flags > 0);
+    let began =
+        if row.flags > 0 { Timestamp::from_second(row.flags.cast_signed()).ok() } else { None };
 
     Alert {
         level: if is_degraded { Level::Degraded } else { Level::Down },

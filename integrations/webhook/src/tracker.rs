@@ -267,7 +267,10 @@ impl Tracked {
     fn recall_ending(&mut self, past: &PastEnding<'_>, seen: &Observation<'_>) {
         let Trace::Known(_, entry) = seen.view.trace(past.index) else { return };
         let age = Duration::from_millis(seen.log_time.0.saturating_sub(entry.time.0));
-        let Some(time) = seen.now.checked_sub(age).filter(|_| age <= MEMORY) else { return };
+        if age > MEMORY {
+            return;
+        }
+        let Some(time) = seen.now.checked_sub(age) else { return };
 
         self.keep_cause(past);
         if past.ending.kind.is_crash() {
@@ -323,9 +326,11 @@ impl Tracked {
     ///
     /// A single missing instance may be the new version of an abandoned rollout.
     fn awaits_replacements(&self, now: Instant) -> bool {
-        let Some(loss) = self.loss.filter(|_| self.min_healthy == 0) else { return false };
+        let Some(loss) = self.loss else { return false };
 
-        self.census.registered + 1 < loss.size_before && now < loss.last_crash + MEMORY
+        self.min_healthy == 0
+            && self.census.registered + 1 < loss.size_before
+            && now < loss.last_crash + MEMORY
     }
 
     /// The alert that the service deserves. While the alarms are undecided, that is the reported alert.

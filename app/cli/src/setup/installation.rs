@@ -201,7 +201,7 @@ impl Installation {
         let is_packaged = self.place == Place::Service
             && written.bind_addr.as_deref() == Some("127.0.0.1")
             && !self.files.get(FLAGS).is_some_and(|flags| flags.contains("\"bind_addr\""));
-        let own_bind = written.bind_addr.as_deref().filter(|_| !is_packaged);
+        let own_bind = if is_packaged { None } else { written.bind_addr.as_deref() };
         let binds_all = own_bind.is_none_or(|bind| ["0.0.0.0", "::", "[::]"].contains(&bind));
 
         let advertised =

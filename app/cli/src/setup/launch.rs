@@ -91,7 +91,10 @@ pub fn start_service(config: &Config, needs_restart: bool) -> anyhow::Result<()>
 
 /// What the agent reads after its own directory: the user's paths, and then the saved flags again, which override them.
 pub fn later_paths(config_paths: &[PathBuf], flags: Option<PathBuf>) -> Vec<PathBuf> {
-    let flags = flags.filter(|_| !config_paths.is_empty());
+    if config_paths.is_empty() {
+        return Vec::new();
+    }
+
     config_paths.iter().cloned().chain(flags).collect()
 }
 

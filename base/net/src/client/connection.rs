@@ -35,7 +35,7 @@ pub async fn exchange(
     };
 
     // With HTTPS the stream is a tunnel, and the server at its end must not get the proxy's password.
-    let forwarder = client.proxy.as_ref().filter(|_| url.expose().scheme() == "http");
+    let forwarder = if url.expose().scheme() == "http" { client.proxy.as_ref() } else { None };
     send(stream, forwarder, request, deadline).await
 }
 

@@ -95,9 +95,9 @@ impl EventLoop {
         let instance = target.instance.fold();
         let node = Folded::default();
         let is_agentless = self.local.instance(&instance).is_some_and(|it| it.is_agentless());
-        let of_node = self.local.checks_of(&node).filter(|_| !is_agentless);
+        let of_node = if is_agentless { None } else { Some(self.local.checks_of(&node)) };
 
-        let checks = self.local.checks_of(&instance).chain(of_node);
+        let checks = self.local.checks_of(&instance).chain(of_node.into_iter().flatten());
         let target_checks = checks.map(|(_, held)| target_check(held));
         let found = self.local.instance(&instance).is_some();
         alias::evaluate(&alias.check.id, target, found, target_checks)

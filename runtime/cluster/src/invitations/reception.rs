@@ -390,7 +390,7 @@ fn redemption(
 
     // A node that redeems a further invitation keeps what it has, unless an operator has taken its tokens away.
     let is_node = admission.grant.role != InvitedRole::Operator;
-    let earlier = of_same_machine(view, &admission).filter(|_| is_node);
+    let earlier = if is_node { of_same_machine(view, &admission) } else { None };
     if let Some(earlier) = earlier {
         admission.predecessor = earlier.predecessor;
         admission.is_ephemeral &= earlier.is_ephemeral;

@@ -24,6 +24,10 @@ const MAX_USES: usize = 100;
 /// How often the connections of sinks are counted. Proxies do not report changes of these.
 const PAUSE: Duration = Duration::from_millis(250);
 
+/// The kinds of sinks that only tell people about services, so that no client depends on them. They are listed by name,
+/// because the lease of a sink on another node says nothing else about it.
+const NOTIFYING_KINDS: [&str; 1] = ["webhook"];
+
 /// `GET`: what still uses the instances. With `wait`, waits until that is other than `uses`, which has the users and states
 /// of an earlier response as `BY:STATE`, separated by commas.
 pub async fn uses(call: Call) -> Result<Answer, Problem> {
@@ -52,7 +56,7 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
             // A sink with one writer may run on another node.
             for lease in leases::sinks_behind(&call, index).await {
                 let name = leases::name(&lease.owner);
-                if uses.iter().all(|known| known.by != name) {
+                if guides_clients(&name) && uses.iter().all(|known| known.by != name) {
                     uses.push(unapplied(name));
                 }
             }
@@ -91,6 +95,10 @@ async fn uses_of(call: &Call, view: &View, row: &Row<Instance>) -> Vec<DrainUse>
     }
     let Some(sinks) = &call.context.sinks else { return uses };
     for (name, position) in sinks.positions() {
+        if !guides_clients(&name) {
+            continue;
+        }
+
         let Some((kind, sink)) = name.split_once('/') else { continue };
         let Some(access) = sinks.find(kind, sink) else { continue };
         let connections = match is_applied(&position, check) {
@@ -100,6 +108,11 @@ async fn uses_of(call: &Call, view: &View, row: &Row<Instance>) -> Vec<DrainUse>
         uses.extend(sink_use(name, &row.id.to_string(), connections));
     }
     uses
+}
+
+/// Whether clients may find instances through the sink `KIND/NAME`.
+fn guides_clients(sink: &str) -> bool {
+    sink.split_once('/').is_none_or(|(kind, _)| !NOTIFYING_KINDS.contains(&kind))
 }
 
 /// Whether a sink has applied this check.

@@ -157,3 +157,17 @@ fn gauges_count_the_instances_that_a_token_may_read() -> Result<()> {
     );
     Ok(())
 }
+
+#[test]
+fn a_stuck_webhook_holds_up_no_drain() -> Result<()> {
+    let (_receiver, webhook) = receiver(r#"token = "unknown""#)?;
+    let acl = r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" default = "root" } }"#;
+    let server = Launch::durable().hcl(&format!("{acl}\n{webhook}")).start()?;
+
+    let web = r#"{"Node": "h1", "Address": "10.1.0.1", "Service": {"Service": "web"}}"#;
+    eventually("a registration", || server.client().register_in_catalog(web))?;
+
+    let drained =
+        Cli::of(server.http).output(&["drain", "-force", "-wait", "-timeout=20s", "web@h1"])?;
+    contains(&drained, &["Nothing uses"])
+}

@@ -267,5 +267,19 @@ pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Finding> {
         kind.about(&node, format!("{node} at {address} {what}"))
     };
 
-    gossip.notices().into_iter().map(finding).collect()
+    let mut notices = gossip.notices();
+    notices.retain(|notice| !has_only_moved(notice, gossip));
+
+    notices.into_iter().map(finding).collect()
+}
+
+/// A node that returns with another address looks like a clone until its earlier run has failed. Any member may accept it
+/// after that, so the member that has rejected it only learns of this from the list of members.
+fn has_only_moved(notice: &Notice, gossip: &Gossip) -> bool {
+    matches!(notice.kind, NoticeKind::DuplicateId)
+        && gossip.members().borrow().iter().any(|member| {
+            member.name == notice.node
+                && member.address == notice.address
+                && member.status == gossip::Status::Alive
+        })
 }

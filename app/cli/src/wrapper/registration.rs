@@ -17,7 +17,7 @@ use crate::services::{host_and_port, warnings};
 use catalog::ending::{Ending, HEARTBEAT};
 use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
-use std::cell::{Cell, OnceCell, RefCell};
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
@@ -27,6 +27,9 @@ const HEARTBEAT_PERIOD: Duration = Duration::from_secs(2);
 
 /// How often an agent that is not running is tried. Its instances should be served soon after its return.
 const RECONNECT_PERIOD: Duration = Duration::from_millis(500);
+
+/// How often the agent is asked for its address. It can restart with another one without failing a heartbeat.
+const ADDRESS_PERIOD: Duration = Duration::from_secs(30);
 
 /// After so long without a heartbeat the instance is withheld, and so much later it is removed.
 const TTL: &str = "10s";
@@ -53,7 +56,7 @@ pub struct Registration<'r> {
     heartbeat: String,
     /// The definition of the service, without its checks.
     service: Value,
-    host: OnceCell<String>,
+    host: RefCell<Option<String>>,
     credentials: RefCell<Option<Credentials>>,
     /// The client with which the agent has last accepted the registration.
     accepted: RefCell<Option<Rc<Client>>>,
@@ -87,7 +90,7 @@ impl<'r> Registration<'r> {
             heartbeat: format!("run:{id}"),
             id,
             service,
-            host: run.address.clone().map(OnceCell::from).unwrap_or_default(),
+            host: RefCell::new(run.address.clone()),
             credentials: RefCell::default(),
             accepted: RefCell::default(),
             stage: Cell::new(Stage::Untouched),
@@ -95,11 +98,34 @@ impl<'r> Registration<'r> {
     }
 
     /// The address at which clients find the instance.
-    pub async fn host(&self) -> Result<&str, ClientError> {
-        if let Some(host) = self.host.get() {
+    pub async fn host(&self) -> Result<String, ClientError> {
+        if let Some(host) = self.host.borrow().clone() {
             return Ok(host);
         }
 
+        let host = self.address_of_agent().await?;
+        self.host.replace(Some(host.clone()));
+
+        Ok(host)
+    }
+
+    /// An instance without its own address moves with its node, so its checks must move too.
+    async fn follow_address_of_agent(&self) {
+        if self.run.address.is_some() {
+            return;
+        }
+        let Ok(current) = self.address_of_agent().await else { return };
+
+        let earlier = self.host.replace(Some(current.clone()));
+        if let Some(earlier) = earlier.filter(|earlier| *earlier != current) {
+            warn(&format!(
+                "the node has moved from {earlier} to {current}; restart the program if it listens only on {earlier}"
+            ));
+            self.stage.set(Stage::Uncertain);
+        }
+    }
+
+    async fn address_of_agent(&self) -> Result<String, ClientError> {
         // Unlike `/v1/agent/self`, this needs only the permission for some service.
         let query = Query::new().with_flag("identity", true);
         let response = within(REQUEST_LIMIT, self.user.get("/v1/rutter/rows", &query)).await?;
@@ -109,12 +135,12 @@ impl<'r> Registration<'r> {
             )
         })?;
 
-        Ok(self.host.get_or_init(|| address.to_owned()))
+        Ok(address.to_owned())
     }
 
     /// `HOST:PORT`, if the instance has a port and its address is known.
     pub fn endpoint(&self) -> Option<String> {
-        Some(host_and_port(self.host.get()?, self.run.port?))
+        Some(host_and_port(self.host.borrow().as_deref()?, self.run.port?))
     }
 
     /// Whether the agent may have the instance.
@@ -124,7 +150,7 @@ impl<'r> Registration<'r> {
 
     /// Registers the instance. A new instance is critical until its checks have run, and a known one keeps its health.
     pub async fn register(&self) -> Result<(), ClientError> {
-        let definition = self.definition(self.host().await?);
+        let definition = self.definition(&self.host().await?);
         let client = self.choose_client().await?;
 
         if self.stage.get() == Stage::Untouched {
@@ -167,9 +193,15 @@ impl<'r> Registration<'r> {
         // The start has reported why it could not register.
         let mut is_failing = self.stage.get() != Stage::Registered;
         let mut is_refused = false;
+        let mut address_checked = Instant::now();
 
         loop {
             let result = self.renew(service_port).await;
+            if result.is_ok() && (is_failing || address_checked.elapsed() >= ADDRESS_PERIOD) {
+                self.follow_address_of_agent().await;
+                address_checked = Instant::now();
+            }
+
             match &result {
                 Err(error) if is_refusal(error) && !is_refused => {
                     warn(&format!("the registration is refused; the program goes on: {error}"));

@@ -37,7 +37,7 @@ pub async fn admit(
             return Ok(ALL_ADDRESSES.to_owned());
         }
     };
-    ensure_port_is_free(host, run.port)?;
+    ensure_port_is_free(&host, run.port)?;
 
     if let Ok(verdict) = timeout_at(deadline, service_port.reserve_if_possible()).await {
         verdict?;
@@ -52,7 +52,7 @@ pub async fn admit(
             report_delay(run, &error);
         }
     }
-    Ok(host.to_owned())
+    Ok(host)
 }
 
 /// Picks the port for `-port=0`. A proxy will need `service_port`, even if it is free now.

@@ -186,6 +186,12 @@ impl Drain {
         if instances.is_empty() {
             output::print("The drain has ended; no instance has that tag");
         }
+        if self.tag.is_some() && instances.iter().any(|instance| instance.is_draining) {
+            let (service, _) = self.service_and_node();
+            progress::warn(&[format!(
+                "another drain still withholds some of them; `rutter drain -list {service}` shows it"
+            )]);
+        }
         if !self.wait {
             return Ok(());
         }

@@ -75,7 +75,7 @@ impl Find {
         let wait = Wait::default();
         let found = wait.announcing(&goal, self.wait_for_instances(&client, &wait)).await;
         let Found { instances, may_hide_instances, obstacles } =
-            found.map_err(|error| format!("Error finding {name}: {error}"))?;
+            found.map_err(|error| self.explain(&error))?;
 
         match self.format {
             Format::Json => output::print_json(&json!(instances), "    ")?,
@@ -103,6 +103,19 @@ impl Find {
             return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
         }
         Ok(())
+    }
+
+    fn explain(&self, error: &ClientError) -> String {
+        let text = format!("Error finding {}: {error}", self.name);
+
+        match error {
+            ClientError::ErrorStatus { code: 500.., .. } if !self.connection.stale => {
+                format!(
+                    "{text}\nWith -stale, the agent lists the last known instances even without a leader."
+                )
+            }
+            _ => text,
+        }
     }
 
     async fn wait_for_instances(&self, client: &Client, wait: &Wait) -> Result<Found, ClientError> {

@@ -239,6 +239,9 @@ fn next_steps(place: &Place, state: &State, config: &Config) -> String {
 
     if config.advertise.is_loopback() {
         text += "Other machines cannot reach that address. To let them join, repeat the command with -advertise=IP.\n";
+    } else if !net::host::is_own(config.advertise) {
+        text += "Warning: no interface of this machine has that address. Unless NAT forwards it here, repeat the command\n\
+                 with the right -advertise=IP.\n";
     }
 
     let shell = if *place == Place::Service { "" } else { ", in another shell" };

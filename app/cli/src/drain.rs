@@ -279,7 +279,7 @@ async fn change(
 
 fn table(rules: &[DrainRule]) -> String {
     if rules.is_empty() {
-        return "No drain is kept".to_owned();
+        return "No drain is in effect".to_owned();
     }
 
     let head = ["Service", "Node", "ID", "Tag", "Instances", "Reason"];

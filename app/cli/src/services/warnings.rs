@@ -1,7 +1,7 @@
 //! Warnings about registrations that the agent accepts, as Consul's does, but that will get no traffic.
 
 use crate::output::{escaped, items, text};
-use api::{DrainedInstance, Serving};
+use api::{DrainRule, DrainedInstance, Serving};
 use client::{Client, Query, path};
 use serde_json::{Map, Value};
 use std::net::{IpAddr, SocketAddr};
@@ -70,6 +70,24 @@ fn is_label(label: &str) -> bool {
         && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
+/// The drain of a tag that covers an instance. Undoing only the instance's own drain would last until its next start.
+async fn drained_tag(client: &Client, service: &str, id: &str, node: &str) -> Option<DrainRule> {
+    let query = Query::new().with_timeout(REQUEST_LIMIT);
+    let rules = client
+        .get_typed::<Vec<DrainRule>>(&path("/v1/rutter/drains/", service), &query)
+        .await
+        .ok()?
+        .body;
+    let instance = client.get_json(&path("/v1/agent/service/", id), &query).await.ok()?;
+    let tags = instance["Tags"].as_array()?;
+
+    rules.into_iter().find(|rule| {
+        let covers_node = rule.node.is_empty() || model::Folded::same(&rule.node, node);
+
+        covers_node && !rule.tag.is_empty() && tags.iter().any(|tag| *tag == rule.tag)
+    })
+}
+
 /// The warnings about an instance that was just registered with the agent. There are none if the agent cannot tell.
 pub async fn after_registration(
     client: &Client,
@@ -84,10 +102,16 @@ pub async fn after_registration(
 
     let DrainedInstance { node, reason, is_draining, .. } = &found.body.instance;
     if *is_draining {
+        let selection = match drained_tag(client, service, id, node).await {
+            Some(rule) if rule.node.is_empty() => format!("{service} -tag={}", rule.tag),
+            Some(rule) => format!("{service}@{node} -tag={}", rule.tag),
+            None => format!("{id}@{node}"),
+        };
+
         warnings.push(format!(
-            "an earlier drain withholds {id} ({}); to serve it, run `rutter drain -undo {id}@{}`",
+            "an earlier drain withholds {id} ({}); to serve it, run `rutter drain -undo {}`",
             escaped(reason),
-            escaped(node)
+            escaped(&selection)
         ));
     }
 

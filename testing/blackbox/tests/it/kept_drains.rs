@@ -61,7 +61,7 @@ fn a_drain_keeps_what_the_operator_selected() -> Result<()> {
          drain web -tag=bleu                                    | 1 | has the tag
          drain web@ -tag=blue                                   | 1 | has no node
          drain web -tag=blue -force -wait                       | 0 | v2 on a1 is draining
-         services register -name=web -id=v3 -port=84 -tag=blue  | 0 | an earlier drain withholds v3
+         services register -name=web -id=v3 -port=84 -tag=blue  | 0 | rutter drain -undo web -tag=blue
          services register -name=web -id=v2 -port=83 -tag=green | 0
          services deregister -id=v3                             | 0
          drain web -list                                        | 0 | blue

@@ -245,6 +245,10 @@ impl Run {
         if !registration.may_exist() {
             return;
         }
+        if registration.has_successor().await {
+            // Proxies may not have learnt of the successor yet.
+            return sleep(self.drain_delay).await;
+        }
 
         let wait = Wait::default();
         let deadline = Instant::now() + self.drain_timeout;

@@ -56,6 +56,9 @@ pub async fn report_predecessor(client: &Client, instance: &str) {
     let path = path("/v1/agent/service/", instance);
 
     if within(REPORT_LIMIT, client.get(&path, &Query::new())).await.is_ok() {
+        super::warn(&format!(
+            "replacing the registered instance {instance}; programs that run at the same time need different ids"
+        ));
         report(client, instance, &Ending::lost()).await;
     }
 }

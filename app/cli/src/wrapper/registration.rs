@@ -47,6 +47,9 @@ const WITHHOLD_LIMIT: Duration = Duration::from_millis(500);
 /// How long the agent may take to say whether a token still exists.
 const TOKEN_PROBE_LIMIT: Duration = Duration::from_millis(500);
 
+/// How long the agent may take to say whose instance has our id.
+const SUCCESSOR_LIMIT: Duration = Duration::from_millis(500);
+
 pub struct Registration<'r> {
     run: &'r Run,
     /// The client with the user's token, which may be an operator's, and may change.
@@ -148,6 +151,21 @@ impl<'r> Registration<'r> {
         self.stage.get() != Stage::Untouched
     }
 
+    /// Whether a later program has taken over the id. Its instance is not ours to drain or to remove.
+    pub async fn has_successor(&self) -> bool {
+        // A generated id contains the port, so the usual exit needs no further request.
+        if self.run.id.is_none() {
+            return false;
+        }
+
+        let path = path("/v1/agent/service/", &self.id);
+        let registered = within(SUCCESSOR_LIMIT, self.user.get_json(&path, &Query::new())).await;
+
+        registered.is_ok_and(|registered| {
+            registered["Port"].is_u64() && registered["Port"] != self.service["Port"]
+        })
+    }
+
     /// Registers the instance. A new instance is critical until its checks have run, and a known one keeps its health.
     pub async fn register(&self) -> Result<(), ClientError> {
         let definition = self.definition(&self.host().await?);
@@ -171,7 +189,7 @@ impl<'r> Registration<'r> {
 
     /// Reports how the program has ended and deregisters the instance, without waiting long for an agent in trouble.
     pub async fn end(&self, ending: Option<Ending>) -> Result<(), ClientError> {
-        if !self.may_exist() {
+        if !self.may_exist() || self.has_successor().await {
             return Ok(());
         }
 

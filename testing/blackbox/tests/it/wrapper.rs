@@ -320,3 +320,24 @@ fn the_programs_of_the_guide_in_go_and_spring_are_found() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn a_stop_leaves_the_instance_of_a_successor_with_the_same_id_alone() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    let flags = ["-id=one", "-port=0", "-no-check"];
+    let script = format!("echo at $HOST:$PORT; {IDLE}");
+
+    let mut first = wrapper(&server, &flags, &script).spawn()?;
+    cli.output(&["services", "find", "-wait=30s", "web"])?;
+
+    let second = wrapper(&server, &flags, &script).spawn()?;
+    let address = printed(&second, "at ")?;
+    eventually("the successor", || {
+        cli.prints(&["services", "find", "web"], &format!("{address}\n"))
+    })?;
+
+    first.signal(Signal::SIGTERM)?;
+    first.wait_end(LIMIT)?;
+
+    cli.prints(&["services", "find", "web"], &format!("{address}\n"))
+}

@@ -167,6 +167,8 @@ impl Dialer {
 
     /// Connects to the first endpoint that answers. `config` is for HTTPS as the flags and variables describe it.
     pub async fn open(&self, config: Option<&tls::Config>) -> Result<Opened, String> {
+        self.reload();
+
         let endpoints = lock(&self.state).endpoints.clone();
         let mut errors = Vec::new();
 
@@ -180,7 +182,24 @@ impl Dialer {
             }
         }
 
+        if endpoints.iter().any(|endpoint| endpoint.role == Role::Server) {
+            errors.push(
+                "if the servers have moved, join again with `rutter invite -operator`".to_owned(),
+            );
+        }
+
         Err(errors.join("; "))
+    }
+
+    /// Follows the file, because joining again replaces the token while commands such as `rutter run` go on.
+    fn reload(&self) {
+        let Some(known) = self.recognised_cluster() else { return };
+        let cluster = known.cluster();
+
+        let all = self.store.load().unwrap_or_default();
+        if let Some(saved) = all.into_iter().find(|saved| saved.cluster() == cluster) {
+            self.keep_only(&Arc::new(saved));
+        }
     }
 
     async fn open_endpoint(

@@ -136,8 +136,7 @@ impl User {
         User { home, store }
     }
 
-    /// The token that the other end receives, or the error.
-    async fn sends(&self, configured: &str, address: Address) -> String {
+    fn client(&self, configured: &str, address: Address) -> Client {
         let settings = Settings {
             transport: Transport::parse(configured, false).unwrap(),
             token: None,
@@ -148,9 +147,13 @@ impl User {
             tls: Tls { verify: true, ..Tls::default() },
         };
         let dialer = Dialer::new(self.store.clone(), &settings, address).map(Arc::new);
-        let client = Client { token: Token::Saved, dialer, ..Client::new(settings).unwrap() };
 
-        match client.get("/", &Query::new()).await {
+        Client { token: Token::Saved, dialer, ..Client::new(settings).unwrap() }
+    }
+
+    /// The token that the other end receives, or the error.
+    async fn sends(&self, configured: &str, address: Address) -> String {
+        match self.client(configured, address).get("/", &Query::new()).await {
             Ok(response) => String::from_utf8_lossy(&response.body).into_owned(),
             Err(error) => error.to_string(),
         }
@@ -267,4 +270,18 @@ fn saving_is_private_and_loses_nothing() {
     let error = user.store.save(&own.credentials("new")).unwrap_err().to_string();
     assert!(error.contains("damaged in line 1") && !error.contains("a-secret"), "{error}");
     assert_eq!(fs::read_to_string(user.store.file()).unwrap(), damaged);
+}
+
+#[tokio::test]
+async fn a_running_command_follows_a_newly_saved_token() {
+    let own = Authority::new("own");
+    let address = own.node(&["localhost"]).await;
+    let user =
+        User::with(&Credentials { agent: Some(address.clone()), ..own.credentials("first") });
+    let client = user.client(&address, Address::Default);
+    assert_eq!(client.get("/", &Query::new()).await.unwrap().body, "first");
+
+    user.store.save(&own.credentials("second")).unwrap();
+
+    assert_eq!(client.get("/", &Query::new()).await.unwrap().body, "second");
 }

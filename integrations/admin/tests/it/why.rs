@@ -274,7 +274,7 @@ async fn a_remedy_does_not_change_the_rest_of_a_row() {
                    "Weights":{"Passing":3,"Warning":2}},
         "Check":{"CheckID":"it's 100%","Name":"Memory","Notes":"free","Status":"critical",
                  "ServiceID":"a b/c","Output":"full",
-                 "Definition":{"HTTP":"http://x/","Interval":"10s","Timeout":"2s",
+                 "Definition":{"Method":"POST","Interval":"10s","Timeout":"2s",
                                "Header":{"X":["y"]}}}}"#;
     face.must("/v1/catalog/register", body).await;
     let read = async || face.json("/v1/health/service/web").await[0].clone();

@@ -11,7 +11,7 @@ use client::credentials::{self, Credentials};
 use client::{Client, Query};
 use config::Config;
 use server::data_directory;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -219,6 +219,15 @@ async fn check_member(client: &Client, state: &State) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Another address that the first server could have taken. It has no peer whose route would decide between them.
+fn other_address(advertised: IpAddr) -> Option<IpAddr> {
+    net::host::addresses().ok()?.into_iter().find(|&other| {
+        other != advertised
+            && other.is_ipv4() == advertised.is_ipv4()
+            && net::host::is_worth_keeping(other)
+    })
+}
+
 fn next_steps(place: &Place, state: &State, config: &Config) -> String {
     let role = if state.is_server { "a server" } else { "a client agent" };
     let mut text = format!(
@@ -242,6 +251,10 @@ fn next_steps(place: &Place, state: &State, config: &Config) -> String {
     } else if !net::host::is_own(config.advertise) {
         text += "Warning: no interface of this machine has that address. Unless NAT forwards it here, repeat the command\n\
                  with the right -advertise=IP.\n";
+    } else if let (Origin::Init, Some(other)) = (&state.origin, other_address(config.advertise)) {
+        text += &format!(
+            "This machine has further addresses, such as {other}. To use one, repeat the command with -advertise=IP.\n"
+        );
     }
 
     let shell = if *place == Place::Service { "" } else { ", in another shell" };

@@ -153,6 +153,9 @@ fn servers_with_a_wrong_key_name_or_datacenter_are_refused() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn data_of_the_first_release_grows_to_three_servers_once_that_is_allowed() -> Result<()> {
+    // On a slow machine, the first coordinate would raise the format before it is compared.
+    const NO_COORDINATES: &str = "-hcl=disable_coordinates = true";
+
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
             let data = cluster.nodes[0].data();
@@ -162,9 +165,9 @@ fn data_of_the_first_release_grows_to_three_servers_once_that_is_allowed() -> Re
                 Ok(())
             };
             copy_directory(&fixture(1).join("data"), &data)?;
-            cluster.nodes[0].start_with(&["-bootstrap-expect=1"])?;
+            cluster.nodes[0].start_with(&["-bootstrap-expect=1", NO_COORDINATES])?;
             for node in &mut cluster.nodes[1..] {
-                node.start_with(&[JOIN, "-retry-interval=200ms"])?;
+                node.start_with(&[JOIN, "-retry-interval=200ms", NO_COORDINATES])?;
                 logs(node, &["no node could be joined"])?;
             }
             ensure!(cluster.nodes[0].voters()? == ["n1"], "an upgrade has opened the server");

@@ -46,8 +46,9 @@ const USER: u32 = 65534;
 /// Ends the output of a command.
 const MARK: &str = "-----8<-----";
 
-/// How long a shell lives, in seconds. The guide's commands wait without a limit of their own.
-const LIMIT: &str = "400";
+/// How long a shell lives, in seconds. The guide's commands wait without a limit of their own. On a busy machine,
+/// unpacking a debug program five times takes minutes of this.
+const LIMIT: &str = "800";
 
 /// Stands for `scp FILE MACHINE:PATH`. The home directories are next to each other.
 const SCP: &str = r#"#!/bin/sh

@@ -81,7 +81,7 @@ pub fn watches() -> Vec<Watch> {
 
 const HELD: &str = "a server holds everything";
 
-fn all_services(view: &View, tenant: model::Tenant) -> Answer {
+fn all_services(view: &View, tenant: Tenant) -> Answer {
     let services = view.services(tenant).expect(HELD);
     let settings = view.all_steering(tenant).expect(HELD);
 

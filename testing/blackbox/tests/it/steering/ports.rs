@@ -156,9 +156,9 @@ fn a_reservation_needs_an_allowed_port_and_a_known_protocol() -> Result<()> {
     ensure!(rutter(&cli, "services port web 0")?.trim() == "9001");
     is_refused(&cli, "services port shop 0", "are in use")?;
 
-    for protocol in ["http", "tcp"] {
-        rutter(&cli, &format!("services port web -protocol={protocol}"))?;
-        contains(&rutter(&cli, "services port")?, &[protocol])?;
-    }
-    Ok(())
+    rutter(&cli, "services port web -protocol=http")?;
+    contains(&rutter(&cli, "services port")?, &["9001  http\n"])?;
+
+    rutter(&cli, "services port web -protocol=tcp")?;
+    contains(&rutter(&cli, "services port")?, &["9001\n"])
 }

@@ -3,7 +3,7 @@
 mod bare;
 mod trouble;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::{Cli, dev_agent};
 use blackbox::expect::contains;
@@ -30,9 +30,12 @@ fn wrapper(server: &Server, flags: &[&str], script: &str) -> Launch {
 
 /// The rest of the first line that a program prints with this start.
 fn printed(process: &Process, start: &str) -> Result<String> {
-    let output = process.wait_for_output(&[start])?;
+    eventually("the program's line", || {
+        let output = process.output();
+        let rest = output.lines().find_map(|line| line.strip_prefix(start));
 
-    Ok(output.lines().find_map(|line| line.strip_prefix(start)).unwrap_or_default().to_owned())
+        rest.map(str::to_owned).with_context(|| format!("no line begins with {start:?}:\n{output}"))
+    })
 }
 
 fn has_no_instance(server: &Server) -> Result<()> {

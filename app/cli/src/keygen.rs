@@ -25,13 +25,20 @@ pub struct Keygen {
 impl Keygen {
     /// Prints 32 random bytes in base 64.
     pub fn run(self) -> Outcome {
-        let mut key = [0; 32];
-        getrandom::fill(&mut key).map_err(|error| format!("Error reading random data: {error}"))?;
-        let key = STANDARD.encode(key);
+        let key = random_key().map_err(|error| format!("Error reading random data: {error}"))?;
+
         output::print(&match self.config {
             true => format!("encrypt = {key:?}\n{ACL_BLOCK}"),
             false => key,
         });
         Ok(())
     }
+}
+
+/// A new gossip key in base 64, as the configuration key `encrypt` takes it.
+pub(crate) fn random_key() -> Result<String, getrandom::Error> {
+    let mut key = [0; 32];
+    getrandom::fill(&mut key)?;
+
+    Ok(STANDARD.encode(key))
 }

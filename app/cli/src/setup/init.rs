@@ -7,8 +7,6 @@ use super::state::{Origin, State};
 use crate::flags::variable;
 use crate::output;
 use anyhow::{Context, anyhow, bail, ensure};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use clap::Args;
 use cluster::{Archive, RECOVERY_SECRET_FILE, Recovery};
@@ -163,10 +161,13 @@ fn found(
             None => Secret(pki::random_secret()?.into()),
         },
     };
+    let gossip_key = crate::keygen::random_key()
+        .map_err(|error| anyhow!("the system has no random numbers: {error}"))?;
+
     let founding = Founding {
         management_token: Secret(state.user_token.as_str().into()),
         dns_token: Secret(state.dns_token.as_str().into()),
-        gossip_key: config::decode_key(&STANDARD.encode(random_bytes()?))?,
+        gossip_key: config::decode_key(&gossip_key)?,
         backup,
     };
 
@@ -184,13 +185,6 @@ fn found(
         None => "Created a cluster with TLS, a gossip key, and ACLs that deny by default.",
     });
     installation.start(state)
-}
-
-fn random_bytes() -> anyhow::Result<[u8; 32]> {
-    let mut bytes = [0; 32];
-    getrandom::fill(&mut bytes)
-        .map_err(|error| anyhow!("the system has no random numbers: {error}"))?;
-    Ok(bytes)
 }
 
 /// A backup that was read and verified.

@@ -1,4 +1,4 @@
-# A tag such as v0.1.0 becomes a draft of a release, which a maintainer publishes.
+# A tag such as v0.2.0 becomes a draft of a release, which a maintainer publishes.
 #
 # The weekly run stops before the draft. It shows that a release still builds, and fills the caches, because a tag can
 # read only those of main.

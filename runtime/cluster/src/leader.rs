@@ -222,6 +222,7 @@ impl Runner {
         tokio::select! {
             () = schedule => {}
             () = servers => {}
+            () = self.sessions.notice_suspensions() => {}
             () = self.forget_enrolments() => {}
             () = self.follow_acl(!is_acl_set_up) => {}
         }

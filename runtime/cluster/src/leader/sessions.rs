@@ -21,6 +21,9 @@ const GRACE: u32 = 2;
 /// The maximum extension of a session's deadline.
 const MAX_EXTENSION: Duration = Duration::from_secs(60);
 
+/// How often the leader notes that its process runs. After twice this time without a note, it has been suspended.
+const PULSE: Duration = Duration::from_secs(1);
+
 /// The pause between two updates grows by this much for each thousand timers.
 const PAUSE_PER_THOUSAND: Duration = Duration::from_millis(20);
 
@@ -42,6 +45,8 @@ struct Timers {
     epoch: Option<Epoch>,
     /// Since when this server has not been able to accept renewals.
     interrupted_at: Option<Instant>,
+    /// When this process was last seen running as the leader.
+    last_pulse: Option<Instant>,
     deadlines: BTreeMap<SessionId, Instant>,
     /// The same deadlines, the earliest first.
     order: BTreeSet<(Instant, SessionId)>,
@@ -96,7 +101,15 @@ impl SessionTimers {
 
     /// Notes that this server has lost its majority or its leadership.
     pub fn interrupt(&self, now: Instant) {
-        self.lock().interrupted_at.get_or_insert(now);
+        self.lock().interrupt(now);
+    }
+
+    /// Keeps noting that the process runs, so that the length of a suspension is known afterwards. Never returns.
+    pub async fn notice_suspensions(&self) {
+        loop {
+            tokio::time::sleep(PULSE).await;
+            self.lock().pulse(Instant::now());
+        }
     }
 
     /// Lets the timers go on if they belong to this epoch, and drops them otherwise.
@@ -112,17 +125,13 @@ impl SessionTimers {
 impl Timers {
     fn resume(&mut self, epoch: Epoch, now: Instant) {
         if self.epoch != Some(epoch) {
-            *self = Timers { epoch: Some(epoch), ..Timers::default() };
+            *self = Timers { epoch: Some(epoch), last_pulse: Some(now), ..Timers::default() };
             return;
         }
 
-        // Holders could not renew meanwhile, so each gets as long as the interruption lasted to catch up. Nobody gets
-        // more than was left before it, or repeated interruptions would keep a dead holder's lock for ever.
+        self.last_pulse = Some(now);
         if let Some(since) = self.interrupted_at.take() {
-            for (id, deadline) in self.deadlines.clone() {
-                let grace = deadline.min(now).saturating_duration_since(since);
-                self.set(id, Some(deadline.max(now + grace)));
-            }
+            self.make_up_for(since, now);
         }
 
         // The writes that were to end these sessions have been cancelled.
@@ -131,7 +140,38 @@ impl Timers {
         }
     }
 
+    fn interrupt(&mut self, now: Instant) {
+        // A suspended leader learns only afterwards that it has lost its majority.
+        self.pulse(now);
+
+        self.last_pulse = None;
+        self.interrupted_at.get_or_insert(now);
+    }
+
+    /// Notes that the process runs, and makes up for a suspension, such as that of a virtual machine.
+    ///
+    /// After a suspension, all timers fire in any order, so whatever uses a deadline calls this first.
+    fn pulse(&mut self, now: Instant) {
+        let Some(last) = self.last_pulse else { return };
+        self.last_pulse = Some(now);
+
+        if now > last + 2 * PULSE {
+            self.make_up_for(last + PULSE, now);
+        }
+    }
+
+    /// Holders could not renew in this period, so each gets as long as it lasted to catch up. Nobody gets more than was
+    /// left before it, or repeated interruptions would keep a dead holder's lock for ever.
+    fn make_up_for(&mut self, since: Instant, now: Instant) {
+        for (id, deadline) in self.deadlines.clone() {
+            let grace = deadline.min(now).saturating_duration_since(since);
+            self.set(id, Some(deadline.max(now + grace)));
+        }
+    }
+
     fn update(&mut self, sessions: &[&Arc<Row<Session>>], now: Instant) {
+        self.pulse(now);
+
         let alive: BTreeSet<SessionId> = sessions.iter().map(|row| row.id).collect();
 
         let gone: Vec<SessionId> =
@@ -152,6 +192,8 @@ impl Timers {
     }
 
     fn renew(&mut self, session: &Session, now: Instant) -> bool {
+        self.pulse(now);
+
         if self.ending.contains(&session.id) {
             return false;
         }
@@ -169,6 +211,8 @@ impl Timers {
     }
 
     fn extend(&mut self, lost: Duration, now: Instant) {
+        self.pulse(now);
+
         for id in self.due(now) {
             if self.extended.insert(id) {
                 self.set(id, Some(now + lost.min(MAX_EXTENSION)));
@@ -177,6 +221,8 @@ impl Timers {
     }
 
     fn expired(&mut self, now: Instant) -> Vec<SessionId> {
+        self.pulse(now);
+
         let expired = self.due(now);
         for id in &expired {
             self.set(*id, None);
@@ -284,6 +330,42 @@ mod tests {
     }
 
     #[test]
+    fn a_suspension_costs_a_session_no_time_whichever_timer_fires_first() {
+        let awakenings: [fn(&mut Timers, Instant); 4] = [
+            |timers, now| timers.pulse(now),
+            |timers, now| timers.extend(Duration::from_secs(1), now),
+            |timers, now| assert!(timers.expired(now).is_empty()),
+            |timers, now| {
+                timers.interrupt(now);
+                timers.resume(FIRST, now);
+            },
+        ];
+
+        for awaken in awakenings {
+            let start = Instant::now();
+            let mut timers = Timers::default();
+            timers.resume(FIRST, start);
+            timers.update(&[&session(1, 10)], start);
+
+            awaken(&mut timers, start + Duration::from_secs(21));
+
+            assert_eq!(timers.next(), Some(start + Duration::from_secs(41) - PULSE));
+        }
+    }
+
+    #[test]
+    fn repeated_suspensions_do_not_keep_a_dead_holders_session() {
+        let start = Instant::now();
+        let mut timers = Timers::default();
+        timers.resume(FIRST, start);
+        timers.update(&[&session(1, 10)], start);
+
+        let mut awakenings = (1..=20).map(|nth| start + Duration::from_secs(30 * nth));
+
+        assert!(awakenings.any(|now| !timers.expired(now).is_empty()));
+    }
+
+    #[test]
     fn the_end_of_a_session_is_written_again_after_an_interruption() {
         let start = Instant::now();
         let later = start + Duration::from_secs(20);
@@ -292,6 +374,9 @@ mod tests {
         let mut timers = Timers::default();
         timers.resume(FIRST, start);
         timers.update(&[&row], start);
+        for nth in 1..20 {
+            timers.pulse(start + nth * PULSE);
+        }
         assert_eq!(timers.expired(later), [row.id]);
 
         timers.resume(FIRST, later);

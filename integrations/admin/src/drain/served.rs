@@ -5,7 +5,7 @@ use super::proxies::Survey;
 use api::Serving;
 use catalog::{Health, NodeKey, View};
 use model::{Folded, Tenant};
-use rutter_core::{ProxyGoal, ProxyQuestion, ProxyReach};
+use rutter_core::{Consistency, ProxyGoal, ProxyQuestion, ProxyReach};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -28,7 +28,15 @@ pub async fn served(call: Call) -> Result<Answer, Problem> {
         view.instance(&key)?;
         Ok(view.clone())
     };
-    let view = call.evaluate(call.here().reader.view(), holds).await?;
+    let mut view = call.evaluate(call.here().reader.view(), holds).await?;
+
+    // The leader ends a drain in the entry after the registration that has dropped the drained tag. This node may have
+    // seen only the registration so far.
+    if view.state().instance(&key).is_some_and(|row| view.is_draining(Tenant::DEFAULT, row))
+        && let Ok(current) = call.here().reader.current(Consistency::Default).await
+    {
+        view = call.evaluate(current, holds).await?;
+    }
 
     let row =
         view.state().instance(&key).filter(|row| Folded::same(row.service.as_str(), &service));

@@ -20,7 +20,7 @@ const TOOLS: &[&str] = &["python3=python3", "pip3=python3-pip", "npm=npm", "shel
 /// The directory with the pinned versions and the settings of the linters.
 const PINNED_IN: &str = "xtask/linters";
 
-/// The JavaScript below this directory is that of the web page, and is formatted with Prettier.
+/// The JavaScript below this directory is that of the web UI, and is formatted with Prettier.
 const WEB_PAGE: &str = "integrations/admin/";
 
 /// The types of the responses that the web UI reads, and the script that generates them.

@@ -33,7 +33,7 @@ enum CaCommand {
     /// Replace the root by a new one, and keep the configuration
     #[command(after_help = "Examples:\n  $ rutter connect ca rotate")]
     Rotate(Change),
-    /// Replace the configuration by that in a file of JSON
+    /// Replace the configuration with the contents of a JSON file
     #[command(after_help = "Examples:\n  $ rutter connect ca set-config -config-file ca.json")]
     SetConfig {
         /// The file

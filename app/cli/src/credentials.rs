@@ -15,7 +15,7 @@ Examples:
   $ rutter credentials -roots > roots.pem
   $ rutter credentials -use 3f2a";
 
-/// Shows the credentials that `init` and `join` have saved.
+/// Show the credentials that `init` and `join` have saved.
 #[derive(Args)]
 #[command(after_help = AFTER_HELP)]
 pub struct SavedCredentials {

@@ -58,7 +58,7 @@ pub struct Drain {
     /// Do not warn or pause before the last instance of a service
     #[arg(long)]
     force: bool,
-    /// Time limit for -wait
+    /// Timeout for -wait
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = status::duration)]
     timeout: Duration,
     /// Reason, which `why` and health queries show

@@ -21,7 +21,7 @@ const GROUPS: &[Group] = &[
         commands: "members invite join leave force-leave rtt operator snapshot import",
     },
     Group {
-        heading: "Protect a cluster",
+        heading: "Secure a cluster",
         commands: "acl credentials login logout tls connect intention keygen keyring",
     },
     Group { heading: "About this program", commands: "version completion" },

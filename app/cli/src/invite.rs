@@ -54,7 +54,7 @@ struct Create {
     /// How many machines may join, or `unlimited`
     #[arg(long, value_name = "N", default_value = "1", value_parser = parse_uses)]
     uses: Uses,
-    /// How long the invitation lasts, or `unlimited`
+    /// Time until the invitation expires, or `unlimited`
     #[arg(long, value_name = "DURATION", default_value = "1h")]
     ttl: String,
     /// Where the machines reach the servers' port, in place of the servers' present addresses; repeatable

@@ -61,7 +61,7 @@ const FLAGS: &[(&str, &str, FlagType)] = &[
 /// Flags that have an effect, with the name of their value and what the short help says.
 const HELP: &[(&str, &str, &str)] = &[
     ("disable-keyring-file", "BOOL", "Do not store the key for gossip in the data directory"),
-    ("encrypt", "KEY", "Key for messages to other members, from `rutter keygen`"),
+    ("encrypt", "KEY", "Gossip encryption key, from `rutter keygen`"),
     ("https-port", "PORT", "Port for HTTP with TLS; default: none"),
     ("join", "ADDRESS", "The same as -retry-join"),
     ("join-wan", "ADDRESS", "The same as -retry-join-wan"),
@@ -85,8 +85,8 @@ const HELP: &[(&str, &str, &str)] = &[
     ),
     ("serf-wan-bind", "IP", "Address to bind for gossip with other datacenters"),
     ("serf-wan-port", "PORT", "Port for gossip with other datacenters; default: 8302"),
-    ("ui", "BOOL", "Serve the web page at /ui/; default: only with -dev"),
-    ("ui-content-path", "PATH", "Path of the web page; default: /ui/"),
+    ("ui", "BOOL", "Serve the web UI at /ui/; default: only with -dev"),
+    ("ui-content-path", "PATH", "Path of the web UI; default: /ui/"),
 ];
 
 /// The flags that were given, as the members of a configuration file.

@@ -114,7 +114,7 @@ enum Command {
     Dns(dns::Dns),
     /// Find registrations and clocks that are wrong
     Doctor(doctor::Doctor),
-    /// Take the instances of a service on a node out of use in order
+    /// Take the instances of a service on a node out of use gracefully
     Drain(drain::Drain),
     /// Fire an event
     Event(event::Event),

@@ -39,7 +39,7 @@ enum Command {
 
 #[derive(Subcommand)]
 enum CaCommand {
-    /// Write the certificate and the key of a new authority
+    /// Write the certificate and the key of a new certificate authority (CA)
     Create(CreateAuthority),
 }
 
@@ -64,13 +64,13 @@ impl Tls {
     after_help = "Examples:\n  $ rutter tls ca create\n  $ rutter tls ca create -name-constraint"
 )]
 struct CreateAuthority {
-    /// For how many days the authority is valid
+    /// For how many days the CA is valid
     #[arg(long, default_value_t = 1825)]
     days: u32,
     /// The domain of the cluster, with which the names of the files begin
     #[arg(long, default_value = "consul")]
     domain: String,
-    /// Let the authority sign only for the domain, localhost and the additional constraints
+    /// Let the CA sign only for the domain, localhost and the additional constraints
     #[arg(long)]
     name_constraint: bool,
     /// Another domain that -name-constraint permits; may be repeated
@@ -79,7 +79,7 @@ struct CreateAuthority {
     /// The id of a cluster, which becomes a SPIFFE id in the certificate
     #[arg(long, value_name = "ID")]
     cluster_id: Option<String>,
-    /// The common name of the authority
+    /// The common name of the CA
     #[arg(long, value_name = "NAME")]
     common_name: Option<String>,
 }
@@ -123,10 +123,10 @@ struct CreateCertificate {
     /// Create a certificate for commands and other clients of the HTTP API
     #[arg(long)]
     cli: bool,
-    /// The certificate of the authority
+    /// The certificate of the CA
     #[arg(long, value_name = "FILE", default_value = "#DOMAIN#-agent-ca.pem")]
     ca: String,
-    /// The key of the authority
+    /// The key of the CA
     #[arg(long, value_name = "FILE", default_value = "#DOMAIN#-agent-ca-key.pem")]
     key: String,
     /// With -server: add the name NODE.server.DC.DOMAIN

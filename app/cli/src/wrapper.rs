@@ -82,13 +82,13 @@ pub struct Run {
     /// Serve the program as long as it runs, for example if it uses only UDP
     #[arg(long, conflicts_with_all = ["check_http", "check_tcp", "check_grpc"])]
     no_check: bool,
-    /// Shortest time of the draining, in which proxies on other nodes learn of it
+    /// Minimum duration of the drain, in which proxies on other nodes learn of it
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = status::duration)]
     drain_delay: Duration,
-    /// Longest time that the draining waits for connections and for the TTL of DNS
+    /// Maximum time that the drain waits for connections and for the TTL of DNS
     #[arg(long, value_name = "DURATION", default_value = "8s", value_parser = status::duration)]
     drain_timeout: Duration,
-    /// Signal that stops the program after the draining, such as QUIT; default: the signal that was received
+    /// Signal that stops the program after the drain, such as QUIT; default: the signal that was received
     #[arg(long, value_name = "SIGNAL", value_parser = signals::parse_stop_signal)]
     stop_signal: Option<SignalNumber>,
     /// Time after which the processes that a stopped program leaves behind are killed

@@ -26,7 +26,7 @@ pub struct Own {
     pub drain_scope: Option<Scope>,
     /// Whether a client agent holds the whole catalog.
     pub is_full_replica: bool,
-    /// After how long a client agent releases rows that nobody requests.
+    /// After how long a client agent evicts cached data that nobody requests.
     pub replica_idle_time: Duration,
     /// The most bytes of the requested rows that it holds.
     pub replica_max_bytes: u64,

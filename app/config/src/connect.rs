@@ -19,7 +19,7 @@ pub struct Connect {
     pub is_enabled: bool,
     /// The first label of the trust domain.
     pub cluster_id: Option<String>,
-    /// The configuration with which the authority is created.
+    /// The configuration with which the CA is created.
     pub first: AuthorityChange,
     /// What the endpoints of the mesh deny.
     pub guards: MeshGuards,

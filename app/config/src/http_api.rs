@@ -26,7 +26,7 @@ pub struct HttpConfig {
     pub use_cache: bool,
     /// Whether paths with unprintable characters are rejected.
     pub printable_paths: bool,
-    /// The path of the web page, with a slash at each end; `None` if it is disabled.
+    /// The path of the web UI, with a slash at each end; `None` if it is disabled.
     pub ui_path: Option<String>,
 }
 
@@ -41,10 +41,10 @@ pub struct SocketAccess {
     pub mode: Option<u32>,
 }
 
-/// The path of the web page unless another is configured.
+/// The path of the web UI unless another is configured.
 const UI_PATH: &str = "/ui/";
 
-/// The configured path of the web page; `None` if it cannot be one. Source: Consul, "ui_config.content_path".
+/// The configured path of the web UI; `None` if it cannot be one. Source: Consul, "ui_config.content_path".
 fn ui_path(raw: &Raw) -> Option<String> {
     let given = raw.ui_config.content_path.as_deref().filter(|path| !path.is_empty());
     let parts: Vec<&str> =
@@ -56,7 +56,7 @@ fn ui_path(raw: &Raw) -> Option<String> {
         .then(|| parts.iter().fold("/".to_owned(), |path, it| path + it + "/"))
 }
 
-/// The warning about a path that cannot be that of the web page.
+/// The warning about a path that cannot be that of the web UI.
 pub(super) fn warning(raw: &Raw) -> Option<String> {
     ui_path(raw).is_none().then(|| {
         format!(

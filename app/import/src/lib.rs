@@ -92,10 +92,10 @@ pub struct Consul {
     /// Of the keys, copy only those with this prefix; may be repeated
     #[arg(long, value_name = "TEXT")]
     prefix: Vec<String>,
-    /// Replace rows that were changed in the target
+    /// Replace data that was changed in the target
     #[arg(long)]
     overwrite: bool,
-    /// Remove rows that the source may have lost by accident
+    /// Remove data that the source may have lost by accident
     #[arg(long)]
     allow_removals: bool,
     /// Switch although answers differ, or import although switched

@@ -22,7 +22,7 @@ pub const NODES: &str = "/v1/catalog/nodes";
 pub const CHECKS: &str = "/v1/health/state/any";
 /// The names of services.
 pub const SERVICES: &str = "/v1/catalog/services";
-/// All nodes with their instances. Consul has it for its web page, and does not promise to keep it.
+/// All nodes with their instances. Consul has it for its web UI, and does not promise to keep it.
 const NODE_DUMP: &str = "/v1/internal/ui/nodes";
 /// The list of prepared queries.
 pub const QUERIES: &str = "/v1/query";

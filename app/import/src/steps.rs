@@ -85,7 +85,7 @@ pub fn unchanged(error: impl std::fmt::Display) -> CommandFailure {
 
 /// The failure of a step that may have copied some rows.
 fn interrupted(error: Error) -> CommandFailure {
-    format!("Error: {error}. What was copied so far stays; repeat the command to continue.").into()
+    format!("Error: {error}. What was copied so far stays; rerun the command to continue.").into()
 }
 
 impl Steps {

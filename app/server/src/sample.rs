@@ -117,8 +117,7 @@ pub async fn show(http: Option<SocketAddr>, dns: Option<SocketAddr>) {
         lines.push(format!("{at} {NAME}.service.consul SRV"));
     }
     let lines: String = lines.iter().map(|line| format!("  {line}\n")).collect();
-    let page =
-        http.map(|http| format!("The web page is at http://{http}/ui/\n")).unwrap_or_default();
+    let page = http.map(|http| format!("The web UI is at http://{http}/ui/\n")).unwrap_or_default();
     banner::say(&format!("\n{page}The sample service '{NAME}' is up. Try:\n\n{lines}\n"));
 }
 

@@ -1,4 +1,4 @@
-//! Draining: an operator takes an instance out of use in order.
+//! Draining: an operator takes an instance out of use gracefully.
 //!
 //! It is a critical check of the instance in the catalog, with an id that only draining uses. So DNS and the HTTP APIs
 //! withhold the instance like any other with a critical check, and the check is removed together with the instance. Its

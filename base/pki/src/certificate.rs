@@ -119,13 +119,13 @@ impl Certificate {
         let rejected = |error| {
             Error::Rejected(match error {
                 webpki::Error::NameConstraintViolation => {
-                    "one of its names is outside the name constraints of the authority".to_owned()
+                    "one of its names is outside the name constraints of the CA".to_owned()
                 }
                 other => other.to_string(),
             })
         };
         if root.not_after < now {
-            return Err(Error::Rejected("the certificate of the authority has expired".to_owned()));
+            return Err(Error::Rejected("the CA certificate has expired".to_owned()));
         }
         let own = CertificateDer::from(&self.der[..]);
         let root = CertificateDer::from(&root.der[..]);

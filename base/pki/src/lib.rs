@@ -34,7 +34,7 @@ pub enum Error {
     #[error("the secret is not the one with which the key was encrypted")]
     WrongSecret,
     /// The certificate may not sign others.
-    #[error("the certificate is not that of an authority")]
+    #[error("the certificate is not a CA certificate")]
     NotAnAuthority,
     /// The key and the certificate are not a pair.
     #[error("the key does not belong to the certificate")]

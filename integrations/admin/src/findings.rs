@@ -1,6 +1,6 @@
 //! Collects the one list of findings: what the nodes publish, and what follows from the state of servers and members.
 //!
-//! `health` and the web page show the list, `doctor` adds the findings about rows to it, and `gauge` counts it. It is
+//! `health` and the web UI show the list, `doctor` adds the findings about rows to it, and `gauge` counts it. It is
 //! also made without a leader, from what this node knows. Decision 0050.
 
 mod components;

@@ -1,4 +1,4 @@
-//! The notice that a response may be incomplete, so that commands and the web page do not show hidden rows as absent.
+//! The notice that a response may be incomplete, so that commands and the web UI do not show hidden rows as absent.
 //!
 //! The notice depends only on the request, the token's rules and the configuration, never on rows. So it reveals nothing
 //! about them, and is the same on an agent that does not hold them. Only requests with the header pay for it.

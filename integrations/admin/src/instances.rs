@@ -1,4 +1,4 @@
-//! `GET /v1/rutter/instances`: the instances of a service or of a node, as the table of the web page shows them.
+//! `GET /v1/rutter/instances`: the instances of a service or of a node, as the table of the web UI shows them.
 //!
 //! A row is much smaller than an explanation by `why`, so a large service is returned whole and the page searches and sorts it.
 //! With `id`, the one row also has the registration and the checks.

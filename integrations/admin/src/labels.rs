@@ -1,4 +1,4 @@
-//! `GET /v1/rutter/labels/services` and `…/nodes`: the tags, metadata and sources for the lists of the web page.
+//! `GET /v1/rutter/labels/services` and `…/nodes`: the tags, metadata and sources for the lists of the web UI.
 //!
 //! They are too large for an overview of all names. So the page requests them for the names that it shows, with `name`,
 //! and gets the names that match a search, with `word`.

@@ -1,4 +1,4 @@
-//! rutter's own endpoints below `/v1/rutter/`, a file for each, and the web page in `ui`.
+//! rutter's own endpoints below `/v1/rutter/`, a file for each, and the web UI in `ui`.
 //!
 //! They are served with Consul's API, and use its parameters and its JSON for rows. Decisions 0032, 0034.
 

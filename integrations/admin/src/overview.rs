@@ -1,4 +1,4 @@
-//! `GET /v1/rutter/overview/services` and `…/nodes`: the lists of the web page, whole or the rows changed after `index`.
+//! `GET /v1/rutter/overview/services` and `…/nodes`: the lists of the web UI, whole or the rows changed after `index`.
 //!
 //! With `follow`, changed rows are sent as a line whenever a second begins. So all open pages have the same index, and
 //! those with the same permissions get the same bytes, which are made once. Decision 0032.

@@ -1,4 +1,4 @@
-//! The lists that open web pages got during the current second, so that each is made once for all of them.
+//! The lists that open web UIs got during the current second, so that each is made once for all of them.
 //!
 //! Unlike the responses in `cache`, they stay valid although their rows change.
 

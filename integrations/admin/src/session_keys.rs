@@ -1,4 +1,4 @@
-//! `GET /v1/rutter/session-keys/ID`: the keys that a session has locked. The web page names them before it ends a session.
+//! `GET /v1/rutter/session-keys/ID`: the keys that a session has locked. The web UI names them before it ends a session.
 
 use model::SessionId;
 use rutter_core::Consistency;

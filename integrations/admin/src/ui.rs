@@ -1,4 +1,4 @@
-//! The files of the web page, which are in `ui/` and compiled into the program as they are.
+//! The files of the web UI, which are in `ui/` and compiled into the program as they are.
 //!
 //! The page has no permissions of its own: it calls the API with the token that its user enters. Its content security policy
 //! is in `index.html`, so that a policy in `http_config.response_headers` applies as well. Decision 0032.

@@ -1,4 +1,4 @@
-// What the web page builds from the responses in `responses.d.ts`, and passes between its modules.
+// What the web UI builds from the responses in `responses.d.ts`, and passes between its modules.
 
 declare namespace Ui {
   /** A cause, with the protocols that withhold the instance because of it. */

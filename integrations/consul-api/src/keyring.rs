@@ -76,7 +76,7 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
             &call,
             &remotes,
             Some((action, key.clone())),
-            "others have made the change, so repeat it",
+            "others have made the change, so retry it",
         )
         .await?;
         return Ok(Answer::empty());
@@ -159,7 +159,7 @@ fn check(report: &KeyReport, dc: &str, lists: bool) -> Result<(), Problem> {
     let outcome = match (lists, report.is_sent) {
         (true, _) => "",
         (false, false) => "; nothing was changed",
-        (false, true) => "; the others have made the change, repeat it for these",
+        (false, true) => "; the others have made the change, retry it for these",
     };
     let count = failed.len();
     let all = report.members.len();

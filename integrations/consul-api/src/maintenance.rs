@@ -118,7 +118,7 @@ async fn check_of_guest(call: &Call, id: &CheckId) -> Option<Check> {
     Some(row.map(|row| row.claim.clone()).unwrap_or_default())
 }
 
-/// The maintenance of this node and its instances that was begun in the catalog, for example on another node's web page.
+/// The maintenance of this node and its instances that was begun in the catalog, for example on another node's web UI.
 pub fn begun_elsewhere(call: &Call) -> Vec<Check> {
     let view = call.here().reader.view();
     let on_node =

@@ -85,7 +85,7 @@ pub fn route(consul: &Consul, context: &Context, request: &Request) -> Routing {
     }
 }
 
-/// Responds to a path that is no endpoint: with a file of the web page, a redirect to the page, or "not found".
+/// Responds to a path that is no endpoint: with a file of the web UI, a redirect to the page, or "not found".
 fn route_outside_api(
     consul: &Consul,
     settings: &Settings,

@@ -16,7 +16,7 @@ pub const CONTEXT: Key = Key::text_or(
 pub const URL: Key = Key::text_or("url", "the API server, instead of `kubeconfig`", "");
 pub const CA_FILE: Key = Key::text_or(
     "ca_file",
-    "with `url`: the PEM file of the cluster's authority, instead of the system's",
+    "with `url`: the PEM file of the cluster's CA, instead of the system's",
     "",
 );
 pub const TOKEN_FILE: Key =

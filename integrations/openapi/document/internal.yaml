@@ -2,7 +2,7 @@ tags:
   - name: internal
     x-displayName: Endpoints for pages and commands
     description: >-
-      The web page, some commands and dashboards for Consul use these endpoints. They can change with any version, so
+      The web UI, some commands and dashboards for Consul use these endpoints. They can change with any version, so
       prefer the other endpoints in your own programs.
 
 paths:

@@ -59,7 +59,7 @@ const SERVICE_PORT_ADDRESS: Key =
     Key::text_or("service_port_address", "the address at which they are opened", "0.0.0.0");
 const DRAIN_TIMEOUT: Key = Key::duration(
     "drain_timeout",
-    "how long TCP connections go on after an endpoint that was drained or killed in order is removed",
+    "how long TCP connections go on after an endpoint that was drained or stopped gracefully is removed",
     Duration::from_secs(60),
     Duration::ZERO,
     YEAR,

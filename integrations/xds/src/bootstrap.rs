@@ -48,7 +48,7 @@ struct Bootstrap {
     /// The file with that token
     #[arg(long, value_name = "FILE")]
     token_file: Option<PathBuf>,
-    /// Use TLS, with the authorities in this file
+    /// Use TLS, with the CA certificates in this file
     #[arg(long, value_name = "FILE")]
     ca_file: Option<PathBuf>,
     /// The client's certificate

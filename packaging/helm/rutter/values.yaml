@@ -86,7 +86,7 @@ podSecurityContext:
   fsGroupChangePolicy: OnRootMismatch
   seccompProfile: { type: RuntimeDefault }
 
-# The Service for the API and the web page.
+# The Service for the API and the web UI.
 api:
   type: ClusterIP
   annotations: {}

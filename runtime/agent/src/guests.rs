@@ -188,7 +188,7 @@ impl Guests {
         let Some(command) = self.correction(id) else { return };
 
         if !self.try_write(command, author).await {
-            debug!(instance = %id, "guest is not shared yet");
+            debug!(instance = %id, "agentless instance is not shared yet");
             self.unpublished().insert(id.fold());
         }
     }
@@ -213,7 +213,7 @@ impl Guests {
         let Some(row) = released() else { return Ok(()) };
 
         if self.is_outdated(id) {
-            debug!(instance = %id, "dropping a guest that another server has released");
+            debug!(instance = %id, "dropping an agentless instance that another server has released");
             self.agent.deregister(id.clone(), author.clone()).await?;
         }
 
@@ -265,7 +265,7 @@ impl Guests {
         for check in portable::newest_checks(guest).into_iter().filter(portable::has_ttl) {
             let output = check.output.to_string();
             if let Err(error) = self.agent.observe(check.id, check.status, output).await {
-                debug!(instance = %guest.instance.id, %error, "heartbeat of a moved guest is not stored");
+                debug!(instance = %guest.instance.id, %error, "heartbeat of a moved agentless instance is not stored");
             }
         }
     }

@@ -330,7 +330,7 @@ impl Runner {
             schedule.holds = now + holds::PERIOD;
             let view = self.access.reader.view();
             if let Some(since) = holds::expired_since(&view, self.clock.now()) {
-                info!("instances held for too long, removed");
+                info!("instances retained for too long, removed");
                 // If this fails, the next run repeats it.
                 let _ = self.write(vec![Command::EndHolds(since)]).await;
             }

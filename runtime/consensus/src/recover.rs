@@ -43,8 +43,7 @@ pub fn recover(data: &Path, format: u32) -> Result<(), StartError> {
     let last = state.last.ok_or_else(|| StartError::Engine("it is in no cluster".into()))?;
     let newest = snapshot::newest_index(disk.as_ref()).map_err(fail("list the snapshots in"))?;
     if newest > last.index {
-        let problem =
-            "it was stopped while it received a snapshot; start and stop it, then repeat this";
+        let problem = "it was stopped while it received a snapshot; start and stop it, then retry";
         return Err(StartError::Engine(problem.into()));
     }
     identity.succeed_cluster().map_err(fail("write the identity in"))?;

@@ -196,7 +196,7 @@ pub struct Settings {
     /// How far behind the leader reads of the catalog and of health may be by default. Zero means that the
     /// leader is contacted.
     pub discovery_max_stale: Duration,
-    /// The path of the web page, with a slash at each end; `None` if it is disabled.
+    /// The path of the web UI, with a slash at each end; `None` if it is disabled.
     pub ui_path: Option<String>,
     /// Whether this is a server that creates a management token if the catalog lacks it.
     pub has_initial_management: bool,

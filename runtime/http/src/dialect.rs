@@ -159,7 +159,7 @@ pub fn by_path<D: Dialect + ?Sized>(
     Ok(Matched { rest, query, ..matched })
 }
 
-/// A web page on the agent's own port.
+/// A web UI on the agent's own port.
 #[derive(Clone, Copy)]
 pub struct WebPage {
     /// The response to a request below the page's path, which is the first argument.

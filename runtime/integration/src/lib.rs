@@ -63,7 +63,7 @@ pub struct Integration {
     pub routes: &'static [Route],
     /// Its task beside those endpoints, which runs as long as they are served.
     pub task: Option<Task>,
-    /// Its web page on that port.
+    /// Its web UI on that port.
     pub web_page: Option<WebPage>,
     /// Adds the names and ports under which it offers these instances of one service.
     pub add_entry_points: fn(&catalog::View, &[catalog::Offer<'_>], &mut rutter_core::EntryPoints),

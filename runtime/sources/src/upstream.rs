@@ -33,7 +33,7 @@ const DCOS_CREDENTIALS_FILE: Key = Key::text_or(
 );
 const CA_FILE: Key = Key::text_or(
     "ca_file",
-    "the PEM file of the authorities whose certificates are accepted instead of the system's",
+    "the PEM file of the CAs whose certificates are accepted instead of the system's",
     "",
 );
 const INSECURE: Key = Key::truth("insecure", "whether any certificate is accepted", false);

@@ -118,9 +118,7 @@ impl Campaign {
             let impossible =
                 plan.mishaps.iter().find(|mishap| !mishap.can_befall(plan.protection()));
             if let Some(Mishap { name, .. }) = impossible {
-                bail!(
-                    "{name} needs a protected cluster, which seed {seed} lacks; use another seed"
-                );
+                bail!("{name} needs a secured cluster, which seed {seed} lacks; use another seed");
             }
         }
 

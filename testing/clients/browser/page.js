@@ -1,4 +1,4 @@
-// Uses the web page as a person does, in the Chromium that `CHROMIUM` names.
+// Uses the web UI as a person does, in the Chromium that `CHROMIUM` names.
 //
 //     node page.js CHAPTER HOST:PORT [PICTURE]
 //

@@ -1,4 +1,4 @@
-"""Real applications at the client agent of a protected cluster, each with only the permissions that it needs."""
+"""Real applications at the client agent of a secured cluster, each with only the permissions that it needs."""
 
 import json
 import os

@@ -404,7 +404,7 @@ fn instructions(servers: &[Server], leader: usize, has_sample: bool) -> String {
     }
     let lines: String = lines.iter().map(|line| format!("  {line}\n")).collect();
     format!(
-        "\n{} servers are one cluster:\n\n{list}\nThe web page is at http://{http}/ui/\n\nTry:\n\n{lines}\n\
+        "\n{} servers are one cluster:\n\n{list}\nThe web UI is at http://{http}/ui/\n\nTry:\n\n{lines}\n\
          Then kill the leader, and try them again:\n\n  kill -9 {}\n\n",
         servers.len(),
         leader.pid
@@ -429,7 +429,7 @@ fn for_datacenters(servers: &[Server], size: usize, has_sample: bool) -> String 
     let second: Vec<&str> =
         servers[size..][..size].iter().map(|server| server.pid.as_str()).collect();
     format!(
-        "\n{} datacenters are joined:\n\n{}\nThe web page is at http://{http}/ui/\n\nTry:\n\n  {}\n\n\
+        "\n{} datacenters are joined:\n\n{}\nThe web UI is at http://{http}/ui/\n\nTry:\n\n  {}\n\n\
          Then end dc2, and try them again:\n\n  kill -9 {}\n\n",
         servers.len() / size,
         servers.iter().enumerate().map(row).collect::<String>(),

@@ -90,7 +90,7 @@ pub fn blame(found: &History<BlamedRow>, zone: &TimeZone) -> String {
 }
 
 fn more<Row>(found: &History<Row>) -> &'static str {
-    if found.more { "More rows are omitted; give a name or a longer prefix" } else { "" }
+    if found.more { "More results are omitted; give a name or a longer prefix" } else { "" }
 }
 
 /// A changed row with its fields.

@@ -16,10 +16,10 @@ use http::Method;
     after_help = "Examples:\n  $ rutter operator history\n  $ rutter operator history -entries=100000 -bytes=67108864 -age=168h"
 )]
 pub struct History {
-    /// Most entries of the log
+    /// Maximum number of log entries
     #[arg(long, value_name = "N")]
     entries: Option<String>,
-    /// Most memory, estimated
+    /// Maximum estimated memory
     #[arg(long, value_name = "BYTES")]
     bytes: Option<String>,
     /// Longest time

@@ -18,9 +18,9 @@ pub struct Raft {
 
 #[derive(Subcommand)]
 enum Command {
-    /// List the servers of the replicated log
+    /// List the Raft peers
     ListPeers(ListPeers),
-    /// Go on with the last server after the majority is lost
+    /// Recover from the last server after the quorum is lost
     Recover(Recover),
     /// Remove a server from the replicated log
     RemovePeer(RemovePeer),

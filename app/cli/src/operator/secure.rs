@@ -63,7 +63,7 @@ pub struct Secure {
     /// The file for the secret of the management token, which a later run reads
     #[arg(long, value_name = "FILE", default_value = "management.token")]
     token_out: PathBuf,
-    /// Write what a new node needs to join the protected cluster into this data directory
+    /// Write what a new node needs to join the secured cluster into this data directory
     #[arg(long, value_name = "DIR")]
     prepare: Option<PathBuf>,
     /// With -prepare: the new node is a server

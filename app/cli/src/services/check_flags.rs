@@ -26,7 +26,7 @@ pub struct CheckFlags {
     /// Time between two checks
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = status::duration)]
     check_interval: Duration,
-    /// Time limit of a check
+    /// Timeout of a check
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = status::duration)]
     check_timeout: Duration,
     /// Number of failures in a row after which the instance is withheld; default: 1

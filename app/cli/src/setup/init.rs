@@ -65,7 +65,7 @@ impl Init {
                 "this node was a member of a cluster, but {} has lost its data. No second cluster was created.\n\
                  If other servers still run, create an invitation there, and run `rutter join{flag} INVITATION` here.\n\
                  If all servers are lost, run `rutter init{flag} -restore=FILE`.\n\
-                 To start a new, empty cluster, remove {} and repeat the command.",
+                 To start a new, empty cluster, remove {} and rerun the command.",
                 installation.data.display(),
                 installation.place.records().display(),
                 flag = installation.place.flag(),
@@ -109,7 +109,7 @@ fn check_repetition(
         (_, Some(_)) => bail!(
             "{data} already has the data of a cluster; nothing changed. To take a running cluster back to a backup, \
              use `rutter snapshot restore`. To rebuild the cluster, stop all servers, move their data directories \
-             away, and repeat the command"
+             away, and rerun the command"
         ),
     }
 }
@@ -178,7 +178,7 @@ fn found(
         )?;
         founding::found(&loaded, &founding)
     });
-    founded.context("the cluster is not complete yet; repeat the command to continue")?;
+    founded.context("the cluster is not complete yet; rerun the command to continue")?;
 
     output::print(match founding.backup {
         Some(_) => "Restored the cluster, with its certificate authority, gossip keys and tokens.",

@@ -183,7 +183,7 @@ impl Installation {
     pub fn check_stopped(&self) -> anyhow::Result<()> {
         ensure!(
             is_soon(|| !is_in_use(&self.data)),
-            "an agent is running with the data in {}; nothing changed. Stop it, and repeat the command",
+            "an agent is running with the data in {}; nothing changed. Stop it, and rerun the command",
             self.data.display()
         );
         Ok(())
@@ -263,7 +263,7 @@ impl Installation {
             ensure!(
                 is_met,
                 "this node needs {setting}, but a flag or a file in {} overrides that. Remove your setting, and \
-                 repeat the command",
+                 rerun the command",
                 self.place.config().display()
             );
         }
@@ -342,7 +342,7 @@ impl Installation {
         ensure!(
             config.node.name.as_str() == state.node && config.datacenter == state.datacenter,
             "this node is {} in the datacenter {}, and its certificate and tokens depend on that; nothing changed. \
-             Repeat the command without another name or datacenter",
+             Rerun the command without another name or datacenter",
             state.node,
             state.datacenter
         );

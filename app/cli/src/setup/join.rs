@@ -60,7 +60,7 @@ fn enrol(installation: &mut Installation, invitation: &Invitation) -> anyhow::Re
     let mut state = configure(installation, invitation, &machine, &welcome)?;
 
     let written = installation.begin(&mut state).and_then(|()| write_data(installation, &welcome));
-    written.context("the node is not complete yet; repeat the command with the same invitation")?;
+    written.context("the node is not complete yet; rerun the command with the same invitation")?;
     Ok(state)
 }
 
@@ -96,7 +96,7 @@ fn join_again(
     invitation: &Invitation,
 ) -> anyhow::Result<State> {
     let afresh = format!(
-        "run `rutter leave`, move {} away, and repeat the command",
+        "run `rutter leave`, move {} away, and rerun the command",
         installation.data.display()
     );
     ensure!(
@@ -300,7 +300,7 @@ fn join_as_operator(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Resu
         ..Credentials::default()
     });
     let file =
-        saved.context("your credentials were not saved; correct that, and repeat the command")?;
+        saved.context("your credentials were not saved; correct that, and rerun the command")?;
 
     output::print(&format!(
         "Your credentials are saved in {}.\nYou are an operator of {}, and need no agent. Try `rutter status`.",

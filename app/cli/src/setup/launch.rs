@@ -48,7 +48,7 @@ pub fn save_credentials(state: &State, config: &Config, data: &Path) {
     match saved {
         Ok(file) => output::print(&format!("Your credentials are saved in {}.", file.display())),
         Err(error) => output::eprint(&format!(
-            "Warning: your credentials were not saved: {error:#}. Correct that, and repeat the command."
+            "Warning: your credentials were not saved: {error:#}. Correct that, and rerun the command."
         )),
     }
 }
@@ -85,7 +85,7 @@ pub fn start_service(config: &Config, needs_restart: bool) -> anyhow::Result<()>
     systemctl("enable")?;
 
     systemctl(if needs_restart { "restart" } else { "start" }).context(
-        "the node is set up, but its service did not start. Read `journalctl -u rutter`, and repeat the command",
+        "the node is set up, but its service did not start. Read `journalctl -u rutter`, and rerun the command",
     )
 }
 
@@ -247,13 +247,13 @@ fn next_steps(place: &Place, state: &State, config: &Config) -> String {
     }
 
     if config.advertise.is_loopback() {
-        text += "Other machines cannot reach that address. To let them join, repeat the command with -advertise=IP.\n";
+        text += "Other machines cannot reach that address. To let them join, rerun the command with -advertise=IP.\n";
     } else if !net::host::is_own(config.advertise) {
-        text += "Warning: no interface of this machine has that address. Unless NAT forwards it here, repeat the command\n\
+        text += "Warning: no interface of this machine has that address. Unless NAT forwards it here, rerun the command\n\
                  with the right -advertise=IP.\n";
     } else if let (Origin::Init, Some(other)) = (&state.origin, other_address(config.advertise)) {
         text += &format!(
-            "This machine has further addresses, such as {other}. To use one, repeat the command with -advertise=IP.\n"
+            "This machine has further addresses, such as {other}. To use one, rerun the command with -advertise=IP.\n"
         );
     }
 

@@ -105,7 +105,7 @@ pub const fn setting(name: &'static str, value: Type, about: &'static str) -> Ke
     Key { target: Target::Setting, ..field(name, value, about) }
 }
 
-/// A key of the web page.
+/// A key of the web UI.
 pub const fn page(name: &'static str, value: Type, about: &'static str) -> Key {
     Key { target: Target::Page, ..field(name, value, about) }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 /// Writes are rejected if less than this is free on the disk.
 pub const DISK_RESERVE_BYTES: Key = Key::whole(
     "disk_reserve_bytes",
-    "free disk, in bytes, below which writes are refused; less leaves the log no room to end in order",
+    "free disk, in bytes, below which writes are refused; less leaves the log no room to stop gracefully",
     64 << 20,
     0,
     i64::MAX,
@@ -24,14 +24,14 @@ pub const DRAIN_SCOPE: Key = Key::text_or(
 /// Which rows a client agent holds.
 pub const REPLICA: Key = Key::text_or(
     "replica",
-    "what a client agent holds: `partial`, the rows that are requested from it, or `full`, the whole catalog, which needs as much memory as on a server",
+    "what a client agent caches: `partial`, the data that is requested from it, or `full`, the whole catalog, which needs as much memory as on a server",
     "partial",
 );
 
 /// When a client agent releases rows.
 pub const REPLICA_IDLE_TIME: Key = Key::duration(
     "replica_idle_time",
-    "a client agent releases rows that nobody has requested during this time, or at most twice as long; less saves memory and traffic, more keeps more answers for an outage",
+    "a client agent evicts cached data that nobody has requested during this time, or at most twice as long; less saves memory and traffic, more keeps more answers for an outage",
     Duration::from_secs(3600),
     Duration::from_secs(1),
     Duration::from_secs(365 * 24 * 3600),
@@ -40,7 +40,7 @@ pub const REPLICA_IDLE_TIME: Key = Key::duration(
 /// How much a client agent holds.
 pub const REPLICA_MAX_BYTES: Key = Key::whole(
     "replica_max_bytes",
-    "the estimated memory, in bytes, of the rows that a client agent holds because they were requested, and as much for each other datacenter; with less, servers answer more reads, and these fail in an outage",
+    "the estimated memory, in bytes, of the data that a client agent caches because it was requested, and as much for each other datacenter; with less, servers answer more reads, and these fail in an outage",
     512 << 20,
     4 << 20,
     i64::MAX,

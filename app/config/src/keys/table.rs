@@ -149,10 +149,10 @@ pub const TOP_LEVEL: &[Key] = &[
         .lenient(),
     setting("unix_sockets", Block(UNIX_SOCKETS), "who may use the unix sockets of `addresses.http`").lenient(),
 
-    // The web page.
+    // The web UI.
     page("enable_ui", Boolean, OLDER_NAME).lenient().replaced_by("ui_config.enabled"),
     page("ui", Boolean, OLDER_NAME).lenient().replaced_by("ui_config.enabled"),
-    page("ui_config", Block(UI_CONFIG), "the [web page](web-page.md)").lenient(),
+    page("ui_config", Block(UI_CONFIG), "the [web UI](web-page.md)").lenient(),
     page("ui_content_path", Text, OLDER_NAME).lenient().replaced_by("ui_config.content_path"),
 
     // Protection that rutter does not have (invariant 11).
@@ -175,7 +175,7 @@ pub const TOP_LEVEL: &[Key] = &[
     setting("acl_token", Text, OLDER_NAME).strict_if_used().reloadable().replaced_by("acl.tokens.default"),
     setting("acl_ttl", Duration, OLDER_NAME).strict_if_used().alias_of("acl.token_ttl"),
     setting("audit", Custom, "the files of the [audit log](acl.md#audit)").lenient(),
-    setting("auto_encrypt", Block(AUTO_ENCRYPT), "certificates for client agents from the [cluster's authority](tls.md)")
+    setting("auto_encrypt", Block(AUTO_ENCRYPT), "certificates for client agents from the [cluster's CA](tls.md)")
         .lenient(),
     setting("ca_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.ca_file"),
     setting("ca_path", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.ca_path"),
@@ -336,11 +336,11 @@ const CONFIG_ENTRIES: &[Key] = &[
 
 #[rustfmt::skip]
 const CONNECT: &[Key] = &[
-    setting("ca_config", Custom, "the settings with which the authority is created").lenient(),
+    setting("ca_config", Custom, "the settings with which the CA is created").lenient(),
     setting("ca_provider", Text, "`consul`; with another provider, services get no certificates").lenient(),
     unused("enable_mesh_gateway_wan_federation", NO_GATEWAYS),
     unused("enable_serverless_plugin", NO_MESH),
-    setting("enabled", Boolean, "whether the authority is enabled").lenient(),
+    setting("enabled", Boolean, "whether the CA is enabled").lenient(),
     unused("test_ca_leaf_root_change_spread", FIXED_TIME),
 ];
 
@@ -525,8 +525,8 @@ const TLS: &[Key] = &[
 
 #[rustfmt::skip]
 const TLS_DEFAULTS: &[Key] = &[
-    setting("ca_file", Text, "a file with the trusted authorities"),
-    setting("ca_path", Text, "a directory of trusted authorities, unless `ca_file` is set"),
+    setting("ca_file", Text, "a file with the trusted CA certificates"),
+    setting("ca_path", Text, "a directory of trusted CA certificates, unless `ca_file` is set"),
     setting("cert_file", Text, "the file with the certificate"),
     setting("key_file", Text, "the file with the certificate's key"),
     setting("server_name", Text, "applies if the top-level `server_name` is not set").lenient(),
@@ -540,8 +540,8 @@ const TLS_DEFAULTS: &[Key] = &[
 
 #[rustfmt::skip]
 const TLS_FOR_CLIENTS: &[Key] = &[
-    setting("ca_file", Text, "a file with the trusted authorities"),
-    setting("ca_path", Text, "a directory of trusted authorities, unless `ca_file` is set"),
+    setting("ca_file", Text, "a file with the trusted CA certificates"),
+    setting("ca_path", Text, "a directory of trusted CA certificates, unless `ca_file` is set"),
     setting("cert_file", Text, "the file with the certificate"),
     setting("key_file", Text, "the file with the certificate's key"),
     unused("server_name", NO_OWN_SERVER_NAME),
@@ -570,8 +570,8 @@ const TLS_GRPC: &[Key] = &[
 
 #[rustfmt::skip]
 const TLS_INTERNAL_RPC: &[Key] = &[
-    setting("ca_file", Text, "a file with the trusted authorities"),
-    setting("ca_path", Text, "a directory of trusted authorities, unless `ca_file` is set"),
+    setting("ca_file", Text, "a file with the trusted CA certificates"),
+    setting("ca_path", Text, "a directory of trusted CA certificates, unless `ca_file` is set"),
     setting("cert_file", Text, "the file with the certificate"),
     setting("key_file", Text, "the file with the certificate's key"),
     unused("server_name", NO_OWN_SERVER_NAME),
@@ -585,10 +585,10 @@ const TLS_INTERNAL_RPC: &[Key] = &[
 
 #[rustfmt::skip]
 const UI_CONFIG: &[Key] = &[
-    page("content_path", Text, "the path of the web page").lenient().warns(BUILT_IN_PAGE),
+    page("content_path", Text, "the path of the web UI").lenient().warns(BUILT_IN_PAGE),
     unused("dashboard_url_templates", BUILT_IN_PAGE),
     unused("dir", BUILT_IN_PAGE),
-    page("enabled", Boolean, "whether the web page is served").lenient().warns(BUILT_IN_PAGE),
+    page("enabled", Boolean, "whether the web UI is served").lenient().warns(BUILT_IN_PAGE),
     unused("hcp_enabled", BUILT_IN_PAGE),
     unused("metrics_provider", BUILT_IN_PAGE),
     unused("metrics_provider_files", BUILT_IN_PAGE),
@@ -614,9 +614,9 @@ const UNIX_SOCKETS: &[Key] = &[
 const OLDER_NAME: &str = "an older name";
 
 // The consequences that several keys without effect share.
-const ALWAYS_STREAMS: &str = "agents always hold the rows that they use, and receive their changes";
+const ALWAYS_STREAMS: &str = "agents always cache the data that they use, and receive its changes";
 const ALWAYS_VOTES: &str = "this server votes and counts for the majority";
-const BUILT_IN_PAGE: &str = "the built-in web page is served as it is";
+const BUILT_IN_PAGE: &str = "the built-in web UI is served as it is";
 const DEFAULT_RANGE: &str = "sidecars get their ports from the default range";
 const FIXED_HTTP_TIMES: &str =
     "the times for a request and a response are fixed, and never end a blocking query";

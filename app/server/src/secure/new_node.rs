@@ -20,7 +20,7 @@ impl Member {
         for_server: bool,
     ) -> Result<Vec<(String, String)>, SecuringError> {
         let steps = self.steps_of_new_node().await.ok_or_else(|| {
-            error("this node is not protected yet; run `rutter operator secure` first")
+            error("this node is not secured yet; run `rutter operator secure` first")
         })?;
         if for_server && !self.config.server {
             return Err(error(

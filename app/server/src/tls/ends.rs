@@ -51,7 +51,7 @@ pub(super) struct Metrics(pub Arc<Protection>);
 impl Collector for Metrics {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         let (ends, own) = self.0.ends();
-        let help = "When the certificate or the last authority in a configured file ends";
+        let help = "When the certificate or the last CA certificate in a configured file expires";
         let mut family = encoder.encode_descriptor(
             "tls_file_expiry_timestamp_seconds",
             help,
@@ -62,7 +62,8 @@ impl Collector for Metrics {
             let file = file.replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
             family.encode_family(&[("file", file)])?.encode_gauge(&end.cast_signed())?;
         }
-        let help = "When the certificate that this node has from the cluster's authority ends; 0 without one";
+        let help =
+            "When the certificate that this node has from the cluster's CA expires; 0 without one";
         let mut gauge = encoder.encode_descriptor(
             "tls_node_expiry_timestamp_seconds",
             help,

@@ -162,7 +162,7 @@ async fn repeat<T, F: Future<Output = Result<T, String>>>(attempt: impl Fn() -> 
 
         failure.set([findings::of_failed_renewal(&error)]);
         if pauses.peek(0) >= LOGGED_PAUSE && logged.as_ref() != Some(&error) {
-            warn!(error, "no certificate from the cluster's authority; trying again");
+            warn!(error, "no certificate from the cluster's CA; retrying");
             logged = Some(error);
         }
         tokio::time::sleep(pauses.next_wait()).await;

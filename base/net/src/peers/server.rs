@@ -229,7 +229,7 @@ impl Shared {
 
     fn admit(&self, client: &Identity, presented: &Presented, from: IpAddr) -> Result<(), String> {
         if *presented == Presented::EndedServer && !self.answer.is_server_of_log(client, from) {
-            return Err("the certificate of the connecting server has ended, and it is no server of the log".to_owned());
+            return Err("the certificate of the connecting server has expired, and it is no server of the log".to_owned());
         }
 
         self.answer.admit(client).map_err(|refusal| refusal.0)

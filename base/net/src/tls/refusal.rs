@@ -50,9 +50,9 @@ impl Refusal {
             Refusal::NoTlsThere => {
                 "give every node cert_file and key_file before any has verify_outgoing"
             }
-            Refusal::NoCertificate => "give it one that an authority in ca_file has issued",
+            Refusal::NoCertificate => "give it one that a CA in ca_file has issued",
             Refusal::UnknownAuthority => {
-                "add its authority to ca_file here, or give it a certificate of ours"
+                "add its CA certificate to ca_file here, or give it a certificate of ours"
             }
             Refusal::Expired => "renew it, or correct the clock",
             Refusal::WrongName { .. } => {
@@ -62,7 +62,7 @@ impl Refusal {
                 "a node needs a certificate from `rutter tls cert create` or auto_encrypt"
             }
             Refusal::Rejected(_) => {
-                "give it our authority, and check the names and the end of our certificate"
+                "give it our CA certificate, and check the names and the expiry of our certificate"
             }
             Refusal::Incompatible => {
                 "compare tls_min_version and tls_cipher_suites with what it has"

@@ -123,7 +123,7 @@ impl Settings {
         let mut roots = RootCertStore::empty();
         for listed in &self.authorities {
             if roots.add_parsable_certificates(listed.read().map_err(SetupError)?).0 == 0 {
-                let why = format!("{} has no valid certificate of an authority", listed.origin);
+                let why = format!("{} has no valid CA certificate", listed.origin);
                 return Err(SetupError(why));
             }
         }

@@ -108,7 +108,7 @@ function written({ method, target, json, bytes }) {
 /** @type {(failure: Failure) => HTMLElement} */
 function refusal({ status, message, isOutcomeUnknown }) {
   const outcome = isOutcomeUnknown
-    ? "It is not known whether the change was made; check before you repeat it."
+    ? "It is not known whether the change was made; check before you retry."
     : "Nothing was changed.";
   return notice("critical", `${short(message)}. ${outcome} `, status === 403 && button("Enter a token", enterToken));
 }

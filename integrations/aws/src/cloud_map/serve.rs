@@ -203,7 +203,7 @@ async fn propose(
             let directory = view.cloud_map(authorizer.tenant()).map_err(Problem::from)?;
             let service = directory.service(&id).ok_or_else(|| {
                 let text = format!(
-                    "Service {id} was created, but this server does not have it; repeat the request"
+                    "Service {id} was created, but this server does not have it; retry the request"
                 );
                 Error::new(Code::ServiceUnavailable, text)
             })?;

@@ -111,7 +111,7 @@ impl Cluster {
         let response = client.send(request).await?;
 
         if let Some(pause) = requested_pause(&response) {
-            debug!(status = %response.status(), ?pause, "API server asks for a pause");
+            debug!(status = %response.status(), ?pause, "API server asks for a back-off");
             let mut state = self.state.lock().await;
             state.paused_until = state.paused_until.max(Instant::now() + pause);
         }

@@ -32,10 +32,10 @@ impl ApiError {
         ApiError::new(format!("no response within {} s", limit.as_secs()))
     }
 
-    /// The error for a call that is not sent, because the API server has asked for a pause.
+    /// The error for a call that is not sent, because the API server has asked for a back-off.
     pub(super) fn paused(remaining: Duration) -> ApiError {
         let text = format!(
-            "status 429: the API server has asked for a pause, which ends in {} s",
+            "status 429: the API server has asked for a back-off, which ends in {} s",
             remaining.as_secs()
         );
 

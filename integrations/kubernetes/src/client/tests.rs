@@ -119,7 +119,7 @@ async fn during_a_long_pause_a_call_fails_at_once_with_the_remaining_time() {
     let failure = within(IDENTITY_LIMIT, services.list(&ListParams::default())).await.unwrap_err();
 
     assert!(failure.has_status(StatusCode::TOO_MANY_REQUESTS), "{failure}");
-    assert!(failure.text.contains("asked for a pause"), "{failure}");
+    assert!(failure.text.contains("asked for a back-off"), "{failure}");
     assert!((100..=200).contains(&failure.retry_after.as_secs()), "{failure:?}");
 }
 

@@ -56,7 +56,7 @@ pub const RECURSE_ON: Key =
     Key::truth("recurse_on", "set the flag RA (recursion available) in responses", true);
 pub const SET_TRUNCATE_BIT: Key = Key::truth(
     "set_truncate_bit",
-    "set the flag TC if records did not fit, so that clients repeat the query over TCP",
+    "set the flag TC if records did not fit, so that clients retry the query over TCP",
     true,
 );
 pub const UDP_SIZE: Key = Key::whole(

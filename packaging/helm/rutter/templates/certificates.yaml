@@ -42,7 +42,7 @@
 {{- if .Values.externalServers.join }}
   {{- $_ := required "With externalServers.join, set tls.agentSecret to a Secret with the ca.crt of those servers" .Values.tls.agentSecret }}
 {{- else if ne (empty .Values.tls.serverSecret) (empty .Values.tls.agentSecret) }}
-  {{- fail "Set both tls.serverSecret and tls.agentSecret, or neither: their certificates need the same authority" }}
+  {{- fail "Set both tls.serverSecret and tls.agentSecret, or neither: their certificates need the same CA" }}
 {{- else if not .Values.tls.serverSecret }}
 
 {{- $name := printf "%s-ca" (include "rutter.name" .) }}

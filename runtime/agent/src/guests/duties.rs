@@ -100,7 +100,7 @@ impl Guests {
         let mut commands = Vec::new();
         for id in self.own_ids().values() {
             if let Err(error) = self.correct_mark(id, &author).await {
-                debug!(instance = %id, %error, "mark of a guest is not corrected yet");
+                debug!(instance = %id, %error, "mark of an agentless instance is not corrected yet");
             }
             if self.drop_if_released(id, &author).await.is_ok() {
                 commands.extend(self.correction(id));
@@ -112,7 +112,7 @@ impl Guests {
             match self.write(batch.to_vec(), &author).await {
                 Ok(has_held) => is_done &= has_held,
                 Err(error) => {
-                    debug!(%error, "guests are not shared yet");
+                    debug!(%error, "agentless instances are not shared yet");
                     return false;
                 }
             }
@@ -190,7 +190,7 @@ impl Guests {
                 let this = Arc::clone(self);
                 moves.spawn(async move {
                     if let Err(error) = this.move_here(&guest, &this.author()).await {
-                        debug!(instance = %guest.instance.id, %error, "guest of a lost server is not taken over");
+                        debug!(instance = %guest.instance.id, %error, "agentless instance of a lost server is not taken over");
                     }
                 });
             }

@@ -85,7 +85,7 @@ impl Guests {
                 let proposal =
                     Proposal::explicit(author.clone(), row.owner.clone(), vec![remove_mark(row)]);
                 if let Err(error) = self.access.writer.propose(proposal).await {
-                    debug!(%error, "stranded guests are not withheld yet");
+                    debug!(%error, "stranded agentless instances are not withheld yet");
                     return;
                 }
                 warn!(instance = %row.id, node = %host, "an instance without an agent cannot leave its failed server");

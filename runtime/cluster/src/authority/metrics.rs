@@ -11,10 +11,10 @@ use std::sync::Arc;
 impl Local {
     /// Adds the metrics to a registry. A client agent has no signer.
     pub fn register(self: &Arc<Self>, registry: &mut Registry, signer: Option<Arc<Signer>>) {
-        let help = "Certificates that this node has received from the authority";
+        let help = "Certificates that this node has received from the CA";
         registry.register("ca_certificates_issued", help, self.issued.clone());
 
-        let help = "Certificates that the authority could not sign for this node";
+        let help = "Certificates that the CA could not sign for this node";
         registry.register("ca_certificates_failed", help, self.failed.clone());
 
         registry.register_collector(Box::new(Expiries { local: Arc::clone(self), signer }));
@@ -54,7 +54,7 @@ impl Collector for Expiries {
             ),
             (
                 "ca_leaf_expiry_timestamp_seconds",
-                "When the first valid certificate of a service on this node ends; 0 without one",
+                "When the first valid certificate of a service on this node expires; 0 without one",
                 first_leaf_expiry,
             ),
             (

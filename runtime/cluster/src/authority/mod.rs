@@ -63,7 +63,7 @@ pub struct AuthoritySetup {
     pub domain: String,
     /// The first label of the trust domain; random if `None`.
     pub cluster_id: Option<String>,
-    /// The configuration with which the authority is created.
+    /// The configuration with which the CA is created.
     pub first: AuthorityChange,
 }
 

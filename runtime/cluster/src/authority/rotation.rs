@@ -88,7 +88,7 @@ pub(super) fn next(
     if authority.roots.len() >= MAX_ROOTS {
         if !settings.is_forced {
             return Err(refused(format!(
-                "the authority has {MAX_ROOTS} roots; wait until the oldest is removed, or set ForceWithoutCrossSigning to remove it now"
+                "the CA has {MAX_ROOTS} roots; wait until the oldest is removed, or set ForceWithoutCrossSigning to remove it now"
             )));
         }
         authority.roots.remove(0);

@@ -26,7 +26,7 @@ use tracing::{error, info, warn};
 /// The time between two attempts to get a missing key, or to remove a root.
 const RETRY: Duration = Duration::from_secs(5);
 
-/// A warning is logged when the active root ends in fewer than this many seconds.
+/// A warning is logged when the active root expires in fewer than this many seconds.
 const WARNING_SECONDS: i64 = 30 * 24 * 3600;
 
 /// A problem that lasts is logged this often.
@@ -228,9 +228,7 @@ impl Signer {
             }
         }
 
-        Err(unavailable(
-            "other changes of the authority were faster; nothing was changed, try again",
-        ))
+        Err(unavailable("other changes of the CA were faster; nothing was changed, try again"))
     }
 
     fn empty_authority(&self) -> Authority {
@@ -263,7 +261,7 @@ impl Signer {
 
     /// The active root with its key.
     pub async fn issuer(&self, authority: &Authority) -> Result<Issuer, CertificateError> {
-        let root = authority.active().ok_or_else(|| unavailable("the authority has no root"))?;
+        let root = authority.active().ok_or_else(|| unavailable("the CA has no root"))?;
         let key = self.exchange.fetch(&root.key).await.map_err(|cause| {
             let file = format!("ca/{}.pem", root.key);
             unavailable(match cause {
@@ -457,7 +455,7 @@ impl ProblemLog {
         let error = match missing {
             Some(error) => error,
             None if seconds_left < WARNING_SECONDS => format!(
-                "the active root ends in {} days; the leader replaces it in time, or {ROTATE}",
+                "the active root expires in {} days; the leader replaces it in time, or {ROTATE}",
                 seconds_left.max(0) / 86_400
             ),
             None => return,

@@ -77,7 +77,7 @@ impl Collector for Sizes {
 
         encode_rows(&mut encoder, &view)?;
         let gauges = [
-            ("log_index", "The index of the newest entry that the rows show", view.index().0),
+            ("log_index", "The index of the newest entry in this agent's cache", view.index().0),
             (
                 "replica_interests",
                 "Services, keys and lists in use on this agent",
@@ -85,7 +85,7 @@ impl Collector for Sizes {
             ),
             (
                 "replica_bytes",
-                "The estimated memory of the rows that this agent holds",
+                "The estimated memory of this agent's cache",
                 self.shared.metrics.bytes.load(Relaxed),
             ),
             ("replica_connected", "1 while a server responds", contact.server.is_some().into()),

@@ -268,7 +268,7 @@ impl Replicator {
             self.warn_at = Instant::now() + WARNING_PERIOD;
             warn!(
                 datacenter = self.shared.remote_datacenter,
-                reason, "no server responds; serving the last known rows"
+                reason, "no server responds; serving cached data"
             );
         }
     }

@@ -57,7 +57,7 @@ pub enum InvitationError {
     Empty,
     /// The text lacks the mark of invitations.
     #[error(
-        "this is no invitation, or its beginning is truncated: an invitation begins with `{MARK}`"
+        "this is not an invitation, or its beginning is truncated: an invitation begins with `{MARK}`"
     )]
     NoMark,
     /// Characters are missing.

@@ -58,7 +58,7 @@ impl SetWriter {
         let is_settled = match passed.await {
             Ok(progress) => {
                 if progress.held > 0 && self.progress.borrow().held == 0 {
-                    warn!(source = %self.owner, instances = progress.held, "mass loss of a source: its instances are held");
+                    warn!(source = %self.owner, instances = progress.held, "mass loss of a source: its instances are retained");
                 }
                 let is_settled = !progress.is_contested;
                 self.progress.send_replace(progress);

@@ -117,7 +117,7 @@ fn three_servers_go_on_when_the_leader_is_killed() -> Result<()> {
     let leader: i32 = leader.unwrap_or_default().parse()?;
     nix::sys::signal::kill(nix::unistd::Pid::from_raw(leader), Signal::SIGKILL)?;
     dev.wait_for_output(&["was killed by signal 9; 2 of 3 go on"])?;
-    let page = output.lines().find_map(|line| line.strip_prefix("The web page is at "));
+    let page = output.lines().find_map(|line| line.strip_prefix("The web UI is at "));
     let page =
         tools::run(&["curl", "--silent", "--fail", "--compressed", page.unwrap_or_default()])?;
     ensure!(page.contains("<html"), "{page}");

@@ -1,4 +1,4 @@
-//! The web page in a real browser; the steps are in `testing/clients/browser/page.js`.
+//! The web UI in a real browser; the steps are in `testing/clients/browser/page.js`.
 
 mod entry_points;
 

@@ -162,7 +162,7 @@ impl Site {
         &self.hosts[node as usize]
     }
 
-    /// The certificate of the authority.
+    /// The certificate of the CA.
     pub fn authority(&self) -> String {
         self.directory.path().join("consul-agent-ca.pem").display().to_string()
     }

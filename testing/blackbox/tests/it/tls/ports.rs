@@ -105,7 +105,7 @@ fn clients_need_a_certificate_a_version_and_a_suite_as_configured() -> Result<()
     )?;
     refused(
         with(&stranger, &leader, &[]),
-        "signed by an unknown authority; add its authority to ca_file",
+        "signed by an unknown authority; add its CA certificate to ca_file",
     )?;
     refused(
         with(&own, &leader, &["--tls-max", "1.2", "--ciphers", "ECDHE-ECDSA-AES128-GCM-SHA256"]),

@@ -9,6 +9,10 @@ on:
 permissions:
   contents: read
 
+env:
+  # This overrides rust-toolchain.toml, so that a new compiler cannot fail an unrelated change.
+  RUSTUP_TOOLCHAIN: "1.95.0"
+
 jobs:
   check:
     strategy:

@@ -8,6 +8,10 @@ on:
 permissions:
   contents: read
 
+env:
+  # This overrides rust-toolchain.toml, so that a new compiler cannot fail an unrelated change.
+  RUSTUP_TOOLCHAIN: "1.95.0"
+
 concurrency:
   group: test-${{ github.ref }}
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}

@@ -1,5 +1,5 @@
 name: prepare
-description: Updates Rust, and restores the libraries and tools that an earlier run of the same job has built.
+description: Installs the workflow's version of Rust, and restores the libraries and tools that an earlier run of the same job has built.
 
 inputs:
   key:
@@ -9,7 +9,7 @@ inputs:
 runs:
   using: composite
   steps:
-    - run: rustup update stable
+    - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --component rustfmt,clippy --no-self-update
       shell: bash
     # Its key also contains the job, the compiler and Cargo.lock. It keeps only other projects' crates.
     - uses: Swatinem/rust-cache@v2

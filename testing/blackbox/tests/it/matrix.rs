@@ -75,7 +75,7 @@ fn for_all(what: &str, cells: &[Cell<'_>], check: impl Fn(&Cell<'_>) -> Result<(
 fn table(cells: &[Cell<'_>]) -> String {
     let titles: String = WAYS_IN.iter().map(|way| format!(" {} |", way.title)).collect();
     let mut table = format!("| way out |{titles}\n|---|{}\n", ":-:|".repeat(WAYS_IN.len()));
-    let at_one_node: Vec<_> = cells.iter().filter(|cell| cell.node == READERS[0]).collect();
+    let at_one_node: Vec<_> = cells.iter().filter(|cell| cell.node == Node::ReadingAgent).collect();
     for row in at_one_node.chunks(WAYS_IN.len()) {
         let results = row.iter().map(|cell| if cell.is_shown() { " yes |" } else { " – |" });
         table += &format!("| {} |{}\n", row[0].way_out.title, results.collect::<String>());
@@ -91,6 +91,13 @@ fn run(site: &Site) -> Result<String> {
             cells.extend(services.iter().map(|service| Cell { service, way_out, node }));
         }
     }
+    // A server shares its code for reading with the agent, so it tries all ways in only in the scheduled run.
+    let at_server = testkit::scheduled::size(&WAYS_IN[..1], WAYS_IN);
+    cells.retain(|cell| {
+        cell.node == Node::ReadingAgent
+            || at_server.iter().any(|way| way.title == cell.service.way.title)
+    });
+
     let (shown, hidden): (Vec<_>, Vec<_>) = cells.iter().partition(|cell| cell.is_shown());
     let is_found = |cell: &Cell<'_>| cell.finds(site, Caller::READER, &[cell.service.endpoint]);
     let is_absent = |cell: &Cell<'_>| cell.finds(site, Caller::READER, &[]);
@@ -103,10 +110,10 @@ fn run(site: &Site) -> Result<String> {
         let mut with_tokens = cells.iter().filter(|cell| cell.way_out.has_tokens);
         with_tokens.try_for_each(|cell| cell.finds(site, caller, &[]))
     };
-    refuses(&shown, Caller::ANONYMOUS)?;
 
     // Rules name only services and nodes, so one way in of each kind is enough for them.
     let samples: Vec<_> = shown.iter().copied().filter(Cell::is_first_of_its_kind).collect();
+    refuses(testkit::scheduled::size(&samples, &shown).as_slice(), Caller::ANONYMOUS)?;
     refuses(&samples, Caller::STRANGER)?;
     site.set_rules(Caller::READER, FINDS_OTHERS)?;
     for_all("the loss of the right to read", &samples, is_absent)?;

@@ -7,7 +7,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
-use blackbox::manual::Page;
+use blackbox::manual::{Example, Page};
 use blackbox::server::Launch;
 use blackbox::tools::{installed, require, run};
 
@@ -26,9 +26,9 @@ const ALL: &str = "";
 
 /// A page, how its block begins, and what runs that.
 const ELSEWHERE: &[(&str, &str, Run)] = &[
-    ("README.md", "cargo install", Never("it builds the whole program again")),
-    ("README.md", "make dev", By("the_printed_commands_work_as_soon_as_they_are_printed")),
+    ("README.md", "make dev", By("the_readme_and_the_tutorial_work")),
     ("README.md", "make test", Never("it runs this test")),
+    ("README.md", "s1# rutter init", By("seven_commands_secure_five_machines")),
     ("applications.md", "// Stock", By("the_programs_of_the_guide_in_go_and_spring")),
     ("applications.md", "rutter run", By("the_programs_of_the_guide_in_go_and_spring")),
     ("cluster.md", "# rutter agent", By("k5_k6_only_the_first_server")),
@@ -82,6 +82,9 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("examples/patroni", ALL, By("patroni_keeps_one_leader")),
     ("examples/service-ports", ALL, By("every_host_offers_the_service_port")),
 ];
+
+/// The pages that a new user follows one after the other.
+const FIRST_STEPS: [&str; 2] = ["README.md", "tutorial.md"];
 
 /// Pages that have no example.
 const PROSE: &[&str] =
@@ -139,7 +142,7 @@ fn every_example_works_as_printed() -> Result<()> {
 
     let mut wrong = Vec::new();
     for (name, text) in texts()? {
-        if listed(&name).contains(&ALL) {
+        if listed(&name).contains(&ALL) || FIRST_STEPS.contains(&name.as_str()) {
             continue;
         }
 
@@ -148,6 +151,33 @@ fn every_example_works_as_printed() -> Result<()> {
         }
     }
 
+    ensure!(wrong.is_empty(), "{}", wrong.join("\n\n"));
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_readme_and_the_tutorial_work_in_one_shell_in_their_printed_order() -> Result<()> {
+    require(&["curl", "dig", "ip", "make", "python3", "sh", "timeout", "unshare"]);
+
+    let texts = texts()?;
+    let text = FIRST_STEPS.map(|name| texts[name].as_str()).join("\n");
+
+    // A reader gives `make dev` a terminal of its own, and waits for its greeting. The program is already built.
+    let in_its_terminal = "
+    $ make --assume-old=program TARGET=target dev > dev.log 2>&1 &
+    $ until grep -qs 'is up' dev.log; do kill -0 $! || exit; sleep 0.05; done\n";
+    let mut page = Page::read(&text.replacen("\n    make dev\n", in_its_terminal, 1));
+    page.server = None;
+
+    // Nothing is installed: the program is only where the build leaves it in a clone.
+    let clone = format!(
+        r#"mkdir -p target/debug && mv "$HOME/bin/rutter" target/debug && cp '{}' ."#,
+        workspace().join("Makefile").display()
+    );
+    page.examples.insert(0, Example { command: clone, prints: Vec::new() });
+
+    let wrong = differences("the first steps", &page);
     ensure!(wrong.is_empty(), "{}", wrong.join("\n\n"));
     Ok(())
 }

@@ -48,6 +48,7 @@ use seat::{Seat, WaitFlag};
 use socket::Socket;
 use std::future::poll_fn;
 use std::net::{IpAddr, SocketAddr};
+use std::os::fd::OwnedFd;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
@@ -203,6 +204,12 @@ pub trait Service: Send + Sync + 'static {
     /// Handles one request. The future is dropped if the client disconnects.
     fn call(&self, request: Request) -> ResponseFuture;
 
+    /// The response to a request without a body, if the service has it ready. [`Service::call`] is then skipped, and with it
+    /// everything that a request needs in order to wait or to read a body.
+    fn ready_response(&self, _head: &http::request::Parts, _peer: SocketAddr) -> Option<Response> {
+        None
+    }
+
     /// The TLS settings of the service's port; `None` if the port only speaks plain text.
     fn tls(&self) -> Option<&crate::tls::Tls> {
         None
@@ -238,7 +245,19 @@ struct Shared {
 ///
 /// Services should watch the same token, so that waiting requests end with it.
 pub fn serve(
-    listeners: Vec<(impl Into<std::os::fd::OwnedFd>, Arc<dyn Service>)>,
+    listeners: Vec<(impl Into<OwnedFd>, Arc<dyn Service>)>,
+    limits: Limits,
+    traffic: Traffic,
+    ending: CancellationToken,
+) -> std::io::Result<Server> {
+    let listeners = listeners.into_iter().map(|(socket, service)| (socket.into(), service));
+    serve_descriptors(listeners.collect(), limits, traffic, ending)
+}
+
+/// This function must not be generic. Otherwise each calling crate compiles its own copy of the connections' futures and of
+/// hyper, at its own optimisation level, and cannot inline the methods of `Stream`, `Socket` and `Dispatcher` into them.
+fn serve_descriptors(
+    listeners: Vec<(OwnedFd, Arc<dyn Service>)>,
     limits: Limits,
     traffic: Traffic,
     ending: CancellationToken,
@@ -264,7 +283,7 @@ pub fn serve(
 
     let mut addresses = Vec::new();
     for (listener, service) in listeners {
-        let (listener, address) = Listener::new(listener.into())?;
+        let (listener, address) = Listener::new(listener)?;
         addresses.extend(address);
         tasks.spawn(Task::fatal("http-listener").may_finish().supervise(accept(
             listener,
@@ -451,11 +470,7 @@ async fn engine(
     #[cfg(test)]
     shared.traffic.start_engine();
 
-    let service = service_fn(|request| {
-        // The engine may read the body before it first polls the future.
-        dispatcher.note_body(&request);
-        Arc::clone(dispatcher).handle(request)
-    });
+    let service = service_fn(|request| dispatcher.dispatch(request));
     let mut serving = hyper::server::conn::http1::Builder::new()
         .timer(TokioTimer::new())
         .header_read_timeout(shared.limits.header_timeout)

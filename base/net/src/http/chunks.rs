@@ -63,6 +63,14 @@ impl Body {
         Body(State::Ready(Box::new(source)))
     }
 
+    /// The bytes of a complete body; `None` if it is made in chunks.
+    pub fn as_whole(&self) -> Option<&Bytes> {
+        match &self.0 {
+            State::Whole(bytes) => Some(bytes),
+            State::Ready(_) | State::Counted(_) | State::Ended => None,
+        }
+    }
+
     /// The bytes of a complete body.
     pub(super) fn into_whole(self) -> std::result::Result<Bytes, Body> {
         match self.0 {

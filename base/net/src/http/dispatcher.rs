@@ -13,9 +13,11 @@ use super::writer::ResponseFormat;
 use super::{Limit, Request, Response, ResponseFuture, Service, Shared};
 use super::{counted, head_size, head_too_large};
 use algorithms::sync::lock;
+use futures_util::future::Either;
+use http::request::Parts;
 use http::{HeaderValue, header};
 use hyper::body::{Body, Incoming};
-use std::future::poll_fn;
+use std::future::{poll_fn, ready};
 use std::io::Error;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -67,19 +69,33 @@ impl Dispatcher {
         })
     }
 
-    /// Notes whether the bytes that follow may be those of a body.
-    pub fn note_body(&self, request: &http::Request<Incoming>) {
-        self.watch.set_has_body(!request.body().is_end_stream());
+    /// Handles a request for the engine. An error ends the connection.
+    pub fn dispatch(
+        &self,
+        request: http::Request<Incoming>,
+    ) -> impl Future<Output = Result<Response, Error>> {
+        let (head, body) = request.into_parts();
+        let has_body = !body.is_end_stream();
+        // The engine may read the body before it first polls the future.
+        self.watch.set_has_body(has_body);
+
+        if head_size(&head) > self.shared.limits.head {
+            self.shared.traffic.refuse(Limit::Head);
+            return Either::Left(ready(Ok(head_too_large())));
+        }
+
+        if !has_body && let Some(response) = self.service.ready_response(&head, self.peer) {
+            let mut response = counted(response, self.peer.ip(), &self.shared);
+            self.close_if_retiring(&mut response);
+            return Either::Left(ready(Ok(response)));
+        }
+
+        Either::Right(self.handle(head, body))
     }
 
-    /// Handles a request for the engine. An error ends the connection.
-    pub async fn handle(
-        self: Arc<Dispatcher>,
-        request: http::Request<Incoming>,
-    ) -> Result<Response, Error> {
-        if let Some(refusal) = self.begin(request) {
-            return Ok(refusal);
-        }
+    /// Passes a request to the service, and waits for its response.
+    async fn handle(&self, head: Parts, body: Incoming) -> Result<Response, Error> {
+        self.begin(head, body);
 
         let mut response = tokio::select! {
             biased;
@@ -87,10 +103,14 @@ impl Dispatcher {
             gone = self.gone() => return Err(gone),
         };
 
+        self.close_if_retiring(&mut response);
+        Ok(response)
+    }
+
+    fn close_if_retiring(&self, response: &mut Response) {
         if self.shared.retirement.has_begun() {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
         }
-        Ok(response)
     }
 
     /// Whether the current request waits and can be taken out of the engine.
@@ -151,14 +171,9 @@ impl Dispatcher {
         self.peer
     }
 
-    /// Passes a request to the service. Returns a refusal instead if the head is too large.
-    fn begin(&self, request: http::Request<Incoming>) -> Option<Response> {
+    /// Makes a request the current one.
+    fn begin(&self, head: Parts, body: Incoming) {
         let mut current = self.lock();
-        let (head, body) = request.into_parts();
-        if head_size(&head) > self.shared.limits.head {
-            self.shared.traffic.refuse(Limit::Head);
-            return Some(head_too_large());
-        }
 
         // Only the engine can read a body, so a request with a body is never parked.
         current.format = if body.is_end_stream() { ResponseFormat::of(&head) } else { None };
@@ -178,7 +193,6 @@ impl Dispatcher {
             received_at: Instant::now(),
         };
         current.answer = Some(self.service.call(request));
-        None
     }
 
     /// Polls the current request on behalf of the engine.

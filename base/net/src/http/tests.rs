@@ -43,6 +43,7 @@ for_both_versions! {
     a_client_that_reads_chunks_for_too_long_is_disconnected
     a_waiting_request_is_not_polled_while_nothing_happens
     a_head_has_a_limit
+    a_ready_response_is_within_the_limits
     a_request_is_dropped_when_its_client_disconnects
     a_waiting_request_is_dropped_when_its_client_disconnects
     a_body_is_invited_only_if_the_service_reads_it
@@ -72,6 +73,7 @@ impl Version {
 /// | `/hold` | the same, after it has read the body |
 /// | `/slow` | echoes; notifies `began` before it reads the body |
 /// | `/large`, `/shared` | a large body; on `/shared` always the same one |
+/// | `/ready`, `/ready/large` | a small or a large ready response |
 /// | `/pieces` | a large body in chunks |
 /// | `/target…` | the target, as the service sees it |
 /// | `/news` | waits until `changed` is notified, and counts in `polls` how often it is polled |
@@ -103,6 +105,14 @@ impl Drop for Blocked {
 impl Service for Echo {
     fn tls(&self) -> Option<&crate::tls::Tls> {
         self.tls.as_ref()
+    }
+
+    fn ready_response(&self, head: &http::request::Parts, _: SocketAddr) -> Option<Response> {
+        match head.uri.path() {
+            "/ready" => Some(text(200, "ready".into())),
+            "/ready/large" => Some(text(200, self.large.clone())),
+            _ => None,
+        }
     }
 
     fn call(&self, mut request: Request) -> ResponseFuture {
@@ -568,6 +578,24 @@ async fn a_waiting_request_is_not_polled_while_nothing_happens(version: Version)
     assert!((1..10).contains(&polls), "{polls}");
     running.changed.notify_one();
     assert!(send(&mut client, "").await.ends_with("news of /news"));
+}
+
+async fn a_ready_response_is_within_the_limits(version: Version) {
+    let running = version.start(Limits { head: 1000, answers: LARGE, ..Limits::default() }, 10);
+    let head = "GET /ready HTTP/1.1\r\nHost: h\r\nConnection: close\r\n";
+    for (rest, expected) in [
+        ("\r\n".to_owned(), "ready"),
+        ("Content-Length: 4\r\n\r\nbody".to_owned(), "body"),
+        (format!("X-Long: {}\r\n\r\n", "x".repeat(1200)), "Too Large"),
+    ] {
+        let answer = send(&mut connect(&running).await, &format!("{head}{rest}")).await;
+        assert!(answer.ends_with(expected), "{answer}");
+    }
+
+    let mut idle = connect(&running).await;
+    idle.write_all(b"GET /ready/large HTTP/1.1\r\nHost: h\r\n\r\n").await.unwrap();
+    idle.read_exact(&mut [0; 12]).await.unwrap();
+    assert_eq!(status_of_large(&running).await, "HTTP/1.1 503");
 }
 
 async fn a_head_has_a_limit(version: Version) {

@@ -84,6 +84,14 @@ impl Exchange {
         let is_head = head.method == Method::HEAD;
         let wait_flag = WaitFlag::at(&connection.seat);
         let ended = CancellationToken::new();
+        let ready = match refusal {
+            Some(refusal) => Some(refusal.response()),
+            None if body.is_end_stream() => {
+                connection.service.ready_response(&head, connection.peer)
+            }
+            None => None,
+        };
+
         let (body, unread) = unread::lend(body, &head.headers);
         let request = Request {
             head,
@@ -97,8 +105,8 @@ impl Exchange {
             received_at: std::time::Instant::now(),
         };
 
-        let answer: ResponseFuture = match refusal {
-            Some(refusal) => Box::pin(std::future::ready(refusal.response())),
+        let answer: ResponseFuture = match ready {
+            Some(response) => Box::pin(std::future::ready(response)),
             None => connection.service.call(request),
         };
 

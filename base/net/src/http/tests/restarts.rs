@@ -17,6 +17,16 @@ async fn a_kept_connection_is_told_to_close_and_an_idle_one_is_closed() {
 }
 
 #[tokio::test]
+async fn a_ready_response_also_ends_keep_alive() {
+    let running = start(Limits::default(), 100);
+    running.server.end_keep_alive().await;
+
+    let answer = send(&mut connect(&running).await, "GET /ready HTTP/1.1\r\nHost: h\r\n\r\n").await;
+
+    assert!(answer.contains("Connection: close\r\n") && answer.ends_with("ready"), "{answer}");
+}
+
+#[tokio::test]
 async fn a_running_request_is_answered_while_the_server_drains() {
     for version in [Version::Http1, Version::Http2] {
         let running = version.start(Limits::default(), 100);

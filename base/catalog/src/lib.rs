@@ -63,7 +63,7 @@ pub use interest::{Holdings, IfCached, Interest, Interests, NotCached};
 pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 pub use past::{PastView, ValueDigest, Window};
 pub use rejection::{REFUSAL_TEXT, Rejection};
-pub use replica::{Changes, Exposure, Position, Replica, Topic, Visibility};
+pub use replica::{Changes, Exposure, Position, Replica, SharedChanges, Topic, Visibility};
 pub use restore::{MAX_RESTORE_BYTES, Protection, Restore, RestoreStep, RestoredAuthority};
 pub use service_names::ServiceTags;
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};

@@ -10,6 +10,7 @@
 //! | which agents a change concerns | `topics` |
 //! | what a server sends; how large that is | `collect`; `size` |
 //! | which rows an agent may receive, and how the others are left out | `visibility`, `readable`; `filter`, `omitted` |
+//! | which agents get the same changes | `shared` |
 //! | what the agent does with it | `follow` |
 //!
 //! Decision 0022.
@@ -20,6 +21,7 @@ mod follow;
 mod needs;
 mod omitted;
 mod readable;
+mod shared;
 mod size;
 mod topics;
 mod visibility;
@@ -37,6 +39,7 @@ pub(crate) use follow::Writing;
 pub(crate) use needs::{Gets, Needs};
 pub(crate) use omitted::Omitted;
 pub(crate) use readable::Readable;
+pub use shared::SharedChanges;
 pub use topics::Topic;
 pub use visibility::{Exposure, Visibility};
 

@@ -30,6 +30,7 @@ pub use backup::{Contents, TableSize, inspect_snapshot};
 pub use claims::{decode_check, decode_instance, encode_check, encode_instance};
 pub use entry::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
 pub use error::{FormatError, SnapshotError};
+pub(crate) use replica::encode_head_for;
 pub use replica::{
     decode_changes, decode_interest, encode_changes, encode_head, encode_interest, encode_items,
 };

@@ -97,6 +97,15 @@ pub fn encode_changes(changes: &Changes) -> Vec<u8> {
 
 /// The beginning of encoded changes, which differs between agents.
 pub fn encode_head(changes: &Changes) -> Vec<u8> {
+    encode_head_for(changes, changes.visibility, changes.omitted.as_ref())
+}
+
+/// The head of changes that several agents share, with the two fields that describe one agent's permissions.
+pub(crate) fn encode_head_for(
+    changes: &Changes,
+    visibility: u64,
+    omitted: Option<&Omitted>,
+) -> Vec<u8> {
     let Position { index, changed, changed_at } = changes.position;
     let head = Head {
         index: index.0,
@@ -109,8 +118,8 @@ pub fn encode_head(changes: &Changes) -> Vec<u8> {
         has_all_names: changes.has_all_names,
         near: changes.near.iter().map(|key| encode_interest(&Interest::Kv(key.clone()))).collect(),
         dropped: changes.dropped.0,
-        visibility: changes.visibility,
-        omitted: changes.omitted.as_ref().map(|it| Omissions {
+        visibility,
+        omitted: omitted.map(|it| Omissions {
             hides_unlisted_keys: it.hides_unlisted_keys,
             incomplete: it.incomplete.iter().map(encode_interest).collect(),
             complete: it.complete.iter().map(encode_interest).collect(),

@@ -303,6 +303,12 @@ impl<'c> Collector<'c> {
                 self.add(Before::Service(key.clone(), state.services.get(key).copied()));
                 state.instances_of_service(key).for_each(|row| self.add_instance(key.tenant, row));
             }
+            Interest::Owner(tenant, owner) if owner.is_source() => {
+                for (node, _) in state.by_source.nodes(*tenant, owner) {
+                    self.add_node(&NodeKey { tenant: *tenant, node: node.clone() });
+                }
+            }
+            // Only sources have an index of their rows, and agents request no other owner.
             Interest::Owner(tenant, _) => self.add_interest(&Interest::Registry(*tenant)),
             Interest::Address(tenant, ip) => {
                 for key in state.by_address.nodes(*tenant, *ip) {
@@ -336,17 +342,24 @@ impl<'c> Collector<'c> {
         }
     }
 
-    /// Adds an instance with the rows that may be needed because of it.
+    /// Adds a needed instance with the rows that are needed because of it.
     fn add_instance(&mut self, tenant: Tenant, row: &Arc<Row<Instance>>) {
         let state = self.needs.state;
         let node = NodeKey::new(tenant, &row.node);
-        self.add(state.row_now(&Before::Node(node.clone(), None)));
+
+        // `add` would search all instances of the node for one that needs these rows, and this instance does.
+        self.add_needed(state.row_now(&Before::Node(node.clone(), None)));
+        if self.needs.has_service(tenant, row) {
+            // The empty id selects the checks of the node itself.
+            for check in state.checks_of_instance(tenant, row.node.as_str(), "") {
+                self.add_needed(Before::Check(node.check(&check.id), Some(Arc::clone(check))));
+            }
+        }
 
         // A task can be registered twice. Only one of its rows is served, but the checks of both apply.
         let other = state.other_row(tenant, row);
 
-        // The empty id selects the checks of the node itself.
-        let mut ids = vec![""];
+        let mut ids = Vec::new();
         for row in std::iter::once(row).chain(other) {
             self.add(Before::Instance(node.instance(&row.id), Some(Arc::clone(row))));
             ids.push(row.id.as_str());
@@ -373,6 +386,12 @@ impl<'c> Collector<'c> {
 
     fn add_table<T: Listed>(&mut self) {
         T::all(self.needs.state).for_each(|(key, row)| self.add(T::before(key, Some(row))));
+    }
+
+    fn add_needed(&mut self, row: Before) {
+        if row.exists() {
+            self.rows.insert(row.key(), row);
+        }
     }
 
     /// Adds a row if the agent needs it. It replaces a removal that was collected for the same key.

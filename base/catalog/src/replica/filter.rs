@@ -11,7 +11,6 @@ use super::collect::rows_of;
 use super::needs::Needs;
 use super::readable::Readable;
 use super::{Changes, Omitted, Position, Visibility};
-use crate::acl::{Access, Resource};
 use crate::state::State;
 use crate::tables::history::{HistoryEntry, PastRow};
 use crate::tables::{Before, Listed, RowKey, cloud_map, nodes, services, vips};
@@ -51,8 +50,8 @@ impl View {
                     sent,
                 ),
                 None => {
-                    changes.rows =
-                        changes.rows.iter().filter_map(|row| readable.sent(row)).collect();
+                    let sent = readable.sent_among(&changes.rows);
+                    changes.rows = changes.rows.iter().filter_map(sent).collect();
                     held.iter().cloned().collect()
                 }
             };
@@ -92,7 +91,10 @@ impl View {
         before: Option<&Visibility>,
     ) -> Vec<Interest> {
         let mut interests = now.interests.service_names().map(Interest::ServiceNames).peekable();
-        if interests.peek().is_some() && before.is_some_and(|before| !now.to.shows_as(before)) {
+        if let Some((names, before)) = interests.peek().zip(before)
+            && !now.to.shows_as(before)
+            && !(now.to.reads_all_of(names) && before.reads_all_of(names))
+        {
             changes.names = self.all_names(now.interests);
             changes.has_all_names = true;
         }
@@ -152,8 +154,9 @@ fn filter_changed(
         unchanged.extend(dependent_rows(&instances_since(state, index), now, then));
     }
 
+    let sent_now = now.sent_among(&changes.rows);
     for row in std::mem::take(&mut changes.rows) {
-        let shown = now.sent(&row).or_else(|| {
+        let shown = sent_now(&row).or_else(|| {
             let old = past.row_now(&row);
             let had = then().sent(&old).is_some()
                 || matches!(old, Before::Coordinate(..)) && then().row(&old);
@@ -166,7 +169,9 @@ fn filter_changed(
     }
 
     if let Some(to) = &now.to.difference(before.to) {
-        let all = rows_of(state, held, held.iter());
+        // Each new token of a client comes here, and must not cost a pass over rows that the agent has anyway.
+        let may_differ = |it: &&Interest| !(now.to.reads_all_of(it) && before.to.reads_all_of(it));
+        let all = rows_of(state, held, held.iter().filter(may_differ));
         unchanged.extend(all.filter(|row| Readable { to, ..now }.row(row)));
         if held.cover(&Interest::History) {
             changes.history =
@@ -210,8 +215,17 @@ fn dependent_rows<'r>(
     for row in changed {
         has_services |= matches!(row, Before::CloudMapService(_, None));
         let Before::Instance(key, new) = row else { continue };
-        has_instances = true;
+        if now.to.reads_registry() && then().to.reads_registry() {
+            continue;
+        }
+
+        // The rows of a new interest are listed too, although they have not changed.
         let old = then().state.instance(key);
+        if old.is_some() && old == new.as_ref() {
+            continue;
+        }
+
+        has_instances = true;
         let is_renamed = old.zip(new.as_ref()).is_some_and(|(old, new)| old.service != new.service);
         let executes = !now.to.executions.is_empty() || !then().to.executions.is_empty();
         if executes || is_renamed || old.into_iter().chain(new).any(|it| it.is_task()) {
@@ -227,7 +241,9 @@ fn dependent_rows<'r>(
                 .map(|(key, _)| state.row_now(&Before::Coordinate(key.clone(), None))),
         );
     }
-    rows.extend(table::<vips::Addresses>(state).take_while(|_| has_instances));
+    if has_instances && interests.cover(&Interest::Services(Tenant::DEFAULT)) {
+        rows.extend(table::<vips::Addresses>(state));
+    }
     rows.extend(table::<cloud_map::Operations>(state).take_while(|_| has_services));
     rows.retain(|row| Needs { interests, state }.row(row));
     rows
@@ -275,6 +291,11 @@ fn lacks_rows(readable: Readable, interest: &Interest) -> bool {
     fn in_table<T: Listed>(readable: Readable) -> bool {
         table::<T>(readable.state).any(|row| !readable.row(&row))
     }
+
+    if readable.to.reads_all_of(interest) {
+        return false;
+    }
+
     let state = readable.state;
     let tenant = Tenant::DEFAULT;
     match interest {
@@ -291,14 +312,10 @@ fn lacks_rows(readable: Readable, interest: &Interest) -> bool {
         | Interest::Checks(_)
         | Interest::Registry(_)
         | Interest::CloudMap(_) => {
-            !readable.to.readers.iter().any(|permissions| permissions.reads_registry())
+            !readable.to.reads_registry()
                 && (in_table::<nodes::Nodes>(readable) || in_table::<services::Instances>(readable))
         }
-        Interest::ServiceNames(_) => {
-            !readable.in_registry(|permissions| {
-                permissions.allows_all(Resource::Service, "", Access::Read)
-            }) && state.services.keys().any(|key| !readable.service(key))
-        }
+        Interest::ServiceNames(_) => state.services.keys().any(|key| !readable.service(key)),
         Interest::Kv(prefix) => {
             let mut below =
                 state.kv.range(prefix.clone()..).take_while(|(key, _)| key.is_below(prefix));

@@ -86,7 +86,7 @@ impl Needs<'_> {
             || served.is_some_and(|it| self.has_service(tenant, it) && gets(it))
     }
 
-    fn has_service(self, tenant: Tenant, row: &Instance) -> bool {
+    pub fn has_service(self, tenant: Tenant, row: &Instance) -> bool {
         self.interests.contains(&Interest::Service(ServiceKey::new(tenant, &row.service)))
     }
 

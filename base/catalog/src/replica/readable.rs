@@ -10,6 +10,7 @@ use crate::state::State;
 use crate::tables::Before;
 use crate::{Authorizer, InstanceKey, Interest, Interests, KvRowKey, NodeKey, ServiceKey, mesh};
 use model::{Check, Folded, Instance, Tenant};
+use std::collections::BTreeSet;
 
 /// A visibility in a state.
 #[derive(Clone, Copy)]
@@ -19,7 +20,7 @@ pub(crate) struct Readable<'r> {
     pub interests: &'r Interests,
 }
 
-impl Readable<'_> {
+impl<'r> Readable<'r> {
     /// A row as the agent receives it; `None` if it does not exist or is left out.
     pub fn shown(self, row: &Before) -> Option<Before> {
         (row.exists() && self.row(row)).then(|| self.without_secrets(row.clone()))
@@ -30,6 +31,37 @@ impl Readable<'_> {
     pub fn sent(self, row: &Before) -> Option<Before> {
         let needs = Needs { interests: self.interests, state: self.state };
         self.shown(row).filter(|row| row.is_needed(needs, &|it| self.instance(Tenant::DEFAULT, it)))
+    }
+
+    /// Returns [`Readable::sent`] for the rows of one list.
+    ///
+    /// To decide whether a node or its checks are needed, `sent` searches all instances on the node. Mostly the list
+    /// has the instance that needs them, which saves that search.
+    pub fn sent_among(self, rows: &[Before]) -> impl Fn(&Before) -> Option<Before> + use<'r> {
+        let needs = Needs { interests: self.interests, state: self.state };
+        let mut nodes = BTreeSet::new();
+        let mut nodes_with_checks = BTreeSet::new();
+        for row in rows {
+            if let Before::Instance(key, Some(instance)) = row
+                && self.sent(row).is_some()
+            {
+                nodes.insert(key.node_key());
+                if needs.has_service(key.tenant, instance) {
+                    nodes_with_checks.insert(key.node_key());
+                }
+            }
+        }
+
+        move |row| {
+            let is_needed = match row {
+                Before::Node(key, _) => nodes.contains(key),
+                Before::Check(key, Some(check)) if check.instance.is_empty() => {
+                    nodes_with_checks.contains(&key.node_key())
+                }
+                _ => false,
+            };
+            if is_needed { self.shown(row) } else { self.sent(row) }
+        }
     }
 
     /// Whether the agent may know of a row. For a key without a row: whether the key alone shows that.
@@ -56,7 +88,8 @@ impl Readable<'_> {
     pub fn instance(self, tenant: Tenant, row: &Instance) -> bool {
         let is_read =
             |row: &Instance| self.in_registry(|it| it.instance_read(row)) || self.is_executed(row);
-        is_read(row)
+        self.to.reads_registry()
+            || is_read(row)
             || self.whole_node(&row.node.fold())
             || row.cloud_map.is_some()
                 && self.cloud_map_service(tenant, row.node.as_str()) == Some(true)
@@ -64,7 +97,7 @@ impl Readable<'_> {
     }
 
     pub fn service(self, key: &ServiceKey) -> bool {
-        self.in_registry(|it| it.service_read(key.service.as_str()))
+        self.to.reads_registry() || self.any(|it| it.service_read(key.service.as_str()))
     }
 
     pub fn instance_at(self, key: &InstanceKey) -> bool {
@@ -117,7 +150,7 @@ impl Readable<'_> {
     }
 
     pub fn whole_node(self, node: &Folded) -> bool {
-        self.to.exposure >= Exposure::Registry || self.to.node.as_ref() == Some(node)
+        self.to.reads_registry() || self.to.node.as_ref() == Some(node)
     }
 
     pub fn in_registry(self, allows: impl Fn(&Authorizer) -> bool) -> bool {

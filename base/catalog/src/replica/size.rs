@@ -49,6 +49,13 @@ fn main_rows<'s>(state: &'s State, interest: &'s Interest) -> Rows<'s> {
     match interest {
         Interest::Node(key) => with_checks(state, key.tenant, state.instances_of(key)),
         Interest::Service(key) => with_checks(state, key.tenant, state.instances_of_service(key)),
+        Interest::Owner(tenant, owner) if owner.is_source() => {
+            let instances = state.by_source.nodes(*tenant, owner).flat_map(|(node, _)| {
+                let node = NodeKey { tenant: *tenant, node: node.clone() };
+                Vec::from_iter(state.instances_of(&node).filter(|row| row.owner == *owner))
+            });
+            with_checks(state, *tenant, instances)
+        }
         Interest::Owner(tenant, owner) => with_checks(
             state,
             *tenant,

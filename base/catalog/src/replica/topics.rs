@@ -8,10 +8,10 @@ use super::{Exposure, Visibility};
 use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
-use crate::{Interest, ServiceKey, View};
+use crate::{Interest, Interests, ServiceKey, View};
 use imbl::ordset::DiffItem;
-use model::Tenant;
 use model::acl::{Key, Kind, SecretDigest};
+use model::{Owner, Tenant};
 
 /// Something that changes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,17 +38,64 @@ impl Topic {
     }
 }
 
+impl Interests {
+    /// Those of an agent's interests that may have changed, given all of its topics that have. They are sorted, so
+    /// that agents can be compared. Returns `None` if something else than rows has changed, such as a token.
+    pub fn concerned_by<'t>(
+        &self,
+        topics: impl IntoIterator<Item = &'t Topic>,
+    ) -> Option<Vec<Interest>> {
+        let mut concerned = Vec::new();
+        let mut has_table = false;
+
+        for topic in topics {
+            let Topic::Rows(changed) = topic else { return None };
+            match changed {
+                // The topic may be a near prefix, which stands for longer prefixes without keys.
+                Interest::Kv(near) => {
+                    let below = self.prefixes().filter(|prefix| prefix.is_below(near));
+                    concerned.extend(below.cloned().map(Interest::Kv));
+                }
+                _ if !changed.is_own_topic() => has_table = true,
+                _ if self.contains(changed) => concerned.push(changed.clone()),
+                _ => {}
+            }
+        }
+        if has_table {
+            concerned.extend(self.iter().filter(|it| !it.is_own_topic()).cloned());
+        }
+
+        concerned.sort_unstable();
+        concerned.dedup();
+        Some(concerned)
+    }
+}
+
 impl Interest {
+    /// Whether its only topic is the interest itself. The other interests subscribe to whole tables.
+    fn is_own_topic(&self) -> bool {
+        use Interest::*;
+        matches!(
+            self,
+            Node(_)
+                | Service(_)
+                | ServiceNames(_)
+                | Key(_)
+                | Kv(_)
+                | Session(..)
+                | Address(..)
+                | Owner(..)
+        )
+    }
+
     /// The topics of its rows.
     pub fn topics(&self) -> Vec<Topic> {
         use Interest::*;
         let tables = || self.tables().map(|it| Topic::Rows((it.interest)(self.tenant())));
         match self {
-            Node(_) | Service(_) | ServiceNames(_) | Key(_) | Kv(_) | Session(..) => {
-                vec![Topic::Rows(self.clone())]
-            }
+            _ if self.is_own_topic() => vec![Topic::Rows(self.clone())],
             Query(tenant, _) => vec![Topic::Rows(Queries(*tenant))],
-            Address(..) | Owner(..) | History => vec![Topic::AnyEntry],
+            History => vec![Topic::AnyEntry],
             // Whether a check may be read depends on its instance.
             Checks(tenant) => tables().chain([Topic::Rows(Services(*tenant))]).collect(),
             Everything => tables().chain([Topic::AnyEntry]).collect(),
@@ -108,9 +155,45 @@ impl View {
             }
             match row {
                 PastRow::Kv(key, _) => changed(Topic::Rows(Interest::Key(key.clone()))),
-                PastRow::Row(row) => of_row(self.state(), row, &mut changed),
+                PastRow::Row(row) => {
+                    of_row(self.state(), row, &mut changed);
+                    of_addresses_and_owners(self.state(), row, &mut changed);
+                }
             }
         }
+    }
+}
+
+/// The topics of the interests that select rows by their content, for the old and the present version of a row.
+fn of_addresses_and_owners(state: &State, row: &Before, changed: &mut impl FnMut(Topic)) {
+    let mut report = |tenant, owner: &Owner, address: &str| {
+        changed(Topic::Rows(Interest::Owner(tenant, owner.clone())));
+        if let Ok(ip) = address.parse() {
+            changed(Topic::Rows(Interest::Address(tenant, ip)));
+        }
+    };
+
+    match row {
+        Before::Node(key, old) => {
+            for node in old.iter().chain(state.nodes.get(key)) {
+                report(key.tenant, &node.owner, &node.address);
+            }
+            // Whoever holds an instance also holds its node.
+            for instance in state.instances_of(key) {
+                report(key.tenant, &instance.owner, &instance.address);
+            }
+        }
+        Before::Instance(key, old) => {
+            for instance in old.iter().chain(state.instance(key)) {
+                report(key.tenant, &instance.owner, &instance.address);
+            }
+        }
+        Before::Check(key, old) => {
+            for check in old.iter().chain(state.check(key)) {
+                report(key.tenant, &check.owner, "");
+            }
+        }
+        _ => {}
     }
 }
 

@@ -5,7 +5,7 @@
 
 use crate::acl::{Access, Resource, Stored};
 use crate::tables::acl::ObjectKey;
-use crate::{Authorizer, Token, View, query};
+use crate::{Authorizer, Interest, ServiceKey, Token, View, query};
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use model::acl::{Key, Kind, Links, Object, SecretDigest};
@@ -47,6 +47,8 @@ pub struct Visibility {
     pub(super) digests: OrdSet<SecretDigest>,
     pub(super) linked: OrdSet<Key>,
     lists_all_keys: bool,
+    /// Whether one of `readers` may read all nodes and services. It saves searching their rules for each row.
+    has_registry_reader: bool,
     fingerprint: u64,
 }
 
@@ -87,6 +89,46 @@ impl Visibility {
         &self.readers
     }
 
+    /// Whether the agent may receive all nodes, instances and checks.
+    pub(super) fn reads_registry(&self) -> bool {
+        self.exposure >= Exposure::Registry || self.has_registry_reader
+    }
+
+    /// Whether one token may read the instances of a service on every node.
+    pub(super) fn reads_service(&self, key: &ServiceKey) -> bool {
+        self.readers.iter().any(|permissions| {
+            permissions.service_read(key.service.as_str())
+                && permissions.allows_all(Resource::Node, "", Access::Read)
+        })
+    }
+
+    /// Whether the rules alone show that no row of an interest is left out, so that its rows need not be examined.
+    pub(super) fn reads_all_of(&self, interest: &Interest) -> bool {
+        let reads_all = |resource, prefix: &str| {
+            self.readers.iter().any(|it| it.allows_all(resource, prefix, Access::Read))
+        };
+
+        match interest {
+            Interest::Nodes(_) | Interest::Coordinates(_) => {
+                self.reads_registry() || reads_all(Resource::Node, "")
+            }
+            Interest::ServiceNames(_) => self.reads_registry() || reads_all(Resource::Service, ""),
+            Interest::Node(_)
+            | Interest::Services(_)
+            | Interest::Service(_)
+            | Interest::Checks(_)
+            | Interest::Registry(_)
+            | Interest::Address(..)
+            | Interest::Owner(..) => self.reads_registry(),
+            Interest::Sessions(_) => reads_all(Resource::Session, ""),
+            Interest::Kv(prefix) => {
+                let prefix = std::str::from_utf8(prefix.key.as_bytes());
+                !self.hides_unlisted_keys() && prefix.is_ok_and(|it| reads_all(Resource::Key, it))
+            }
+            _ => false,
+        }
+    }
+
     pub(super) fn hides_unlisted_keys(&self) -> bool {
         self.is_filtered() && !self.lists_all_keys
     }
@@ -112,6 +154,7 @@ impl Visibility {
         if !self.readers.contains(&permissions) {
             self.lists_all_keys |= view.acl_settings().is_none_or(|it| !it.checks_key_lists)
                 || permissions.allows_all(Resource::Key, "", Access::List);
+            self.has_registry_reader |= permissions.reads_registry();
             Arc::make_mut(&mut self.readers).push(permissions);
         }
     }

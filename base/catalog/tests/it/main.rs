@@ -25,6 +25,7 @@ mod replicas;
 mod restores;
 mod samples;
 mod shared_apps;
+mod shared_changes;
 mod sources;
 mod steering;
 mod tenures;

@@ -10,23 +10,30 @@ use model::Tenant;
 use std::collections::BTreeSet;
 use testkit::scheduled;
 
-/// Whether a change has a topic of an agent.
-fn concerns(then: &View, now: &View, interests: &Interests, permissions: &Visibility) -> bool {
+/// The topics of an agent that a change has.
+pub fn changed_topics(
+    then: &View,
+    now: &View,
+    interests: &Interests,
+    permissions: &Visibility,
+) -> Vec<Topic> {
     let mut own: BTreeSet<Topic> = interests.iter().flat_map(Interest::topics).collect();
     own.extend(then.near_prefixes(interests).into_iter().map(|it| Topic::Rows(Interest::Kv(it))));
     own.insert(Topic::Everybody);
     permissions.topics_since(&Visibility::default(), |topic, _| _ = own.insert(topic));
-    let has = |changed: &Topic| {
-        own.iter().any(|it| match (it, changed) {
+
+    let mut changed = BTreeSet::new();
+    now.topics_since(then, |topic| _ = changed.insert(topic));
+
+    let has_changed = |own: &Topic| {
+        changed.iter().any(|changed| match (own, changed) {
             (Topic::Rows(Interest::Kv(prefix)), Topic::Rows(Interest::Key(key))) => {
                 key.key.starts_with(prefix.key.as_bytes())
             }
-            _ => it == changed,
+            _ => own == changed,
         })
     };
-    let mut is_concerned = false;
-    now.topics_since(then, |topic| is_concerned |= has(&topic));
-    is_concerned
+    own.into_iter().filter(has_changed).collect()
 }
 
 /// Returns how often an agent was not concerned.
@@ -60,7 +67,7 @@ fn check(seed: u64) -> usize {
                 2 => Visibility::new(view, Exposure::AllButSecrets, None),
                 _ => Visibility::new(view, Exposure::All, None),
             });
-            if !concerns(&then, &now, &interests, &before) {
+            if changed_topics(&then, &now, &interests, &before).is_empty() {
                 let changes = now.visible_changes(
                     then.position(),
                     Some(&then),

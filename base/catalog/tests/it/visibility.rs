@@ -32,7 +32,16 @@ pub fn rules(dice: &mut Dice) -> String {
         };
         format!("{kind}{name} {{ policy = {:?} }}\n", dice.pick(&["read", "read", "write", "deny"]))
     };
-    (0..7).map(rule).collect()
+    let mut rules: String = (0..7).map(rule).collect();
+
+    // Tokens that may read whole tables are the usual case, and take shorter paths.
+    if dice.one_in(3) {
+        rules = rules.replace("deny", "read");
+        for kind in &["node", "service", "key", "session"][..=dice.below(4)] {
+            rules += &format!("{kind}_prefix \"\" {{ policy = \"read\" }}\n");
+        }
+    }
+    rules
 }
 
 fn acl(change: Change) -> Command {
@@ -107,7 +116,7 @@ fn follow(
 }
 
 /// The rows of a view, each with whether one of these permissions may read it or it is on the agent's node.
-fn rows(view: &View, permissions: &[Authorizer]) -> BTreeSet<(String, bool)> {
+pub fn rows(view: &View, permissions: &[Authorizer]) -> BTreeSet<(String, bool)> {
     let view = view.restricted(catalog::Holdings::Everything);
     let may = |node: &str, test: &dyn Fn(&Authorizer) -> bool| {
         node == "n2" || permissions.iter().any(test)

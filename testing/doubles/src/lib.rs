@@ -97,6 +97,11 @@ impl FakeCatalog {
         lock(&self.inner).held = Some(Interests::default());
     }
 
+    /// The interests that were requested since [`FakeCatalog::hold_nothing`].
+    pub fn held(&self) -> Vec<Interest> {
+        lock(&self.inner).held.iter().flat_map(Interests::iter).cloned().collect()
+    }
+
     /// How many times [`CatalogReader::hold`] was called.
     pub fn held_on_demand(&self) -> usize {
         lock(&self.inner).held_on_demand

@@ -76,7 +76,7 @@ fn mishap_list(names: &str) -> Result<MishapList, String> {
 }
 
 impl Campaign {
-    /// Runs what the arguments say. An error is a finding that fails the run, or a run that could judge nothing.
+    /// Runs what the arguments say. An error is a finding that fails the run, or a run that could not judge most of its days.
     pub fn run(&self) -> Result<()> {
         if let Some(directory) = &self.live_in {
             return day::live(&self.named_days()?[0], directory);
@@ -218,9 +218,19 @@ impl Campaign {
 
         ensure!(failed == 0, "{failed} of the days broke a promise");
         ensure!(unlived == 0, "{unlived} of the days could not be set up");
-        ensure!(judged > 0, "the machine was too busy to judge any day; use fewer --jobs");
-        Ok(())
+        ensure_most_are_judged(judged, starved)
     }
+}
+
+/// A run that has looked at few of its days must not pass for a run that has found nothing.
+fn ensure_most_are_judged(judged: usize, starved: usize) -> Result<()> {
+    ensure!(judged + starved > 0, "there was no day to judge");
+    ensure!(
+        judged >= starved,
+        "{starved} of {} days were not judged, because the machine was too busy; use fewer --jobs",
+        judged + starved
+    );
+    Ok(())
 }
 
 fn print_known_failures(verdicts: &[Verdict]) {
@@ -252,4 +262,23 @@ fn recorded_days(runner: &Runner) -> Result<Vec<Result<Verdict>>> {
     }
 
     Ok(verdicts)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "full tier: bad days"]
+    fn a_run_fails_if_most_of_its_days_were_not_judged() {
+        for (judged, starved, passes) in
+            [(1, 0, true), (5, 5, true), (5, 6, false), (0, 1, false), (0, 0, false)]
+        {
+            assert_eq!(
+                ensure_most_are_judged(judged, starved).is_ok(),
+                passes,
+                "{judged}, {starved}"
+            );
+        }
+    }
 }

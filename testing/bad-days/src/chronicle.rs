@@ -2,6 +2,8 @@
 //!
 //! Every time is counted from the start of the day.
 
+mod store;
+
 use std::collections::BTreeSet;
 use std::fmt;
 use std::net::SocketAddr;
@@ -10,20 +12,29 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::cast::{Node, Orchestrator, Service};
+pub use store::{Listing, Lock, SESSION_TTL, Store, Tenure, Write};
+
+/// A time after the end of every day, to which a bound can still be added.
+pub const NEVER: Duration = Duration::from_secs(1_000_000);
 
 /// The record of one day.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Chronicle {
     /// From the moment at which all observers first agreed with the truth, to the end of the day.
     pub watched: Span,
+    /// When the operator began to save the backup, just before the watch.
+    pub backup: Duration,
+    pub has_tls: bool,
     pub instances: Vec<Instance>,
     pub mishaps: Vec<Episode>,
+    pub refusals: Vec<Refusal>,
     pub troubles: Vec<TroubleSpan>,
     pub observations: Vec<Observation>,
     #[serde(default)]
     pub orders: Vec<Order>,
     #[serde(default)]
     pub weight_readings: Vec<WeightReading>,
+    pub store: Store,
     pub health_reports: Vec<HealthReport>,
     /// The timeline for a reader.
     pub notes: Vec<Note>,
@@ -50,6 +61,11 @@ impl Span {
 
     pub fn contains(self, time: Duration) -> bool {
         self.from <= time && time <= self.to
+    }
+
+    /// This period together with so much time before it.
+    pub fn preceded(self, by: Duration) -> Span {
+        Span { from: self.from.saturating_sub(by), to: self.to }
     }
 
     /// The same period, which ends this much later.
@@ -112,6 +128,16 @@ pub struct Episode {
     pub is_complete: bool,
 }
 
+/// A step of a mishap that the cluster refused for as long as the operator tried.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Refusal {
+    pub mishap: String,
+    pub at: Duration,
+    pub error: String,
+    /// Whether this was the second attempt, after all other mishaps and remedies.
+    pub is_final: bool,
+}
+
 /// A condition that a mishap causes. The judge derives from these what the cluster could know and do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Trouble {
@@ -119,16 +145,23 @@ pub enum Trouble {
     Down(Node),
     /// A client agent has left in order, which needs no attention.
     Left(Node),
+    /// The machine has died with its applications, and never returns.
+    Lost(Node),
     /// No packet enters or leaves the machine, so its applications cannot be reached either.
     CutOff(Node),
     /// The node reaches no server, or no other server.
     CutFromServers(Node),
     CutFromOrchestrators(Node),
+    /// The node cannot gossip, but still reaches the servers.
+    GossipClosed(Node),
+    /// The node cannot write to its disk.
     DiskFull(Node),
     /// Syncs are slow. The server stays a working member, so this excuses no wrong answer.
     SlowDisk(Node),
     /// The node starts with an earlier copy of its data.
     RolledBack(Node),
+    /// The node starts without its data.
+    Wiped(Node),
     WrongClock(Node),
     Unreachable(Orchestrator),
     /// The names of the orchestrators do not resolve.
@@ -147,6 +180,9 @@ impl Trouble {
         match self {
             Trouble::Down(node)
             | Trouble::Left(node)
+            | Trouble::Lost(node)
+            | Trouble::GossipClosed(node)
+            | Trouble::Wiped(node)
             | Trouble::CutOff(node)
             | Trouble::CutFromServers(node)
             | Trouble::CutFromOrchestrators(node)
@@ -168,11 +204,17 @@ impl Trouble {
         matches!(self, Trouble::Restore | Trouble::Recovery)
     }
 
+    /// Whether it keeps the process of this node from running.
+    pub fn stops(self, node: Node) -> bool {
+        matches!(self, Trouble::Down(other) | Trouble::Left(other) | Trouble::Lost(other) if other == node)
+    }
+
     /// Whether it keeps this node from exchanging changes with the cluster.
     pub fn separates(self, node: Node) -> bool {
         match self {
             Trouble::Down(other)
             | Trouble::Left(other)
+            | Trouble::Lost(other)
             | Trouble::CutOff(other)
             | Trouble::CutFromServers(other) => other == node,
             // A server must store a change before it applies it. A client agent need not.
@@ -327,8 +369,25 @@ pub struct Observation {
 pub struct HealthReport {
     pub server: Node,
     pub span: Span,
-    /// What needs attention. If the request failed, its error is the only entry.
-    pub texts: Vec<String>,
+    /// What needs attention. If the request failed, its error is the only entry, and has no kind.
+    pub entries: Vec<ReportEntry>,
+}
+
+/// The findings of one kind in a report.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct ReportEntry {
+    pub kind: String,
+    /// The names of the affected nodes.
+    pub nodes: Vec<String>,
+    pub text: String,
+}
+
+impl HealthReport {
+    /// Each entry as a line for a reader.
+    pub fn texts(&self) -> Vec<String> {
+        self.entries.iter().map(|entry| format!("{}: {}", entry.kind, entry.text)).collect()
+    }
 }
 
 /// A line of the timeline.
@@ -347,6 +406,11 @@ impl Chronicle {
 
     pub fn troubles_at(&self, time: Duration) -> impl Iterator<Item = Trouble> {
         self.troubles_during(Span { from: time, to: time })
+    }
+
+    /// Whether this machine dies for good at some time of the day.
+    pub fn loses(&self, node: Node) -> bool {
+        self.troubles.iter().any(|entry| entry.trouble == Trouble::Lost(node))
     }
 
     pub fn instances_of(&self, service: Service) -> impl Iterator<Item = &Instance> {

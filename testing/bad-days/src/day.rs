@@ -13,8 +13,8 @@ use blackbox::wait::{let_pass, until_at_ease};
 use fakes::kubernetes::ControlPlane;
 
 use crate::background::{for_the_day, repeat, spawn};
-use crate::cast::Node;
-use crate::chronicle::{Chronicle, Episode};
+use crate::cast::{Node, Protection};
+use crate::chronicle::{Chronicle, Episode, Refusal};
 use crate::diary::Diary;
 use crate::judge::{CALM_BOUND, RECOVERY, disagreement};
 use crate::mishaps::{Mishap, Scene};
@@ -43,6 +43,8 @@ const SUPERVISION_PAUSE: Duration = Duration::from_millis(250);
 /// Lives a day, and writes its chronicle and the logs of its nodes into a directory.
 pub fn live(plan: &Plan, directory: &Path) -> Result<()> {
     let diary = for_the_day(Diary::new());
+    diary.chronicle().has_tls = plan.protection() != Protection::None;
+
     let network = for_the_day(Network::new()?);
     network.connect_this_process(CLIENT)?;
 
@@ -78,6 +80,7 @@ fn dawn(stage: Stage) -> Result<()> {
         all_is_well(&diary.chronicle(), &interests)
     })?;
 
+    diary.chronicle().backup = diary.now();
     site.operate(&["snapshot", "save", &site.backup()]).map(drop)
 }
 
@@ -103,10 +106,10 @@ fn all_is_well(chronicle: &Chronicle, interests: &[Interest]) -> Result<()> {
     for server in Node::SERVERS {
         let report = chronicle.health_reports.iter().rfind(|report| report.server == server);
         let report = report.with_context(|| format!("{server} has given no report"))?;
-        ensure!(report.texts.is_empty(), "{server} reports {:?}", report.texts);
+        ensure!(report.entries.is_empty(), "{server} reports {:?}", report.texts());
     }
 
-    Ok(())
+    observers::ensure_store_is_used(&chronicle.store)
 }
 
 fn go_through(plan: &Plan, stage: Stage) -> Result<()> {
@@ -120,19 +123,34 @@ fn go_through(plan: &Plan, stage: Stage) -> Result<()> {
     if plan.mishaps.is_empty() {
         let_pass(QUIET_DAY);
     } else {
-        std::thread::scope(|scope| {
-            for mishap in &plan.mishaps {
-                scope.spawn(|| befall(mishap, plan.seed, stage));
-            }
-        });
+        befall_together(&plan.mishaps, plan.seed, stage);
+        let mut last_act = operator::follow_advice(stage, morning)?;
 
-        let last_act = operator::follow_advice(stage, morning)?;
+        let mut unfinished = plan.mishaps.clone();
+        unfinished.retain(|mishap| mishap.is_repeatable && was_refused(diary, mishap));
+        if !unfinished.is_empty() {
+            befall_together(&unfinished, plan.seed, stage);
+            last_act = diary.now();
+        }
+
         let_pass((last_act + RECOVERY + EVENING).saturating_sub(diary.now()));
     }
 
     let watched = diary.since(morning);
     diary.chronicle().watched = watched;
     Ok(())
+}
+
+fn was_refused(diary: &Diary, mishap: &Mishap) -> bool {
+    diary.chronicle().refusals.iter().any(|refusal| refusal.mishap == mishap.name)
+}
+
+fn befall_together(mishaps: &[&Mishap], seed: u64, stage: Stage) {
+    std::thread::scope(|scope| {
+        for mishap in mishaps {
+            scope.spawn(move || befall(mishap, seed, stage));
+        }
+    });
 }
 
 fn befall(mishap: &Mishap, seed: u64, stage: Stage) {
@@ -146,7 +164,17 @@ fn befall(mishap: &Mishap, seed: u64, stage: Stage) {
     let outcome = (mishap.befall)(&mut scene);
     match &outcome {
         Ok(()) => diary.note(format!("{} is over", mishap.name)),
-        Err(error) => diary.note(format!("{} is given up: {error:#}", mishap.name)),
+        Err(error) => {
+            diary.note(format!("{} is given up: {error:#}", mishap.name));
+
+            let refusal = Refusal {
+                mishap: mishap.name.to_owned(),
+                at: diary.now(),
+                error: format!("{error:#}"),
+                is_final: was_refused(diary, mishap),
+            };
+            diary.chronicle().refusals.push(refusal);
+        }
     }
 
     let span = diary.since(began);

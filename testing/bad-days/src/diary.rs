@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use crate::cast::Service;
 use crate::chronicle::{
-    Answer, Chronicle, Instance, Note, Observation, Observer, Span, Trouble, TroubleSpan,
+    Answer, Chronicle, Instance, NEVER, Note, Observation, Observer, Span, Trouble, TroubleSpan,
 };
 
 /// The chronicle so far, and the day's clock.
@@ -51,6 +51,14 @@ impl Diary {
     pub fn begin(&self, trouble: Trouble) -> Lasting<'_> {
         self.note(format!("{trouble:?} begins"));
         Lasting { diary: self, trouble, from: self.now() }
+    }
+
+    /// Begins a trouble that is never repaired.
+    pub fn begin_for_good(&self, trouble: Trouble) {
+        self.note(format!("{trouble:?} begins, for good"));
+
+        let span = Span { from: self.now(), to: NEVER };
+        self.chronicle().troubles.push(TroubleSpan { trouble, span });
     }
 
     /// Records an answer that has just arrived.

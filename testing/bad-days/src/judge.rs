@@ -4,9 +4,14 @@
 
 mod agreement;
 mod attention;
+mod availability;
+mod durability;
 mod emptiness;
 mod lingering;
+mod locks;
+mod operations;
 mod orders;
+mod presence;
 mod reach;
 mod returning;
 #[cfg(test)]
@@ -33,6 +38,10 @@ pub const CALM_BOUND: Duration = Duration::from_secs(10);
 /// agent to leave a silent server (`agents.md`: at most 6.5 s).
 pub const TROUBLED_BOUND: Duration = Duration::from_secs(20);
 
+/// How long the report of a closed gossip port may take. Gossip needs up to 30 s to give up on a member whose failure
+/// nobody can confirm, and `liveness.md` promises the finding 10 s later.
+pub const GOSSIP_BOUND: Duration = Duration::from_secs(40);
+
 /// How long the cluster may take to recover from a mishap that has ended.
 pub const RECOVERY: Duration = Duration::from_secs(30);
 
@@ -42,11 +51,20 @@ const TRUTH_DELAY: Duration = Duration::from_secs(1);
 /// A promise of the product.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rule {
+    RunningNodesAnswer,
     NeverEmpty,
+    HealthyIsServed,
     EndedInstancesLeave,
+    FailedInstancesLeave,
+    DeadMachinesLeave,
     NothingReturns,
     OrdersApply,
     AllAgree,
+    WritesLast,
+    OneHolder,
+    DeadHoldersLose,
+    LivingHoldersKeep,
+    OperationsSucceed,
     TroubleIsReported,
     CalmIsSilent,
 }
@@ -54,11 +72,20 @@ pub enum Rule {
 impl fmt::Display for Rule {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(match self {
+            Rule::RunningNodesAnswer => "a request failed where the manual promises an answer",
             Rule::NeverEmpty => "a service with a healthy instance was answered as empty",
+            Rule::HealthyIsServed => "a healthy instance was missing from an answer",
             Rule::EndedInstancesLeave => "an ended instance was served for too long",
+            Rule::FailedInstancesLeave => "a failed instance was served for too long",
+            Rule::DeadMachinesLeave => "an instance of a dead agent was served for too long",
             Rule::NothingReturns => "a withdrawn instance came back",
             Rule::OrdersApply => "an operator's drain, maintenance or weight was not followed",
             Rule::AllAgree => "an answer was wrong although all mishaps were over",
+            Rule::WritesLast => "an acknowledged write was lost",
+            Rule::OneHolder => "a lock had two holders",
+            Rule::DeadHoldersLose => "a dead holder kept its lock",
+            Rule::LivingHoldersKeep => "a living holder lost its lock",
+            Rule::OperationsSucceed => "an operation still failed after the other mishaps",
             Rule::TroubleIsReported => "`operator health` did not report a lasting trouble",
             Rule::CalmIsSilent => "`operator health` was not silent although all was well",
         })
@@ -75,6 +102,12 @@ pub struct Finding {
     pub detail: String,
 }
 
+impl Finding {
+    fn of_cluster(rule: Rule, at: Duration, detail: String) -> Finding {
+        Finding { rule, at, subject: Subject::Cluster, detail }
+    }
+}
+
 /// What a finding is about.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
@@ -84,8 +117,8 @@ pub enum Subject {
     Trouble(Trouble),
     /// Wrong answers, of which no report gave a sign.
     Damage(Box<Finding>),
-    /// A report without a cause.
-    Report,
+    /// Anything else, which the finding's detail names.
+    Cluster,
 }
 
 /// Everything that one client was told about one service, in order.
@@ -126,9 +159,20 @@ impl History<'_> {
 /// All findings of a day, the earliest first.
 pub fn judge(chronicle: &Chronicle) -> Vec<Finding> {
     let mut findings = orders::wrong_weights(chronicle);
+    findings.extend(availability::of_store(chronicle));
+    findings.extend(durability::finding(chronicle));
+    findings.extend(locks::findings(chronicle));
+    findings.extend(operations::findings(chronicle));
 
     for history in histories(chronicle) {
-        findings.extend(emptiness::findings(&history));
+        let empty_answers = emptiness::findings(&history);
+        if empty_answers.is_empty() {
+            // Otherwise this rule would report the same answers again.
+            findings.extend(presence::findings(&history));
+        }
+
+        findings.extend(empty_answers);
+        findings.extend(availability::finding(&history));
         findings.extend(lingering::findings(&history));
         findings.extend(returning::findings(&history));
         findings.extend(orders::ignored_withdrawals(&history));
@@ -146,7 +190,14 @@ fn histories(chronicle: &Chronicle) -> impl Iterator<Item = History<'_>> {
     let mut histories = BTreeMap::new();
 
     for observation in &chronicle.observations {
-        let Observation { observer, service, .. } = *observation;
+        let Observation { observer, service, span, .. } = *observation;
+
+        // A client dies with its machine.
+        let loss = observer.node.map(Trouble::Lost);
+        if chronicle.troubles_during(span).any(|trouble| Some(trouble) == loss) {
+            continue;
+        }
+
         let empty = || History { chronicle, observer, service, observations: Vec::new() };
         histories.entry((observer, service)).or_insert_with(empty).observations.push(observation);
     }

@@ -15,9 +15,12 @@ mod disk_rolled_back;
 mod disk_wiped;
 mod disks_slow;
 mod drain;
+mod gossip_closed;
 mod kill_agent;
 mod kill_all_servers;
 mod kill_server;
+mod lose_machine;
+mod lose_rack;
 mod maintenance;
 mod new_marathon_leader;
 mod only_task_crashes;
@@ -48,7 +51,7 @@ use crate::chronicle::{Instruction, Order, Trouble};
 use crate::diary::{Diary, Lasting};
 use crate::dice::Dice;
 use crate::judge::TROUBLED_BOUND;
-use crate::site::Site;
+use crate::site::{Firewall, Site};
 use crate::stage::Stage;
 use crate::world::World;
 
@@ -61,7 +64,10 @@ pub static ALL: &[&Mishap] = &[
     &reload::MISHAP,
     &takeover::MISHAP,
     &kill_all_servers::MISHAP,
+    &lose_machine::MISHAP,
+    &lose_rack::MISHAP,
     &cut::MISHAP,
+    &gossip_closed::MISHAP,
     &cut_from_servers::MISHAP,
     &cut_from_orchestrators::MISHAP,
     &site_dns_down::MISHAP,
@@ -93,11 +99,6 @@ pub static ALL: &[&Mishap] = &[
 /// Longer than the judge's bound, so that the cluster must cope with a trouble while it lasts.
 const LONG_HOLD: Duration = TROUBLED_BOUND.saturating_add(Duration::from_secs(8));
 
-/// Whether the mishap with this name can destroy what a client agent has stored.
-pub(crate) fn loses_a_disk(name: &str) -> bool {
-    [disk_wiped::MISHAP.name, disk_rolled_back::MISHAP.name, reinstall::MISHAP.name].contains(&name)
-}
-
 /// Something that goes wrong.
 #[derive(Debug)]
 pub struct Mishap {
@@ -106,16 +107,22 @@ pub struct Mishap {
     /// An error means that the cluster kept refusing a step.
     pub(crate) befall: fn(&mut Scene) -> Result<()>,
     needs_protection: bool,
+    /// Whether the operator tries it again after all other mishaps, if the cluster has refused it.
+    pub(crate) is_repeatable: bool,
 }
 
 impl Mishap {
     const fn new(name: &'static str, befall: fn(&mut Scene) -> Result<()>) -> Mishap {
-        Mishap { name, befall, needs_protection: false }
+        Mishap { name, befall, needs_protection: false, is_repeatable: false }
     }
 
     /// A mishap that concerns tokens, certificates or the gossip key.
     const fn with_protection(name: &'static str, befall: fn(&mut Scene) -> Result<()>) -> Mishap {
-        Mishap { name, befall, needs_protection: true }
+        Mishap { needs_protection: true, ..Mishap::new(name, befall) }
+    }
+
+    const fn repeatable(self) -> Mishap {
+        Mishap { is_repeatable: true, ..self }
     }
 
     /// Finds a mishap. The error lists all names.
@@ -139,14 +146,17 @@ pub(crate) struct Scene {
     dice: Dice,
     /// The only server that loses data today. A cluster promises nothing after it has lost the data of a majority.
     unlucky_server: Node,
+    /// The only worker that may die for good today, so that the applications can move to the other worker.
+    unlucky_worker: Node,
 }
 
 impl Scene {
     pub(crate) fn new(stage: Stage, seed: u64, mishap: &str) -> Scene {
         let Stage { site, world, diary } = stage;
         let unlucky_server = Dice::new(seed, "unlucky server").pick(&Node::SERVERS);
+        let unlucky_worker = Dice::new(seed, "unlucky worker").pick(&Node::WORKERS);
 
-        Scene { site, world, diary, dice: Dice::new(seed, mishap), unlucky_server }
+        Scene { site, world, diary, dice: Dice::new(seed, mishap), unlucky_server, unlucky_worker }
     }
 
     /// The time from the morning to the start of the mishap. It decides the order of a day's mishaps.
@@ -160,6 +170,21 @@ impl Scene {
 
     fn hold(&self) {
         let_pass(LONG_HOLD);
+    }
+
+    /// Lets a machine die with everything on it.
+    fn lose_for_good(&self, node: Node) -> Result<()> {
+        let machine = self.site.machine(node);
+        if machine.is_lost() {
+            return Ok(());
+        }
+        self.diary.begin_for_good(Trouble::Lost(node));
+
+        // The network goes first, because a machine that loses power does not close its connections.
+        std::mem::forget(Firewall::on(&machine.host, "drop", "drop")?);
+        std::mem::forget(machine.kill()?);
+
+        self.world.lose_machine_for_good(node)
     }
 
     /// Gives an instruction, holds it, and revokes it. Each command gets a working server, and is retried until it succeeds.

@@ -5,7 +5,9 @@
 mod dns;
 mod health;
 mod held;
+mod keys;
 mod kubernetes;
+mod locks;
 mod monitor;
 mod proxies;
 mod template;
@@ -15,11 +17,13 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use blackbox::http::Http;
 
 use crate::background::{repeat, spawn};
 use crate::cast::{Node, Service};
-use crate::chronicle::{Observer, Way, WeightReading};
+use crate::chronicle::{Lock, Observer, Store, Way, WeightReading};
+use crate::site::Machine;
 use crate::stage::Stage;
 pub use health::endpoint as endpoint_of_row;
 pub use template::TEMPLATE;
@@ -29,6 +33,12 @@ const PAUSE: Duration = Duration::from_secs(1);
 
 /// The nodes whose DNS and HTTP API are read. Unlike the edge, a worker holds only the rows that were requested from it.
 const READ_NODES: [Node; 5] = [Node::S1, Node::S2, Node::S3, Node::A1, Node::Edge];
+
+/// The nodes at which clients write keys, read them and compete for a lock.
+const STORE_NODES: [Node; 3] = [Node::S2, Node::S3, Node::A1];
+
+/// `limits.md`: a request waits for a leader for up to 5 s. A client that gave up earlier would cause its own errors.
+const LEADER_TIMEOUT: Duration = Duration::from_secs(7);
 
 /// What a question yields: the endpoints, or an error that no client takes for an answer.
 type Endpoints = Result<BTreeSet<SocketAddr>>;
@@ -79,7 +89,32 @@ pub fn start(stage: Stage) -> Vec<Interest> {
         clients.spawn_at(Some(server), move || monitor::watch(stage, server));
     }
 
+    clients.use_store();
     clients.interests
+}
+
+/// Fails until the clients of keys and locks work, without which the rules about them could find nothing.
+pub fn ensure_store_is_used(store: &Store) -> Result<()> {
+    for node in STORE_NODES {
+        let write = store.writes.iter().rfind(|write| write.node == node);
+        ensure!(
+            write.is_some_and(|it| it.error.is_none()),
+            "the last write at {node} is {write:?}"
+        );
+        ensure!(store.listings.iter().any(|it| it.node == node), "{node} has listed no keys");
+    }
+
+    for lock in Node::WORKERS.map(Lock::OfMachine).into_iter().chain([Lock::Abandoned]) {
+        ensure!(store.tenures.iter().any(|it| it.lock == lock), "nobody has acquired {lock:?}");
+    }
+
+    ensure!(!store.terms.is_empty(), "no server has shown its Raft term");
+    Ok(())
+}
+
+/// A client of the local node's API for requests that need the leader.
+fn patient_client() -> Http {
+    Machine::local_client().timeout(LEADER_TIMEOUT)
 }
 
 /// Starts clients that read the weights of a service for the rest of the day.
@@ -98,6 +133,21 @@ struct Clients {
 }
 
 impl Clients {
+    fn use_store(&self) {
+        let stage = self.stage;
+
+        for node in STORE_NODES {
+            self.spawn_at(Some(node), move || keys::keep_writing(stage, node));
+            self.spawn_at(Some(node), move || keys::keep_listing(stage, node));
+            self.spawn_at(Some(node), move || locks::take_turns(stage, node));
+        }
+
+        for node in Node::AGENTS {
+            let lock = if node == Node::Edge { Lock::Abandoned } else { Lock::OfMachine(node) };
+            self.spawn_at(Some(node), move || locks::take_and_keep(stage, node, lock));
+        }
+    }
+
     /// Starts a client that asks again and again.
     fn poll(
         &mut self,

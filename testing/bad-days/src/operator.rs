@@ -6,7 +6,7 @@ use anyhow::Result;
 use blackbox::wait::let_pass;
 
 use crate::cast::Node;
-use crate::chronicle::{Episode, Span, Trouble, TroubleSpan};
+use crate::chronicle::{Episode, Refusal, Span, Trouble, TroubleSpan};
 use crate::stage::Stage;
 
 /// How long the operator lets the cluster recover by itself.
@@ -80,6 +80,14 @@ pub fn follow_advice(stage: Stage, morning: Duration) -> Result<Duration> {
         let outcome = apply(stage, &advice.remedy, node, morning);
         if let Err(error) = &outcome {
             diary.note(format!("the advice does not work: {error:#}"));
+
+            let refusal = Refusal {
+                mishap: ADVICE.to_owned(),
+                at: diary.now(),
+                error: format!("{error:#}"),
+                is_final: true,
+            };
+            diary.chronicle().refusals.push(refusal);
         }
 
         // The time for recovery begins again.
@@ -99,7 +107,7 @@ fn messages_since(stage: Stage, node: Node, log_offset: usize, time: Duration) -
 
     for report in &stage.diary.chronicle().health_reports {
         if report.server == node && report.span.from >= time {
-            messages += &report.texts.join("\n");
+            messages += &report.texts().join("\n");
         }
     }
 

@@ -165,6 +165,10 @@ impl Site {
 
         // A restore or a new root may void an invitation, so each try gets its own.
         self.persist(&format!("`rutter join` on {node}"), |server| {
+            if self.machine(node).is_lost() {
+                return Ok(());
+            }
+
             let printed = self.rutter(server, invite)?;
             let invitation = printed.lines().next().context("no invitation was printed")?;
 
@@ -189,6 +193,10 @@ impl Site {
         }
 
         until_at_ease(&format!("the vote of {node}"), PERSISTENCE, RETRY_PAUSE, || {
+            if self.machine(node).is_lost() {
+                return Ok(());
+            }
+
             let id = std::fs::read_to_string(self.machine(node).data().join("node-id"))?;
             let listed = self.get(node, "/v1/operator/raft/configuration")?;
 

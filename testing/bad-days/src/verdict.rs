@@ -121,7 +121,7 @@ impl Symptom {
         let _ = match &first.subject {
             Subject::Answers { observer, service, .. } => write!(text, "{service}, {observer}: "),
             Subject::Trouble(trouble) => write!(text, "{trouble:?}: "),
-            Subject::Damage(_) | Subject::Report => Ok(()),
+            Subject::Damage(_) | Subject::Cluster => Ok(()),
         };
         text += &first.detail;
 
@@ -163,7 +163,7 @@ mod tests {
 
     use super::*;
     use crate::cast::Node;
-    use crate::chronicle::{HealthReport, Span};
+    use crate::chronicle::{HealthReport, ReportEntry, Span};
 
     #[test]
     #[ignore = "full tier: bad days"]
@@ -171,7 +171,7 @@ mod tests {
         let alarm = |second| HealthReport {
             server: Node::S1,
             span: Span::before(Duration::from_secs(second), Duration::ZERO),
-            texts: vec!["no leader".into()],
+            entries: vec![ReportEntry::default()],
         };
         let verdict = |longest_stall| {
             let health_reports = vec![alarm(0), alarm(60)];

@@ -94,6 +94,18 @@ impl World {
         self.apps.lose_machine(node);
     }
 
+    /// Ends everything that runs on a machine that never returns. Mesos reports its tasks as unreachable.
+    pub fn lose_machine_for_good(&self, node: Node) -> Result<()> {
+        if !Node::WORKERS.contains(&node) {
+            return Ok(());
+        }
+
+        for fleet in self.fleets.values() {
+            fleet.lose_machine(node);
+        }
+        self.apps.lose_agent(node)
+    }
+
     /// Makes an orchestrator accept connections and never respond, or ends that.
     pub fn hang(&self, orchestrator: Orchestrator, hangs: bool) -> Result<()> {
         match orchestrator {

@@ -7,7 +7,7 @@ use crate::chronicle::{Answer, Chronicle, Observation, Span};
 const WRONG_IN_A_ROW: usize = 3;
 
 /// The same for the samples of a proxy. After HAProxy has got a new server, it can skip another one for a dozen requests.
-const WRONG_SAMPLES_IN_A_ROW: usize = 8;
+pub(super) const WRONG_SAMPLES_IN_A_ROW: usize = 8;
 
 /// The first series of wrong answers in a calm time.
 pub(super) fn finding(history: &History<'_>) -> Option<Finding> {
@@ -33,6 +33,10 @@ pub(super) fn finding(history: &History<'_>) -> Option<Finding> {
 
 /// A client whose requests time out gets too few answers to have a series of wrong ones.
 fn missing_last_answer(history: &History<'_>) -> Option<Finding> {
+    if history.observer.node.is_some_and(|node| history.chronicle.loses(node)) {
+        return None;
+    }
+
     let end = Span::before(history.chronicle.watched.to, CALM_BOUND);
     let is_recent_answer =
         |seen: &Observation| seen.span.overlaps(end) && seen.answer.endpoints().is_some();
@@ -64,7 +68,12 @@ pub fn disagreement(chronicle: &Chronicle, observation: &Observation) -> Option<
 
         if !endpoints.contains(&endpoint) {
             if instance.is_healthy_throughout(recently)
-                && !orders::may_be_withdrawn(chronicle, instance, recently)
+                && !orders::may_be_withdrawn(
+                    chronicle,
+                    instance,
+                    observation.observer,
+                    observation.span,
+                )
             {
                 return Some(format!("the healthy instance {endpoint} was missing"));
             }

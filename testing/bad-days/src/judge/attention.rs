@@ -1,9 +1,9 @@
 //! While something is lastingly wrong, `operator health` at a working server says so. When all is well, it is silent.
 
 use super::reach::Situation;
-use super::{CALM_BOUND, Finding, Rule, Subject, TROUBLED_BOUND, is_calm};
+use super::{CALM_BOUND, Finding, GOSSIP_BOUND, Rule, Subject, TROUBLED_BOUND, is_calm};
 use crate::cast::Node;
-use crate::chronicle::{Chronicle, HealthReport, Span, Trouble, TroubleSpan};
+use crate::chronicle::{Chronicle, HealthReport, ReportEntry, Span, Trouble, TroubleSpan};
 
 /// How long the repair of a trouble may take, for example the command that issues a token again.
 const REPAIR_TIME: std::time::Duration = std::time::Duration::from_secs(3);
@@ -22,46 +22,107 @@ pub(super) fn findings(chronicle: &Chronicle, about_answers: &[Finding]) -> Vec<
     findings
 }
 
-/// The word by which a report names a trouble; `None` if the trouble need not be reported.
-fn keyword(trouble: Trouble) -> Option<&'static str> {
-    match trouble {
-        Trouble::Down(node)
-        | Trouble::CutOff(node)
-        | Trouble::CutFromServers(node)
-        | Trouble::DiskFull(node)
-        | Trouble::WrongClock(node) => Some(node.name()),
-        Trouble::SlowDisk(_) => Some("slow disk"),
-        Trouble::Unreachable(orchestrator) => Some(orchestrator.name()),
-        Trouble::DnsTokenDeleted | Trouble::ServiceTokenDeleted(_) => Some("token"),
-        // Another server can take over, and open connections need no DNS. So these can be harmless.
-        Trouble::CutFromOrchestrators(_) | Trouble::SiteDnsDown => None,
-        Trouble::Left(_) | Trouble::RolledBack(_) | Trouble::Restore | Trouble::Recovery => None,
+/// The entry by which a report names a trouble.
+pub(super) struct Expected {
+    /// Any of these kinds from `findings.md`.
+    pub kinds: &'static [&'static str],
+    pub subject: Named,
+}
+
+pub(super) enum Named {
+    /// It is in the entry's list of nodes.
+    Node(Node),
+    /// A report has no field for a source, a service or a token, so this is a word of the entry's text.
+    Word(&'static str),
+}
+
+impl Expected {
+    /// `None` if the trouble need not be reported.
+    pub fn of(trouble: Trouble) -> Option<Expected> {
+        match trouble {
+            Trouble::Down(node) | Trouble::Lost(node) | Trouble::CutOff(node)
+                if node.is_server() =>
+            {
+                Expected::about(node, &["server-down", "server-silent", "members-failed"])
+            }
+            Trouble::Down(node) | Trouble::Lost(node) | Trouble::CutOff(node) => {
+                Expected::about(node, &["members-failed"])
+            }
+            Trouble::CutFromServers(node) if node.is_server() => {
+                Expected::about(node, &["server-silent", "link-down"])
+            }
+            Trouble::CutFromServers(node) => Expected::about(node, &["agent-silent"]),
+            Trouble::GossipClosed(node) if node.is_server() => None,
+            Trouble::GossipClosed(node) => Expected::about(node, &["no-gossip"]),
+            Trouble::DiskFull(node) if node.is_server() => Expected::about(node, &["disk-full"]),
+            Trouble::DiskFull(node) => Expected::about(node, &["agent-disk"]),
+            Trouble::WrongClock(node) => Expected::about(node, &["clock"]),
+            Trouble::SlowDisk(node) => Expected::about(node, &["disk-slow"]),
+            Trouble::Unreachable(system) => Expected::naming(system.name(), &["failing"]),
+            Trouble::DnsTokenDeleted => Expected::naming("dns", &["token-gone"]),
+            Trouble::ServiceTokenDeleted(service) => {
+                Expected::naming(service.name(), &["token-gone"])
+            }
+            // Another server can take over, and open connections need no DNS. So these can be harmless.
+            Trouble::CutFromOrchestrators(_) | Trouble::SiteDnsDown => None,
+            Trouble::Left(_)
+            | Trouble::RolledBack(_)
+            | Trouble::Wiped(_)
+            | Trouble::Restore
+            | Trouble::Recovery => None,
+        }
+    }
+
+    fn about(node: Node, kinds: &'static [&'static str]) -> Option<Expected> {
+        Some(Expected { kinds, subject: Named::Node(node) })
+    }
+
+    fn naming(word: &'static str, kinds: &'static [&'static str]) -> Option<Expected> {
+        Some(Expected { kinds, subject: Named::Word(word) })
+    }
+
+    fn matches(&self, entry: &ReportEntry) -> bool {
+        let causes = entry.text.split(". Remedy: ").next().unwrap_or_default();
+
+        let names_subject = match self.subject {
+            Named::Node(node) => entry.nodes.iter().any(|name| name == node.name()),
+            Named::Word(word) => {
+                let mut words = causes.split(|it: char| !it.is_alphanumeric());
+                words.any(|it| it.eq_ignore_ascii_case(word))
+            }
+        };
+
+        // An entry names five causes, and counts the others.
+        self.kinds.contains(&entry.kind.as_str()) && (names_subject || causes.ends_with(" more"))
     }
 }
 
 fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Finding> {
-    let keyword = keyword(entry.trouble)?;
+    let expected = Expected::of(entry.trouble)?;
     if is_blurred(chronicle, entry) {
         return None;
     }
 
+    let bound = match entry.trouble {
+        Trouble::GossipClosed(_) => GOSSIP_BOUND,
+        _ => TROUBLED_BOUND,
+    };
     let is_due = |report: &&HealthReport| {
-        report.span.from >= entry.span.from + TROUBLED_BOUND
+        report.span.from >= entry.span.from + bound
             // A trouble ends when its repair is confirmed, and the repair takes effect before that.
             && report.span.to + REPAIR_TIME <= entry.span.to
             && is_from_a_working_cluster(chronicle, report)
             && is_noticeable(chronicle, entry, report)
     };
-    let mentions_it = |text: &String| text.to_lowercase().contains(keyword);
 
     let mut due = chronicle.health_reports.iter().filter(is_due);
-    let silent = due.find(|report| !report.texts.iter().any(mentions_it))?;
+    let silent = due.find(|report| !report.entries.iter().any(|it| expected.matches(it)))?;
 
     Some(Finding {
         rule: Rule::TroubleIsReported,
         at: silent.span.to,
         subject: Subject::Trouble(entry.trouble),
-        detail: format!("{} reported {:?}", silent.server, silent.texts),
+        detail: format!("{} reported {:?}", silent.server, silent.texts()),
     })
 }
 
@@ -110,7 +171,7 @@ fn unreported_damage(chronicle: &Chronicle, disagreement: &Finding) -> Option<Fi
     let around = Span::before(disagreement.at, CALM_BOUND).extended(CALM_BOUND);
     let mut reports = chronicle.health_reports.iter().filter(|report| report.span.overlaps(around));
 
-    if reports.any(|report| !report.texts.is_empty()) {
+    if reports.any(|report| !is_silent(chronicle, report)) {
         return None;
     }
 
@@ -122,6 +183,21 @@ fn unreported_damage(chronicle: &Chronicle, disagreement: &Finding) -> Option<Fi
     })
 }
 
+/// Whether a report tells of nothing but the machines that are lost for good. A lost server tells nothing at all.
+fn is_silent(chronicle: &Chronicle, report: &HealthReport) -> bool {
+    let lost = Vec::from_iter(Node::ALL.into_iter().filter(|node| chronicle.loses(*node)));
+
+    lost.contains(&report.server)
+        || report.entries.iter().all(|entry| match entry.kind.as_str() {
+            "no-tolerance" => lost.iter().any(|node| node.is_server()),
+            "server-down" | "members-failed" => {
+                !entry.nodes.is_empty()
+                    && entry.nodes.iter().all(|name| lost.iter().any(|node| node.name() == name))
+            }
+            _ => false,
+        })
+}
+
 /// A server that keeps reporting something in a calm time. Like an answer, a report may lag behind the world for a while.
 fn false_alarm(chronicle: &Chronicle) -> Option<Finding> {
     Node::SERVERS.into_iter().find_map(|server| {
@@ -129,7 +205,7 @@ fn false_alarm(chronicle: &Chronicle) -> Option<Finding> {
         let mut alarmed_since = None;
 
         for report in reports.filter(|report| report.span.from >= chronicle.watched.from) {
-            if report.texts.is_empty() {
+            if is_silent(chronicle, report) {
                 alarmed_since = None;
                 continue;
             }
@@ -139,8 +215,8 @@ fn false_alarm(chronicle: &Chronicle) -> Option<Finding> {
                 return Some(Finding {
                     rule: Rule::CalmIsSilent,
                     at: report.span.to,
-                    subject: Subject::Report,
-                    detail: format!("{server} reported {:?}", report.texts),
+                    subject: Subject::Cluster,
+                    detail: format!("{server} reported {:?}", report.texts()),
                 });
             }
         }

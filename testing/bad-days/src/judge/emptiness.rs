@@ -1,10 +1,6 @@
-//! A service with a healthy instance that was served is never answered as empty. An error is acceptable.
+//! A service with a healthy instance that was served is never answered as empty. `availability` judges errors.
 
-use std::time::Duration;
-
-use super::{
-    CALM_BOUND, Finding, History, RECOVERY, Rule, TROUBLED_BOUND, TRUTH_DELAY, orders, reach,
-};
+use super::{CALM_BOUND, Finding, History, Rule, TROUBLED_BOUND, TRUTH_DELAY, orders, reach};
 use crate::chronicle::{Instance, Observation, Span, Trouble};
 
 /// One finding for each series of wrongly empty answers.
@@ -42,36 +38,36 @@ fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'
 
         let since = Span { from: last_served.span.from, to: empty.span.to + TRUTH_DELAY };
 
-        // The client's node may have been cut off, and learn only now of a doubt from long before it last served the instance.
-        let life = Span { from: instance.ready.unwrap_or_default(), to: since.to };
-
         instance.is_healthy_throughout(since)
-            && !reach::was_in_doubt(history.chronicle, instance, history.observer, life)
-            && !orders::may_be_withdrawn(history.chronicle, instance, life)
+            && !reach::was_in_doubt(history.chronicle, instance, history.observer, empty.span)
+            && !orders::may_be_withdrawn(history.chronicle, instance, history.observer, empty.span)
             && !may_yield(history, instance, empty)
             && !may_be_restored_over(history, instance, empty)
     })
 }
 
-/// Whether a proxy may have a dead instance from the backup in place of this one, which is newer than the backup.
+/// Whether a client may have an unusable instance from the backup in place of this one, which is newer than the backup.
 ///
-/// A restore brings back the old rows until their owners register again. DNS and HTTP then name the dead instance, so
-/// their answers are not empty. A proxy's sample has only the instances that respond, and is therefore empty.
+/// A restore brings back the old rows until their owners register again. DNS and HTTP then name a dead instance, unless its
+/// node has failed. A proxy's sample has only the instances that respond, and is empty in both cases.
 fn may_be_restored_over(history: &History<'_>, instance: &Instance, empty: &Observation) -> bool {
     let mut troubles = history.chronicle.troubles_during(Span::before(empty.span.to, CALM_BOUND));
     let follows_a_restore = troubles.any(|trouble| trouble == Trouble::Restore);
 
-    // The operator saves the backup just before the watch begins.
-    let backup = history.chronicle.watched.from;
+    let backup = history.chronicle.backup;
     let is_in_backup = |it: &Instance| it.ready.is_some_and(|ready| ready <= backup);
     let is_dead = |it: &Instance| {
         !it.responds_after_its_end && it.ended.is_some_and(|ended| ended <= empty.span.to)
     };
 
-    history.observer.way.is_proxy()
-        && follows_a_restore
+    let is_unusable = |it: &Instance| {
+        (history.observer.way.is_proxy() && is_dead(it))
+            || reach::was_in_doubt(history.chronicle, it, history.observer, empty.span)
+    };
+
+    follows_a_restore
         && !is_in_backup(instance)
-        && history.instances().any(|other| is_in_backup(other) && is_dead(other))
+        && history.instances().any(|other| is_in_backup(other) && is_unusable(other))
 }
 
 /// Whether a proxy may still prefer another task to this one.
@@ -79,9 +75,8 @@ fn may_be_restored_over(history: &History<'_>, instance: &Instance, empty: &Obse
 /// As in DC/OS, the tasks of a dead agent are left out while others remain. When the last of the others fails, requests
 /// fail until the proxy has heard of it.
 fn may_yield(history: &History<'_>, task: &Instance, empty: &Observation) -> bool {
-    let Some(host) = task.host else { return false };
-    let mut troubles = history.chronicle.troubles_during(Span::before(empty.span.to, RECOVERY));
-    let has_dead_agent = troubles.any(|trouble| trouble == Trouble::Down(host));
+    let has_dead_agent =
+        reach::may_seem_dead(history.chronicle, task, history.observer, empty.span);
 
     let seems_to_remain = |other: &Instance| {
         let Some(lost) = other.failed.or(other.ended) else { return false };
@@ -97,13 +92,9 @@ fn may_yield(history: &History<'_>, task: &Instance, empty: &Observation) -> boo
 
 /// Whether news about a task had a way to the client for long enough at some time in this period.
 fn must_have_learned(history: &History<'_>, task: &Instance, period: Span) -> bool {
-    // A way can only open when a trouble ends. The trouble's last moment still belongs to it.
-    let ends =
-        history.chronicle.troubles.iter().map(|entry| entry.span.to + Duration::from_nanos(1));
-    let mut openings = ends.filter(|end| period.contains(*end)).chain([period.from]);
+    let learned = reach::settled(history.chronicle, period.from, TROUBLED_BOUND, |situation| {
+        situation.can_relay(task, history.observer)
+    });
 
-    openings.any(|from| {
-        let window = Span { from, to: from + TROUBLED_BOUND };
-        window.to < period.to && reach::had_a_way(history.chronicle, task, history.observer, window)
-    })
+    learned < period.to
 }

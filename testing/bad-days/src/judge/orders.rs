@@ -1,14 +1,12 @@
 //! An operator's drain, maintenance or weight reaches every client within the bound, and lasts until it is revoked.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-use super::reach::Situation;
-use super::{CALM_BOUND, Finding, History, Rule, Subject, TROUBLED_BOUND, TRUTH_DELAY, is_calm};
+use super::reach::{self, Situation};
+use super::{Finding, History, Rule, Subject, TROUBLED_BOUND, TRUTH_DELAY, is_calm};
 use crate::chronicle::{
-    Chronicle, Instance, Instruction, Observer, Order, Span, Trouble, WeightReading,
+    Chronicle, Instance, Instruction, NEVER, Observer, Order, Span, Trouble, WeightReading,
 };
-use crate::mishaps;
 
 /// The weight with which all instances are registered.
 const REGISTERED_WEIGHT: u16 = 1;
@@ -77,7 +75,7 @@ fn owed_weight(chronicle: &Chronicle, reading: &WeightReading) -> Option<u16> {
         if must_apply(chronicle, order, reading.observer, reading.span) {
             return Some(weight);
         }
-        if may_apply(chronicle, order, reading.span) {
+        if may_apply(chronicle, order, reading.observer, reading.span) {
             return None;
         }
     }
@@ -86,19 +84,24 @@ fn owed_weight(chronicle: &Chronicle, reading: &WeightReading) -> Option<u16> {
 }
 
 /// Whether an operator may have kept an instance out of use at some time in this period.
-pub(super) fn may_be_withdrawn(chronicle: &Chronicle, instance: &Instance, span: Span) -> bool {
+pub(super) fn may_be_withdrawn(
+    chronicle: &Chronicle,
+    instance: &Instance,
+    observer: Observer,
+    span: Span,
+) -> bool {
     let mut orders = chronicle.orders.iter();
-    orders.any(|order| order.instruction.withdraws(instance) && may_apply(chronicle, order, span))
+    orders.any(|order| {
+        order.instruction.withdraws(instance) && may_apply(chronicle, order, observer, span)
+    })
 }
 
-fn may_apply(chronicle: &Chronicle, order: &Order, span: Span) -> bool {
+fn may_apply(chronicle: &Chronicle, order: &Order, observer: Observer, span: Span) -> bool {
     let to = match order.revoked {
-        Some(revoked)
-            if !may_be_lost(chronicle, order, Span { from: revoked, to: Duration::MAX }) =>
-        {
-            revoked + CALM_BOUND
+        Some(revoked) if !may_return(chronicle, order, Span { from: revoked, to: NEVER }) => {
+            reach::settled(chronicle, revoked, TROUBLED_BOUND, |it| has_a_way(it, order, observer))
         }
-        _ => Duration::MAX,
+        _ => NEVER,
     };
 
     Span { from: order.first_try, to }.overlaps(span)
@@ -115,21 +118,26 @@ fn must_apply(chronicle: &Chronicle, order: &Order, observer: Observer, request:
     }
 
     let recently = Span { from: request.from.saturating_sub(TROUBLED_BOUND), to: request.to };
-    Situation::worst_during(chronicle, recently).all(|situation| {
-        situation.has_majority()
-            && situation.can_tell(observer)
-            && order.instruction.agent().is_none_or(|agent| situation.is_connected(agent))
-    })
+    Situation::worst_during(chronicle, recently).all(|it| has_a_way(&it, order, observer))
+}
+
+fn has_a_way(situation: &Situation, order: &Order, observer: Observer) -> bool {
+    situation.has_majority()
+        && situation.can_tell(observer)
+        && order.instruction.agent().is_none_or(|agent| situation.is_connected(agent))
 }
 
 /// Whether the place that stores an order may have gone back to an earlier state in this period.
 fn may_be_lost(chronicle: &Chronicle, order: &Order, span: Span) -> bool {
-    let mut episodes = chronicle.mishaps.iter();
-    let is_disk_lost =
-        episodes.any(|it| mishaps::loses_a_disk(&it.mishap) && it.span.overlaps(span));
-
-    chronicle.troubles_during(span).any(|trouble| {
-        let is_agent_down = order.instruction.agent().map(Trouble::Down) == Some(trouble);
-        trouble.is_rewind() || (is_agent_down && is_disk_lost)
+    chronicle.troubles_during(span).any(|trouble| match trouble {
+        Trouble::Wiped(node) | Trouble::RolledBack(node) => order.instruction.agent() == Some(node),
+        _ => trouble.is_rewind(),
     })
+}
+
+/// Whether a revoked order may have come back in this period. Neither the backup nor an empty disk contains an order.
+fn may_return(chronicle: &Chronicle, order: &Order, span: Span) -> bool {
+    let cause = order.instruction.agent().map_or(Trouble::Recovery, Trouble::RolledBack);
+
+    chronicle.troubles_during(span).any(|trouble| trouble == cause)
 }

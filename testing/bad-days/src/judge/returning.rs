@@ -59,7 +59,7 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
         let recently = Span { from: absent.saturating_sub(RECOVERY), to: returned };
 
         // The client saw an operator withdraw it, and the cluster may not know of its end yet.
-        if orders::may_be_withdrawn(history.chronicle, instance, recently) {
+        if orders::may_be_withdrawn(history.chronicle, instance, history.observer, recently) {
             continue;
         }
 

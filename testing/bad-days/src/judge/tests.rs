@@ -1,12 +1,17 @@
 //! Each rule on small chronicles: one that breaks it, and the neighbouring ones that do not.
 
+mod deadlines;
+mod errors;
+mod store;
+
 use std::net::SocketAddr;
 use std::ops::Range;
 
 use super::*;
 use crate::cast::{Node, Orchestrator};
 use crate::chronicle::{
-    Answer, Episode, HealthReport, Instruction, Order, TroubleSpan, Way, WeightReading,
+    Answer, Episode, HealthReport, Instruction, NEVER, Order, Refusal, ReportEntry, TroubleSpan,
+    Way, WeightReading,
 };
 
 /// The length of these days, in seconds.
@@ -45,7 +50,7 @@ impl Day {
             answer: Answer::Endpoints([endpoint(STEADY)].into()),
         };
         let report =
-            |second| HealthReport { server: Node::S1, span: span(second..second), texts: vec![] };
+            |second| HealthReport { server: Node::S1, span: span(second..second), entries: vec![] };
 
         let chronicle = Chronicle {
             watched: span(0..END),
@@ -77,9 +82,24 @@ impl Day {
         self
     }
 
-    fn reporting(mut self, seconds: Range<u64>, text: &str) -> Day {
+    fn at(mut self, node: Node) -> Day {
+        self.0
+            .observations
+            .iter_mut()
+            .for_each(|observation| observation.observer.node = Some(node));
+        self
+    }
+
+    /// `subject` is both the node and the text of the entry.
+    fn reporting(mut self, seconds: Range<u64>, kind: &str, subject: &str) -> Day {
+        let entry = ReportEntry {
+            kind: kind.to_owned(),
+            nodes: vec![subject.to_owned()],
+            text: subject.to_owned(),
+        };
+
         for second in seconds {
-            self.0.health_reports[second as usize].texts.push(text.to_owned());
+            self.0.health_reports[second as usize].entries.push(entry.clone());
         }
         self
     }
@@ -98,9 +118,27 @@ impl Day {
 
     /// A trouble that the monitoring names.
     fn with(self, trouble: Trouble, seconds: Range<u64>) -> Day {
-        let text = format!("{trouble:?}");
-        self.with_unreported(trouble, seconds.clone())
-            .reporting(seconds.start..seconds.end + 1, &text)
+        let day = self.with_unreported(trouble, seconds.clone());
+        let Some(expected) = attention::Expected::of(trouble) else { return day };
+
+        let subject = match expected.subject {
+            attention::Named::Node(node) => node.name(),
+            attention::Named::Word(word) => word,
+        };
+        day.reporting(seconds.start..seconds.end + 1, expected.kinds[0], subject)
+    }
+
+    /// A client agent's machine dies for good, and the monitoring names it.
+    fn losing(mut self, node: Node, second: u64) -> Day {
+        let from = Duration::from_secs(second);
+        self.0
+            .troubles
+            .push(TroubleSpan { trouble: Trouble::Lost(node), span: Span { from, to: NEVER } });
+
+        for instance in self.0.instances.iter_mut().filter(|it| it.host == Some(node)) {
+            instance.ended.get_or_insert(from);
+        }
+        self.with_mishap(second..second).reporting(second..END, "members-failed", node.name())
     }
 
     fn with_order(mut self, instruction: Instruction, seconds: Range<u64>) -> Day {
@@ -139,12 +177,11 @@ fn a_day_with_true_answers_breaks_no_rule() {
 
 #[test]
 #[ignore = "full tier: bad days"]
-fn a_healthy_service_must_not_be_empty_but_may_fail() {
+fn a_healthy_service_must_not_be_empty() {
     let day = || Day::of(Service::Billing).with_mishap(5..40);
 
     day().serving(20..21, &[]).breaks(&[Rule::NeverEmpty]);
     day().serving(20..30, &[999]).breaks(&[Rule::NeverEmpty]);
-    day().failing(20..60).breaks(&[]);
 }
 
 #[test]
@@ -191,6 +228,11 @@ fn a_proxy_may_use_a_dead_instance_of_the_backup_shortly_after_a_restore() {
     empty_at(22, 0).by(Way::VirtualIp).breaks(&[Rule::NeverEmpty]);
     // DNS would name the dead instance.
     empty_at(22, 1).by(Way::ConsulDns).breaks(&[Rule::NeverEmpty]);
+
+    // It would not, if that instance's machine had died.
+    let mut on_a_lost_machine = empty_at(22, 1);
+    on_a_lost_machine.0.instances[1].host = Some(Node::A2);
+    on_a_lost_machine.losing(Node::A2, ENDED).breaks(&[]);
 
     // A recovery does not use the backup.
     let mut recovered = empty_at(22, 1).by(Way::VirtualIp);
@@ -260,14 +302,15 @@ fn a_withdrawn_instance_comes_back_only_after_a_restore() {
     day().with(Trouble::Recovery, 13..14).breaks(&[]);
 
     // An error is no sign that the instance has gone.
-    day().failing(ENDED..15).breaks(&[]);
+    day().failing(ENDED..15).breaks(&[Rule::RunningNodesAnswer]);
 }
 
 #[test]
 #[ignore = "full tier: bad days"]
 fn an_instance_is_withdrawn_only_when_its_agent_can_be_told() {
     let back_at = |second| {
-        let mut day = Day::of(Service::Search).with(Trouble::Down(Node::A1), 5..30);
+        let mut day =
+            Day::of(Service::Search).with(Trouble::Down(Node::A1), 5..30).serving(15..31, &[]);
         day.0.instances[1].end_announced = Some(Duration::from_secs(30));
         day.serving(second..second + 1, &[STEADY, ENDING])
     };
@@ -282,15 +325,22 @@ fn the_first_answer_after_a_restart_may_lack_an_instance_whose_node_counts_as_fa
     let back_at = |second, trouble| {
         let mut day = Day::of(Service::Search).with(trouble, 5..30);
         day.0.instances[1].end_announced = Some(Duration::from_secs(30));
-        day.failing(5..30).serving(second..second + 1, &[STEADY, ENDING])
+        day.with(Trouble::DnsTokenDeleted, 5..30)
+            .failing(5..31)
+            .serving(30..31, &[])
+            .serving(second..second + 1, &[STEADY, ENDING])
     };
 
     back_at(31, Trouble::Down(Node::A1)).breaks(&[]);
     back_at(32, Trouble::Down(Node::A1)).breaks(&[Rule::NothingReturns]);
-    back_at(31, Trouble::Down(Node::A2)).breaks(&[Rule::EndedInstancesLeave, Rule::NothingReturns]);
+    back_at(31, Trouble::Down(Node::A2)).breaks(&[
+        Rule::NeverEmpty,
+        Rule::EndedInstancesLeave,
+        Rule::NothingReturns,
+    ]);
 
     // The node was in doubt, but its agent has not restarted.
-    back_at(31, Trouble::CutFromServers(Node::A1)).breaks(&[Rule::NothingReturns]);
+    back_at(31, Trouble::CutOff(Node::A1)).breaks(&[Rule::NothingReturns]);
 }
 
 #[test]
@@ -298,8 +348,11 @@ fn the_first_answer_after_a_restart_may_lack_an_instance_whose_node_counts_as_fa
 fn all_clients_get_the_truth_after_the_time_for_recovery() {
     let day = || Day::of(Service::Cart).with_mishap(5..40);
 
-    day().failing(20..72).breaks(&[]);
-    day().failing(20..80).reporting(20..80, "no leader").breaks(&[Rule::AllAgree]);
+    day().failing(20..72).breaks(&[Rule::RunningNodesAnswer]);
+    day()
+        .failing(20..80)
+        .reporting(20..80, "no-leader", "")
+        .breaks(&[Rule::RunningNodesAnswer, Rule::AllAgree]);
 }
 
 #[test]
@@ -317,7 +370,7 @@ fn a_client_may_hear_of_an_end_just_before_the_chronicle_does() {
 #[test]
 #[ignore = "full tier: bad days"]
 fn a_client_that_gets_no_answer_any_more_is_noticed() {
-    let mut day = Day::of(Service::Cart).reporting(0..END, "no leader");
+    let mut day = Day::of(Service::Cart).reporting(0..END, "no-leader", "");
     day.0.observations.truncate(50);
 
     day.breaks(&[Rule::AllAgree]);
@@ -329,8 +382,10 @@ fn a_lasting_trouble_must_be_named() {
     let down = |seconds| Day::of(Service::Cart).with_unreported(Trouble::Down(Node::A2), seconds);
 
     down(5..40).breaks(&[Rule::TroubleIsReported]);
-    down(5..40).reporting(5..41, "Server s3 is down.").breaks(&[Rule::TroubleIsReported]);
-    down(5..40).reporting(24..41, "Failed members: a2.").breaks(&[]);
+    down(5..40).reporting(5..41, "server-down", "s3").breaks(&[Rule::TroubleIsReported]);
+    down(5..40).reporting(24..41, "members-failed", "a2").breaks(&[]);
+    down(5..40).reporting(5..41, "members-failed", "a1").breaks(&[Rule::TroubleIsReported]);
+    down(5..40).reporting(5..41, "clock", "a2").breaks(&[Rule::TroubleIsReported]);
     down(5..20).breaks(&[]);
 }
 
@@ -341,7 +396,10 @@ fn a_deleted_token_must_be_named_only_if_a_connected_agent_uses_it() {
     let day = || Day::of(Service::Billing).with_unreported(deleted, 5..40);
 
     day().breaks(&[Rule::TroubleIsReported]);
-    day().with(Trouble::CutOff(Node::A1), 5..40).breaks(&[]);
+    day().with(Trouble::CutFromServers(Node::A1), 5..40).breaks(&[]);
+
+    day().reporting(5..41, "token-gone", "the service billing-7").breaks(&[]);
+    day().reporting(5..41, "token-gone", "acl.tokens.dns").breaks(&[Rule::TroubleIsReported]);
 
     let mut with_another_token = day();
     with_another_token.0.instances[0].is_wrapped = true;
@@ -355,7 +413,11 @@ fn a_deleted_token_must_be_named_only_if_a_connected_agent_uses_it() {
 #[test]
 #[ignore = "full tier: bad days"]
 fn lasting_wrong_answers_must_be_reported() {
-    Day::of(Service::Cart).failing(20..80).breaks(&[Rule::AllAgree, Rule::TroubleIsReported]);
+    Day::of(Service::Cart).failing(20..80).breaks(&[
+        Rule::RunningNodesAnswer,
+        Rule::AllAgree,
+        Rule::TroubleIsReported,
+    ]);
 }
 
 #[test]
@@ -363,11 +425,11 @@ fn lasting_wrong_answers_must_be_reported() {
 fn the_report_is_silent_when_all_is_well() {
     let day = || Day::of(Service::Cart).with_mishap(5..40);
 
-    day().reporting(20..70, "Server s3 is down.").breaks(&[]);
-    day().reporting(20..72, "Server s3 is down.").breaks(&[Rule::CalmIsSilent]);
+    day().reporting(20..70, "server-down", "s3").breaks(&[]);
+    day().reporting(20..72, "server-down", "s3").breaks(&[Rule::CalmIsSilent]);
 
-    day().reporting(80..90, "a1 has no token.").breaks(&[]);
-    day().reporting(80..92, "a1 has no token.").breaks(&[Rule::CalmIsSilent]);
+    day().reporting(80..90, "token-gone", "a1").breaks(&[]);
+    day().reporting(80..92, "token-gone", "a1").breaks(&[Rule::CalmIsSilent]);
 }
 
 #[test]
@@ -393,7 +455,11 @@ fn a_withdrawn_instance_leaves_within_the_bound_and_returns_afterwards() {
         day().serving(30..50, &[]).breaks(&[]);
         day().breaks(&[Rule::OrdersApply]);
         day().serving(16..40, &[]).breaks(&[Rule::OrdersApply]);
-        day().serving(16..END, &[]).breaks(&[Rule::AllAgree, Rule::TroubleIsReported]);
+        day().serving(16..END, &[]).breaks(&[
+            Rule::NeverEmpty,
+            Rule::AllAgree,
+            Rule::TroubleIsReported,
+        ]);
 
         day().with(Trouble::Restore, 16..17).breaks(&[]);
         day().with(Trouble::CutFromServers(Node::Edge), 14..30).breaks(&[]);
@@ -414,4 +480,38 @@ fn a_weight_applies_to_all_instances_until_it_is_reset() {
     day().weighing(40, &[1, 9]).breaks(&[Rule::OrdersApply]);
     day().weighing(90, &[9]).breaks(&[Rule::OrdersApply]);
     day().with(Trouble::Restore, 16..17).weighing(40, &[1]).breaks(&[]);
+}
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn a_lost_machine_is_reported_all_day_and_excuses_no_other_report() {
+    let day = || Day::of(Service::Cart).losing(Node::A2, 5);
+
+    day().breaks(&[]);
+    day().reporting(5..END, "members-failed", "a1").breaks(&[Rule::CalmIsSilent]);
+    day().reporting(5..END, "no-tolerance", "").breaks(&[Rule::CalmIsSilent]);
+
+    let mut forgotten = day();
+    forgotten.0.health_reports[90].entries.clear();
+    forgotten.breaks(&[Rule::TroubleIsReported]);
+}
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn an_operation_must_succeed_once_the_other_mishaps_are_over() {
+    let given_up_at = |second, is_final| {
+        let mut day = Day::of(Service::Cart).with_mishap(5..40);
+        let at = Duration::from_secs(second);
+        day.0.refusals.push(Refusal {
+            mishap: "restore".into(),
+            at,
+            error: "500".into(),
+            is_final,
+        });
+        day
+    };
+
+    given_up_at(59, false).breaks(&[]);
+    given_up_at(61, false).breaks(&[Rule::OperationsSucceed]);
+    given_up_at(59, true).breaks(&[Rule::OperationsSucceed]);
 }

@@ -12,8 +12,14 @@ fn befall(scene: &mut Scene) -> Result<()> {
     let node = scene.dice.pick(&Node::ALL);
     let machine = scene.site.machine(node);
 
-    let _trouble = scene.begin(Trouble::Down(node));
+    let _disk = (!node.is_server()).then(|| scene.begin(Trouble::DiskFull(node)));
+    let down = scene.begin(Trouble::Down(node));
     machine.kill()?.protect_disk()?;
+
+    // `findings.md`: unlike a server, a client agent starts and serves DNS on a read-only disk.
+    if !node.is_server() {
+        drop(down);
+    }
 
     scene.hold();
     machine.mend_disk()

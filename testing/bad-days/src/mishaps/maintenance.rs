@@ -13,7 +13,16 @@ fn befall(scene: &mut Scene) -> Result<()> {
 
     scene.instruct(
         Instruction::Maintenance(worker),
-        |_| scene.site.rutter(worker, &["maint", "-enable"]),
-        |_| scene.site.rutter(worker, &["maint", "-disable"]),
+        |_| run(scene, worker, "-enable"),
+        |_| run(scene, worker, "-disable"),
     )
+}
+
+/// Runs `rutter maint`, unless the machine has died for good.
+fn run(scene: &Scene, worker: Node, flag: &str) -> Result<String> {
+    if scene.site.machine(worker).is_lost() {
+        return Ok(String::new());
+    }
+
+    scene.site.rutter(worker, &["maint", flag])
 }

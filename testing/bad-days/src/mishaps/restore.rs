@@ -6,7 +6,7 @@ use blackbox::wait::let_pass;
 use super::{Mishap, Scene};
 use crate::chronicle::Trouble;
 
-pub(super) static MISHAP: Mishap = Mishap::new("restore", befall);
+pub(super) static MISHAP: Mishap = Mishap::new("restore", befall).repeatable();
 
 fn befall(scene: &mut Scene) -> Result<()> {
     let site = scene.site;

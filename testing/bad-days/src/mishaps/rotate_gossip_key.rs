@@ -5,7 +5,8 @@ use anyhow::{Context, Result, ensure};
 use super::{Mishap, Scene};
 use crate::cast::Node;
 
-pub(super) static MISHAP: Mishap = Mishap::with_protection("rotate-gossip-key", befall);
+pub(super) static MISHAP: Mishap =
+    Mishap::with_protection("rotate-gossip-key", befall).repeatable();
 
 fn befall(scene: &mut Scene) -> Result<()> {
     let site = scene.site;
@@ -27,10 +28,9 @@ fn befall(scene: &mut Scene) -> Result<()> {
     scene.hold();
     site.persist("the return of all members", |server| {
         let alive = site.rutter(server, &["members", "-status=alive"])?;
-        ensure!(
-            Node::ALL.iter().all(|node| alive.contains(&node.address().to_string())),
-            "{alive}"
-        );
+        let mut expected = Node::ALL.into_iter().filter(|node| !site.machine(*node).is_lost());
+
+        ensure!(expected.all(|node| alive.contains(&node.address().to_string())), "{alive}");
         Ok(())
     })?;
 

@@ -5,7 +5,7 @@ use blackbox::wait::let_pass;
 
 use super::{Mishap, Scene};
 
-pub(super) static MISHAP: Mishap = Mishap::with_protection("rotate-root", befall);
+pub(super) static MISHAP: Mishap = Mishap::with_protection("rotate-root", befall).repeatable();
 
 fn befall(scene: &mut Scene) -> Result<()> {
     let rotate = ["connect", "ca", "rotate"];

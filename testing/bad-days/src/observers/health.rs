@@ -10,7 +10,7 @@ use blackbox::wait::let_pass;
 use serde_json::Value;
 
 use super::held::Held;
-use super::{Endpoints, PAUSE};
+use super::{Endpoints, PAUSE, patient_client};
 use crate::background::repeat;
 use crate::cast::Service;
 use crate::chronicle::Answer;
@@ -21,7 +21,7 @@ use crate::stage::Stage;
 const WAIT: Duration = Duration::from_secs(300);
 
 pub(super) fn read(stage: Stage, service: Service) -> Endpoints {
-    endpoints(&request(stage, &mut Machine::local_client(), service, "")?)
+    endpoints(&request(stage, &mut patient_client(), service, "")?)
 }
 
 pub(super) fn weights(stage: Stage, service: Service) -> Result<BTreeSet<u16>> {

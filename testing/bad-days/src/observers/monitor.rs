@@ -1,12 +1,13 @@
-//! The monitoring, which reads at each server what `rutter operator health` prints.
+//! The monitoring, which reads at each server what `rutter operator health` prints, and the Raft term.
 
 use std::time::Duration;
 
 use anyhow::{Context, Result};
+use serde_json::Value;
 
 use crate::background::repeat;
 use crate::cast::Node;
-use crate::chronicle::HealthReport;
+use crate::chronicle::{HealthReport, ReportEntry};
 use crate::site::{Machine, Token};
 use crate::stage::Stage;
 
@@ -18,26 +19,40 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 pub(super) fn watch(stage: Stage, server: Node) -> Result<()> {
     repeat(PAUSE, || {
         let asked = stage.diary.now();
-        let texts = findings(stage).unwrap_or_else(|error| vec![format!("{error:#}")]);
+        let entries = findings(stage).unwrap_or_else(|error| {
+            vec![ReportEntry { text: format!("{error:#}"), ..ReportEntry::default() }]
+        });
 
-        let report = HealthReport { server, span: stage.diary.since(asked), texts };
+        let report = HealthReport { server, span: stage.diary.since(asked), entries };
         stage.diary.chronicle().health_reports.push(report);
+
+        if let Ok(term) = term(stage) {
+            let now = stage.diary.now();
+            stage.diary.chronicle().store.terms.entry(term).or_insert(now);
+        }
         Ok(())
     })
 }
 
-fn findings(stage: Stage) -> Result<Vec<String>> {
+fn findings(stage: Stage) -> Result<Vec<ReportEntry>> {
+    let mut report = get(stage, "/v1/rutter/health")?;
+    let mut entries: Vec<ReportEntry> = serde_json::from_value(report["Findings"].take())?;
+
+    entries.retain(|entry| !is_only_about_copied_wiki(&entry.text));
+    Ok(entries)
+}
+
+fn term(stage: Stage) -> Result<u64> {
+    let agent = get(stage, "/v1/agent/self")?;
+
+    Ok(agent["Stats"]["raft"]["term"].as_str().context("the server states no term")?.parse()?)
+}
+
+fn get(stage: Stage, path: &str) -> Result<Value> {
     let token = stage.site.secret(Token::Monitor);
     let mut client = Machine::local_client().timeout(TIMEOUT);
 
-    let response =
-        client.send_with("GET", "/v1/rutter/health", &[("X-Consul-Token", &token)], b"")?;
-    let report = response.expect_status(200)?.json()?;
-
-    let findings = report["Findings"].as_array().context("the report has no findings")?;
-    let texts = findings.iter().filter_map(|finding| finding["Text"].as_str());
-
-    Ok(texts.filter(|text| !is_only_about_copied_wiki(text)).map(str::to_owned).collect())
+    client.send_with("GET", path, &[("X-Consul-Token", &token)], b"")?.expect_status(200)?.json()
 }
 
 /// Every day has an app that claims the wiki's host name. Its finding is true and never ends, so it must count neither

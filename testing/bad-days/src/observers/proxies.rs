@@ -14,7 +14,7 @@ use crate::stage::Stage;
 use crate::world::{VIP_PORT, WIKI_HOST};
 
 /// Both proxies use their instances in turn, and no service has more than this many at a time.
-const REQUESTS: usize = 4;
+const REQUESTS: usize = 5;
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 

@@ -22,6 +22,7 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use crate::cast::Node;
+use crate::chronicle::Trouble;
 use crate::diary::Diary;
 
 /// The size of a disk. It is a tmpfs, so only its content costs memory.
@@ -201,6 +202,11 @@ impl Machine {
         self.end(Signal::SIGKILL)
     }
 
+    /// Whether the machine has died for good.
+    pub fn is_lost(&self) -> bool {
+        self.diary.chronicle().loses(self.node)
+    }
+
     /// Sends a signal to the process, if one runs.
     pub fn signal(&self, signal: Signal) -> Result<()> {
         match &self.state().process {
@@ -314,6 +320,12 @@ impl Machine {
 impl Outage<'_> {
     /// Replaces the disk by an empty one.
     pub fn wipe(&self) -> Result<()> {
+        let _trouble = self.0.diary.begin(Trouble::Wiped(self.0.node));
+
+        self.remove_data()
+    }
+
+    fn remove_data(&self) -> Result<()> {
         let _exclusive = self.0.state();
         self.0.mend_disk()?;
 
@@ -329,7 +341,7 @@ impl Outage<'_> {
 
     /// Replaces the data directory by a copy of another one.
     pub fn replace_data(&self, with: &Path) -> Result<()> {
-        self.wipe()?;
+        self.remove_data()?;
 
         let _exclusive = self.0.state();
         run(&["cp", "-aT", &with.to_string_lossy(), &self.0.data().to_string_lossy()]).map(drop)

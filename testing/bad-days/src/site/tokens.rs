@@ -7,10 +7,11 @@ use super::Site;
 use crate::cast::{Node, Service};
 
 /// The policies that tokens refer to, each with its name.
-const POLICIES: [(&str, &str); 3] = [
+const POLICIES: [(&str, &str); 4] = [
     ("find", r#"service_prefix "" { policy = "read" } node_prefix "" { policy = "read" }"#),
     ("watch-cluster", r#"operator = "read" agent_prefix "" { policy = "read" }"#),
     ("set-range", r#"operator = "write""#),
+    ("store", r#"key_prefix "day/" { policy = "write" } session_prefix "" { policy = "write" }"#),
 ];
 
 /// A token, named after its user.
@@ -25,13 +26,22 @@ pub enum Token {
     Monitor,
     /// `rutter run`. Its heartbeats need the token, so no mishap deletes it.
     Wrapper,
+    /// The clients of keys and locks.
+    Store,
     Agent(Node),
     Service(Service),
 }
 
 impl Token {
     fn all() -> impl Iterator<Item = Token> {
-        let shared = [Token::Dns, Token::Reader, Token::VirtualIps, Token::Monitor, Token::Wrapper];
+        let shared = [
+            Token::Dns,
+            Token::Reader,
+            Token::VirtualIps,
+            Token::Monitor,
+            Token::Wrapper,
+            Token::Store,
+        ];
         let of_agents = Node::AGENTS.map(Token::Agent);
         let of_services = Service::OF_AGENTS.map(Token::Service);
 
@@ -60,6 +70,7 @@ impl Token {
             Token::Monitor => {
                 json!({ "Policies": [{ "Name": "find" }, { "Name": "watch-cluster" }] })
             }
+            Token::Store => json!({ "Policies": [{ "Name": "store" }] }),
             Token::Wrapper => Token::Service(Service::Search).permissions(),
             Token::Agent(node) => {
                 json!({ "NodeIdentities": [{ "NodeName": node.name(), "Datacenter": "dc1" }] })

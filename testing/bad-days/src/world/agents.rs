@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
 
-use super::fleet::{HEALTH_PATH, Member, Publish, Publisher};
+use super::fleet::{HEALTH_PATH, Member, Publish, Publisher, Role};
 use super::labels;
 use super::wrappers::Wrappers;
 use crate::cast::{Node, Service};
@@ -113,12 +113,13 @@ pub(super) fn id(service: Service, member: &Member) -> String {
 
 fn definition(service: Service, member: &Member) -> Value {
     let url = format!("http://{}{HEALTH_PATH}", member.endpoint);
+    let interval = if member.role == Role::RarelyChecked { "10m" } else { "1s" };
 
     json!({
         "id": id(service, member),
         "name": service.name(),
         "port": member.endpoint.port(),
         "meta": labels(service),
-        "check": { "http": url, "interval": "1s", "timeout": "5s" },
+        "check": { "http": url, "interval": interval, "timeout": "5s" },
     })
 }

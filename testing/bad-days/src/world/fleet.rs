@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use blackbox::wait::let_pass;
 use fakes::Fault;
 use fakes::http::{Reply, Server};
@@ -15,10 +15,14 @@ use crate::cast::{Node, Service};
 use crate::chronicle::Instance;
 use crate::diary::Diary;
 use crate::dice::Dice;
+use crate::judge::TROUBLED_BOUND;
 use crate::site::Site;
 
-/// How many instances a service has between two replacements.
+/// How many instances a service has between two replacements, besides the long-lived ones.
 const SIZE: usize = 2;
+
+/// How long a long-lived instance is healthy, and how long it then stays registered with a failing check.
+const LONG_LIFE: Duration = TROUBLED_BOUND.saturating_add(Duration::from_secs(14));
 
 /// How often a publisher compares what it has told with what runs.
 const PUBLISH_PAUSE: Duration = Duration::from_millis(500);
@@ -39,6 +43,18 @@ pub(super) struct Member {
     pub endpoint: SocketAddr,
     pub host: Option<Node>,
     pub is_healthy: bool,
+    pub role: Role,
+}
+
+/// The course of an instance's life.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    /// It is usually replaced within seconds.
+    ShortLived,
+    /// It outlasts the judge's deadlines, first for a new instance and then for a failed instance.
+    LongLived,
+    /// It runs all day, and the interval of its check is longer than that. A result that is lost is therefore missed.
+    RarelyChecked,
 }
 
 /// Tells an agent or an orchestrator which instances run. It is called regularly, also when nothing has changed.
@@ -84,8 +100,9 @@ impl Fleet {
         let fleet = Fleet(crate::background::for_the_day(shared));
 
         for worker in Node::WORKERS {
-            fleet.start_instance(worker)?;
+            fleet.start_instance(worker, Role::ShortLived)?;
         }
+        fleet.start_anywhere(Role::LongLived)?;
 
         for mut publish in publisher.steps {
             let step = move || {
@@ -108,20 +125,48 @@ impl Fleet {
 
     pub(super) fn begin_churn(&self) {
         let fleet = *self;
+
+        // The first run of a check may take its whole interval, so an instance that already passes gets the long one.
+        if self.0.service == Service::Billing {
+            let chosen = self.dice().below(SIZE as u64) as usize;
+            self.state().members[chosen].role = Role::RarelyChecked;
+        }
+
+        let first_failure = self.dice().seconds(4..10);
+        spawn("churn", move || {
+            let_pass(first_failure);
+            repeat(LONG_LIFE, || fleet.replace_long_lived())
+        });
         spawn("churn", move || repeat(Duration::ZERO, || fleet.replace_one()));
+    }
+
+    fn replace_long_lived(&self) -> Result<()> {
+        let members = self.state().members.clone();
+
+        for member in members.into_iter().filter(|member| member.role == Role::LongLived) {
+            if member.is_healthy {
+                self.fail(member);
+            } else {
+                self.withdraw(member);
+            }
+        }
+
+        self.start_anywhere(Role::LongLived)
     }
 
     /// Starts an instance, and then ends one, which may fail first.
     fn replace_one(&self) -> Result<()> {
         self.pause();
-        let worker = self.dice().pick(&Node::WORKERS);
-        self.start_instance(worker)?;
+        self.start_anywhere(Role::ShortLived)?;
 
         self.pause();
-        let members = self.state().members.clone();
+        let mut members = self.state().members.clone();
+        members.retain(|member| member.role != Role::LongLived);
         if members.len() <= SIZE {
             return Ok(());
         }
+
+        members.retain(|member| member.role == Role::ShortLived);
 
         // The oldest instance is mostly spared, because only an instance that lives long can be owed to a client.
         let victim = if self.dice().one_in(4) { members[0] } else { members[1] };
@@ -139,20 +184,38 @@ impl Fleet {
         let_pass(pause);
     }
 
-    /// Starts an instance. It runs on the worker only if its service is registered by agents.
-    fn start_instance(&self, worker: Node) -> Result<()> {
+    fn start_anywhere(&self, role: Role) -> Result<()> {
+        let worker = self.dice().pick(&Node::WORKERS);
+
+        self.start_instance(worker, role)
+    }
+
+    /// Starts an instance. It runs on a worker only if its service is registered by agents.
+    fn start_instance(&self, preferred: Node, role: Role) -> Result<()> {
         static ON_WORKERS: AtomicU16 = AtomicU16::new(20_000);
         static IN_THE_CLOUD: AtomicU16 = AtomicU16::new(129);
+
+        // Under the lock, so that a machine which dies meanwhile takes this instance with it.
+        let mut state = self.state();
+        let mut workers = [preferred].into_iter().chain(Node::WORKERS);
+        let worker = workers.find(|worker| !self.0.site.machine(*worker).is_lost());
+        let worker = worker.context("all workers are lost")?;
 
         let service = self.0.service;
         let member = if Service::OF_AGENTS.contains(&service) {
             let number = ON_WORKERS.fetch_add(1, Ordering::Relaxed);
             let endpoint = SocketAddr::from((worker.address(), number));
-            Member { number, endpoint, host: Some(worker), is_healthy: true }
+            Member { number, endpoint, host: Some(worker), is_healthy: true, role }
         } else {
             let number = IN_THE_CLOUD.fetch_add(1, Ordering::Relaxed);
             let address = Ipv4Addr::new(10, 0, 77, number.try_into()?);
-            Member { number, endpoint: (address, CLOUD_PORT).into(), host: None, is_healthy: true }
+            Member {
+                number,
+                endpoint: (address, CLOUD_PORT).into(),
+                host: None,
+                is_healthy: true,
+                role,
+            }
         };
 
         let endpoint = member.endpoint;
@@ -171,7 +234,6 @@ impl Fleet {
         };
         self.0.diary.chronicle().instances.push(truth);
 
-        let mut state = self.state();
         state.members.push(member);
         state.servers.push(server);
         Ok(())

@@ -120,6 +120,10 @@ impl Apps {
         tasks.filter(|task| task.address == node.address()).for_each(|task| self.crash(&task));
     }
 
+    pub(super) fn lose_agent(&self, node: Node) -> Result<()> {
+        self.0.cluster.lose(&node.address().to_string())
+    }
+
     /// Another server of Marathon becomes the leader. It has no health results until [`Apps::resume_checks`].
     pub fn elect_new_leader(&self) {
         self.0.cluster.forget_health();

@@ -102,6 +102,10 @@ kinds! {
     Loopback = "loopback-advertised", Problem,
         "start it with -advertise and an address of its machine";
 
+    /// A node talks to the servers, but does not respond to gossip.
+    NoGossip = "no-gossip", Problem,
+        "allow UDP and TCP to the gossip port between all nodes, in both directions";
+
     /// A member responds only over TCP.
     NoUdp = "no-udp", Problem,
         "allow UDP to the gossip port in both directions";
@@ -203,9 +207,14 @@ kinds! {
     NotProbed = "not-probed", Problem,
         "register the instance with an IP address and AWS_INSTANCE_PORT";
 
-    /// Another datacenter is not reached.
+    /// Another datacenter is not reached, or the ACLs of the primary datacenter are not replicated.
     Datacenter = "datacenter", Problem,
         "see `rutter members -wan`";
+
+    /// Joined servers with ACLs disagree about which datacenter is the primary.
+    PrimariesDiffer = "primaries-differ", Problem,
+        "set the same primary_datacenter on all nodes and restart them; the other datacenters then replace their policies, \
+         roles and global tokens with copies of the primary's";
 
     /// The cluster has ACLs, but a server does not verify who connects as a server.
     UnverifiedTls = "unverified-tls", Note,
@@ -232,6 +241,10 @@ kinds! {
     NotInLog = "not-in-log", Note,
         "if that lasts, read the leader's log; if an operator has removed that server, stop it, move its data directory \
          away and start it";
+
+    /// The leader has removed failed servers, so that fewer servers store each write.
+    VotersRemoved = "voters-removed", Note,
+        "start the servers, or remove each with `rutter force-leave NODE`";
 
     /// Client agents or former servers have failed.
     MembersFailed = "members-failed", Note,

@@ -150,6 +150,7 @@ fn has_several_observers(kind: FindingKind) -> bool {
             | Kind::Unreachable
             | Kind::SlowLink
             | Kind::Loopback
+            | Kind::NoGossip
             | Kind::NoUdp
             | Kind::Clock
             | Kind::AgentSilent

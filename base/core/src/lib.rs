@@ -57,7 +57,7 @@ pub use datacenters::{
     CatalogAccess, DatacenterGossip, Datacenters, RemoteDatacenter, Replication, Wan, WanMember,
 };
 pub use entry_points::{EntryKind, EntryPoint, EntryPoints};
-pub use failover::fail_over;
+pub use failover::{FailoverOutcome, FailoverStep, LastKnown, fail_over, failover_steps};
 pub use fatal::first_failure;
 pub use finding::{
     Component, Finding, FindingKind, MAX_FINDINGS_OF_NODE, Reporter, Severity, Subject, bounded,

@@ -3,7 +3,7 @@
 //! The DNS face implements this with the code that answers queries, so that an explanation cannot
 //! differ from the response.
 
-use crate::{Absence, BoxFuture, EntryPoints};
+use crate::{Absence, BoxFuture, CatalogReader, EntryPoints};
 use catalog::why::{Causes, Preference};
 use catalog::{InstanceKey, Offer, View};
 use model::{InstanceId, NodeName};
@@ -16,6 +16,22 @@ pub trait Names: Send + Sync {
     /// The same for the views and the names of another datacenter; `None` if DNS has no such names.
     fn of_datacenter(&self, _name: &str) -> Option<Arc<dyn Names>> {
         None
+    }
+
+    /// The datacenter whose catalog answers a name of a service, node or prepared query; `None` for other names and for
+    /// unknown datacenters.
+    fn datacenter_of(&self, _name: &str) -> Option<String> {
+        None
+    }
+
+    /// If the name is a prepared query that fails over, fetches the rows of other datacenters that [`Names::explain`] needs.
+    /// `home` is the catalog that has the query.
+    fn fetch_failover<'a>(
+        &'a self,
+        _home: &'a dyn CatalogReader,
+        _name: &'a str,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(std::future::ready(()))
     }
 
     /// Whether responses with this host name also have its addresses: it is in one of the zones, or has a recursor.

@@ -73,7 +73,7 @@ impl ReadFormat for Format {
     fn elsewhere<'c>(
         &self,
         call: &'c Call,
-    ) -> Option<rutter_core::BoxFuture<'c, Option<ReadOutput>>> {
+    ) -> Option<rutter_core::BoxFuture<'c, Option<Result<ReadOutput, Problem>>>> {
         let remotes =
             Some(call.context.datacenters.remotes()).filter(|remotes| !remotes.is_empty())?;
         let (Action::Execute, name) = action(call) else { return None };

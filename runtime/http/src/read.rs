@@ -125,7 +125,7 @@ pub trait ReadFormat: Send + Sync {
     fn elsewhere<'c>(
         &self,
         _call: &'c Call,
-    ) -> Option<rutter_core::BoxFuture<'c, Option<ReadOutput>>> {
+    ) -> Option<rutter_core::BoxFuture<'c, Option<Result<ReadOutput, Problem>>>> {
         None
     }
 
@@ -203,7 +203,10 @@ pub async fn answer(mut call: Box<Call>, read: &Read) -> Answer {
                 Some(elsewhere) => elsewhere.await,
                 None => None,
             };
-            request.found(better.unwrap_or(found), &*access.reader)
+            match better.unwrap_or(Ok(found)) {
+                Ok(found) => request.found(found, &*access.reader),
+                Err(problem) => request.failed(&problem),
+            }
         }
         Err(problem) => request.failed(&problem),
     }

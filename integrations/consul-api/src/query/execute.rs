@@ -9,9 +9,11 @@ use crate::types::{BareCheck, BareService, NodeShape};
 use bytes::Bytes;
 use catalog::query::{self, Caller, Execution, Resolved, Unresolved};
 use catalog::{Offer, View};
+use gocompat::api_errors::NO_PATH_TO_DATACENTER;
 use gocompat::number;
 use model::{Index, Tenant};
 use rutter_core::{CatalogReader, LeaderContact};
+use rutter_core::{FailoverOutcome, LastKnown};
 use rutter_http::answer::{append, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -82,12 +84,13 @@ fn caller(call: &Call) -> Result<Caller<'_>, Problem> {
 }
 
 /// The result of a query that has no instance in its own datacenter, from the first other one that has any; or else
-/// from the last that was tried. `None` if no other is tried.
+/// from the last that was tried. `None` if no other is tried, and an error if a datacenter that may have instances does not
+/// respond.
 pub async fn fail_over(
     call: &Call,
     name: String,
     remotes: Arc<Vec<Arc<rutter_core::RemoteDatacenter>>>,
-) -> Option<ReadOutput> {
+) -> Option<Result<ReadOutput, Problem>> {
     let view = call.here().reader.view();
     let datacenters = &call.context.datacenters;
     let found = query::resolve(&view, Tenant::DEFAULT, &name).ok()?.ok()?;
@@ -108,20 +111,29 @@ pub async fn fail_over(
     let execute = |nth: usize, view: &View| {
         let there = found.elsewhere(view);
         let result = there.execute(&caller)?;
+        if result.served.is_empty() {
+            return Ok(FailoverOutcome::Empty);
+        }
+
         let tried = order.iter().take_while(|it| **it != nth).count() + 1;
-        Ok((!result.served.is_empty()).then(|| {
-            shown(
-                view,
-                others[nth].0,
-                tried,
-                &there,
-                &Execution { failovers: Vec::new(), ..result },
-            )
-        }))
+        let result = Execution { failovers: Vec::new(), ..result };
+        Ok(FailoverOutcome::Found(shown(view, others[nth].0, tried, &there, &result)))
     };
     let at_once = |nth, view: Arc<View>| std::future::ready(execute(nth, &view));
-    let (result, tried) = rutter_core::fail_over(&found, &others, at_once).await;
-    result.or_else(|| Some(shown(&view, tried.last()?, tried.len(), &found, &nothing)))
+
+    let is_stale = call.query.has("stale") || call.query.has("cached");
+    let last_known = if is_stale { LastKnown::Accepted } else { LastKnown::Refused };
+
+    Some(match rutter_core::fail_over(&found, &others, last_known, at_once).await {
+        FailoverOutcome::Found(output) => Ok(output),
+        FailoverOutcome::Empty => {
+            Ok(shown(&view, others[*order.last()?].0, order.len(), &found, &nothing))
+        }
+        FailoverOutcome::Unknown(nth) => Err(Problem::Invalid(format!(
+            "{NO_PATH_TO_DATACENTER}: the query has found no instance, but {} may have some and does not respond; see `rutter operator health`",
+            others[nth].0
+        ))),
+    })
 }
 
 /// The response for the result in a datacenter, after so many failovers.

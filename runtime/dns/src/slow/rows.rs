@@ -12,7 +12,7 @@ use crate::other::Other;
 use crate::table::Table;
 use catalog::query::Resolved;
 use catalog::{IfCached, View};
-use rutter_core::CatalogReader;
+use rutter_core::{CatalogReader, FailoverOutcome, LastKnown};
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -199,17 +199,17 @@ impl Slow {
         let encoded = self.in_time(reader, attempt).await?;
 
         if encoded.query.as_ref().is_some_and(|query| query.is_empty) {
-            return Some(self.fail_over(datacenter, &encoded, &request).await.unwrap_or(encoded));
+            return self.fail_over(datacenter, encoded, &request).await;
         }
         Some(encoded)
     }
 
     /// Executes a query that found no instance in its `home` datacenter in its failover datacenters, and returns the
-    /// first result that has instances.
+    /// first result that has instances, or else `base`. Returns `None` if a datacenter that may have some cannot be asked.
     async fn fail_over(
         &self,
         home: Option<&Other>,
-        base: &EncodedView,
+        base: EncodedView,
         request: &QueryRequest,
     ) -> Option<EncodedView> {
         let options = Arc::clone(&self.settings.load());
@@ -226,7 +226,7 @@ impl Slow {
             others.iter().map(|other| (other.name.as_str(), &other.reader)).collect();
 
         let home_view = home.reader.view();
-        let query = request.resolve(&home_view).ok()?.ok()?;
+        let Ok(query) = request.resolve(&home_view).ok()? else { return Some(base) };
         let execute = |nth: usize, view: Arc<View>| {
             let table = Arc::clone(&others[nth].table);
             let cost = Cost::of_resolved(&table, &view, &query.elsewhere(&view));
@@ -236,18 +236,25 @@ impl Slow {
             let request = request.clone();
             let base = base.clone();
             let work = move || {
-                let Ok(query) = request.resolve(&home_view)? else { return Ok(None) };
+                let Ok(query) = request.resolve(&home_view)? else {
+                    return Ok(FailoverOutcome::Empty);
+                };
                 let result = table.query_result(&view, &query.elsewhere(&view), &request)?;
                 match result.rows.served() {
-                    0 => Ok(None),
-                    _ => request.answerable_from(&base, &view, Ok(result)).map(Some),
+                    0 => Ok(FailoverOutcome::Empty),
+                    _ => request
+                        .answerable_from(&base, &view, Ok(result))
+                        .map(FailoverOutcome::Found),
                 }
             };
 
-            async move { self.lanes.run(cost?, work).await.unwrap_or(Ok(None)) }
+            async move { self.lanes.run(cost?, work).await.unwrap_or(Ok(FailoverOutcome::Unknown(nth))) }
         };
 
-        let (result, ..) = rutter_core::fail_over(&query, &readers, execute).await;
-        result
+        match rutter_core::fail_over(&query, &readers, LastKnown::Accepted, execute).await {
+            FailoverOutcome::Found(encoded) => Some(encoded),
+            FailoverOutcome::Empty => Some(base),
+            FailoverOutcome::Unknown(_) => None,
+        }
     }
 }

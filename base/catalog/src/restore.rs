@@ -170,9 +170,17 @@ impl View {
         let is_registered = || state.instances.iter().any(|(_, row)| row.owner == api);
         let has_namespace = || state.cloud_map.namespaces.values().any(|it| !it.owner.is_source());
         let policies = state.acl.of_kind(Tenant::DEFAULT, Kind::Policy);
-        let policies = policies.filter(|row| !is_of_initial_token(row)).count();
+        let policies = Vec::from_iter(policies.filter(|row| !is_of_initial_token(row)));
+
+        // A rebuilt secondary datacenter copies the primary's policies before its snapshot can be restored.
+        let is_copy = policies.iter().all(|row| row.owner.is_replication());
+        let mut tokens = state.acl.of_kind(Tenant::DEFAULT, Kind::Token);
+        let has_local_tokens =
+            !policies.is_empty() && is_copy && tokens.any(|row| row.owner == api);
+
         [
-            (policies > built_in_policies().len(), "policies"),
+            (!is_copy && policies.len() > built_in_policies().len(), "policies"),
+            (has_local_tokens, "local tokens"),
             (!state.kv.is_empty(), "keys"),
             (!state.queries.is_empty(), "prepared queries"),
             (

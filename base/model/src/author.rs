@@ -73,6 +73,16 @@ impl Owner {
         Owner::new("leader")
     }
 
+    /// The owner of the ACL objects that were copied from this primary datacenter.
+    pub fn replication(primary: &str) -> Owner {
+        Owner::new(&format!("replication/{primary}"))
+    }
+
+    /// Whether the owner's rows were copied from a primary datacenter.
+    pub fn is_replication(&self) -> bool {
+        self.0.starts_with("replication/")
+    }
+
     /// The owner of rows that exist only because others need them; any writer may take them over.
     pub fn nobody() -> Owner {
         Owner::new("nobody")

@@ -96,7 +96,12 @@ pub struct Read {
     pub sees_all: SeesAll,
     /// Whether it examines much more than it returns, so that it always needs a permit.
     pub searches: bool,
+    /// Runs before the evaluation, for a read that finds its datacenter in the path.
+    pub prepare: Option<Prepare>,
 }
+
+/// Changes a request before it is evaluated.
+pub type Prepare = fn(&mut Call) -> rutter_core::BoxFuture<'_, Result<(), Problem>>;
 
 impl Read {
     /// A read whose responses are not cached.
@@ -104,7 +109,14 @@ impl Read {
         format: &'static dyn ReadFormat,
         evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>,
     ) -> Read {
-        Read { evaluate, format, index: None, sees_all: |_, _| false, searches: false }
+        Read {
+            evaluate,
+            format,
+            index: None,
+            sees_all: |_, _| false,
+            searches: false,
+            prepare: None,
+        }
     }
 }
 
@@ -180,6 +192,12 @@ pub async fn answer(mut call: Box<Call>, read: &Read) -> Answer {
         Ok(options) => options,
         Err(problem) => return call.dialect().refuse(&problem),
     };
+    if let Some(prepare) = read.prepare
+        && let Err(problem) = prepare(&mut call).await
+    {
+        return read.format.failed(&call, &options, &problem);
+    }
+
     call.hints.searches |= options.at.is_some();
     let mut request = ReadRequest::new(call, read, options);
     let access = match read.format.access(&request.call).cloned() {
@@ -216,7 +234,11 @@ pub async fn answer(mut call: Box<Call>, read: &Read) -> Answer {
 /// lease is valid, and the response is cached or was small the last time. Returns all other requests.
 pub fn answer_at_once(call: Box<Call>, read: &Read) -> Result<Answer, Box<Call>> {
     let Ok(options) = read.format.options(&call) else { return Err(call) };
-    if options.index > 0 || options.at.is_some() || read.format.elsewhere(&call).is_some() {
+    if options.index > 0
+        || options.at.is_some()
+        || read.prepare.is_some()
+        || read.format.elsewhere(&call).is_some()
+    {
         return Err(call);
     }
     let request = ReadRequest::new(call, read, options);

@@ -1,6 +1,7 @@
 //! A service with a healthy instance that was served is never answered as empty. `availability` judges errors.
 
 use super::{CALM_BOUND, Finding, History, Rule, TROUBLED_BOUND, TRUTH_DELAY, orders, reach};
+use crate::cast::Service;
 use crate::chronicle::{Instance, Observation, Span, Trouble};
 
 /// One finding for each series of wrongly empty answers.
@@ -41,9 +42,19 @@ fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'
         instance.is_healthy_throughout(since)
             && !reach::was_in_doubt(history.chronicle, instance, history.observer, empty.span)
             && !orders::may_be_withdrawn(history.chronicle, instance, history.observer, empty.span)
+            && !may_await_first_result(instance, empty)
             && !may_yield(history, instance, empty)
             && !may_be_restored_over(history, instance, empty)
     })
+}
+
+/// Whether the first result of Marathon's check may still be on its way.
+///
+/// The source for Mesos knows nothing of that check. If it is the first to read a task, the task is served until Marathon's
+/// row arrives, and is then "critical until its health check has a result" (`sources.md`).
+fn may_await_first_result(instance: &Instance, empty: &Observation) -> bool {
+    Service::OF_MARATHON.contains(&instance.service)
+        && instance.ready.is_some_and(|ready| empty.span.from <= ready + 3 * TRUTH_DELAY)
 }
 
 /// Whether a client may have an unusable instance from the backup in place of this one, which is newer than the backup.

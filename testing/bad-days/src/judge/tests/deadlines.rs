@@ -107,3 +107,17 @@ fn an_excuse_ends_when_the_client_could_hear_that_its_cause_has_ended() {
         day().serving(15..70, &[]).with(Trouble::CutFromServers(Node::Edge), 18..50).breaks(&[]);
     }
 }
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn a_task_that_mesos_listed_first_may_wait_for_the_first_result_from_marathon() {
+    let empty_at = |service, second| {
+        let mut day = Day::of(service).with_mishap(5..40).serving(second..second + 1, &[]);
+        day.0.instances[0].ready = Some(Duration::from_secs(20));
+        day
+    };
+
+    empty_at(Service::Shop, 23).breaks(&[]);
+    empty_at(Service::Shop, 24).breaks(&[Rule::NeverEmpty]);
+    empty_at(Service::Cart, 23).breaks(&[Rule::NeverEmpty]);
+}

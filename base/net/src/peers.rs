@@ -13,6 +13,7 @@ mod dial;
 #[doc(hidden)] // For the fuzzer.
 pub mod frames;
 mod greetings;
+mod handlers;
 mod handshake;
 mod identity;
 mod link;
@@ -80,6 +81,12 @@ pub trait Answer: Send + Sync {
         kind: u8,
         request: Bytes,
     ) -> BoxFuture<'static, Option<Bytes>>;
+
+    /// Whether the handler of this request computes little and never blocks. It then needs no task of its own, and the
+    /// request can be sent with [`Peers::notify`].
+    fn is_light(&self, _kind: u8, _request: &[u8]) -> bool {
+        false
+    }
 
     /// Talks to a client that seems to begin with [`INVITED_GREETING`], of which nothing has been read yet.
     ///

@@ -1,9 +1,9 @@
 //! Requests to other servers. A task for each server owns its connection and connects again when it is needed.
 
 use super::dial::{self, Proven};
-use super::frames::{CHUNK_BYTES, Frame, MAX_MESSAGE_BYTES};
+use super::frames::{CHUNK_BYTES, Frame, MAX_MESSAGE_BYTES, NOTICE};
 use super::handshake::Rejection;
-use super::link::{Event, Link, REST};
+use super::link::{Event, Link, REST, Rests};
 use super::{BUDGET, BoxFuture, Secrets, Target, cost};
 use algorithms::sync::lock;
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
+use supervisor::Group;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -51,6 +52,8 @@ struct Shared {
     /// Whether failed attempts are logged.
     logs: bool,
     next_request: AtomicU64,
+    /// Where the connections run, unless each has a task of its own.
+    group: Option<Group>,
 }
 
 /// The task of a server.
@@ -65,6 +68,7 @@ struct Peer {
 #[derive(Debug)]
 enum Command {
     Send { request: u64, kind: u8, body: Bytes, caller: Caller },
+    Notify { request: u64, kind: u8, body: Bytes },
     Cancel(u64),
 }
 
@@ -102,18 +106,24 @@ impl Drop for Waiting<'_> {
 impl Peers {
     /// Connections that prove knowledge of a key, if there are any.
     pub fn new(secrets: Secrets) -> Peers {
-        Peers::with(secrets, true)
+        Peers::with(secrets, true, None)
+    }
+
+    /// Connections that run in the group of the tasks that use them most.
+    pub fn in_group(secrets: Secrets, group: Group) -> Peers {
+        Peers::with(secrets, true, Some(group))
     }
 
     /// The same for servers that are usually not there: failed attempts are not logged.
     pub fn quiet(secrets: Secrets) -> Peers {
-        Peers::with(secrets, false)
+        Peers::with(secrets, false, None)
     }
 
-    fn with(secrets: Secrets, logs: bool) -> Peers {
+    fn with(secrets: Secrets, logs: bool, group: Option<Group>) -> Peers {
         Peers(Arc::new(Shared {
             secrets,
             logs,
+            group,
             connect_ms: AtomicU64::new(0),
             peers: Mutex::default(),
             next_request: AtomicU64::new(1),
@@ -143,6 +153,18 @@ impl Peers {
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
         self.send(to, kind, request, true)
+    }
+
+    /// Sends a short, [light](super::Answer::is_light) request without waiting for a response.
+    ///
+    /// The server runs the handler only until that has to wait. The notice is lost if the server has not been called
+    /// recently, or if the connection fails or is congested.
+    pub fn notify(&self, to: &Target, kind: u8, body: Bytes) {
+        let request = self.0.next_request.fetch_add(1, Ordering::Relaxed);
+
+        if let Some(peer) = lock(&self.0.peers).get(to) {
+            let _may_be_lost = peer.commands.send(Command::Notify { request, kind, body });
+        }
     }
 
     fn send(
@@ -183,7 +205,12 @@ impl Shared {
         peers.insert(target.clone(), peer.clone());
         let task =
             Task { shared: Arc::clone(self), target, address, commands: received, last: None };
-        supervisor::Task::reported("server-connection").may_finish().spawn(task.run());
+
+        let supervised = supervisor::Task::reported("server-connection").may_finish();
+        match &self.group {
+            Some(group) => group.spawn(supervised.supervise(task.run())),
+            None => drop(supervised.spawn(task.run())),
+        }
         peer
     }
 }
@@ -394,8 +421,13 @@ impl Task {
         link.outgoing.push(Frame::Ping);
         let mut used = Instant::now();
         let secrets = &self.shared.secrets;
-        let idle_limit = if link.may_rest { AGENT_IDLE_LIMIT } else { IDLE_LIMIT };
+        let idle_limit =
+            if link.terms.rests == Rests::AsAgent { AGENT_IDLE_LIMIT } else { IDLE_LIMIT };
         let is_outdated = || (secrets.primary(), secrets.tls.outgoing()) != proven;
+        // A request that is cancelled must not begin a rest. Callers with short timeouts would otherwise keep a dead
+        // connection open for ever.
+        let mut is_response_due = false;
+
         loop {
             tokio::select! {
                 command = self.commands.recv() => {
@@ -410,7 +442,10 @@ impl Task {
                     used = Instant::now();
                 }
                 event = link.next(BUDGET) => match event? {
-                    Event::Frame(frame) => receive(frame, requests)?,
+                    Event::Frame(frame) => {
+                        is_response_due = false;
+                        receive(frame, requests)?;
+                    }
                     Event::Period if is_outdated() => return Ok(Ended::Outdated(None)),
                     Event::Period => {
                         link.end_rest();
@@ -423,10 +458,12 @@ impl Task {
                     }
                 },
             }
-            let is_patient = requests.values().all(|it| it.is_patient);
-            match link.may_rest && is_patient && link.has_received() {
-                true => link.begin_periods(REST),
-                false => link.end_rest(),
+
+            is_response_due |= requests.values().any(|caller| !caller.is_patient);
+            if link.may_rest() && !is_response_due && link.has_received() {
+                link.begin_periods(REST);
+            } else {
+                link.end_rest();
             }
         }
     }
@@ -448,6 +485,12 @@ fn begin(link: &mut Link, command: Command, requests: &mut Requests) {
     match command {
         Command::Send { request, kind, body, caller } => {
             requests.insert(request, caller);
+            link.outgoing.push(Frame::Message { request, kind, body });
+        }
+        Command::Notify { .. } if link.outgoing.waiting_bytes() > BUDGET / 2 => {}
+        Command::Notify { request, kind, body } => {
+            // An older server gets an ordinary request, whose response is ignored.
+            let request = if link.terms.has_notices { NOTICE } else { request };
             link.outgoing.push(Frame::Message { request, kind, body });
         }
         Command::Cancel(request) => {

@@ -63,7 +63,7 @@ pub(super) async fn handshake(
         if greeted.has_identity {
             identity::as_client(&mut stream, &own, datacenter, target).await?;
         }
-        Ok((Link::new(stream, greeted.knows_rests && own.log.is_none()), (greeted.secret, tls)))
+        Ok((Link::new(stream, greeted.terms(&own, datacenter)), (greeted.secret, tls)))
     };
     let done = timeout(HANDSHAKE_TIMEOUT, steps).await;
     let done = done.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, NO_HANDSHAKE))?;

@@ -16,6 +16,9 @@ pub const MAX_MESSAGE_BYTES: usize = 24 << 20;
 /// The most bytes of a message in one frame. Messages of at most this length are short: they pass longer ones.
 pub(super) const CHUNK_BYTES: usize = 32 << 10;
 
+/// The number of a request that needs no response. All other requests count from 1.
+pub(super) const NOTICE: u64 = 0;
+
 const HEADER_BYTES: usize = 18;
 
 /// The most messages that may have begun and not ended.

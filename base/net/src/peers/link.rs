@@ -1,7 +1,8 @@
 //! An established connection: reads and writes at the same time, and detects that the other end is silent.
 //!
-//! Signs of life twice a second from thousands of client agents would keep a server busy. So the connection of an agent
-//! rests unless a client waits for one of its requests: it sends nothing, and expects nothing, for up to [`REST`].
+//! Signs of life twice a second from thousands of client agents would keep a server busy, and would be most of what idle
+//! servers send each other. So a connection rests unless somebody waits for a prompt response: it sends nothing, and
+//! expects nothing, for up to [`REST`].
 
 use super::frames::{Frame, Incoming, Outgoing};
 use crate::tls::Connection;
@@ -27,6 +28,26 @@ const UNSENT_BYTES: u32 = 128 << 10;
 const READ_BYTES: usize = 2 << 10;
 const LONG_READ_BYTES: usize = 64 << 10;
 
+/// What both ends of a connection have agreed on.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) struct Terms {
+    pub rests: Rests,
+    /// Whether the server knows requests that need no response.
+    pub has_notices: bool,
+}
+
+/// Whether a connection may rest.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(super) enum Rests {
+    /// One end is too old, or the connection leads to another datacenter.
+    #[default]
+    Never,
+    /// It may rest, and is closed after a rest without requests.
+    AsAgent,
+    /// It may rest, and stays open for the next election or forwarded request.
+    AsServer,
+}
+
 /// An established connection.
 pub(super) struct Link {
     reader: ReadHalf<Connection>,
@@ -36,8 +57,7 @@ pub(super) struct Link {
     incoming: Incoming,
     pub(super) outgoing: Outgoing,
     read_bytes: usize,
-    /// Whether both ends know that it may rest.
-    pub(super) may_rest: bool,
+    pub(super) terms: Terms,
     period: Duration,
     period_end: Pin<Box<Sleep>>,
     silent_periods: u32,
@@ -57,7 +77,7 @@ pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
 }
 
 impl Link {
-    pub(super) fn new(stream: Connection, may_rest: bool) -> Link {
+    pub(super) fn new(stream: Connection, terms: Terms) -> Link {
         let (reader, writer) = tokio::io::split(stream);
         Link {
             reader,
@@ -66,11 +86,15 @@ impl Link {
             incoming: Incoming::default(),
             outgoing: Outgoing::default(),
             read_bytes: READ_BYTES,
-            may_rest,
+            terms,
             period: PING_PERIOD,
             period_end: Box::pin(sleep(PING_PERIOD)),
             silent_periods: 0,
         }
+    }
+
+    pub(super) fn may_rest(&self) -> bool {
+        self.terms.rests != Rests::Never
     }
 
     /// Begins periods of this length now.

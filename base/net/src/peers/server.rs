@@ -1,17 +1,15 @@
 //! Accepts the connections of other servers and answers their requests.
 
 use super::dial::HANDSHAKE_TIMEOUT;
-use super::frames::{Frame, MAX_MESSAGE_BYTES};
+use super::frames::Frame;
 use super::greetings::{Greeting, Greetings};
+use super::handlers::Handlers;
 use super::handshake::{self, Rejection};
 use super::link::{Event, Link, PING_PERIOD, REST, prepare};
-use super::{
-    Answer, BUDGET, BoxFuture, INVITED_GREETING, Identity, Peer, Secret, Secrets, cost, identity,
-};
+use super::{Answer, BoxFuture, INVITED_GREETING, Identity, Peer, Secret, Secrets, identity};
 use crate::connections::Connections;
 use crate::tls::{Presented, Refusal, Role};
 use algorithms::sync::lock;
-use bytes::Bytes;
 use std::collections::HashMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -20,7 +18,6 @@ use std::time::Duration;
 use supervisor::Task;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -120,7 +117,8 @@ async fn accept(
                 let client = crate::client(client);
                 let Some(permit) = shared.greetings.begin(client.ip()) else { continue };
                 let connection = Arc::clone(&shared).connection(stream, client, permit);
-                let ending = ending.clone();
+                // Each poll locks the token, so the connections must not share one.
+                let ending = ending.child_token();
                 tasks.spawn(async move { ending.run_until_cancelled(connection).await });
             }
             Err(error) => {
@@ -168,8 +166,8 @@ impl Shared {
         };
 
         let greeted = handshake::as_server(&mut stream, &self.secrets).await?;
+        let own = (self.secrets.identity)();
         let node = if greeted.has_identity {
-            let own = (self.secrets.identity)();
             Some(
                 identity::as_server(&mut stream, &own, |it| self.admit(it, &presented, from))
                     .await?,
@@ -180,8 +178,8 @@ impl Shared {
             None
         };
 
-        let may_rest = greeted.knows_rests && node.as_ref().is_some_and(|it| it.log.is_none());
-        let link = Link::new(stream, may_rest);
+        let terms = node.as_ref().map(|client| greeted.terms(client, &own.datacenter));
+        let link = Link::new(stream, terms.unwrap_or_default());
         Ok(Some(Accepted { link, secret: greeted.secret, node, presented, role }))
     }
 
@@ -252,68 +250,6 @@ impl Shared {
     }
 }
 
-/// The requests of a connection that are being handled.
-#[derive(Default)]
-struct Handlers {
-    tasks: JoinSet<(u64, Option<Bytes>)>,
-    /// For each request the handle to cancel it, and its cost.
-    running: HashMap<u64, (AbortHandle, usize)>,
-    cost: usize,
-}
-
-impl Handlers {
-    fn begin(
-        &mut self,
-        answer: &Arc<dyn Answer>,
-        peer: &Arc<Peer>,
-        request: u64,
-        kind: u8,
-        body: Bytes,
-    ) -> io::Result<()> {
-        let cost = cost(body.len());
-        let invalid = |text| Err(io::Error::new(io::ErrorKind::InvalidData, text));
-        if self.cost + cost > BUDGET {
-            return invalid("too many requests at once");
-        }
-        if self.running.contains_key(&request) {
-            return invalid("a repeated number of a request");
-        }
-        let answer = Arc::clone(answer);
-        let peer = Arc::clone(peer);
-        let task =
-            self.tasks.spawn(async move { (request, answer.answer(peer, kind, body).await) });
-        self.running.insert(request, (task, cost));
-        self.cost += cost;
-        Ok(())
-    }
-
-    fn cancel(&mut self, request: u64) {
-        if let Some((task, cost)) = self.running.remove(&request) {
-            self.cost -= cost;
-            task.abort();
-        }
-    }
-
-    /// The response of a request that has ended; `None` if it was cancelled.
-    fn end(&mut self, ended: Result<(u64, Option<Bytes>), JoinError>) -> io::Result<Option<Frame>> {
-        let (request, response) = match ended {
-            Ok(ended) => ended,
-            Err(error) if error.is_cancelled() => return Ok(None),
-            Err(error) => return Err(io::Error::other(error)),
-        };
-        let Some((_, cost)) = self.running.remove(&request) else { return Ok(None) };
-        self.cost -= cost;
-        Ok(Some(match response {
-            Some(body) if body.len() > MAX_MESSAGE_BYTES => {
-                warn!(bytes = body.len(), "response to a server is too long");
-                Frame::Refuse(request)
-            }
-            Some(body) => Frame::Message { request, kind: 0, body },
-            None => Frame::Refuse(request),
-        }))
-    }
-}
-
 /// How long a connection stays open after its key or its lack of TLS is no longer accepted, so that requests in progress can end.
 const REMOVED_TIME: Duration = Duration::from_millis(1500);
 
@@ -334,7 +270,7 @@ impl<F: Fn() -> bool> Acceptance<F> {
         if now >= self.checked + PING_PERIOD {
             self.checked = now;
             self.removed = (self.is_removed)().then(|| self.removed.unwrap_or(now));
-            match link.may_rest && self.removed.is_none() {
+            match link.may_rest() && self.removed.is_none() {
                 true => link.begin_periods(RESTING_PERIOD),
                 false => link.end_rest(),
             }
@@ -353,14 +289,14 @@ async fn answer_all(
     peer: &Arc<Peer>,
     is_removed: impl Fn() -> bool,
 ) -> Result<std::convert::Infallible, io::Error> {
-    let mut handlers = Handlers::default();
+    let mut handlers = Handlers::new(Arc::clone(answer), Arc::clone(peer));
     let mut acceptance = Acceptance { is_removed, checked: Instant::now(), removed: None };
     loop {
         acceptance.check(&mut link)?;
         tokio::select! {
-            event = link.next(BUDGET - handlers.cost) => match event? {
+            event = link.next(handlers.budget()) => match event? {
                 Event::Frame(Frame::Message { request, kind, body }) => {
-                    handlers.begin(answer, peer, request, kind, body)?;
+                    handlers.begin(request, kind, body)?;
                 }
                 Event::Frame(Frame::Cancel(request)) => handlers.cancel(request),
                 Event::Frame(Frame::Ping) => link.outgoing.push(Frame::Pong),
@@ -369,14 +305,14 @@ async fn answer_all(
                 }
                 Event::Period => {}
             },
-            Some(ended) = handlers.tasks.join_next() => {
+            ended = handlers.next_ended() => {
                 // The writes of one batch end together, and their responses share a packet.
                 let mut next = Some(ended);
                 while let Some(ended) = next {
                     if let Some(response) = handlers.end(ended)? {
                         link.outgoing.push(response);
                     }
-                    next = handlers.tasks.try_join_next();
+                    next = handlers.try_next_ended();
                 }
                 if link.outgoing.waiting_bytes() > UNREAD_RESPONSES {
                     return Err(io::Error::other("the client does not read its responses"));

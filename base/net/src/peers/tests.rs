@@ -12,6 +12,7 @@ use tokio::time::timeout;
 
 const ECHO: u8 = 1;
 const WAIT: u8 = 2;
+const COUNT: u8 = 3;
 
 /// Returns requests unchanged, or waits for ever and counts the requests that do.
 #[derive(Default)]
@@ -28,11 +29,19 @@ impl Drop for Waits {
 }
 
 impl Answer for Handler {
+    fn is_light(&self, kind: u8, _: &[u8]) -> bool {
+        matches!(kind, ECHO | WAIT | COUNT)
+    }
+
     fn answer(&self, _: Arc<Peer>, kind: u8, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
         let waiting = Arc::clone(&self.waiting);
         Box::pin(async move {
             match kind {
                 ECHO => Some(request),
+                COUNT => {
+                    waiting.send_modify(|count| *count += 1);
+                    Some(request)
+                }
                 WAIT => {
                     waiting.send_modify(|waiting| *waiting += 1);
                     let _waits = Waits(waiting);
@@ -107,11 +116,13 @@ async fn a_dropped_call_ends_the_work_for_it() {
     let (server, mut waiting) = start(any(), Secrets::default());
     let peers = Peers::new(Secrets::default());
     let to = server.address().to_string();
-    let calls: Vec<_> =
-        (0..3).map(|_| tokio::spawn(peers.call(at(&to), WAIT, Bytes::new()))).collect();
-    reaches(&mut waiting, 3).await;
+    let mut calls: Vec<_> =
+        (0..8).map(|_| tokio::spawn(peers.call(at(&to), WAIT, Bytes::new()))).collect();
+    reaches(&mut waiting, 8).await;
+    // The first request is handled inline, and the last in a task.
     calls[0].abort();
-    reaches(&mut waiting, 2).await;
+    calls.pop().unwrap().abort();
+    reaches(&mut waiting, 6).await;
     // At shutdown, the others get an error.
     server.shutdown().await;
     reaches(&mut waiting, 0).await;
@@ -348,4 +359,36 @@ async fn an_agent_sends_nothing_more_to_a_server_that_it_has_left() {
 async fn an_urgent_request_ends_the_rest() {
     let (time, _) = rest(true).await;
     assert!(time < Duration::from_millis(3100), "{time:?}");
+}
+
+#[tokio::test]
+async fn every_notice_reaches_its_handler() {
+    let (server, mut count) = start(any(), Secrets::default());
+    let peers = Peers::in_group(Secrets::default(), supervisor::Group::default());
+    check(&peers, server.address(), vec![1]).await;
+
+    for _ in 0..500 {
+        peers.notify(&at(server.address()), COUNT, Bytes::new());
+    }
+    reaches(&mut count, 500).await;
+    server.shutdown().await;
+}
+
+#[tokio::test]
+async fn requests_that_time_out_do_not_keep_a_silent_connection_open() {
+    let listener = TcpListener::bind(any()).await.unwrap();
+    let of_server = || Identity { log: Some(1), ..Identity::default() };
+    let peers = Peers::new(Secrets::default().with_identity(of_server));
+    let to = at(listener.local_addr().unwrap());
+    let call = tokio::spawn(peers.call_patiently(to.clone(), WAIT, Bytes::new()));
+    let mut stream = accept(&listener).await;
+    stream.read_u8().await.unwrap();
+
+    tokio::time::pause();
+    let step = Duration::from_millis(100);
+    for _ in 0..12 {
+        let _ = timeout(step, peers.call(to.clone(), ECHO, Bytes::new())).await;
+        tokio::time::sleep(step).await;
+    }
+    assert!(call.is_finished());
 }

@@ -3,7 +3,7 @@
 use super::dial::{self, Proven};
 use super::frames::{CHUNK_BYTES, Frame, MAX_MESSAGE_BYTES, NOTICE};
 use super::handshake::Rejection;
-use super::link::{Event, Link, REST, Rests};
+use super::link::{Event, Link, PING_PERIOD, REST, Rests};
 use super::{BUDGET, BoxFuture, Secrets, Target, cost};
 use algorithms::sync::lock;
 use bytes::Bytes;
@@ -444,6 +444,10 @@ impl Task {
                 event = link.next(BUDGET) => match event? {
                     Event::Frame(frame) => {
                         is_response_due = false;
+                        if link.terms.rests == Rests::AsServer {
+                            // A response is a sign of life, so heartbeats replace the pings during a long request.
+                            link.begin_periods(PING_PERIOD);
+                        }
                         receive(frame, requests)?;
                     }
                     Event::Period if is_outdated() => return Ok(Ended::Outdated(None)),

@@ -1,10 +1,19 @@
 //! What commands say on stderr besides errors: warnings, what they wait for, and on a terminal a progress line.
 
 use algorithms::sync::lock;
+use client::ClientError;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressFinish, ProgressStyle};
 use std::io::Write;
 use std::sync::Mutex;
 use std::time::Duration;
+use tokio::time::Instant;
+
+/// The bounds of the back-off between two attempts of [`poll`].
+const MIN_POLL_INTERVAL: Duration = Duration::from_millis(100);
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long the last attempt of [`poll`] may run past the time limit.
+const LAST_ATTEMPT_GRACE: Duration = Duration::from_secs(10);
 
 /// How long a command waits in silence.
 const QUIET_TIME: Duration = Duration::from_secs(2);
@@ -73,6 +82,51 @@ impl Wait {
                 announced = Some(obstacle);
             }
         }
+    }
+}
+
+/// What one attempt of [`poll`] has seen.
+pub struct Observation<T> {
+    /// The agent's response.
+    pub value: T,
+    /// Why the wait is not over; `None` once it is.
+    pub obstacle: Option<String>,
+}
+
+/// Retries `attempt` until it sees no obstacle or `limit` has passed, and returns its last result.
+///
+/// Transient errors are retried too, because the agent may start at the same time as the command. Without a limit,
+/// there is a single attempt.
+pub async fn poll<T>(
+    goal: &str,
+    limit: Option<Duration>,
+    attempt: impl AsyncFn() -> Result<Observation<T>, ClientError>,
+) -> Result<Observation<T>, ClientError> {
+    let Some(limit) = limit else { return attempt().await };
+    let began = Instant::now();
+    let wait = Wait::default();
+
+    let attempts = async {
+        loop {
+            let result = attempt().await;
+            if began.elapsed() >= limit {
+                return result;
+            }
+
+            match result {
+                Ok(Observation { obstacle: Some(obstacle), .. }) => wait.set_obstacle(obstacle),
+                Err(error) if error.is_transient() => wait.set_obstacle(error.to_string()),
+                result => return result,
+            }
+
+            let back_off = (began.elapsed() / 10).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL);
+            tokio::time::sleep(back_off).await;
+        }
+    };
+
+    match tokio::time::timeout(limit + LAST_ATTEMPT_GRACE, wait.announcing(goal, attempts)).await {
+        Ok(result) => result,
+        Err(_) => Err(ClientError::NoResponse("the agent did not respond in time".to_owned())),
     }
 }
 

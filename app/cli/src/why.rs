@@ -3,15 +3,19 @@
 //! The agent makes the explanation (`/v1/rutter/why/`); this module queries and formats it.
 
 mod explanation;
+mod goal;
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::local_time;
 use super::output::{self, Format};
+use super::progress::{self, Observation};
+use super::status;
 use anstream::{AutoStream, ColorChoice};
 use api::{Explanation, NameKind};
 use clap::{Args, ValueEnum};
 use client::{Client, Query, path};
+use goal::Goal;
 use std::fmt;
 use std::time::Duration;
 
@@ -20,7 +24,7 @@ use std::time::Duration;
 #[command(
     after_help = "Examples:\n  $ rutter why web\n  $ rutter why web@n1\n  $ rutter why -passing -tag=v1 web\n  \
                         $ rutter why v1.web.service.consul\n  $ rutter why -as=dns -type=A -edns=512 web\n  \
-                        $ rutter why -token=SECRET web"
+                        $ rutter why -token=SECRET web\n  $ rutter why -wait consul"
 )]
 pub struct Why {
     /// Explain a query for instances with this tag
@@ -47,6 +51,12 @@ pub struct Why {
     /// Explain the state at this index, duration such as 10m, or time such as 14:05
     #[arg(long, value_name = "WHEN", value_parser = super::history::when, allow_hyphen_values = true)]
     at: Option<rutter_http::At>,
+    /// Wait for the first check results before explaining, by default for 1m; exits with 2 on a timeout
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "1m", value_parser = status::duration, conflicts_with = "at")]
+    wait: Option<Duration>,
+    /// With -wait: the state to wait for; default: checked
+    #[arg(long = "for", value_enum, value_name = "STATE", requires = "wait")]
+    goal: Option<Goal>,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -71,22 +81,14 @@ const NOTHING_SERVED: u8 = 2;
 const FINDINGS_LIMIT: Duration = Duration::from_secs(2);
 
 impl Why {
-    /// Prints the explanation; exits with 2 if no instance is returned.
-    pub async fn run(self) -> Outcome {
-        let [name] = self.arguments.as_slice() else {
-            return Err(
-                "This command takes one name: a service, SERVICE@NODE, a node, or a DNS name"
-                    .into(),
-            );
-        };
-        let client = self.connection.client.explaining_client()?.without_notice();
+    fn query(&self) -> Query {
         let protocol = self.protocol.map(|protocol| match protocol {
             Protocol::Dns => "dns",
             Protocol::Http => "http",
         });
         let edns = self.edns.map(|size| size.to_string());
-        let query = self
-            .connection
+
+        self.connection
             .query()
             .with_flag("passing", self.passing)
             .with_flag("tcp", self.tcp)
@@ -95,11 +97,31 @@ impl Why {
             .with_some("at", self.at.map(|at| at.to_string()).as_deref())
             .with_some("from", self.from.as_deref())
             .with_some("type", self.qtype.as_deref())
-            .with_some("edns", edns.as_deref());
-        let found = client.get_typed::<Explanation>(&path("/v1/rutter/why/", name), &query).await;
-        let mut found = found.map_err(|error| {
+            .with_some("edns", edns.as_deref())
+    }
+
+    /// Prints the explanation; exits with 2 if no instance is returned, or if the wait has timed out.
+    pub async fn run(self) -> Outcome {
+        let [name] = self.arguments.as_slice() else {
+            return Err(
+                "This command takes one name: a service, SERVICE@NODE, a node, or a DNS name"
+                    .into(),
+            );
+        };
+        let client = self.connection.client.explaining_client()?.without_notice();
+        let path = path("/v1/rutter/why/", name);
+        let goal = self.goal.unwrap_or_default();
+        let awaited = goal.describe(name);
+
+        let found = progress::poll(&awaited, self.wait, async || {
+            let value = client.get_typed::<Explanation>(&path, &self.query()).await?;
+            Ok(Observation { obstacle: goal.obstacle(&value.body), value })
+        })
+        .await;
+        let Observation { value: mut found, obstacle } = found.map_err(|error| {
             local_time::sentence(&format!("Error querying the explanation: {error}"))
         })?;
+
         match self.format {
             Format::Json => output::print_json(&found.json, "    ")?,
             Format::Pretty => {
@@ -121,6 +143,11 @@ impl Why {
                 // Not escaped again: it contains colour codes, and its texts are escaped already.
                 output::print_bytes(text.to_string().trim_end().as_bytes());
             }
+        }
+
+        if let (Some(_), Some(obstacle)) = (self.wait, obstacle) {
+            let text = format!("Timed out waiting for {awaited}: {obstacle}");
+            return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
         }
         if is_served(&found.body) { Ok(()) } else { Err(CommandFailure::silent(NOTHING_SERVED)) }
     }

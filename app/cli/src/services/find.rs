@@ -12,6 +12,7 @@ use clap::Args;
 use client::{Client, ClientError, path};
 use model::Folded;
 use serde_json::{Value, json};
+use std::num::NonZeroUsize;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -43,7 +44,10 @@ pub struct Find {
     /// Require that the proxies of all hosts serve the instances
     #[arg(long, conflicts_with = "datacenter")]
     served: bool,
-    /// Wait for the first instance, by default for 10m
+    /// Require at least this many instances
+    #[arg(long, value_name = "N", default_value = "1")]
+    min: NonZeroUsize,
+    /// Wait for the instances, by default for 10m
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "10m", value_parser = status::duration)]
     wait: Option<Duration>,
     /// Output format
@@ -69,6 +73,7 @@ impl Find {
         let client = self.connection.client()?;
         let goal = match &self.id {
             Some(id) => format!("the instance {id} of {name}"),
+            None if self.min.get() > 1 => format!("{} healthy instances of {name}", self.min),
             None => format!("a healthy instance of {name}"),
         };
 
@@ -99,6 +104,14 @@ impl Find {
             let which = if may_hide_instances { " that this token may read" } else { "" };
             let text = format!(
                 "{name} has no healthy instance{id}{node}{which}; `rutter why` shows the cause"
+            );
+            return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
+        }
+        if instances.len() < self.min.get() {
+            let text = format!(
+                "{name} has only {} of {} healthy instances; `rutter why` shows the cause",
+                instances.len(),
+                self.min
             );
             return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
         }
@@ -188,7 +201,7 @@ impl Find {
             let body = response.json()?;
             let rows = Vec::from_iter(items(&body).iter().filter(|row| self.selects(row)));
             let instances = Vec::from_iter(rows.iter().copied().filter_map(healthy_instance));
-            if !instances.is_empty() || Instant::now() >= deadline {
+            if instances.len() >= self.min.get() || Instant::now() >= deadline {
                 return Ok(Found { instances, may_hide_instances, obstacles: Vec::new() });
             }
 
@@ -203,7 +216,7 @@ impl Find {
     }
 }
 
-/// Why none of the selected instances is healthy.
+/// Why too few of the selected instances are healthy.
 fn obstacle(rows: &[&Value], may_hide_instances: bool) -> String {
     let mut checks = rows.iter().flat_map(|row| items(&row["Checks"]));
 
@@ -213,6 +226,7 @@ fn obstacle(rows: &[&Value], may_hide_instances: bool) -> String {
             output::cell(&check["CheckID"]),
             output::cell(&check["Node"])
         ),
+        None if !rows.is_empty() => format!("only {} registered so far", rows.len()),
         None if may_hide_instances => "none is registered that this token may read".to_owned(),
         None => "none is registered".to_owned(),
     }

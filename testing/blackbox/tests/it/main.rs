@@ -41,6 +41,7 @@ mod cli_reference;
 mod cli_terminal;
 mod cli_tls;
 mod cli_versions;
+mod cli_waiting;
 mod cli_watch;
 mod clients;
 mod clock_jumps;

@@ -16,11 +16,11 @@ mod token;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::{kv, output};
-use api::{Noun, Printing};
 use clap::{Args, Subcommand};
 use client::Query;
 use gocompat::quote;
 use serde_json::json;
+use token::NewTokenOutput;
 
 /// Manages access control.
 #[derive(Args)]
@@ -75,7 +75,7 @@ impl Acl {
 #[command(after_help = "Examples:\n  $ rutter acl bootstrap\n  $ rutter acl bootstrap secret.txt")]
 struct Bootstrap {
     #[command(flatten)]
-    printing: Printing,
+    output: NewTokenOutput,
     /// A file with the UUID to use as the token's secret, or - for stdin; default: a random one
     #[arg(value_name = "FILE")]
     files: Vec<String>,
@@ -91,10 +91,10 @@ impl Bootstrap {
         };
         let secret = secret.map_err(|error| format!("Error reading provided token: {error}"))?;
         let body = json!({ "BootstrapSecret": secret.trim() });
-        let token = self.printing.open()?.put("bootstrap", &body).await;
+        let token = self.output.open()?.put("bootstrap", &body).await;
         let mut token = token.map_err(|error| format!("Failed ACL bootstrapping: {error}"))?;
         token.as_object_mut().map(|members| members.shift_remove("ID"));
-        self.printing.style.one(Noun::Token, &token)
+        self.output.print(&token)
     }
 }
 

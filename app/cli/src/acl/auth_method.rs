@@ -108,6 +108,9 @@ pub struct Fields {
     /// Its configuration in JSON, as text, @FILE or - for stdin
     #[arg(long, value_name = "JSON")]
     config: Option<String>,
+    /// For the type jwt: a public key in PEM, as text or @FILE; may be repeated; replaces JWTValidationPubKeys
+    #[arg(long, value_name = "PEM")]
+    jwt_public_key: Vec<String>,
     /// For the type kubernetes: the URL of the API server
     #[arg(long, value_name = "URL")]
     kubernetes_host: Option<String>,
@@ -155,6 +158,13 @@ impl Fields {
                     method["Config"][member] = required(flag, name)?.into();
                 }
             }
+        }
+
+        if !self.jwt_public_key.is_empty() {
+            let keys: Result<Vec<_>, _> =
+                self.jwt_public_key.iter().map(|key| read_text(key)).collect();
+            let keys = keys.map_err(|why| format!("Invalid '-jwt-public-key' value: {why}"))?;
+            method["Config"]["JWTValidationPubKeys"] = keys.into();
         }
         Ok(method)
     }

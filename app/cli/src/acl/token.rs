@@ -3,7 +3,7 @@
 use super::api::{Api, Noun, Printing};
 use super::links::{self, ChangedTemplated, LinkFlags, NewTemplated};
 use super::{duration, expanded, given};
-use crate::failure::Outcome;
+use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ConnectionFlags;
 use crate::output;
 use clap::{Args, Subcommand};
@@ -51,6 +51,33 @@ impl Command {
 const MISSING: &str = "Must specify the -accessor-id parameter";
 const MISSING_FOR_UPDATE: &str =
     "Cannot update a token without specifying the -accessor-id parameter";
+
+/// The flags of a command that prints a token which it has just created.
+#[derive(Args)]
+pub struct NewTokenOutput {
+    /// Print only the token's secret, for a variable or a token file
+    #[arg(long, conflicts_with_all = ["format", "meta"])]
+    secret_only: bool,
+    #[command(flatten)]
+    printing: Printing,
+}
+
+impl NewTokenOutput {
+    /// Prepares requests to the agent.
+    pub fn open(&self) -> Result<Api, CommandFailure> {
+        self.printing.open()
+    }
+
+    /// Prints the token as the flags demand.
+    pub fn print(&self, token: &Value) -> Outcome {
+        if self.secret_only {
+            output::print(output::text(&token["SecretID"]));
+            return Ok(());
+        }
+
+        self.printing.style.one(Noun::Token, token)
+    }
+}
 
 #[derive(Args)]
 pub struct Accessor {
@@ -110,7 +137,7 @@ pub struct Create {
     #[command(flatten)]
     templated: NewTemplated,
     #[command(flatten)]
-    printing: Printing,
+    output: NewTokenOutput,
 }
 
 impl Create {
@@ -129,7 +156,7 @@ impl Create {
                     .into(),
             );
         }
-        let api = self.printing.open()?;
+        let api = self.output.open()?;
         let mut token = json!({
             "AccessorID": self.accessor,
             "SecretID": self.secret,
@@ -140,7 +167,9 @@ impl Create {
             "Roles": links::to(&api, Noun::Role, role_name, role_id).await?,
         });
         self.links.add_to(&mut token, &api).await?;
-        api.create(Noun::Token, &token).await
+
+        let created = api.put("token", &token).await;
+        self.output.print(&created.map_err(|why| format!("Failed to create new token: {why}"))?)
     }
 }
 
@@ -155,18 +184,16 @@ pub struct Duplicate {
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
     #[command(flatten)]
-    printing: Printing,
+    output: NewTokenOutput,
 }
 
 impl Duplicate {
     async fn run(self) -> Outcome {
-        let api = self.printing.open()?;
+        let api = self.output.open()?;
         let id = self.accessor.id(&api, MISSING).await?;
         let body = json!({ "Description": self.description });
         let token = api.put(&format!("token/{id}/clone"), &body).await;
-        self.printing
-            .style
-            .one(Noun::Token, &token.map_err(|why| format!("Error cloning token: {why}"))?)
+        self.output.print(&token.map_err(|why| format!("Error cloning token: {why}"))?)
     }
 }
 

@@ -53,6 +53,10 @@ const LIMIT: &str = "120";
 /// Divides a page into parts that each get a shell and a server of their own.
 const NEW_SERVER: &str = "<!-- new server -->";
 
+/// Ends a command that shows the effect of something in the background. A reader types slowly enough to see that
+/// effect, so the test retries the command until its output matches.
+const AFTER_A_MOMENT: &str = "# after a moment";
+
 impl Page {
     /// Reads a page whose parts run independently of each other.
     pub fn read_parts(text: &str) -> Vec<Page> {
@@ -123,7 +127,8 @@ impl Page {
             .expect("a string");
         }
         writeln!(script, "printf %s '{MARK}'").expect("a string");
-        for Example { command, .. } in &self.examples {
+        for example in &self.examples {
+            let command = example.for_shell();
             let status = "status=$?; test $status = 0 || echo \"(status $status)\"";
             writeln!(script, "{command}\n{status}\nprintf %s '{MARK}'").expect("a string");
         }
@@ -222,6 +227,25 @@ fn quote_is_open(text: &str) -> bool {
 }
 
 impl Example {
+    /// The command, in a loop of at most 30 s of sleep if it ends with [`AFTER_A_MOMENT`].
+    pub fn for_shell(&self) -> String {
+        let Some(command) = self.command.strip_suffix(AFTER_A_MOMENT) else {
+            return self.command.clone();
+        };
+
+        let expected: String = self.prints.concat().split_whitespace().collect();
+        let pattern = expected.replace('\'', r"'\''").replace('…', "'*'");
+
+        format!(
+            r#"for _ in $(seq 150); do
+                 printed=$({{ {command}; }} 2>&1 || echo "(status $?)")
+                 case $(printf %s "$printed" | tr -d '[:space:]') in '{pattern}') break; esac
+                 sleep 0.2
+               done
+               printf '%s\n' "$printed""#
+        )
+    }
+
     /// Whether the output matches the page. White space within lines is ignored, and records of `dig` may be in any
     /// order.
     pub fn fits(&self, printed: &str) -> bool {

@@ -226,7 +226,7 @@ fn follow_the_guide(machines: &mut Machines, page: &str) -> Result<()> {
         ensure!(page.others.is_empty(), "nothing runs {:?}", page.others);
         for name in names.split(' ') {
             for example in &page.examples {
-                let output = on(machines, name)?.run(&clipboard.paste(&example.command))?;
+                let output = on(machines, name)?.run(&clipboard.paste(&example.for_shell()))?;
                 clipboard.copy(&output);
                 ensure!(example.fits(&output), "{name}: {}\n{output}", example.command);
             }

@@ -28,11 +28,11 @@ fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() ->
     let play = play()?;
     let output = play.finish(PLAY)?;
     let dug = printed(&output, "dig redis-tutorial.marathon.mesos")?;
-    ensure!(dug.contains("status: NOERROR") && dug.contains(" 60 IN A 10.0.1."), "{dug}");
+    ensure!(dug.contains(" 60 IN A 10.0.1."), "{dug}");
     let dug = printed(&output, "dig srv _redis-tutorial._tcp.marathon.mesos")?;
-    ensure!(dug.contains(" 60 IN SRV 0 1 31") && dug.contains("ANSWER: 1"), "{dug}");
-    for api in ["curl 127.0.0.1:8123/", "curl 127.0.0.1:8500/"] {
-        ensure!(printed(&output, api)?.contains("\"10.0.1."), "{output}");
+    ensure!(dug.contains(" 60 IN SRV 0 1 31") && dug.matches("SRV").count() == 1, "{dug}");
+    for api in ["curl 127.0.0.1:8123/", "rutter services find"] {
+        ensure!(printed(&output, api)?.contains("10.0.1."), "{output}");
     }
     let pages: Vec<&str> =
         output.lines().filter(|line| line.starts_with("Welcome to nginx!")).collect();

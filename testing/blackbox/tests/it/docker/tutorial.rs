@@ -6,7 +6,6 @@ use anyhow::{Context, Result, ensure};
 use blackbox::docker::{TOOLS, require_docker};
 use blackbox::example::Play;
 use blackbox::tools::clients;
-use serde_json::Value;
 
 /// How long the script may take on a busy machine.
 const PLAY: Duration = Duration::from_secs(600);
@@ -72,22 +71,18 @@ impl Played {
 
     /// Two elements on each of two hosts register.
     fn k10(&self) -> Result<()> {
-        let rows = self.after("host3$ curl 127.0.0.1:8500/v1/catalog/service/distributed_app")?;
-        let rows: Vec<Value> = serde_json::from_str(&rows)?;
-        let rows = rows
-            .iter()
-            .map(|row| format!("{} {} {}", row["Node"], row["ServiceID"], row["ServicePort"]));
+        let found = self.after("host3$ docker exec host3_agent consul services find")?;
         let mut expected = Vec::new();
-        for (host, _) in HOSTS {
+        for (host, address) in HOSTS {
             let log = self.after(&format!("{host}$ docker logs {host}_distributed"))?;
             ensure!(
                 log.matches("[consul] service distributed_app registered successfully").count()
                     == 2,
                 "{log}"
             );
-            expected.extend([1, 2].map(|n| format!("\"{host}\" \"server{n}\" 200{n}")));
+            expected.extend([1, 2].map(|n| format!("{address}:200{n}")));
         }
-        ensure!(rows.eq(expected));
+        ensure!(found.split_whitespace().eq(&expected), "{found}");
         Ok(())
     }
 

@@ -160,7 +160,8 @@ fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
         "{output}"
     );
     let health = printed("get-instances-health-status").concat().join(" ");
-    ensure!(health.contains("\"HEALTHY\"") && health.contains("\"UNHEALTHY\""), "{output}");
+    let health = Vec::from_iter(health.split_whitespace());
+    ensure!(health.contains(&"HEALTHY") && health.contains(&"UNHEALTHY"), "{output}");
 
     ensure!(printed("dig +short www.tutorial.example A").concat() == ["10.0.0.2"], "{output}");
     let pages = printed("curl http://www.tutorial.example").concat();

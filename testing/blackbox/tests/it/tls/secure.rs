@@ -128,7 +128,7 @@ fn the_manual_protects_a_cluster_under_load_without_a_failed_request() -> Result
         Cluster::with_hosts(5, |cluster| {
             let directory = tempfile::tempdir()?;
             let here = directory.path();
-            let examples = examples("Protect the cluster")?;
+            let examples = examples("Secure the cluster")?;
             let [secure, end_of_transition] = &examples[..] else { anyhow::bail!("{examples:?}") };
             cluster.nodes[..3].iter_mut().try_for_each(Node::start)?;
             cluster.settled()?;

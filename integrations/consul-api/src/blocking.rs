@@ -3,8 +3,8 @@
 use super::error;
 use super::params::{self, consistency_name};
 use crate::recent::Recent;
-use http::StatusCode;
 use http::header::{HeaderName, HeaderValue};
+use http::{HeaderMap, StatusCode};
 use model::Index;
 use rutter_core::{CatalogAccess, CatalogReader, LeaderContact};
 use rutter_http::answer::{Answer, Content};
@@ -114,6 +114,25 @@ impl ReadFormat for ReadKind {
         answer
     }
 
+    fn is_repeatable(&self) -> bool {
+        true
+    }
+
+    fn renew(&self, headers: &mut HeaderMap, options: &ReadOptions, age: Duration) {
+        if options.consistency.is_none() {
+            // A repeated read has neither `?index` nor `?near`.
+            let uses_streaming = *self == ReadKind::Streamed && options.cached;
+            headers.insert(KNOWN_LEADER, boolean_header(!uses_streaming));
+            headers.insert(LAST_CONTACT, milliseconds_header(age));
+            headers.remove(AGE);
+        }
+
+        if options.cached {
+            headers.insert(CACHE, HeaderValue::from_static("HIT"));
+            headers.insert(http::header::AGE, HeaderValue::from(age.as_secs()));
+        }
+    }
+
     /// An error. For most reads it has an index, because clients expect one, but no leader.
     fn failed(&self, call: &Call, options: &ReadOptions, problem: &Problem) -> Answer {
         let answer = error::answer(problem);
@@ -145,9 +164,9 @@ fn with_cache(answer: Answer, call: &Call, age_s: u64) -> Answer {
     match shared.state(Recent::default).is_repeated(request.head.uri.path(), query, token)
         || age_s > 0
     {
-        false => answer.with(name("x-cache"), HeaderValue::from_static("MISS")),
+        false => answer.with(CACHE, HeaderValue::from_static("MISS")),
         true => answer
-            .with(name("x-cache"), HeaderValue::from_static("HIT"))
+            .with(CACHE, HeaderValue::from_static("HIT"))
             .with(name("age"), HeaderValue::from(age_s)),
     }
 }
@@ -161,19 +180,16 @@ pub fn with_meta(
 ) -> Answer {
     let known = has_leader && !uses_streaming;
     let backend = if uses_streaming { "streaming" } else { "blocking-query" };
-    let contact = match age.as_millis() {
-        0 => HeaderValue::from_static("0"),
-        millis => HeaderValue::from(u64::try_from(millis).unwrap_or(u64::MAX)),
-    };
     let answer =
         if has_leader || age.is_zero() { answer } else { answer.with(AGE, age.as_secs().into()) };
     answer
         .with(INDEX, HeaderValue::from(index.0.max(1)))
         .with(KNOWN_LEADER, boolean_header(known))
-        .with(LAST_CONTACT, contact)
+        .with(LAST_CONTACT, milliseconds_header(age))
         .with(QUERY_BACKEND, HeaderValue::from_static(backend))
 }
 
+const CACHE: HeaderName = HeaderName::from_static("x-cache");
 const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
 const KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-knownleader");
 const LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
@@ -184,6 +200,13 @@ const CONSISTENCY: HeaderName = HeaderName::from_static("x-consul-effective-cons
 
 fn name(name: &'static str) -> HeaderName {
     HeaderName::from_static(name)
+}
+
+fn milliseconds_header(time: Duration) -> HeaderValue {
+    match time.as_millis() {
+        0 => HeaderValue::from_static("0"),
+        millis => HeaderValue::from(u64::try_from(millis).unwrap_or(u64::MAX)),
+    }
 }
 
 fn boolean_header(value: bool) -> HeaderValue {

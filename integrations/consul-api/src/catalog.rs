@@ -13,7 +13,7 @@ use model::{Folded, Index, Instance, Node, NodeId, NodeName, Row, ServiceName, T
 use rutter_http::answer::{Answer, append, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
-use rutter_http::read::{Body, ReadInput, ReadOutput};
+use rutter_http::read::{Body, IndexInput, ReadInput, ReadOutput};
 use rutter_http::streaming::{self, Rows, member};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -55,13 +55,13 @@ pub fn nodes(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 /// The index of `GET nodes`.
-pub fn nodes_index(input: &ReadInput) -> Result<Index, Stop> {
+pub fn nodes_index(input: &IndexInput) -> Result<Index, Stop> {
     let tables = input.view.tables();
     Ok(near::cached_index(input, tables.nodes.max(tables.services).max(Index(1))))
 }
 
 /// The index of `GET services`.
-pub fn services_index(input: &ReadInput) -> Result<Index, Stop> {
+pub fn services_index(input: &IndexInput) -> Result<Index, Stop> {
     Ok(input.view.tables().services.max(Index(1)))
 }
 
@@ -177,9 +177,9 @@ pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 /// The index of `GET service/:name`.
-pub fn service_index(input: &ReadInput) -> Result<Index, Stop> {
-    let name = ServiceName::new(input.call.required_name("service name")?);
-    let mark = input.view.service_mark(&ServiceKey::new(input.tenant(), &name))?;
+pub fn service_index(input: &IndexInput) -> Result<Index, Stop> {
+    let name = ServiceName::new(String::from_utf8_lossy(input.rest).into_owned());
+    let mark = input.view.service_mark(&ServiceKey::new(input.tenant, &name))?;
     Ok(near::cached_index(input, mark.instances))
 }
 

@@ -13,7 +13,7 @@ use rutter_http::answer::append;
 use rutter_http::cache::AnyRow;
 use rutter_http::call::HttpState;
 use rutter_http::problem::{Problem, Stop};
-use rutter_http::read::{Body, ReadInput, ReadOutput};
+use rutter_http::read::{Body, IndexInput, ReadInput, ReadOutput};
 use rutter_http::streaming::{self, Rows};
 use std::sync::Arc;
 
@@ -42,8 +42,10 @@ pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 /// The index of `GET service/:name`.
-pub fn service_index(input: &ReadInput) -> Result<Index, Stop> {
-    Ok(near::cached_index(input, input.view.service_mark(&service_key(input)?)?.health))
+pub fn service_index(input: &IndexInput) -> Result<Index, Stop> {
+    let name = ServiceName::new(String::from_utf8_lossy(input.rest).into_owned());
+    let mark = input.view.service_mark(&ServiceKey::new(input.tenant, &name))?;
+    Ok(near::cached_index(input, mark.health))
 }
 
 /// The instances that match the query and that the caller may read, with their checks.
@@ -189,7 +191,7 @@ fn list_checks(
 }
 
 /// The index of reads of checks.
-pub fn checks_index(input: &ReadInput) -> Result<Index, Stop> {
+pub fn checks_index(input: &IndexInput) -> Result<Index, Stop> {
     Ok(near::cached_index(input, input.view.tables().checks.max(Index(1))))
 }
 

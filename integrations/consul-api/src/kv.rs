@@ -16,7 +16,7 @@ use rutter_http::answer::{Answer, json};
 use rutter_http::blocked::{Data, reject_if};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
-use rutter_http::read::{Body, ReadInput, ReadOutput};
+use rutter_http::read::{Body, IndexInput, ReadInput, ReadOutput};
 use rutter_http::streaming::{self, List};
 use rutter_http::target::Query;
 use std::sync::Arc;
@@ -59,13 +59,13 @@ pub fn get(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 /// The index of a list. A single key has none here, because reading it costs no more than finding it in the cache.
-pub fn list_index(input: &ReadInput) -> Result<Index, Stop> {
-    let query = &input.call.query;
+pub fn list_index(input: &IndexInput) -> Result<Index, Stop> {
+    let query = input.query;
     if !query.has("keys") && !query.has("recurse") {
         return Ok(Index(0));
     }
 
-    Ok(input.view.kv_index(&KvRowKey::new(input.tenant(), &input.call.rest))?)
+    Ok(input.view.kv_index(&KvRowKey::new(input.tenant, input.rest))?)
 }
 
 fn missing_key() -> Problem {

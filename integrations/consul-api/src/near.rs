@@ -6,7 +6,7 @@
 use super::catalog::datacenter;
 use catalog::{IfCached, Offer};
 use model::{Index, Node, NodeName};
-use rutter_http::read::ReadInput;
+use rutter_http::read::{IndexInput, ReadInput};
 
 /// Sorts rows by the distance of their nodes, if the request has `near` and that node has a coordinate.
 pub fn sort<T>(input: &ReadInput, rows: &mut [T], node: impl Fn(&T) -> &NodeName) -> IfCached<()> {
@@ -38,6 +38,6 @@ pub fn sort_instances(input: &ReadInput, offers: &mut [&Offer<'_>]) -> IfCached<
 
 /// The index by which the cache of responses recognises a result. That of a sorted list is one that no result
 /// has, so that the list is not kept while the coordinates change.
-pub fn cached_index(input: &ReadInput, index: Index) -> Index {
-    if input.call.query.given("near").is_some() { Index(0) } else { index }
+pub fn cached_index(input: &IndexInput, index: Index) -> Index {
+    if input.query.given("near").is_some() { Index(0) } else { index }
 }

@@ -5,12 +5,14 @@
 //! | the limits of a token | `quotas` |
 //! | the requests that a client agent passes to its server | `forward` |
 //! | the line that records a request | `audit` |
+//! | the check of a repeated read's token | `remembered` |
 //!
 //! Decision 0028.
 
 pub mod audit;
 pub mod forward;
 pub mod quotas;
+pub(crate) mod remembered;
 mod remotes;
 
 use crate::admission::Class;

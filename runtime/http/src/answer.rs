@@ -281,7 +281,8 @@ pub fn accepts_gzip(request: &HeaderMap) -> bool {
 pub fn compressed(body: &[u8]) -> Bytes {
     let mut encoder = GzEncoder::new(Vec::with_capacity(body.len() / 4), Compression::fast());
     let written = encoder.write_all(body).and_then(|()| encoder.finish());
-    Bytes::from(written.expect("writing to memory does not fail"))
+    // The cache counts the length, not the capacity.
+    Bytes::from(written.expect("writing to memory does not fail").into_boxed_slice())
 }
 
 /// Indents compact JSON by four spaces and appends a line break.

@@ -8,11 +8,13 @@
 //! |---|---|
 //! | `key` | what a response depends on, and which tokens share it |
 //! | `chunks` | the text of long lists, shared by content |
+//! | `finished` | whole responses with their headers, for requests that are repeated |
 //! | `rows` | the text of single rows |
 //! | `shared` | large responses that concurrent requests share although they cannot be cached |
 //! | `store` | the limit in bytes, and eviction |
 
 mod chunks;
+mod finished;
 mod key;
 mod metrics;
 mod rows;
@@ -20,6 +22,7 @@ mod shared;
 mod store;
 
 pub(crate) use chunks::{Chunk, Chunks, MAX_KEPT};
+pub(crate) use finished::{FinishedRead, RequestKey};
 pub use key::{Audience, ReadKey};
 pub use metrics::Metrics;
 pub use rows::AnyRow;
@@ -82,7 +85,7 @@ impl ReadInfo {
     ///
     /// A newer response is not: it would be sent with the index of the older view, and the client's next blocking query
     /// would miss the change.
-    fn is_valid_at(&self, at: Index, versions: &KeyVersions) -> bool {
+    pub(crate) fn is_valid_at(&self, at: Index, versions: &KeyVersions) -> bool {
         if self.at == at {
             // An equal index is not enough, because a client agent can replace its rows without a new index.
             return !versions.is_replaced(self.since);
@@ -99,6 +102,7 @@ impl ReadInfo {
 /// The rendered responses and rows of one HTTP server, within a budget of bytes.
 pub struct ResponseCache {
     store: Store<Cached>,
+    finished: Store<finished::Entry>,
     rows: RowTexts,
     /// The text of long lists.
     pub(crate) chunks: Chunks,
@@ -135,10 +139,12 @@ enum StoredBody {
 }
 
 impl ResponseCache {
-    /// Creates a cache of at most `budget` bytes of responses and as many of rows, besides the chunks of long lists.
+    /// Creates a cache of at most `budget` bytes of bodies, as many of rows and a quarter as many of finished responses,
+    /// besides the chunks of long lists.
     pub fn new(budget: usize, metrics: Metrics) -> ResponseCache {
         ResponseCache {
             store: Store::new(budget),
+            finished: Store::new(budget / 4),
             rows: RowTexts::new(budget),
             chunks: Chunks::new(metrics.clone()),
             in_flight: [const { Mutex::new(()) }; IN_FLIGHT_LOCKS],
@@ -306,7 +312,7 @@ impl ResponseCache {
 
     /// The bytes of the cached responses and rows, without the chunks of long lists.
     pub fn bytes(&self) -> usize {
-        self.store.bytes() + self.rows.bytes()
+        self.store.bytes() + self.finished.bytes() + self.rows.bytes()
     }
 
     fn insert(&self, hash: u64, value: Cached, size: usize) {

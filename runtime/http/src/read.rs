@@ -2,6 +2,7 @@
 //!
 //! `blocking` waits for a result to change, `follow` does so repeatedly for a stream, and `past` reads an earlier state.
 //! `remote` has the server of a client agent evaluate a read. `pace` limits what an expensive blocking query costs.
+//! `repeat` decides whether a finished response may be sent again.
 
 mod blocking;
 mod follow;
@@ -9,11 +10,13 @@ mod options;
 mod pace;
 mod past;
 mod remote;
+mod repeat;
 
 pub use blocking::jitter;
 pub use follow::Watcher;
 pub use options::ReadOptions;
 pub use past::{At, InvalidAt, time_text};
+pub(crate) use repeat::{CacheHit, Preconditions};
 
 use crate::answer::{Answer, Content};
 use crate::cache::{Audience, CachedRead, ReadInfo, ReadKey, ResponseCache};
@@ -21,13 +24,15 @@ use crate::call::Call;
 use crate::problem::{Problem, Stop, Unverified};
 use crate::scheduler::{Execution, OnOverload, Work};
 use crate::streaming::LongList;
+use crate::target::Query;
 use bytes::Bytes;
 use catalog::{Authorizer, NotCached, View, Watch};
-use http::StatusCode;
+use http::{HeaderMap, StatusCode};
 use model::{Index, Tenant};
 use pace::Pace;
-use rutter_core::{CatalogAccess, CatalogReader, Consistency, KeyVersions, ReadError};
+use rutter_core::{CatalogAccess, CatalogReader, KeyVersions, ReadError};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The input of a read.
 pub struct ReadInput<'c> {
@@ -75,8 +80,20 @@ pub enum Body {
     NothingBelow,
 }
 
+/// What the index of a result depends on. It has no [`Call`], because a repeated read is answered without one.
+pub struct IndexInput<'c> {
+    /// The catalog at one index.
+    pub view: &'c View,
+    /// The tenant whose rows are read.
+    pub tenant: Tenant,
+    /// The query string.
+    pub query: &'c Query,
+    /// The rest of the path after the route's prefix, decoded.
+    pub rest: &'c [u8],
+}
+
 /// Returns the index of a result without evaluating the read.
-pub type IndexOf = fn(&ReadInput) -> Result<Index, Stop>;
+pub type IndexOf = fn(&IndexInput) -> Result<Index, Stop>;
 
 /// Returns whether permissions hide nothing that a request could return, whatever the catalog contains.
 pub type SeesAll = fn(&Authorizer, &Call) -> bool;
@@ -180,6 +197,17 @@ pub trait ReadFormat: Send + Sync {
         }
     }
 
+    /// Whether a cached response may be sent again with its headers, after [`ReadFormat::renew`] has updated them.
+    ///
+    /// Neither the read nor its dialect may then depend on the client's address, or on other headers of the request than
+    /// `Accept-Encoding`, `Authorization`, `Cache-Control` and those that begin with `X-Consul-` or `X-Rutter-`.
+    fn is_repeatable(&self) -> bool {
+        false
+    }
+
+    /// Updates the headers of a response that is sent again. There is a leader, which last confirmed the view `age` ago.
+    fn renew(&self, _headers: &mut HeaderMap, _: &ReadOptions, _age: Duration) {}
+
     /// The response if the read failed.
     fn failed(&self, call: &Call, _: &ReadOptions, problem: &Problem) -> Answer {
         call.dialect().refuse(problem)
@@ -230,19 +258,28 @@ pub async fn answer(mut call: Box<Call>, read: &Read) -> Answer {
     }
 }
 
+/// The outcome of [`answer_at_once`].
+pub(crate) enum AtOnce {
+    /// The body came from the cache, and the same request may get the same response again.
+    Repeatable(Answer, CacheHit),
+    Answered(Answer),
+    /// The request has to go through [`answer`].
+    MustWait(Box<Call>),
+}
+
 /// Responds to a read that needs neither waiting nor other servers. The request has no index, the leader's
-/// lease is valid, and the response is cached or was small the last time. Returns all other requests.
-pub fn answer_at_once(call: Box<Call>, read: &Read) -> Result<Answer, Box<Call>> {
-    let Ok(options) = read.format.options(&call) else { return Err(call) };
+/// lease is valid, and the response is cached or was small the last time.
+pub(crate) fn answer_at_once(call: Box<Call>, read: &Read) -> AtOnce {
+    let Ok(options) = read.format.options(&call) else { return AtOnce::MustWait(call) };
     if options.index > 0
         || options.at.is_some()
         || read.prepare.is_some()
         || read.format.elsewhere(&call).is_some()
     {
-        return Err(call);
+        return AtOnce::MustWait(call);
     }
-    let request = ReadRequest::new(call, read, options);
-    request.answer_at_once().ok_or(request.call)
+
+    ReadRequest::new(call, read, options).answer_at_once()
 }
 
 /// The most sets of rows that a read needs if a server may evaluate it instead.
@@ -261,6 +298,12 @@ fn is_large(body: &Body) -> bool {
 
 /// How the cache is searched: with or without counting a hit or a miss.
 type Lookup = fn(&ResponseCache, &ReadKey, &KeyVersions, Index) -> Option<CachedRead>;
+
+/// A result from the cache, and how long it is valid.
+struct CachedOutput {
+    output: ReadOutput,
+    info: Arc<ReadInfo>,
+}
 
 struct ReadRequest<'d> {
     call: Box<Call>,
@@ -286,24 +329,39 @@ impl<'d> ReadRequest<'d> {
         }
     }
 
-    fn answer_at_once(&self) -> Option<Answer> {
-        let call = &self.call;
-        let reader = &*self.read.format.access(call).ok()?.reader;
+    fn answer_at_once(self) -> AtOnce {
+        let format = self.read.format;
+        let Ok(access) = format.access(&self.call) else { return AtOnce::MustWait(self.call) };
+        let reader = &*access.reader;
         let since = reader.marks().map_or(0, KeyVersions::shown);
-        let view = match self.options.consistency {
-            None if self.options.accepts_view_of(reader) => reader.view(),
-            Some(Consistency::Default) => reader.leased()?,
-            _ => return None,
+        let Some(view) = self.options.view_at_once(reader) else {
+            return AtOnce::MustWait(self.call);
         };
-        if self.read.index.is_some()
-            && let Some(found) = self.cached(&view, reader, ResponseCache::find_read)
+
+        if let Some(index_of) = self.read.index
+            && let Some(cached) = self.cached_with_info(&view, reader, ResponseCache::find_read)
         {
-            return Some(self.found(found, reader));
+            let CachedOutput { output, info } = cached;
+            let index = output.index;
+            let answer = self.found(output, reader);
+            if !format.is_repeatable() || !info.until_changed || self.call.remote.is_some() {
+                return AtOnce::Answered(answer);
+            }
+
+            let ReadRequest { call, options, .. } = self;
+            let hit = CacheHit { call, format, index_of, options, view, info, index };
+            return AtOnce::Repeatable(answer, hit);
         }
-        let auth = view.authorizer(&call.token);
-        let work = self.work(&auth);
-        let found = call.scheduler.evaluate_at_once(work, || self.evaluate(&view))?.ok()?;
-        Some(self.found(self.store(found, &view, since, reader), reader))
+
+        let auth = view.authorizer(&self.call.token);
+        let evaluated =
+            self.call.scheduler.evaluate_at_once(self.work(&auth), || self.evaluate(&view));
+        match evaluated {
+            Some(Ok(found)) => {
+                AtOnce::Answered(self.found(self.store(found, &view, since, reader), reader))
+            }
+            Some(Err(_)) | None => AtOnce::MustWait(self.call),
+        }
     }
 
     /// Evaluates the read with the required consistency. Also returns the index of the view.
@@ -375,16 +433,30 @@ impl<'d> ReadRequest<'d> {
         reader: &dyn CatalogReader,
         lookup: Lookup,
     ) -> Option<ReadOutput> {
+        Some(self.cached_with_info(view, reader, lookup)?.output)
+    }
+
+    fn cached_with_info(
+        &self,
+        view: &Arc<View>,
+        reader: &dyn CatalogReader,
+        lookup: Lookup,
+    ) -> Option<CachedOutput> {
         let auth = view.authorizer(&self.call.token);
         let read = lookup(&self.call.cache, &self.read_key(&auth), reader.marks()?, view.index())?;
         let CachedRead { body, info } = read;
         self.pace.note(info.cost);
 
-        let index = match info.at == view.index() {
-            true => info.index,
-            false => (self.read.index?)(&ReadInput { view, auth: &auth, call: &self.call }).ok()?,
-        };
-        Some(ReadOutput { body, index, watches: info.watches.clone(), filtered: info.filtered })
+        let index = if info.at == view.index() { info.index } else { self.index_in(view, &auth)? };
+        let output =
+            ReadOutput { body, index, watches: info.watches.clone(), filtered: info.filtered };
+        Some(CachedOutput { output, info })
+    }
+
+    /// The index of the result in a view, if the read can tell it without being evaluated.
+    fn index_in(&self, view: &View, auth: &Authorizer) -> Option<Index> {
+        let Call { query, rest, .. } = &*self.call;
+        (self.read.index?)(&IndexInput { view, tenant: auth.tenant(), query, rest }).ok()
     }
 
     /// Caches a result, or shares it with concurrent requests.
@@ -405,10 +477,9 @@ impl<'d> ReadRequest<'d> {
             return found;
         }
         let auth = view.authorizer(&self.call.token);
-        let input = ReadInput { view, auth: &auth, call: &self.call };
         // Some parameters make the result depend on more rows, so that its index differs from the one that
         // `index` returns.
-        let read_index = self.read.index.and_then(|index| index(&input).ok());
+        let read_index = self.index_in(view, &auth);
         let until_changed = read_index == Some(found.index);
         if !until_changed && (self.read.searches || !is_large(&found.body)) {
             return found;

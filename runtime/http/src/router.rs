@@ -1,30 +1,36 @@
 //! Handles a request from its dialect and endpoint to the encoded response.
 //!
 //! A request is routed, admitted by the rate limits, authenticated, handled and encoded, in that order. As many steps as
-//! possible run at once in `Router::call`; only a step that has to wait continues in a future.
+//! possible run at once in `Router::call`; only a step that has to wait continues in a future. A read that was answered
+//! before skips most of them (see `repeat`).
 //!
 //! A *dialect* is one of the HTTP APIs that a port can serve, such as Consul's or Cloud Map's.
 
+mod record;
+mod repeat;
+
+use crate::access::Caller;
 use crate::access::forward::ForAgents;
-use crate::access::{Caller, audit};
+use crate::access::remembered::TokenSource;
 use crate::admission::Class;
 use crate::answer::{Answer, Encoding, accepts_gzip};
 use crate::cache::ResponseCache;
 use crate::call::{Call, HttpState};
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints, Matched, Routing};
-use crate::logged_path::LoggedPath;
 use crate::metrics::EndpointMetrics;
 use crate::problem::Problem;
-use crate::read;
+use crate::read::{self, AtOnce};
 use crate::routes::{Endpoint, Handler, Verb};
 use crate::scheduler::{self, OnOverload, RequestInfo, Scheduler, Work, can_finish_inline};
 use algorithms::hash::mix;
 use http::header::{HeaderName, HeaderValue};
+use http::request::Parts;
 use http::{HeaderMap, Method, StatusCode};
 use jiff::Timestamp;
 use net::http::{Request, Response, Service};
 use net::tls::Tls;
+use record::Record;
 use rutter_core::BoxFuture;
 use std::future::ready;
 use std::io::ErrorKind;
@@ -36,7 +42,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tracing::{Instrument, debug, debug_span};
+use tracing::{Instrument, debug_span};
 use uuid::Uuid;
 
 /// A running HTTP server.
@@ -110,14 +116,16 @@ pub fn serve(
     });
 
     let ids = Arc::new(RequestIds::new());
-    let router_for = |dialects, tls| -> Arc<dyn Service> {
-        Arc::new(Router { shared: Arc::clone(&shared), ids: Arc::clone(&ids), dialects, tls })
+    let router_for = |port, dialects, tls| -> Arc<dyn Service> {
+        Arc::new(Router { shared: Arc::clone(&shared), ids: Arc::clone(&ids), port, dialects, tls })
     };
-    let listeners =
-        sockets.into_iter().map(|(socket, dialects, tls)| (socket, router_for(dialects, tls)));
+    let listeners = sockets
+        .into_iter()
+        .enumerate()
+        .map(|(port, (socket, dialects, tls))| (socket, router_for(Some(port), dialects, tls)));
 
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
-    let local = server.local(router_for(own..own + 1, None));
+    let local = server.local(router_for(None, own..own + 1, None));
     shared.dialects[own].dialect.start(&shared);
 
     Ok(Server {
@@ -189,6 +197,8 @@ impl Mounted {
 struct Router {
     shared: Arc<HttpState>,
     ids: Arc<RequestIds>,
+    /// The position of the port among the listeners; `None` for the requests of this process and of client agents.
+    port: Option<usize>,
     /// The port's dialects, as a range of `HttpState::dialects`.
     dialects: Range<usize>,
     tls: Option<Tls>,
@@ -199,11 +209,16 @@ impl Service for Router {
         self.tls.as_ref()
     }
 
+    fn ready_response(&self, head: &Parts, peer: SocketAddr) -> Option<Response> {
+        self.repeat(head, peer)
+    }
+
     /// A request that can be answered from the current view is answered immediately, without a future for its
     /// handler.
     fn call(&self, request: Request) -> net::http::ResponseFuture {
+        let dialect = self.dialect_of(&request);
         let mut exchange =
-            Exchange::begin(&self.shared, self.dialect_of(&request), &self.ids, &request);
+            Exchange::begin(&self.shared, dialect, &self.ids, &request.head, request.peer);
         let matched = match exchange.dialect().route(&self.shared.context, &request) {
             Routing::Endpoint(matched) => matched,
             Routing::Bare(answer) => return Box::pin(ready(exchange.respond_bare(answer))),
@@ -228,6 +243,7 @@ impl Service for Router {
             return exchange.refuse(route, problem);
         }
 
+        let token_source = TokenSource::of(&call);
         let token_check = call.check_token();
         exchange.caller.clone_from(&call.caller);
         match token_check {
@@ -240,13 +256,22 @@ impl Service for Router {
         if call.is_for_server() {
             return Box::pin(forward(exchange, route, handler, call));
         }
-        match handler {
-            Handler::Read(read) => match read::answer_at_once(call, &read) {
-                Ok(answer) => exchange.respond(route, answer),
-                // Not a failure: the read cannot be answered at once, and hands the call back.
-                Err(call) => Box::pin(handle(exchange, route, handler, call)),
-            },
-            _ => Box::pin(handle(exchange, route, handler, call)),
+        let Handler::Read(read) = handler else {
+            return Box::pin(handle(exchange, route, handler, call));
+        };
+
+        match read::answer_at_once(call, &read) {
+            AtOnce::Repeatable(answer, hit)
+                if can_finish_inline(&answer, exchange.encoding(route)) =>
+            {
+                let response = exchange.finish_inline(route, answer);
+                self.keep(route, hit, token_source, &response);
+                Box::pin(ready(response))
+            }
+            AtOnce::Repeatable(answer, _) | AtOnce::Answered(answer) => {
+                exchange.respond(route, answer)
+            }
+            AtOnce::MustWait(call) => Box::pin(handle(exchange, route, handler, call)),
         }
     }
 }
@@ -262,7 +287,7 @@ impl Router {
 
 /// The endpoint that a request matched, and how it is handled.
 #[derive(Clone, Copy)]
-struct RouteMatch {
+pub(crate) struct RouteMatch {
     endpoint: Endpoint,
     verb: Verb,
     class: Class,
@@ -303,16 +328,17 @@ impl Exchange {
         shared: &Arc<HttpState>,
         dialect: usize,
         ids: &RequestIds,
-        request: &Request,
+        head: &Parts,
+        peer: SocketAddr,
     ) -> Exchange {
-        let headers = &request.head.headers;
+        let headers = &head.headers;
         Exchange {
             shared: Arc::clone(shared),
             dialect,
             began: Instant::now(),
-            peer: request.peer,
-            method: request.head.method.clone(),
-            path: request.head.uri.path().to_owned(),
+            peer,
+            method: head.method.clone(),
+            path: head.uri.path().to_owned(),
             id: ids.of(headers),
             gzip: accepts_gzip(headers),
             hidden_notice: None,
@@ -349,12 +375,16 @@ impl Exchange {
         })
     }
 
-    fn log(&self, answer: &Answer) {
-        debug!(
-            method = %self.method, path = %LoggedPath(&self.path), status = answer.status.as_u16(),
-            request = self.id(), peer = %self.peer,
-            elapsed_s = self.began.elapsed().as_secs_f64(), "answered"
-        );
+    fn record_of(&self, answer: &Answer) -> Record<'_> {
+        Record {
+            began: self.began,
+            peer: self.peer,
+            method: &self.method,
+            path: &self.path,
+            id: &self.id,
+            accessor: self.caller.as_ref().and_then(|caller| caller.accessor()),
+            status: answer.status,
+        }
     }
 
     /// The response to a request that matched no endpoint or was rejected before its handler.
@@ -371,7 +401,7 @@ impl Exchange {
         let status = answer.status.as_u16();
         let could_wait = false;
         context.metrics.count_request("none", "other", status, self.began.elapsed(), could_wait);
-        self.log(&answer);
+        self.record_of(&answer).log();
 
         let encoding = Encoding { pretty: context.identity.dev_mode, gzip: self.gzip };
         answer.with(REQUEST_ID, self.id.clone()).finish(encoding, &self.shared.cache)
@@ -401,23 +431,7 @@ impl Exchange {
 
     /// Counts and logs a response, and adds the headers that all responses have.
     fn record(&self, route: RouteMatch, answer: Answer) -> Answer {
-        let RouteMatch { endpoint, verb, hints: Hints { could_wait, .. }, .. } = route;
-        let metrics = &self.shared.context.metrics;
-        let took = self.began.elapsed();
-        match answer.status {
-            StatusCode::OK => {
-                let handles = &self.shared.dialects[self.dialect].metrics;
-                metrics.count_success(handles, endpoint, verb, took, could_wait);
-            }
-            status => {
-                let route = endpoint.pattern;
-                let method = verb.as_str();
-                metrics.count_request(route, method, status.as_u16(), took, could_wait);
-            }
-        }
-
-        self.log(&answer);
-        self.audit(route, &answer);
+        self.record_of(&answer).publish(&self.shared, self.dialect, route);
 
         let mut answer = self.dialect().add_headers(answer, &self.id);
         if let Some((name, notice)) = self.hidden_notice.as_deref()
@@ -431,24 +445,6 @@ impl Exchange {
         answer.with(REQUEST_ID, self.id.clone())
     }
 
-    /// Adds the request to the audit file, if there is one.
-    fn audit(&self, route: RouteMatch, answer: &Answer) {
-        let context = &self.shared.context;
-        let Some(log) = &context.settings.access.audit else { return };
-
-        let accessor = self.caller.as_ref().and_then(|caller| caller.accessor());
-        let event = audit::Event {
-            accessor_id: accessor.map(|id| id.to_string()).unwrap_or_default(),
-            request_id: self.id(),
-            remote_addr: self.peer,
-            method: self.method.as_str(),
-            path: &self.path,
-            route: route.endpoint.pattern,
-            status: answer.status.as_u16(),
-        };
-        event.write_to(&**log);
-    }
-
     /// Responds with the dialect's error for a problem.
     fn refuse(self, route: RouteMatch, problem: Problem) -> net::http::ResponseFuture {
         let answer = self.answer_or_error(Err(problem));
@@ -457,14 +453,19 @@ impl Exchange {
 
     /// The encoded response. If encoding needs a permit, the future waits for one.
     fn respond(self, route: RouteMatch, answer: Answer) -> net::http::ResponseFuture {
-        let encoding = self.encoding(route);
-        if !can_finish_inline(&answer, encoding) {
-            return Box::pin(self.finish(route, answer));
+        if can_finish_inline(&answer, self.encoding(route)) {
+            Box::pin(ready(self.finish_inline(route, answer)))
+        } else {
+            Box::pin(self.finish(route, answer))
         }
+    }
 
+    /// Encodes a response that needs no permit.
+    fn finish_inline(&self, route: RouteMatch, answer: Answer) -> Response {
+        let encoding = self.encoding(route);
         let mut response = self.record(route, answer).finish(encoding, &self.shared.cache);
         self.add_configured_headers(&mut response);
-        Box::pin(ready(response))
+        response
     }
 
     /// Encodes the response, after waiting for a permit if that is expensive.
@@ -501,7 +502,7 @@ impl Exchange {
     }
 }
 
-const REQUEST_ID: HeaderName = HeaderName::from_static("x-rutter-request-id");
+pub(crate) const REQUEST_ID: HeaderName = HeaderName::from_static("x-rutter-request-id");
 
 /// The headers in which a client or proxy may send a request id, in order of precedence.
 static REQUEST_ID_HEADERS: [HeaderName; 2] = [REQUEST_ID, HeaderName::from_static("x-request-id")];

@@ -14,6 +14,7 @@ mod names;
 mod others;
 mod permits;
 mod ports;
+mod repeated;
 mod response_cache;
 mod round_trip;
 mod sharing;

@@ -12,6 +12,7 @@ pub struct Metrics {
     lookups: Family<LookupLabels, Counter>,
     /// By kind, then hit and miss.
     handles: [[Counter; 2]; 2],
+    pub(super) repeated: Counter,
     pub(super) dropped: Counter,
     pub(super) rendered: Counter,
     pub(super) compressed: Counter,
@@ -39,6 +40,7 @@ impl Default for Metrics {
         Metrics {
             lookups,
             handles,
+            repeated: Counter::default(),
             dropped: Counter::default(),
             rendered: Counter::default(),
             compressed: Counter::default(),
@@ -59,6 +61,11 @@ impl Metrics {
             "http_kept_dropped",
             "Entries evicted from the cache of rendered responses and rows",
             self.dropped.clone(),
+        );
+        registry.register(
+            "http_kept_repeated",
+            "Cache hits that were answered with a finished response, headers included",
+            self.repeated.clone(),
         );
         registry.register_with_unit(
             "http_lists_rendered",

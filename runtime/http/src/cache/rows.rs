@@ -7,11 +7,6 @@ use foldhash::quality::RandomState;
 use model::{Check, Instance, Node, Row};
 use std::hash::BuildHasher;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
-
-/// A full store takes one of so many rows. If more rows are read than fit, most of them would be evicted before their next
-/// use, and storing them costs more than rendering them. Rows that are read often still get in soon.
-const ADMISSION_PERIOD: usize = 8;
 
 /// A row whose rendering can be cached.
 #[derive(Debug, Clone)]
@@ -44,16 +39,11 @@ struct Rendered {
 pub(super) struct RowTexts {
     store: Store<Rendered>,
     hasher: RandomState,
-    offered_while_full: AtomicUsize,
 }
 
 impl RowTexts {
     pub fn new(budget: usize) -> RowTexts {
-        RowTexts {
-            store: Store::new(budget),
-            hasher: RandomState::default(),
-            offered_while_full: AtomicUsize::new(0),
-        }
+        RowTexts { store: Store::new(budget), hasher: RandomState::default() }
     }
 
     pub fn bytes(&self) -> usize {
@@ -73,17 +63,7 @@ impl RowTexts {
     pub fn offer(&self, row: &AnyRow, text: &[u8]) -> u64 {
         // The entry keeps the row in memory, which is about as large as its text.
         let size = OVERHEAD + 2 * text.len();
-        if size > self.store.budget() / 4 {
-            return 0;
-        }
-
-        let is_full = self.store.bytes() + size > self.store.budget();
-        if is_full
-            && !self
-                .offered_while_full
-                .fetch_add(1, Ordering::Relaxed)
-                .is_multiple_of(ADMISSION_PERIOD)
-        {
+        if size > self.store.budget() / 4 || !self.store.admits(size) {
             return 0;
         }
 

@@ -10,12 +10,17 @@ use std::sync::{Mutex, MutexGuard};
 
 const SHARDS: usize = 16;
 
+/// A full store admits one of so many entries. If more are used than fit, most of them would be evicted before their next
+/// use, and storing them costs more than it saves. Entries that are used often still get in soon.
+const ADMISSION_PERIOD: usize = 8;
+
 /// The entries, divided among several locks.
 pub(crate) struct Store<V> {
     budget: usize,
     bytes: AtomicUsize,
     /// The next shard to evict an entry from.
     next_shard: AtomicUsize,
+    offered_while_full: AtomicUsize,
     shards: [Mutex<Shard<V>>; SHARDS],
 }
 
@@ -39,6 +44,7 @@ impl<V> Store<V> {
             budget,
             bytes: AtomicUsize::new(0),
             next_shard: AtomicUsize::new(0),
+            offered_while_full: AtomicUsize::new(0),
             shards: std::array::from_fn(shard),
         }
     }
@@ -61,6 +67,16 @@ impl<V> Store<V> {
         let selected = select(&entry.value);
         entry.used |= selected.is_some();
         selected
+    }
+
+    /// Whether it pays to insert an entry that is cheap to make again.
+    pub fn admits(&self, size: usize) -> bool {
+        if self.bytes() + size <= self.budget {
+            return true;
+        }
+
+        let offered = self.offered_while_full.fetch_add(1, Ordering::Relaxed);
+        offered.is_multiple_of(ADMISSION_PERIOD)
     }
 
     /// Adds or replaces an entry. Returns how many entries had to be evicted.

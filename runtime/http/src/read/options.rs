@@ -60,6 +60,15 @@ impl ReadOptions {
         }
     }
 
+    /// A view that is as up to date as required, if that needs no other server.
+    pub(super) fn view_at_once(&self, reader: &dyn CatalogReader) -> Option<Arc<View>> {
+        match self.consistency {
+            None if self.accepts_view_of(reader) => Some(reader.view()),
+            Some(Consistency::Default) => reader.leased(),
+            _ => None,
+        }
+    }
+
     /// Whether this node's own view is sufficient for a stale read.
     pub(super) fn accepts_view_of(&self, reader: &dyn CatalogReader) -> bool {
         reader.is_complete() && self.most_behind.is_none_or(|most| reader.contact().age <= most)

@@ -23,6 +23,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Instant;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
+/// The most changes of single rows that are applied while no other thread may be watching sockets and timers.
+const QUICK_CHANGES: usize = 16;
+
 /// The view of this node, and everything that is notified of a new one.
 pub(crate) struct Published {
     pub view: ArcSwap<View>,
@@ -143,6 +146,10 @@ impl Fsm for Machine {
         let is_restore = |command: &_| matches!(command, catalog::Command::Restore(_));
         let is_long =
             entries.iter().any(|(_, entry)| entry.commands.first().is_some_and(is_restore));
+        if !is_quick(&entries) {
+            wake_another_worker();
+        }
+
         let sets_time = entries.iter().any(|(_, entry)| entry.new_time().is_some());
         let run = || apply(&self.published.view.load(), entries);
         let applied = if is_long { without_runtime(run) } else { run() };
@@ -198,6 +205,44 @@ fn responses(batch: &[Command], outcomes: &[catalog::Outcome]) -> Vec<Bytes> {
         });
     }
     responses
+}
+
+/// Whether a batch is certain to be applied in a small part of a heartbeat interval.
+fn is_quick(entries: &[(Index, Entry)]) -> bool {
+    let commands = entries.iter().flat_map(|(_, entry)| &entry.commands);
+    let changes: Option<usize> = commands.map(single_changes).sum();
+    changes.is_some_and(|changes| changes <= QUICK_CHANGES)
+}
+
+/// How many changes of single rows a command makes; `None` if it may remove or rewrite any number of rows.
+fn single_changes(command: &catalog::Command) -> Option<usize> {
+    use catalog::Command as Change;
+
+    match command {
+        Change::PutNode(_)
+        | Change::EnsureNode(_)
+        | Change::PutInstance(_)
+        | Change::PutCheck(_)
+        | Change::RemoveInstance(..)
+        | Change::RemoveCheck(..)
+        | Change::KvPut(_)
+        | Change::KvDelete(..) => Some(1),
+        Change::Transact(operations) => {
+            operations.iter().map(|operation| single_changes(operation.does.as_deref()?)).sum()
+        }
+        _ => None,
+    }
+}
+
+/// Makes sure that heartbeats go on while this thread computes.
+///
+/// In a quiet server, the thread that applies a batch is also the only one that watches sockets and timers. tokio wakes
+/// another worker to take that over only if two more tasks are ready. This is much cheaper than [`without_runtime`].
+fn wake_another_worker() {
+    if let Ok(runtime) = Handle::try_current() {
+        runtime.spawn(async {});
+        runtime.spawn(async {});
+    }
 }
 
 /// Runs work that may take seconds. This thread's other tasks, such as Raft heartbeats, move to other threads
@@ -274,6 +319,26 @@ mod tests {
                 }
             });
             applies(index);
+        }
+    }
+
+    #[test]
+    fn only_a_few_changes_of_single_rows_count_as_quick() {
+        let single = || Change::EnsureNode("a".into());
+        let cascading = || Change::RemoveNode("a".into());
+        let transact = |change| {
+            let does = Some(Box::new(change));
+            Change::Transact(vec![catalog::Operation { expects: None, does, shows: None }])
+        };
+
+        for (commands, expected) in [
+            (vec![single(), transact(single())], true),
+            (vec![single(); QUICK_CHANGES + 1], false),
+            (vec![single(), cascading()], false),
+            (vec![transact(cascading())], false),
+        ] {
+            let entries = [(Index(1), Entry::new(Timestamp(1), commands))];
+            assert_eq!(is_quick(&entries), expected, "{entries:?}");
         }
     }
 

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use openraft::TokioRuntime;
+use supervisor::Group;
 use tokio::sync::Notify;
 
 use crate::data_directory::{Identity, IdentityFile, claim, identify};
@@ -18,6 +18,7 @@ use crate::fsm::Fsm;
 use crate::handle::Consensus;
 use crate::log::{Chunks, Mark, Memory, inspect};
 use crate::options::{MAX_ENTRY_BYTES, Options, Origin};
+use crate::runtime::Grouped;
 use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 use crate::space::Space;
@@ -26,7 +27,7 @@ use crate::space::Space;
 pub(crate) struct Tokio;
 
 impl Host for Tokio {
-    type Runtime = TokioRuntime;
+    type Runtime = Grouped;
 
     async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
         match tokio::task::spawn_blocking(work).await {
@@ -41,7 +42,7 @@ impl Host for Tokio {
 /// Starts a server: restores the snapshot, applies the log, and becomes the leader if it is the
 /// only voter.
 ///
-/// Must be called within a tokio runtime with timers enabled.
+/// Must be called within a tokio runtime with timers enabled. Its tasks join the current [`Group`], or a new one.
 pub fn start(
     options: Options,
     fsm: Box<dyn Fsm>,
@@ -55,7 +56,9 @@ pub fn start(
             Some(directory) => open_files(&directory, options, fsm),
             None => open_memory(options, fsm),
         });
-        run::<Tokio>(parts.await?).await
+        let parts = parts.await?;
+
+        Group::current().unwrap_or_default().scope(run::<Tokio>(parts)).await
     })
 }
 

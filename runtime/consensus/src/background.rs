@@ -1,8 +1,8 @@
 //! The background task of a running server.
 //!
-//! It waits until the log has synced something or a snapshot is due. Then it writes the mark and,
-//! on a separate thread while writes continue, the snapshot. A failed snapshot is not fatal,
-//! because the log is complete; it is retried later.
+//! While writes keep coming, each carries the previous commit index to the disk, and the log's thread appends to the
+//! mark. This task writes both when the writes pause, and syncs the mark. It also writes snapshots, on a separate thread
+//! while writes continue. A failed snapshot is not fatal, because the log is complete; it is retried later.
 
 use std::io;
 use std::sync::Arc;
@@ -21,8 +21,9 @@ use crate::machine::{Machine, PendingSnapshot};
 use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 
-/// How long the mark may be behind the log, and the shortest time between two syncs of it.
-const MARK_EVERY: Duration = Duration::from_millis(50);
+/// After this time without a sync or a commit, the commit index and the mark are written.
+const PAUSE: Duration = Duration::from_millis(100);
+/// The shortest time between two syncs of the mark.
 const SYNC_MARK_EVERY: Duration = Duration::from_secs(1);
 /// The delay after a failed snapshot.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
@@ -51,14 +52,19 @@ enum Event {
     Stop,
     /// The snapshot is complete, or failed if false.
     SnapshotEnded(bool),
+    /// The log has synced or committed something.
     Woken,
+    /// The time of scheduled work has come.
+    Due,
 }
 
 /// Scheduled work. Times are relative to the start.
 #[derive(Default)]
 struct Plan {
-    /// The mark's file has data that is not synced, or could not be written.
-    unsynced: bool,
+    /// When the writes count as paused, unless another one comes.
+    paused_at: Option<Duration>,
+    /// When to sync the mark; `None` if it is up to date and synced.
+    sync_at: Option<Duration>,
     synced_at: Option<Duration>,
     /// When to retry a failed snapshot.
     retry_at: Option<Duration>,
@@ -69,27 +75,33 @@ struct Plan {
 }
 
 impl Plan {
-    fn sync_due(&self, now: Duration) -> bool {
-        self.synced_at.is_none_or(|at| now.saturating_sub(at) >= SYNC_MARK_EVERY)
+    fn on_log_change(&mut self, now: Duration) {
+        self.paused_at = Some(now + PAUSE);
+        self.schedule_sync(now);
+    }
+
+    fn schedule_sync(&mut self, now: Duration) {
+        let earliest = self.synced_at.map_or(now, |at| at + SYNC_MARK_EVERY);
+        self.sync_at.get_or_insert(earliest.max(now + PAUSE));
     }
 
     /// The time until the next scheduled work.
     fn next(&self, now: Duration) -> Option<Duration> {
-        let sync = self.unsynced.then(|| self.synced_at.unwrap_or(now) + SYNC_MARK_EVERY);
-        let first = sync.into_iter().chain(self.retry_at).chain(self.rests_until).min()?;
+        let times = [self.paused_at, self.sync_at, self.retry_at, self.rests_until];
+        let first = times.into_iter().flatten().min()?;
         Some(first.saturating_sub(now))
     }
 
     /// Whether a snapshot begins now. `intervals` says how often the log has grown by the size that makes one due.
     fn begins_snapshot(&mut self, intervals: u64, now: Duration) -> bool {
         self.rests_until.take_if(|end| *end <= now);
+        self.retry_at.take_if(|at| *at <= now);
 
         let needed = if self.rests_until.is_some() { MAX_OVERDUE } else { 1 };
-        if intervals < needed || self.retry_at.is_some_and(|at| now < at) {
+        if intervals < needed || self.retry_at.is_some() {
             return false;
         }
 
-        self.retry_at = None;
         self.rests_until = None;
         self.snapshot_began = now;
         true
@@ -122,23 +134,11 @@ impl<H: Host> BackgroundTask<H> {
                 Event::SnapshotEnded(succeeded) => {
                     snapshot = None;
                     plan.on_snapshot_end(succeeded, started.elapsed());
-                    continue;
                 }
-                Event::Woken => {}
+                Event::Woken => plan.on_log_change(started.elapsed()),
+                Event::Due => {}
             }
-            // Collects further syncs, so that the mark is written at most twenty times a second.
-            if !self.sleep(MARK_EVERY).await {
-                break;
-            }
-            if let Err(error) = self.log.write_out().await {
-                debug!(%error, "cannot write the commit index");
-            }
-            let now = started.elapsed();
-            let sync = plan.sync_due(now);
-            plan.unsynced = !self.write_mark(sync).await;
-            if sync {
-                plan.synced_at = Some(now);
-            }
+            self.write_if_due(&mut plan, started.elapsed()).await;
         }
         if let Some(snapshot) = snapshot {
             // The snapshot ends, too, when the server stops. Its thread must end before the
@@ -172,16 +172,27 @@ impl<H: Host> BackgroundTask<H> {
             _ = stop.wait_for(|stop| *stop) => Event::Stop,
             result = result => Event::SnapshotEnded(result),
             () = self.shared.wake.notified() => Event::Woken,
-            () = over => Event::Woken,
+            () = over => Event::Due,
         }
     }
 
-    async fn sleep(&self, time: Duration) -> bool {
-        let mut stop = self.stop.clone();
-        tokio::select! {
-            biased;
-            _ = stop.wait_for(|stop| *stop) => false,
-            () = H::Runtime::sleep(time) => true,
+    /// Writes the commit index and the mark, if the writes have paused or the mark's sync is due.
+    async fn write_if_due(&self, plan: &mut Plan, now: Duration) {
+        let has_paused = plan.paused_at.take_if(|at| *at <= now).is_some();
+        let sync = plan.sync_at.take_if(|at| *at <= now).is_some();
+        if !has_paused && !sync {
+            return;
+        }
+
+        if let Err(error) = self.log.write_out().await {
+            debug!(%error, "cannot write the commit index");
+        }
+
+        if sync {
+            plan.synced_at = Some(now);
+        }
+        if !self.write_mark(sync).await {
+            plan.schedule_sync(now);
         }
     }
 
@@ -270,6 +281,17 @@ impl<H: Host> BackgroundTask<H> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn steady_writes_do_not_postpone_the_sync_of_the_mark() {
+        let mut plan = Plan { synced_at: Some(Duration::ZERO), ..Plan::default() };
+
+        for (now, wait) in [(10, 100), (50, 100), (960, 40), (1000, 0)] {
+            let now = Duration::from_millis(now);
+            plan.on_log_change(now);
+            assert_eq!(plan.next(now), Some(Duration::from_millis(wait)), "at {now:?}");
+        }
+    }
 
     #[test]
     fn a_slow_snapshot_is_followed_by_a_rest_unless_the_log_grows_too_long() {

@@ -8,7 +8,7 @@ use std::io::{self, Read, Write};
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use raft_log::api::raft_log_writer::RaftLogWriter;
@@ -228,6 +228,8 @@ impl Chunks {
                 mark.advance(end);
             }
             done(result);
+            // This comes last, so that no writer waits for it.
+            mark.append_if_due(Instant::now());
         })));
 
         let sync = true;

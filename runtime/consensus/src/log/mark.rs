@@ -14,6 +14,7 @@ use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::{Duration, Instant};
 
 use tokio::sync::Notify;
 
@@ -22,6 +23,9 @@ use crate::disk::{self, Disk, DiskFile};
 const FILE: &str = "synced";
 const RECORD: usize = 12;
 const LONG: usize = 64 << 10;
+
+/// The shortest time between two records that the log's thread appends.
+const APPEND_EVERY: Duration = Duration::from_millis(50);
 
 /// The mark of a log.
 pub(crate) struct Mark {
@@ -42,6 +46,8 @@ struct Writer {
     /// Whether the file may end with a partial record, which would misalign later ones. It must
     /// then be replaced.
     torn: bool,
+    /// When the log's thread last appended a record.
+    appended_at: Option<Instant>,
 }
 
 impl Mark {
@@ -50,7 +56,7 @@ impl Mark {
         let bytes = disk::read_small(disk.as_ref(), FILE)?.unwrap_or_default();
         let marked = bytes.chunks_exact(RECORD).filter_map(decode).max().unwrap_or(0);
         let torn = !bytes.len().is_multiple_of(RECORD);
-        let writer = Writer { marked, length: bytes.len(), open: None, unsynced: false, torn };
+        let writer = Writer { marked, length: bytes.len(), torn, ..Writer::default() };
         let file = Mutex::new(writer);
         Ok(Mark { disk, wake, synced: AtomicU64::new(marked), file })
     }
@@ -71,8 +77,24 @@ impl Mark {
     ///
     /// After an error, the next call replaces the file.
     pub(crate) fn write(&self, sync: bool) -> io::Result<bool> {
-        let mut writer = self.writer();
-        let written = self.bring_up(&mut writer, sync);
+        self.update(&mut self.writer(), sync)
+    }
+
+    /// Updates the file from the log's thread, which is awake anyway after a sync.
+    ///
+    /// The next write waits for this thread, so whatever needs another sync is left to [`Mark::write`].
+    pub(crate) fn append_if_due(&self, now: Instant) {
+        let Ok(mut writer) = self.file.try_lock() else { return };
+
+        let can_append = writer.open.is_some() && writer.length + RECORD <= LONG;
+        if can_append && writer.appended_at.is_none_or(|at| now >= at + APPEND_EVERY) {
+            writer.appended_at = Some(now);
+            let _write_retries_and_reports = self.update(&mut writer, false);
+        }
+    }
+
+    fn update(&self, writer: &mut Writer, sync: bool) -> io::Result<bool> {
+        let written = self.bring_up(writer, sync);
         if written.is_err() {
             writer.open = None;
             writer.torn = true;
@@ -232,6 +254,22 @@ mod tests {
         mark.advance(20_001);
         mark.write(true).unwrap();
         assert_eq!(load(&disk).position(), 20_001);
+    }
+
+    #[test]
+    fn the_thread_of_the_log_keeps_the_mark_at_most_one_interval_behind() {
+        let directory = tempfile::tempdir().unwrap();
+        let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(directory.path().to_owned()));
+        let mark = load(&disk);
+        mark.advance(1);
+        mark.write(true).unwrap();
+
+        let began = Instant::now();
+        for (at_ms, synced, marked) in [(0, 2, 2), (49, 3, 2), (50, 4, 4), (900, 5, 5)] {
+            mark.advance(synced);
+            mark.append_if_due(began + Duration::from_millis(at_ms));
+            assert_eq!(load(&disk).position(), marked, "at {at_ms} ms");
+        }
     }
 
     #[test]

@@ -61,16 +61,26 @@ pub(crate) struct Located {
     pub addresses: Arc<Addresses>,
 }
 
+impl Located {
+    fn locate(&self, mut server: Server) -> Server {
+        if let Some(published) = self.addresses.0.load().get(&server.id) {
+            server.address.clone_from(&published.address);
+        }
+        server
+    }
+}
+
 impl Messenger for Located {
     fn call(
         &self,
-        mut to: Server,
+        to: Server,
         kind: Kind,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        if let Some(published) = self.addresses.0.load().get(&to.id) {
-            to.address.clone_from(&published.address);
-        }
-        self.inner.call(to, kind, request)
+        self.inner.call(self.locate(to), kind, request)
+    }
+
+    fn notify_log(&self, to: Server, request: Bytes) {
+        self.inner.notify_log(self.locate(to), request);
     }
 }

@@ -24,6 +24,9 @@ pub(crate) trait Messenger: fmt::Debug + Send + Sync {
     /// Sends a request and returns the response. After an error, the request may or may not have been handled.
     fn call(&self, to: Server, kind: Kind, request: Bytes)
     -> BoxFuture<'static, io::Result<Bytes>>;
+
+    /// Sends a message of the log that needs no response, and that may be lost.
+    fn notify_log(&self, to: Server, request: Bytes);
 }
 
 /// What this node states at the beginning of each connection.
@@ -36,6 +39,13 @@ pub(crate) struct Direct {
     pub identity: OwnIdentity,
 }
 
+impl Direct {
+    fn target(&self, server: Server) -> Target {
+        let cluster = self.identity.load().cluster;
+        Target { address: server.address, cluster, node: None, log: Some(server.id) }
+    }
+}
+
 impl Messenger for Direct {
     fn call(
         &self,
@@ -43,10 +53,11 @@ impl Messenger for Direct {
         kind: Kind,
         request: Bytes,
     ) -> BoxFuture<'static, io::Result<Bytes>> {
-        let cluster = self.identity.load().cluster;
-        let target = Target { address: to.address, cluster, node: None, log: Some(to.id) };
+        self.peers.call(self.target(to), kind as u8, request)
+    }
 
-        self.peers.call(target, kind as u8, request)
+    fn notify_log(&self, to: Server, request: Bytes) {
+        self.peers.notify(&self.target(to), Kind::Log as u8, request);
     }
 }
 
@@ -57,6 +68,10 @@ pub(crate) struct LogTransport(pub Arc<dyn Messenger>);
 impl Transport for LogTransport {
     fn call(&self, to: Server, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>> {
         self.0.call(to, Kind::Log, request)
+    }
+
+    fn notify(&self, to: Server, request: Bytes) {
+        self.0.notify_log(to, request);
     }
 }
 

@@ -158,6 +158,10 @@ impl Answer for Answers {
         Box::pin(async move { Some(response.await) })
     }
 
+    fn is_light(&self, kind: u8, _: &[u8]) -> bool {
+        kind == Kind::Log as u8
+    }
+
     fn receive_invited(&self, stream: Connection, from: IpAddr) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             if let Some(reception) = &self.reception {

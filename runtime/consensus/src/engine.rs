@@ -243,6 +243,9 @@ fn config<H: Host>(limits: &Limits, timing: &Timing) -> Result<Arc<Config>, open
     let config = Config {
         cluster_name: "rutter".into(),
         heartbeat_interval: milliseconds(timing.heartbeat),
+        // A follower that has just acknowledged entries needs no heartbeat. With a whole interval, each heartbeat
+        // could suppress the next one.
+        heartbeat_min_interval: Some(milliseconds(timing.heartbeat * 2 / 3)),
         election_timeout_min: milliseconds(timing.shortest_election),
         election_timeout_max: milliseconds(timing.longest_election),
         enable_pre_vote: Some(true),

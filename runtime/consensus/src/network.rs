@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
+use futures_util::stream::{self, BoxStream, Stream, StreamExt};
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
 use openraft::raft::{
@@ -29,7 +30,7 @@ use crate::log::LogStore;
 use crate::options::Timing;
 use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
-use crate::types::{Snapshot, Types, Vote};
+use crate::types::{LogId, Snapshot, Types, Vote};
 use crate::wire::{Extent, Receiver, Request, Response, SNAPSHOT_CHUNK_BYTES, SnapshotChunk};
 
 /// The time for the response to a small request. It grows for a server that needs more.
@@ -51,6 +52,9 @@ pub trait Transport: fmt::Debug + Send + Sync {
     /// Delivers a request to [`Consensus::answer`](crate::Consensus::answer) of a server, and
     /// returns its response. The caller limits the time by dropping the future.
     fn call(&self, to: Server, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>>;
+
+    /// Delivers a short request whose response nobody needs. The server may drop its future after the first poll.
+    fn notify(&self, to: Server, request: Bytes);
 }
 
 /// Creates clients for the other servers.
@@ -87,6 +91,26 @@ fn transfer_time(bytes: usize) -> Duration {
 impl<H: Host> Peer<H> {
     fn receiver(&self) -> Receiver {
         Receiver { cluster: self.identity.get().cluster, node: self.server.id }
+    }
+
+    async fn append(
+        &mut self,
+        request: AppendEntriesRequest<Config<H>>,
+    ) -> Result<AppendResult<Config<H>>, Rpc<H>> {
+        let extent = Extent::of(&request);
+
+        match self.call(Request::Append(request)).await? {
+            Response::Append(response) => {
+                response.into_result(extent).map_err(|error| NetworkError::new(&error).into())
+            }
+            other => Err(unexpected(&other).into()),
+        }
+    }
+
+    fn notify(&self, request: &Request<H::Runtime>) {
+        if let Some(transport) = &self.transport {
+            transport.notify(self.server.clone(), request.encode(self.receiver()));
+        }
     }
 
     async fn call(&mut self, request: Request<H::Runtime>) -> Result<Response<H::Runtime>, Rpc<H>> {
@@ -173,6 +197,48 @@ impl<H: Host> Peer<H> {
     }
 }
 
+/// The requests of one of openraft's streams to a follower, which are sent one after the other.
+struct Appends<'p, H: Host, S> {
+    peer: &'p mut Peer<H>,
+    requests: S,
+    /// The last entry that the follower has received and acknowledged in this stream.
+    acknowledged: Option<LogId>,
+    /// Whether a request has failed, or was accepted only in part. Later requests would leave a gap.
+    is_broken: bool,
+}
+
+impl<H: Host, S: Stream<Item = AppendEntriesRequest<Config<H>>> + Unpin> Appends<'_, H, S> {
+    /// Sends requests until one has a response. Returns `None` at the end of the stream.
+    async fn next_response(&mut self) -> Option<Result<AppendResult<Config<H>>, Rpc<H>>> {
+        if self.is_broken {
+            return None;
+        }
+
+        let mut request = self.requests.next().await?;
+        while self.only_commits(&request) {
+            // The response would repeat the last one. If the notice is lost, the next heartbeat carries the index.
+            self.peer.notify(&Request::Append(request));
+            request = self.requests.next().await?;
+        }
+
+        let last_entry = request.entries.last().map(|entry| entry.log_id);
+        let end = last_entry.or(request.prev_log_id);
+        let response = self.peer.append(request).await;
+
+        self.is_broken = !matches!(&response, Ok(Ok(stored)) if *stored == end);
+        self.acknowledged = last_entry;
+        Some(response)
+    }
+
+    /// Whether the commit index is all that is new in a request. That is never so for a heartbeat or the confirmation
+    /// of a read, each of which is the first request of its stream.
+    fn only_commits(&self, request: &AppendEntriesRequest<Config<H>>) -> bool {
+        request.entries.is_empty()
+            && self.acknowledged.is_some()
+            && request.prev_log_id == self.acknowledged
+    }
+}
+
 /// An error for a response to another kind of request.
 fn unexpected<Rt: AsyncRuntime>(response: &Response<Rt>) -> NetworkError<Types<Rt>> {
     NetworkError::new(&invalid(format!("an unexpected response: {response:?}")))
@@ -203,14 +269,24 @@ impl<H: Host> RaftNetworkV2<Config<H>> for Peer<H> {
         request: AppendEntriesRequest<Config<H>>,
         _option: RPCOption,
     ) -> Result<AppendResult<Config<H>>, Rpc<H>> {
-        let extent = Extent::of(&request);
+        self.append(request).await
+    }
 
-        match self.call(Request::Append(request)).await? {
-            Response::Append(response) => {
-                response.into_result(extent).map_err(|error| NetworkError::new(&error).into())
-            }
-            other => Err(unexpected(&other).into()),
-        }
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        _option: RPCOption,
+    ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult<Config<H>>, Rpc<H>>>, Rpc<H>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Config<H>>> + OptionalSend + Unpin + 'static,
+    {
+        let appends = Appends { peer: self, requests, acknowledged: None, is_broken: false };
+        let responses = stream::unfold(appends, |mut appends| async move {
+            let response = appends.next_response().await?;
+            Some((response, appends))
+        });
+
+        Box::pin(std::future::ready(Ok(responses.boxed())))
     }
 
     async fn vote(

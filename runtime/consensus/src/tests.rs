@@ -384,6 +384,10 @@ impl Transport for Direct {
             Ok(server.answer(request).await)
         })
     }
+
+    fn notify(&self, to: Server, request: Bytes) {
+        let _polled_once = futures_util::FutureExt::now_or_never(self.call(to, request));
+    }
 }
 
 impl Direct {

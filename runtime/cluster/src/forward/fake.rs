@@ -261,6 +261,10 @@ impl std::fmt::Debug for FakeMessenger {
 }
 
 impl Messenger for FakeMessenger {
+    fn notify_log(&self, _: Server, _: Bytes) {
+        unreachable!("the fake log sends no messages");
+    }
+
     fn call(
         &self,
         to: Server,

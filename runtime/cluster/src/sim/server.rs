@@ -93,6 +93,10 @@ impl Messenger for Sender {
         let port = self.0.clone();
         Box::pin(async move { port.send(&to.address, kind as u8, request).await })
     }
+
+    fn notify_log(&self, to: consensus::Server, request: Bytes) {
+        consensus::Transport::notify(&self.0, to, request);
+    }
 }
 
 /// Operators' requests are not simulated.

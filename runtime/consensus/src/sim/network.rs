@@ -202,4 +202,9 @@ impl Transport for Port {
         let port = self.clone();
         Box::pin(async move { port.send(&to.address, LOG, request).await })
     }
+
+    fn notify(&self, to: Server, request: Bytes) {
+        let call = self.call(to, request);
+        spawn(async move { drop(call.await) });
+    }
 }

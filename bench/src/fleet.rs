@@ -4,9 +4,10 @@
 //! |---|---|
 //! | `large` | 10,000 in this process: the agent's own client of the protocol, without gossip and ports |
 //! | `bare`, `real` | 200 of those, and 200 processes, which shows how far the former stand for the latter |
+//! | `paired` | 1,000 of the former for each program, which take turns with a change; `--beside` adds a program |
 //! | `consul` | 200 processes of Consul with three servers of Consul |
 //!
-//! `RUTTER_FLEET` selects parts, separated by commas.
+//! `RUTTER_FLEET` selects parts, separated by commas. `RUTTER_FLEET_AGENTS` changes the size of `paired`.
 
 pub mod day;
 #[cfg(feature = "fleet")]
@@ -75,18 +76,20 @@ fn held(agent: u64, agents: u64) -> impl Iterator<Item = String> {
 
 /// Runs the selected parts.
 pub fn run() -> Result<()> {
-    let parts =
-        std::env::var("RUTTER_FLEET").unwrap_or_else(|_| "bare,real,consul,large".to_owned());
+    let parts = std::env::var("RUTTER_FLEET")
+        .unwrap_or_else(|_| "paired,bare,real,consul,large".to_owned());
     for part in parts.split(',') {
         match part {
             #[cfg(feature = "fleet")]
             "bare" => in_process::small()?,
+            #[cfg(feature = "fleet")]
+            "paired" => in_process::paired()?,
             "real" => processes(System::Rutter)?,
             "consul" => processes(System::Consul)?,
             #[cfg(feature = "fleet")]
             "large" => in_process::large()?,
             other => anyhow::bail!(
-                "RUTTER_FLEET has {other:?}; the parts are bare, real, consul and large"
+                "RUTTER_FLEET has {other:?}; the parts are paired, bare, real, consul and large"
             ),
         }
     }

@@ -79,11 +79,10 @@ impl Report<'_> {
         Ok(())
     }
 
-    /// The configuration against which rutter does worst.
-    fn best_peer(&self) -> &Record {
+    /// The configuration against which rutter does worst; `None` in a contest between builds of rutter.
+    fn best_peer(&self) -> Option<&Record> {
         let ratio = |peer| self.rutters[0].cpu_ratio_to(peer);
-        let best = self.peers.iter().max_by(|one, other| ratio(one).total_cmp(&ratio(other)));
-        best.expect("a contest has a peer")
+        self.peers.iter().max_by(|one, other| ratio(one).total_cmp(&ratio(other)))
     }
 }
 
@@ -100,10 +99,14 @@ impl fmt::Display for Report<'_> {
 
         let measured = &self.rutters[0];
         let best_peer = self.best_peer();
-        write_ratios(f, measured, best_peer)?;
+        if let Some(peer) = best_peer {
+            write_ratios(f, measured, peer)?;
+        }
 
         for further in &self.rutters[2..] {
-            write_ratios(f, further, best_peer)?;
+            if let Some(peer) = best_peer {
+                write_ratios(f, further, peer)?;
+            }
             write_ratios(f, measured, further)?;
         }
         Ok(())

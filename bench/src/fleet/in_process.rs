@@ -2,17 +2,68 @@
 
 mod bare;
 
+use std::cell::RefCell;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use super::servers::{self, Servers, System};
 use super::{SMALL, costs, death, idle_seconds};
-use crate::measure::{self, Spread};
-use crate::{http, load};
+use crate::contest::{Contest, Side};
+use crate::measure::{self, CpuClock, Spread};
+use crate::{entrants, http, load};
 
 const LARGE: u64 = 10_000;
+
+const PAIRED: u64 = 1_000;
+const PAIRED_ROUNDS: usize = 40;
+
+/// The time for the agents' next requests, which belong to the cost of a change.
+const NEXT_REQUESTS: Duration = Duration::from_millis(10);
+
+/// Three servers with their agents.
+struct Fleet {
+    agents: bare::Agents,
+    servers: RefCell<Servers>,
+}
+
+impl Fleet {
+    fn start(size: u64) -> Result<Fleet> {
+        let servers = Servers::start(System::Rutter, size)?;
+        let agents = bare::Agents::start(&servers, size)?;
+
+        let fleet = Fleet { agents, servers: RefCell::new(servers) };
+        fleet.deliver_change()?;
+        Ok(fleet)
+    }
+
+    fn deliver_change(&self) -> Result<()> {
+        let version = self.servers.borrow_mut().change()?;
+        self.agents.versions.until_all_have(version)?;
+
+        sleep(NEXT_REQUESTS);
+        Ok(())
+    }
+}
+
+/// Compares the CPU time of the servers for each change and agent. All programs get the agents of this build.
+pub fn paired() -> Result<()> {
+    let size = match std::env::var("RUTTER_FLEET_AGENTS") {
+        Ok(text) => text.parse().context("RUTTER_FLEET_AGENTS is not a number")?,
+        Err(_) => PAIRED,
+    };
+    println!("  {size} clients of the protocol for each program");
+
+    let fleets = entrants::rutters(|| Fleet::start(size))?;
+    Contest::new("a change for one agent")
+        .in_rounds(PAIRED_ROUNDS)
+        .with_rutters(&fleets, |fleet| {
+            let clock = CpuClock::Processes(fleet.servers.borrow().pids());
+            Ok(Side::new(clock, move |_| fleet.deliver_change().map(|()| size)))
+        })?
+        .run()
+}
 
 pub fn small() -> Result<()> {
     println!("  {SMALL} clients of the protocol");

@@ -50,12 +50,13 @@ impl Bench {
         generator.args(&self.names).env("RUTTER_BIN", program);
         generator.env("RUTTER_BESIDE", std::env::join_paths(&self.beside)?);
 
-        if self.includes("fleet") || self.includes("day") {
+        let has_day = self.includes("day") || self.includes("ordinary-day");
+        if self.includes("fleet") || has_day {
             let programs = full_tier::programs("stack")?;
             generator.env("CONSUL_BIN", programs.join("consul"));
             generator.env("TRAEFIK_BIN", programs.join("traefik"));
         }
-        if self.includes("day") {
+        if has_day {
             // Debian's Prometheus is built without the discovery for Consul.
             generator.env("PROMETHEUS_BIN", full_tier::programs("prometheus")?.join("prometheus"));
         }

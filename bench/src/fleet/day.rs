@@ -1,15 +1,17 @@
-//! A day of a large cluster, with rutter and then with Consul: what its servers cost, and how fast a failure spreads.
+//! A day of a large cluster, with rutter and with Consul: what its servers cost, and how fast a failure spreads.
 //!
-//! Both have three servers, 200 agents, 100,000 instances, and ACLs with a token for each client. All clients accept gzip.
-//! The two clusters run one after the other, because the idle agents of one would disturb the other.
+//! Both have three servers, 50 agents, 25,000 instances, and ACLs with a token for each client. All clients accept gzip.
+//! The two clusters have their ordinary day at the same time, so that both see the same speed of the machine. The other parts
+//! need the whole machine, so one cluster is idle while the other is measured.
 //!
 //! | part | what happens |
 //! |---|---|
 //! | `ordinary` | 25 changes a second, while the real Prometheus and Traefik follow the catalog |
-//! | `rollout` | all 2,000 instances of a service change, while all agents and 100 readers watch it |
+//! | `rollout` | all 500 instances of a service change, while all agents and 25 readers watch it |
 //! | `failure` | a check fails, and each agent's DNS must stop serving its instance |
 //!
-//! `RUTTER_DAY_DIVISOR=10` divides all these numbers by ten, to try the benchmark itself.
+//! The benchmark `ordinary-day` runs only the first part. `RUTTER_DAY_DIVISOR` divides the full size of 200 agents and 100,000
+//! instances: use 1 on a large machine, or 40 to try the benchmark itself.
 
 mod failure;
 mod ordinary;
@@ -18,12 +20,18 @@ mod rows;
 
 use std::process::Command;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 
 use super::real::start_agent;
 use super::servers::{Servers, System};
 use crate::measure::exact_seconds;
 use crate::process::{Server, free_port};
+
+/// At this size, both clusters and their clients fit on two cores.
+const DEFAULT_DIVISOR: u64 = 4;
+
+/// Prometheus and Traefik use the tokens of two agents, so there must be as many.
+const MAX_DIVISOR: u64 = 100;
 
 /// The size of the cluster.
 #[derive(Debug, Clone, Copy)]
@@ -40,8 +48,9 @@ impl Size {
     fn from_environment() -> Result<Size> {
         let divisor = match std::env::var("RUTTER_DAY_DIVISOR") {
             Ok(text) => text.parse::<std::num::NonZeroU64>().context("RUTTER_DAY_DIVISOR")?.get(),
-            Err(_) => 1,
+            Err(_) => DEFAULT_DIVISOR,
         };
+        ensure!(divisor <= MAX_DIVISOR, "RUTTER_DAY_DIVISOR must be at most {MAX_DIVISOR}");
 
         Ok(Size {
             instances: 100_000 / divisor,
@@ -59,6 +68,8 @@ struct Cluster {
     agents: Vec<Server>,
     /// The HTTP port for writes.
     leader: u16,
+    /// The HTTP port of another server.
+    follower: u16,
 }
 
 impl Cluster {
@@ -66,12 +77,14 @@ impl Cluster {
         // With the shortest timeouts, Consul loses its leader while the benchmark loads the machine. These are its defaults.
         let servers =
             Servers::start_with(system, size.agents, "performance { raft_multiplier = 5 }")?;
-        let leader = servers.ports()[servers.leader()?];
+        let mut ports = servers.ports();
+        let leader = ports.remove(servers.leader()?);
+        let follower = ports[0];
         rows::fill(leader, size)?;
 
         let start = |agent| start_agent(&servers, agent, Some(free_port()?));
         let agents = (0..size.agents).map(start).collect::<Result<_>>()?;
-        Ok(Cluster { size, servers, agents, leader })
+        Ok(Cluster { size, servers, agents, leader, follower })
     }
 
     /// The CPU seconds of the servers and the agents.
@@ -81,30 +94,27 @@ impl Cluster {
     }
 }
 
-/// The results of one system.
-#[derive(Debug)]
-struct Figures {
-    /// The servers' share of one processor on an ordinary day, in percent.
-    ordinary_percent: f64,
-    /// The CPU seconds of all processes for the rollout.
-    rollout_seconds: f64,
-    /// The 99th percentile of the time from a failed check to an agent's DNS.
-    failure_ms: f64,
+/// A value for each of the two systems.
+struct Both<T> {
+    rutter: T,
+    consul: T,
 }
 
-fn measure(system: System, size: Size) -> Result<Figures> {
-    let cluster = Cluster::start(system, size).with_context(|| format!("start {system:?}"))?;
+impl<T> Both<T> {
+    /// Calls a function for rutter, and then for Consul.
+    fn try_map<U>(&self, function: impl Fn(&T) -> Result<U>) -> Result<Both<U>> {
+        Ok(Both {
+            rutter: function(&self.rutter).context("rutter")?,
+            consul: function(&self.consul).context("Consul")?,
+        })
+    }
+}
 
-    let figures = Figures {
-        failure_ms: failure::measure(&cluster)?,
-        ordinary_percent: ordinary::measure(&cluster)?,
-        rollout_seconds: rollout::measure(&cluster)?,
-    };
-    println!(
-        "  {system:?}: {figures:.1?}; its servers have {} MB each",
-        cluster.servers.memory()?.show(0)
-    );
-    Ok(figures)
+impl Both<f64> {
+    fn print(&self, what: &str) {
+        let Both { rutter, consul } = self;
+        println!("  {what}: rutter {rutter:.1}, Consul {consul:.1}, ratio {:.3}", rutter / consul);
+    }
 }
 
 fn consul_version() -> Result<String> {
@@ -113,24 +123,31 @@ fn consul_version() -> Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned())
 }
 
-/// Runs the benchmark.
-pub fn run() -> Result<()> {
+fn start_clusters() -> Result<Both<Cluster>> {
     let size = Size::from_environment()?;
     println!("  {size:?}, beside {}", consul_version()?);
 
-    let rutter = measure(System::Rutter, size)?;
-    let consul = measure(System::Consul, size)?;
+    let systems = Both { rutter: System::Rutter, consul: System::Consul };
+    systems.try_map(|system| Cluster::start(*system, size).context("start the cluster"))
+}
 
-    let compare = |what: &str, figure: fn(&Figures) -> f64| {
-        let ratio = figure(&rutter) / figure(&consul);
-        println!(
-            "  {what}: rutter {:.1}, Consul {:.1}, ratio {ratio:.3}",
-            figure(&rutter),
-            figure(&consul)
-        );
-    };
-    compare("servers on an ordinary day, % of a processor", |figures| figures.ordinary_percent);
-    compare("servers and agents for a rollout, CPU seconds", |figures| figures.rollout_seconds);
-    compare("from a failed check to DNS, 99th percentile in ms", |figures| figures.failure_ms);
+/// Runs only the ordinary day.
+pub fn run_ordinary() -> Result<()> {
+    ordinary::compare(&start_clusters()?)
+}
+
+/// Runs all parts.
+pub fn run() -> Result<()> {
+    let clusters = start_clusters()?;
+    ordinary::compare(&clusters)?;
+
+    let failure = clusters.try_map(failure::measure)?;
+    failure.print("from a failed check to DNS, 99th percentile in ms");
+
+    let rollout = clusters.try_map(rollout::measure)?;
+    rollout.print("servers and agents for a rollout, CPU seconds");
+
+    let memory = clusters.try_map(|cluster| Ok(cluster.servers.memory()?.show(0)))?;
+    println!("  MB of a server: rutter {}, Consul {}", memory.rutter, memory.consul);
     Ok(())
 }

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use super::Cluster;
 use super::rows::Instance;
+use super::{Both, Cluster};
 use crate::fleet::servers::{get, get_text, secret};
 use crate::http::Connection;
 use crate::process::{Server, free_port, private_directory};
@@ -16,11 +16,16 @@ use crate::process::{Server, free_port, private_directory};
 /// The time between two changes.
 const PERIOD: Duration = Duration::from_millis(40);
 
-/// The clients read the whole catalog when they start, which is no part of an ordinary day.
-const WARM_UP: Duration = Duration::from_secs(30);
+/// One of Prometheus' default intervals and two of Traefik's, so that each round has the same work.
+const ROUND: Duration = Duration::from_secs(30);
 
-/// Two of Prometheus' default intervals, and four of Traefik's.
-const LENGTH: Duration = Duration::from_secs(60);
+const CHANGES_PER_ROUND: u32 = (ROUND.as_millis() / PERIOD.as_millis()) as u32;
+
+/// The rounds that count. Together they include one of the garbage collections that Go forces every two minutes.
+const ROUNDS: u32 = 4;
+
+/// If the rounds take longer than planned by this factor, the load was not the one that the result claims.
+const MAX_STRETCH: f64 = 1.1;
 
 fn prometheus(server: u16) -> Result<Server> {
     let directory = private_directory()?;
@@ -67,52 +72,116 @@ fn traefik(server: u16) -> Result<Server> {
     Server::run(&mut command, directory, port, 0)
 }
 
-/// Changes one instance after the other for some time, at a steady rate.
-fn change_for(length: Duration, cluster: &Cluster, next: &mut u64) -> Result<()> {
-    let mut connection = Connection::open(cluster.leader)?;
-    let began = Instant::now();
+/// The programs that follow the catalog of one cluster.
+struct Clients {
+    prometheus: Server,
+    traefik: Server,
+}
 
-    for turn in 0..(length.as_millis() / PERIOD.as_millis()) as u32 {
-        sleep((PERIOD * turn).saturating_sub(began.elapsed()));
+impl Clients {
+    /// A read costs more at a follower than at the leader, so the election must not decide where the clients read.
+    fn start(cluster: &Cluster) -> Result<Clients> {
+        Ok(Clients {
+            prometheus: prometheus(cluster.follower)?,
+            traefik: traefik(cluster.follower)?,
+        })
+    }
+
+    /// Checks that both know the catalog. A client that had failed would make its system look cheap.
+    fn check(&self, instances: u64) -> Result<()> {
+        let Clients { prometheus, traefik } = self;
+
+        let (_, overview) = get(traefik.http_port, "/api/overview")
+            .with_context(|| traefik.log().unwrap_or_default())?;
+        let routed = overview["http"]["services"]["total"].as_u64().unwrap_or_default();
+        ensure!(
+            routed >= instances / 1000,
+            "Traefik has only {routed} services: {}",
+            traefik.log()?
+        );
+
+        ensure!(
+            discovered(prometheus)? >= instances,
+            "Prometheus lacks targets: {}",
+            prometheus.log()?
+        );
+        Ok(())
+    }
+}
+
+/// Changes one instance after the other for one round, at a steady rate from `start` on.
+fn change(cluster: &Cluster, round: u32, start: Instant) -> Result<()> {
+    let mut connection = Connection::open(cluster.leader)?;
+
+    for turn in 0..CHANGES_PER_ROUND {
+        sleep((start + PERIOD * turn).saturating_duration_since(Instant::now()));
 
         // The stride spreads the changes over all services.
-        *next += 1;
-        let instance = Instance::ordinary(*next * 7 % cluster.size.instances, cluster.size);
+        let number = u64::from(round * CHANGES_PER_ROUND + turn);
+        let instance = Instance::ordinary(number * 7 % cluster.size.instances, cluster.size);
         connection
-            .put("/v1/txn", json!([instance.with_port(9000 + *next)]).to_string().as_bytes())?;
+            .put("/v1/txn", json!([instance.with_port(9000 + number)]).to_string().as_bytes())?;
     }
     Ok(())
 }
 
-/// The servers' share of one processor, in percent.
-pub fn measure(cluster: &Cluster) -> Result<f64> {
-    let server = cluster.servers.ports()[0];
-    let prometheus = prometheus(server)?;
-    let traefik = traefik(server)?;
+/// Runs one round in both clusters. Their changes alternate, so that neither has to wait for the other's.
+fn change_both(clusters: &Both<Cluster>, round: u32) -> Result<()> {
+    let start = Instant::now();
 
-    let mut next = 0;
-    change_for(WARM_UP, cluster, &mut next)?;
+    std::thread::scope(|scope| {
+        let consul = scope.spawn(|| change(&clusters.consul, round, start + PERIOD / 2));
+        change(&clusters.rutter, round, start).context("write to rutter")?;
+        consul.join().expect("a writer panicked").context("write to Consul")
+    })
+}
 
-    let before = cluster.servers.cpu_seconds()?;
-    change_for(LENGTH, cluster, &mut next)?;
-    let seconds = cluster.servers.cpu_seconds()? - before;
+/// The CPU seconds that the servers of both clusters had used at one moment.
+struct Reading {
+    at: Instant,
+    seconds: Both<f64>,
+}
 
-    // A client that had failed would make its system look cheap.
-    let (_, overview) = get(traefik.http_port, "/api/overview")
-        .with_context(|| traefik.log().unwrap_or_default())?;
-    let routed = overview["http"]["services"]["total"].as_u64().unwrap_or_default();
+impl Reading {
+    fn take(clusters: &Both<Cluster>) -> Result<Reading> {
+        let seconds = clusters.try_map(|cluster| cluster.servers.cpu_seconds())?;
+        Ok(Reading { at: Instant::now(), seconds })
+    }
+
+    /// The servers' share of one processor since an earlier reading, in percent.
+    fn percent_since(&self, earlier: &Reading) -> Both<f64> {
+        let scale = 100.0 / (self.at - earlier.at).as_secs_f64();
+        Both {
+            rutter: scale * (self.seconds.rutter - earlier.seconds.rutter),
+            consul: scale * (self.seconds.consul - earlier.seconds.consul),
+        }
+    }
+}
+
+/// Runs the day in both clusters at once, and prints what their servers cost.
+pub fn compare(clusters: &Both<Cluster>) -> Result<()> {
+    let clients = clusters.try_map(Clients::start)?;
+    // The clients read the whole catalog when they start, which is no part of an ordinary day.
+    change_both(clusters, 0)?;
+
+    let first = Reading::take(clusters)?;
+    for round in 1..=ROUNDS {
+        let before = Reading::take(clusters)?;
+        change_both(clusters, round)?;
+        Reading::take(clusters)?
+            .percent_since(&before)
+            .print(&format!("round {round} of {ROUNDS}"));
+    }
+    let last = Reading::take(clusters)?;
+
+    clients.try_map(|clients| clients.check(clusters.rutter.size.instances))?;
     ensure!(
-        routed >= cluster.size.instances / 1000,
-        "Traefik has only {routed} services: {}",
-        traefik.log()?
-    );
-    ensure!(
-        discovered(&prometheus)? >= cluster.size.instances,
-        "Prometheus lacks targets: {}",
-        prometheus.log()?
+        last.at - first.at <= (ROUND * ROUNDS).mul_f64(MAX_STRETCH),
+        "the clusters did not keep up with the changes; stop other programs, or raise RUTTER_DAY_DIVISOR"
     );
 
-    Ok(100.0 * seconds / LENGTH.as_secs_f64())
+    last.percent_since(&first).print("servers on an ordinary day, % of a processor");
+    Ok(())
 }
 
 /// The number of targets that Prometheus has found.

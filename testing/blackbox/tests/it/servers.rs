@@ -1,6 +1,7 @@
 //! Clusters of real servers; for faults each in a network namespace of its own, on disks that lose what was not synced.
 
 mod autopilot;
+mod budgets;
 mod clients;
 mod clocks;
 mod clones;

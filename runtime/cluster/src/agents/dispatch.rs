@@ -16,6 +16,12 @@ use tracing::debug;
 /// How many agents are woken before the dispatcher yields, so that other tasks, such as the Raft log's, can run.
 const WOKEN_AT_ONCE: usize = 64;
 
+/// The most changed topics that are listed for one subscriber. With more, it is unlikely to share its changes anyway.
+const MAX_CHANGED_TOPICS: usize = 32;
+
+/// All topics of a subscriber that have changed in a window; `None` if they are not known.
+pub(super) type ChangedTopics = Option<Vec<Arc<Topic>>>;
+
 /// Wakes the feeds of one server when their topics change.
 pub(super) struct Dispatcher {
     reader: Arc<dyn CatalogReader>,
@@ -44,6 +50,7 @@ struct Index {
 struct Slot {
     /// The view before the first change that has concerned it.
     behind: Option<Arc<View>>,
+    changed: ChangedTopics,
     /// Whether a change has put its signal into the queue already.
     is_woken: bool,
     signal: Arc<Notify>,
@@ -64,6 +71,7 @@ pub(super) struct Window {
     pub since: Arc<View>,
     /// The newest view; the same `Arc` as `since` if no change has concerned the subscriber.
     pub now: Arc<View>,
+    pub changed: ChangedTopics,
 }
 
 /// Adds or removes one reference to a topic.
@@ -91,8 +99,12 @@ impl Dispatcher {
         if slot == index.slots.len() {
             index.slots.push(None);
         }
-        index.slots[slot] =
-            Some(Slot { behind: None, is_woken: false, signal: Arc::clone(&signal) });
+        index.slots[slot] = Some(Slot {
+            behind: None,
+            changed: Some(Vec::new()),
+            is_woken: false,
+            signal: Arc::clone(&signal),
+        });
 
         Subscription { dispatcher: Arc::clone(self), slot, signal, topics: HashMap::new() }
     }
@@ -149,7 +161,8 @@ impl Index {
         // Views keep the names of services only on demand. So the first subscriber to the names needs
         // a new view, even if the position is the same.
         let needs_names = self.by_topic.contains_key(&service_names_topic());
-        if now.position() == then.position() && (then.keeps_service_names() || !needs_names) {
+        let is_same = Arc::ptr_eq(&now, &then) || now.position() == then.position();
+        if is_same && (then.keeps_service_names() || !needs_names) {
             return;
         }
         if needs_names {
@@ -157,7 +170,7 @@ impl Index {
         }
 
         for topic in self.changed_topics(&then, &now) {
-            self.mark_subscribers(&topic, &then);
+            self.mark_subscribers(&Arc::new(topic), &then);
         }
         self.view = Some(now);
     }
@@ -178,22 +191,19 @@ impl Index {
     }
 
     /// Notes for each subscriber of a topic that it has changed after the view `before`.
-    fn mark_subscribers(&mut self, topic: &Topic, before: &Arc<View>) {
-        // This topic changes with every entry, so its subscribers wait for their next heartbeat.
-        let wakes = *topic != Topic::AnyEntry;
-
-        match self.by_topic.get(topic) {
+    fn mark_subscribers(&mut self, topic: &Arc<Topic>, before: &Arc<View>) {
+        match self.by_topic.get(&**topic) {
             Some(subscribers) => {
                 for at in subscribers {
                     if let Some(slot) = &mut self.slots[*at] {
-                        slot.mark(before, wakes, &mut self.due);
+                        slot.mark(topic, before, &mut self.due);
                     }
                 }
             }
             // `Topic::Everybody`, which needs no subscription.
             None => {
                 for slot in self.slots.iter_mut().flatten() {
-                    slot.mark(before, wakes, &mut self.due);
+                    slot.mark(topic, before, &mut self.due);
                 }
             }
         }
@@ -250,11 +260,18 @@ fn prefix_length(topic: &Topic) -> Option<usize> {
 }
 
 impl Slot {
-    /// Records that a change after the view `before` concerns this subscriber. If `wakes` is set, queues its signal
-    /// once.
-    fn mark(&mut self, before: &Arc<View>, wakes: bool, due: &mut VecDeque<Arc<Notify>>) {
+    /// Records that a topic of this subscriber has changed after the view `before`, and queues its signal once.
+    fn mark(&mut self, topic: &Arc<Topic>, before: &Arc<View>, due: &mut VecDeque<Arc<Notify>>) {
         self.behind.get_or_insert_with(|| Arc::clone(before));
-        if wakes && !self.is_woken {
+
+        match &mut self.changed {
+            Some(changed) if changed.contains(topic) => {}
+            Some(changed) if changed.len() < MAX_CHANGED_TOPICS => changed.push(Arc::clone(topic)),
+            _ => self.changed = None,
+        }
+
+        // This topic changes with every entry, so its subscribers wait for their next heartbeat.
+        if **topic != Topic::AnyEntry && !self.is_woken {
             self.is_woken = true;
             due.push_back(Arc::clone(&self.signal));
         }
@@ -278,7 +295,8 @@ impl Subscription {
         let slot = index.slot(self.slot);
         slot.is_woken = false;
         let since = slot.behind.take().unwrap_or_else(|| Arc::clone(&now));
-        Window { since, now }
+        let changed = slot.changed.replace(Vec::new());
+        Window { since, now, changed }
     }
 
     /// Changes the topics, with effect from now on or from the view `since`, which must be the newest
@@ -317,6 +335,12 @@ impl Subscription {
         {
             index.slot(self.slot).behind = Some(Arc::clone(since));
             self.signal.notify_one();
+        }
+
+        // The pending window was matched against the old topics, so its list may lack some of the new topics.
+        let slot = index.slot(self.slot);
+        if slot.behind.is_some() {
+            slot.changed = None;
         }
 
         if !index.due.is_empty() {
@@ -376,7 +400,7 @@ mod tests {
 
     /// How many entries it is behind.
     fn lag(subscription: &Subscription) -> u64 {
-        let Window { since, now } = subscription.advance();
+        let Window { since, now, .. } = subscription.advance();
         now.index().0 - since.index().0
     }
 
@@ -405,6 +429,28 @@ mod tests {
         }
         drop(all);
         assert!(dispatcher.lock().view.is_none(), "no view is held without agents");
+    }
+
+    #[test]
+    fn a_window_lists_its_topics_unless_they_are_many_or_the_subscription_has_changed() {
+        let (catalog, dispatcher) = start();
+        let topic = |number: usize| Topic::Rows(Interest::Key(row(&number.to_string())));
+        let mut subscription = dispatcher.subscribe();
+        subscription
+            .update((0..=MAX_CHANGED_TOPICS).map(topic).map(TopicChange::Add).collect(), None);
+
+        for key in ["1", "other", "1"] {
+            put(&catalog, key);
+        }
+        assert_eq!(subscription.advance().changed, Some(vec![Arc::new(topic(1))]));
+
+        (0..=MAX_CHANGED_TOPICS).for_each(|number| put(&catalog, &number.to_string()));
+        assert_eq!(subscription.advance().changed, None);
+
+        put(&catalog, "1");
+        subscription.update(vec![TopicChange::Add(Topic::Rows(Interest::Kv(row(""))))], None);
+        assert_eq!(subscription.advance().changed, None);
+        assert_eq!(subscription.advance().changed, Some(Vec::new()));
     }
 
     #[test]

@@ -42,25 +42,28 @@ struct Cached {
 
 impl EncodingCache {
     /// Encodes changes, unless their items were encoded recently.
-    pub fn encode(&self, changes: Changes) -> EncodedChanges {
-        let head = Bytes::from(format::encode_head(&changes));
+    pub fn encode(&self, changes: &Changes) -> EncodedChanges {
+        EncodedChanges { head: format::encode_head(changes).into(), items: self.items(changes) }
+    }
 
+    /// The encoded changes without their head.
+    pub fn items(&self, changes: &Changes) -> Bytes {
         let hash = changes.items_hash();
         let known = {
             let all = self.lock();
             all.young.get(&hash).or_else(|| all.old.get(&hash)).cloned()
         };
         if let Some(known) = known
-            && known.changes.has_items_of(&changes)
+            && known.changes.has_items_of(changes)
         {
-            return EncodedChanges { head, items: known.items.clone() };
+            return known.items.clone();
         }
 
-        let items = Bytes::from(format::encode_items(&changes, Vec::new()));
+        let items = Bytes::from(format::encode_items(changes, Vec::new()));
         if (1..MAX_BYTES).contains(&items.len()) {
-            self.lock().insert(hash, changes, items.clone());
+            self.lock().insert(hash, changes.clone(), items.clone());
         }
-        EncodedChanges { head, items }
+        items
     }
 
     /// Drops the older generation, whose rows may have been removed from the catalog.
@@ -111,7 +114,7 @@ mod tests {
                 condition: KvCondition::Always,
             };
             catalog.write_as(Owner::http(), vec![Command::KvPut(write)]);
-            let [one, other] = [changes(), changes()].map(|it| encoded.encode(it));
+            let [one, other] = [changes(), changes()].map(|it| encoded.encode(&it));
             assert_eq!(one.items.as_ptr(), other.items.as_ptr());
             assert_eq!([other.head, other.items].concat(), format::encode_changes(&changes()));
         }

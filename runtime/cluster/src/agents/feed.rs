@@ -6,7 +6,7 @@
 //!
 //! All of it only saves work: a server that does not have it says so, and the agent sends it again.
 
-use super::dispatch::{Subscription, TopicChange, Window};
+use super::dispatch::{ChangedTopics, Subscription, TopicChange, Window};
 use super::encoded::EncodedChanges;
 use super::presented::Presented;
 use super::sender::Sender;
@@ -73,11 +73,13 @@ struct Rows {
 pub(super) struct Step {
     from: Position,
     /// The view that the agent's rows are from, if it is known.
-    old_view: Option<Arc<View>>,
+    pub old_view: Option<Arc<View>>,
     /// The visibility with which the agent got its rows, if it is known.
     old_visibility: Option<Arc<Visibility>>,
     pub view: Arc<View>,
     pub visibility: Arc<Visibility>,
+    /// The agent's topics that have changed between the two views. It is `None` if its visibility has changed too.
+    pub changed_topics: ChangedTopics,
 }
 
 impl Step {
@@ -239,19 +241,35 @@ impl Feed {
         fingerprint: u64,
         sender: &Sender,
     ) -> Result<Step, RpcFailure> {
-        let Window { since, now: view } = self.subscription.advance();
+        let Window { since, now: view, changed } = self.subscription.advance();
         for rows in [&mut self.applied, &mut self.sent].into_iter().flatten() {
             rows.view.get_or_insert_with(|| Arc::clone(&since));
         }
 
-        let visibility = self.presented.visibility(&since, &view, sender, &self.interests);
-        self.is_near_outdated |= !Arc::ptr_eq(&since, &view);
+        // The window does not describe the step of an agent that has missed a response.
+        let old_view = self.applied.as_ref().and_then(|rows| rows.view.clone());
+        let is_at_window = old_view.as_ref().is_some_and(|old| Arc::ptr_eq(old, &since));
+        let changed = changed.filter(|_| is_at_window);
+
+        let unchanged = match &changed {
+            Some(topics) if !topics.iter().any(|it| may_change_permissions(it)) => {
+                self.presented.unchanged_visibility(sender)
+            }
+            _ => None,
+        };
+        let keeps_permissions = unchanged.is_some();
+        let visibility = unchanged
+            .unwrap_or_else(|| self.presented.visibility(&since, &view, sender, &self.interests));
+
+        self.is_near_outdated |=
+            changed.as_ref().is_none_or(|topics| topics.iter().any(|it| may_change_keys(it)));
         self.follow_topics(&view, &visibility);
 
         // An operator may have shut the agent out while its request waited.
-        sender.admit(&view)?;
+        if !keeps_permissions {
+            sender.admit(&view)?;
+        }
 
-        let old_view = self.applied.as_ref().and_then(|rows| rows.view.clone());
         let old_visibility = match &self.applied {
             Some(rows) => Some(Arc::clone(&rows.visibility)),
             // This feed did not send the agent's rows, but they were selected by the same permissions.
@@ -259,7 +277,10 @@ impl Feed {
             None => None,
         };
         let from = old_view.as_ref().map_or(from, |view| view.position());
-        Ok(Step { from, old_view, old_visibility, view, visibility })
+        let is_same_visibility =
+            old_visibility.as_ref().is_some_and(|old| Arc::ptr_eq(old, &visibility));
+        let changed_topics = changed.filter(|_| is_same_visibility);
+        Ok(Step { from, old_view, old_visibility, view, visibility, changed_topics })
     }
 
     /// Updates the topics that depend on the catalog: those of the permissions and of the near prefixes.
@@ -327,6 +348,24 @@ impl Feed {
         self.used = Instant::now();
         Response { bytes, has_more, ..Response::default() }
     }
+}
+
+/// Whether a change of this topic can alter who an agent is, or what it may receive.
+fn may_change_permissions(topic: &Topic) -> bool {
+    match topic {
+        // The agent's node proves its name, and a prepared query lends it a token.
+        Topic::Rows(interest) => matches!(interest, Interest::Node(_) | Interest::Queries(_)),
+        Topic::Object(_)
+        | Topic::Token(_)
+        | Topic::Objects
+        | Topic::AnyEntry
+        | Topic::Everybody => true,
+    }
+}
+
+/// Whether a change of this topic can alter an agent's near prefixes.
+fn may_change_keys(topic: &Topic) -> bool {
+    matches!(topic, Topic::Rows(Interest::Kv(_)) | Topic::Everybody)
 }
 
 /// The failure that makes an agent send a first request again.

@@ -7,10 +7,11 @@
 //! agent.
 
 mod fetch;
+mod frames;
 
 use super::dispatch::Dispatcher;
-use super::encoded::{EncodedChanges, EncodingCache};
-use super::feed::{Feed, Step, no_feed};
+use super::encoded::EncodedChanges;
+use super::feed::{Feed, no_feed};
 use super::log_state::LogState;
 use super::pace::Pace;
 use super::sender::Sender;
@@ -22,8 +23,9 @@ use crate::protocol::agents::{
 use crate::protocol::findings::follower_key;
 use algorithms::sync::lock;
 use bytes::Bytes;
-use catalog::{Changes, Interests, Position};
+use catalog::{Interests, Position};
 use fetch::{Delivery, Serving};
+use frames::Frames;
 use model::Index;
 use rutter_core::{CatalogReader, Consistency, TokenInUse};
 use std::collections::HashMap;
@@ -67,7 +69,7 @@ pub(crate) struct Feeds {
     reader: Arc<dyn CatalogReader>,
     log: Box<dyn LogState>,
     dispatcher: Arc<Dispatcher>,
-    encoded: EncodingCache,
+    frames: Frames,
     pace: Pace,
     servers: Mutex<Option<CachedServers>>,
     /// The origin of the grid of heartbeats.
@@ -93,7 +95,7 @@ impl Feeds {
             dispatcher: Dispatcher::new(Arc::clone(&reader)),
             reader,
             log: Box::new(log),
-            encoded: EncodingCache::default(),
+            frames: Frames::default(),
             pace: Pace::default(),
             servers: Mutex::default(),
             started: Instant::now(),
@@ -147,7 +149,7 @@ impl Feeds {
     pub async fn forget_idle(self: Arc<Self>) {
         loop {
             sleep(IDLE_LIMIT).await;
-            self.encoded.age();
+            self.frames.age();
 
             let is_idle = |feed: &Feed| {
                 let limit = if feed.has_unsent() { PAGE_LIMIT } else { IDLE_LIMIT };
@@ -351,18 +353,17 @@ impl Feeds {
 
             let step = serving.step()?;
             if !waits || !step.is_empty() {
-                if !step.continues() {
+                let Some(update) = self.frames.update(&step, &serving.feed.interests) else {
                     debug!(
                         node = serving.sender.name,
                         index = serving.from.index.0,
                         "feed cannot continue from the history"
                     );
                     return Ok(None);
-                }
+                };
 
-                let changes = step.changes(&serving.feed.interests, &[]);
-                if !waits || !changes.is_empty() {
-                    return Ok(Some(self.send_changes(serving, &step, changes)));
+                if !waits || !update.is_empty {
+                    return Ok(Some(serving.send(&step, update)));
                 }
             }
 
@@ -373,27 +374,6 @@ impl Feeds {
                 () = sleep_until(deadline) => {}
             }
         }
-    }
-
-    /// Encodes the changes of a step, and notes in the feed that the agent gets them.
-    fn send_changes(
-        &self,
-        serving: &mut Serving<'_>,
-        step: &Step,
-        changes: Changes,
-    ) -> EncodedChanges {
-        // Heartbeats would flood the log.
-        if !changes.is_empty() {
-            debug!(
-                node = serving.sender.name,
-                index = step.view.index().0,
-                rows = changes.rows(),
-                "feed sends changes"
-            );
-        }
-
-        serving.feed.mark_sent(step);
-        self.encoded.encode(changes)
     }
 
     /// The instant `time` from now, rounded down to the grid of heartbeats.

@@ -106,6 +106,18 @@ impl Presented {
         self.latest = None;
     }
 
+    /// The last visibility, unless the agent has presented something new. The caller guarantees that nothing has changed
+    /// in the catalog on which the visibility depends.
+    pub fn unchanged_visibility(&self, sender: &Sender) -> Option<Arc<Visibility>> {
+        let latest = self.latest.as_ref()?;
+        let is_unchanged = latest.tokens == self.of_clients.len()
+            && latest.new_queries.is_empty()
+            && Arc::ptr_eq(&latest.peer, &sender.peer)
+            && latest.name == sender.name;
+
+        is_unchanged.then(|| Arc::clone(&latest.visibility))
+    }
+
     /// Computes which rows of `view` the agent may receive. The caller guarantees that the previous result was still
     /// valid at the view `since`.
     pub fn visibility(
@@ -115,17 +127,6 @@ impl Presented {
         sender: &Sender,
         interests: &Interests,
     ) -> Arc<Visibility> {
-        // The usual case at a heartbeat: neither the catalog nor the agent has anything new.
-        if let Some(latest) = &self.latest
-            && std::ptr::eq(since, view)
-            && latest.tokens == self.of_clients.len()
-            && latest.new_queries.is_empty()
-            && Arc::ptr_eq(&latest.peer, &sender.peer)
-            && latest.name == sender.name
-        {
-            return Arc::clone(&latest.visibility);
-        }
-
         let baseline = Baseline {
             exposure: sender.exposure(view),
             own_node: if sender.is_checked(view) { sender.node(view) } else { None },
@@ -137,6 +138,10 @@ impl Presented {
             Some(latest) => latest,
             None => self.rebuild(view, sender, baseline, interests),
         };
+
+        // The agent may have connected again, and the baseline was just checked for the new connection.
+        latest.peer = Arc::clone(&sender.peer);
+        latest.name.clone_from(&sender.name);
 
         for token in &self.of_clients[latest.tokens..] {
             Arc::make_mut(&mut latest.visibility).add_token(view, token);

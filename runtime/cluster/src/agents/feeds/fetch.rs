@@ -5,6 +5,7 @@
 //! gets the changes first and keeps its place. One response has at most about [`LARGE_BYTES`] of new rows, and the agent
 //! requests the rest again.
 
+use super::frames::Update;
 use super::{Feeds, unavailable};
 use crate::agents::encoded::EncodedChanges;
 use crate::agents::feed::{Feed, Step};
@@ -68,6 +69,23 @@ impl Serving<'_> {
     /// Notes that a step has nothing for the agent.
     pub fn skip(&mut self, step: Step) {
         self.feed.skip(step, self.from, self.request.visibility);
+    }
+
+    /// Notes that the agent gets the changes of a step, and returns them.
+    pub fn send(&mut self, step: &Step, update: Update) -> EncodedChanges {
+        // Heartbeats would flood the log.
+        if !update.is_empty {
+            debug!(
+                node = self.sender.name,
+                index = step.view.index().0,
+                rows = update.rows,
+                is_shared = update.is_shared,
+                "feed sends changes"
+            );
+        }
+
+        self.feed.mark_sent(step);
+        update.encoded
     }
 
     /// Whether requested interests may be left for a later request. That gains nothing for a first request, whose
@@ -147,14 +165,13 @@ impl Feeds {
 
         while serving.may_defer() {
             let step = serving.step()?;
-            if !step.continues() {
+            let Some(update) = self.frames.update(&step, &serving.feed.interests) else {
                 // After new permissions or a restore, the changes themselves are a fetch.
                 break;
-            }
+            };
 
-            let changes = step.changes(&serving.feed.interests, &[]);
-            if serving.request.is_awaited() || !changes.is_empty() {
-                return Ok(Awaited::Changes(self.send_changes(serving, &step, changes)));
+            if serving.request.is_awaited() || !update.is_empty {
+                return Ok(Awaited::Changes(serving.send(&step, update)));
             }
 
             serving.skip(step);

@@ -4,14 +4,14 @@
 //! | to find | look in |
 //! |---|---|
 //! | who sends a request; what it needs | `sender`; `permissions`, `writes`, `enrolment` |
-//! | what is done for it | `execute`, `relay`, `leases` |
+//! | what is done for it; whether it needs a task | `execute`, `relay`, `leases`; `light` |
 //! | the requests for rows and changes; what is remembered of one agent; which rows it gets | `feeds`; `feed`; `presented` |
-//! | which agents a change concerns; its bytes, which they share | `dispatch`; `encoded` |
+//! | which agents a change concerns; its bytes, which they share | `dispatch`; `feeds/frames`, `encoded` |
 //! | how many agents may begin to follow in a second; how many get rows at a time | `pace`; `turns` |
 //! | what operators are shown; the findings that agents send | `findings`; `reported` |
 //! | the other end | `client/` |
 //!
-//! Decisions 0022, 0028 and 0043.
+//! Decisions 0022, 0028, 0043 and 0081.
 
 mod dispatch;
 mod encoded;
@@ -21,6 +21,7 @@ mod feed;
 mod feeds;
 pub(crate) mod findings;
 mod leases;
+mod light;
 mod log_state;
 mod pace;
 mod permissions;
@@ -48,6 +49,7 @@ use std::sync::Arc;
 
 pub(crate) use feeds::Feeds;
 pub(crate) use findings::Findings;
+pub(crate) use light::is_light;
 pub(crate) use sender::rules;
 
 /// Responds to the requests of client agents.

@@ -20,7 +20,8 @@ const PATH: &str = "/v1/rutter/invitations";
     long_about = "Prints an invitation, with which `rutter join` adds a machine to this secured cluster. By default it \
                   admits one client agent within an hour. Treat it like a password.",
     after_help = "Examples:\n  $ rutter invite -server -uses=2\n  $ rutter invite -service=web\n  \
-                  $ rutter invite -service=web -uses=unlimited -ttl=2160h\n  $ rutter invite list"
+                  $ rutter invite -service=web -uses=unlimited -ttl=2160h\n  $ rutter invite -datacenter=paris\n  \
+                  $ rutter invite list"
 )]
 pub struct Invite {
     #[command(subcommand)]
@@ -45,6 +46,9 @@ struct Create {
     /// Give a machine without an agent, such as a laptop, a management token
     #[arg(long, conflicts_with_all = ["server", "service", "load_balancer"])]
     operator: bool,
+    /// Invite the first server of a new datacenter with this name
+    #[arg(long, value_name = "NAME", conflicts_with = "operator")]
+    datacenter: Option<String>,
     /// Let the machines register this service; repeatable
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     service: Vec<String>,
@@ -116,7 +120,9 @@ impl Invite {
 
 impl Create {
     async fn run(self) -> Outcome {
-        let role = if self.server {
+        let role = if self.datacenter.is_some() {
+            InvitationRole::Datacenter
+        } else if self.server {
             InvitationRole::Server
         } else if self.operator {
             InvitationRole::Operator
@@ -125,6 +131,7 @@ impl Create {
         };
         let request = InvitationRequest {
             role,
+            datacenter: self.datacenter,
             services: self.service,
             load_balancer: self.load_balancer,
             max_uses: if let Uses::AtMost(count) = self.uses { Some(count) } else { None },
@@ -219,6 +226,10 @@ fn table(invitations: &[api::Invitation]) -> String {
 }
 
 fn grants(invitation: &api::Invitation) -> String {
+    if let Some(name) = &invitation.datacenter {
+        return format!("datacenter={name}");
+    }
+
     let mut parts = vec![invitation.role.to_string()];
 
     parts.extend(invitation.services.iter().map(|name| format!("service={name}")));

@@ -5,7 +5,7 @@
 //!
 //! | to find | look in |
 //! |---|---|
-//! | what each command decides | `init`, `join` |
+//! | what each command decides | `init`, `join`; `datacenter` for the founder of a further datacenter |
 //! | the steps that both share, and their order | `installation` |
 //! | the directories; the system service | `place`; `systemd` |
 //! | the configuration that is written; the agent's flags in it | `configuration`; `flags` |
@@ -15,6 +15,7 @@
 //! Decision 0069.
 
 mod configuration;
+mod datacenter;
 mod flags;
 mod init;
 mod installation;

@@ -32,6 +32,7 @@ pub fn machine_secret(directory: &Path) -> io::Result<Secret> {
 pub fn write_welcome(data: &Path, welcome: &Welcome) -> io::Result<()> {
     let own = Own {
         roots: welcome.roots.clone(),
+        peer_roots: welcome.peers.iter().map(|peer| peer.roots.as_str()).collect(),
         chain: welcome.chain.clone(),
         key: welcome.key.0.to_string(),
     };

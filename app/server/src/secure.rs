@@ -11,7 +11,7 @@ mod plan;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use catalog::View;
-use cluster::invitations::{self, Host};
+use cluster::invitations::{Host, Inviter};
 use config::steps::Step;
 use gossip::{Gossip, Status};
 use member::Request;
@@ -33,11 +33,13 @@ const KEY_BYTES: usize = 32;
 pub struct Coordinator {
     own: Arc<Member>,
     gossip: Gossip,
+    /// `None` on a client agent.
+    inviter: Option<Inviter>,
 }
 
 impl Coordinator {
     /// From now on this node answers other coordinators. Must be called within a tokio runtime.
-    pub fn start(own: Arc<Member>, gossip: Gossip) -> Arc<Coordinator> {
+    pub fn start(own: Arc<Member>, gossip: Gossip, inviter: Option<Inviter>) -> Arc<Coordinator> {
         let runtime = tokio::runtime::Handle::current();
         let member = Arc::clone(&own);
         gossip.answer_with(Box::new(move |request| {
@@ -53,7 +55,7 @@ impl Coordinator {
                 answered.map_err(gossip::RequestError)
             })
         }));
-        Arc::new(Coordinator { own, gossip })
+        Arc::new(Coordinator { own, gossip, inviter })
     }
 
     /// The reports of all members after a request; an error unless each has answered.
@@ -177,14 +179,11 @@ impl Securing for Coordinator {
             // An obstacle is reported now, to the operator, and not later on the new machine.
             self.own.provisions(terms.grant.role).await?;
 
-            let members = self.gossip.members().borrow().clone();
-            invitations::draft(
-                view,
-                &members,
-                self.own.config.node.name.as_str(),
-                terms,
-                &addresses,
-            )
+            let inviter = self
+                .inviter
+                .as_ref()
+                .ok_or_else(|| SecuringError("only a server creates invitations".to_owned()))?;
+            inviter.draft(view, terms, &addresses)
         })
     }
 }

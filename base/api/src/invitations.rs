@@ -9,6 +9,7 @@ words! {
         Agent = "agent",
         Server = "server",
         Operator = "operator",
+        Datacenter = "datacenter",
     }
 }
 
@@ -29,6 +30,9 @@ words! {
 pub struct InvitationRequest {
     /// What the machines become. The default is `agent`.
     pub role: InvitationRole,
+    /// For the role `datacenter`: the name of the datacenter that the machine founds.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub datacenter: Option<String>,
     /// The services that the machines may register.
     pub services: Vec<String>,
     /// Whether the machines get a token for a load balancer.
@@ -58,6 +62,9 @@ pub struct Invitation {
     pub status: InvitationStatus,
     /// What the machines become.
     pub role: InvitationRole,
+    /// The datacenter that the machine founds; absent for the other roles.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub datacenter: Option<String>,
     /// The services that the machines may register.
     pub services: Vec<String>,
     /// Whether the machines get a token for a load balancer.

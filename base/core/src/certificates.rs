@@ -54,6 +54,8 @@ pub struct NodeCertificate {
     pub issued: Issued,
     /// All current roots as PEM.
     pub roots: String,
+    /// For a server: the roots of the other datacenters as PEM.
+    pub peer_roots: String,
     /// What to pass to [`Certificates::roots_changed`].
     pub roots_index: Index,
 }

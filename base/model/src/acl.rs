@@ -43,6 +43,9 @@ pub struct Token {
     pub links: Links,
     /// Whether it is valid only in the datacenter that created it.
     pub is_local: bool,
+    /// For the token of a machine that has joined a secondary datacenter: that datacenter, which owns the token in
+    /// place of the primary. All other datacenters copy it from there. Empty for other tokens.
+    pub home: Text,
     /// The auth method whose login created it; empty for other tokens.
     pub auth_method: Text,
     /// When it was created.

@@ -13,6 +13,11 @@ pub struct Authority {
     pub roots: Vec<Root>,
     /// How it signs.
     pub settings: Settings,
+    /// The other datacenters whose CAs the servers know (decision 0076).
+    pub peers: Vec<PeerAuthority>,
+    /// The latest roots as PEM, the oldest first, each signed by its predecessor for its whole lifetime.
+    /// A peer that has missed rotations verifies the servers by them. Empty without peers.
+    pub bridges: Vec<Text>,
 }
 
 impl Authority {
@@ -24,6 +29,39 @@ impl Authority {
     /// The root that signs.
     pub fn active(&self) -> Option<&Root> {
         self.roots.last()
+    }
+
+    /// The CA of another datacenter.
+    pub fn peer(&self, datacenter: &str) -> Option<&PeerAuthority> {
+        self.peers.iter().find(|peer| peer.datacenter.as_str() == datacenter)
+    }
+
+    /// All listed roots as PEM.
+    pub fn roots_pem(&self) -> String {
+        self.roots.iter().map(|root| root.certificate.as_str()).collect()
+    }
+
+    /// The roots of all trusted peers as PEM.
+    pub fn peer_roots_pem(&self) -> String {
+        self.peers.iter().filter(|peer| !peer.is_shut_out).map(|peer| peer.roots.as_str()).collect()
+    }
+}
+
+/// The certificate authority of another datacenter.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PeerAuthority {
+    /// The name of the datacenter.
+    pub datacenter: Text,
+    /// Its root certificates as PEM.
+    pub roots: Text,
+    /// Whether an operator has ended the trust in it.
+    pub is_shut_out: bool,
+}
+
+impl PeerAuthority {
+    /// The name under which `operator shut-out` excludes this datacenter.
+    pub fn exclusion_name(&self) -> String {
+        format!("datacenter:{}", self.datacenter)
     }
 }
 

@@ -67,7 +67,19 @@ pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
     }
     let is_member =
         members::of_datacenter(&call.context).iter().any(|it| Folded::same(&it.name, &node));
+    let authority = call.evaluate(view.clone(), |view| Ok(view.authority()?.cloned())).await?;
+    let is_datacenter = authority.is_some_and(|row| {
+        row.peers.iter().any(|peer| Folded::same(&peer.exclusion_name(), &node))
+    });
+    let primary = &call.context.identity.primary_datacenter;
+    if is_datacenter && !primary.eq_ignore_ascii_case(call.context.datacenters.own()) {
+        return Err(Problem::Bad(format!(
+            "only the primary shuts out a datacenter, so nothing was changed; run this command on a node of {primary}"
+        )));
+    }
+
     let is_known = is_member
+        || is_datacenter
         || view.node_row(&NodeKey::new(TENANT, &node.as_str().into()))?.is_some()
         || objects.enrolment(&node).is_some()
         || objects.exclusion(&node).is_some();

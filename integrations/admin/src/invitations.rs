@@ -130,9 +130,10 @@ fn grant(request: &InvitationRequest) -> Result<Grant, Problem> {
         InvitationRole::Agent => InvitedRole::Agent,
         InvitationRole::Server => InvitedRole::Server,
         InvitationRole::Operator => InvitedRole::Operator,
+        InvitationRole::Datacenter => InvitedRole::Datacenter,
         InvitationRole::Other(word) if word.is_empty() => InvitedRole::Agent,
         InvitationRole::Other(_) => {
-            return Err(Problem::bad("the role must be agent, server or operator"));
+            return Err(Problem::bad("the role must be agent, server, operator or datacenter"));
         }
     };
     if role == InvitedRole::Operator && (request.load_balancer || !request.services.is_empty()) {
@@ -148,7 +149,33 @@ fn grant(request: &InvitationRequest) -> Result<Grant, Problem> {
         request.services.iter().map(|it| service(it)).collect::<Result<Vec<_>, _>>()?;
     services.sort();
     services.dedup();
-    Ok(Grant { role, services, is_load_balancer: request.load_balancer })
+    Ok(Grant {
+        role,
+        services,
+        is_load_balancer: request.load_balancer,
+        datacenter: datacenter(request)?,
+    })
+}
+
+/// The datacenter that the invited machine founds; empty for the other roles.
+fn datacenter(request: &InvitationRequest) -> Result<Text, Problem> {
+    if (request.role == InvitationRole::Datacenter) != request.datacenter.is_some() {
+        return Err(Problem::bad(
+            "the role datacenter needs the field Datacenter, which no other role takes",
+        ));
+    }
+    let Some(name) = &request.datacenter else { return Ok(Text::EMPTY) };
+
+    let is_reusable = request.unlimited_uses || request.max_uses.is_some_and(|uses| uses > 1);
+    if is_reusable || request.load_balancer || !request.services.is_empty() {
+        return Err(Problem::bad(
+            "an invitation for a datacenter admits only its first server, without services or a load balancer. To add \
+             further machines, run `rutter invite` without -datacenter on that server",
+        ));
+    }
+
+    // As in the configuration, case does not matter.
+    Ok(name.to_ascii_lowercase().into())
 }
 
 fn service(name: &str) -> Result<Text, Problem> {
@@ -193,6 +220,7 @@ fn describe(invitation: &Invitation, now: Timestamp) -> api::Invitation {
             InvitationState::Expired => InvitationStatus::Expired,
         },
         role: invitation.grant.role.as_str().into(),
+        datacenter: Some(invitation.grant.datacenter.to_string()).filter(|name| !name.is_empty()),
         services: invitation.grant.services.iter().map(Text::to_string).collect(),
         load_balancer: invitation.grant.is_load_balancer,
         uses: invitation.uses,

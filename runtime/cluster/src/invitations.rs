@@ -6,11 +6,13 @@
 //! | what the new machine does, and how it verifies the cluster | `redeem`, `trust`; `error` |
 //! | what a server does | `reception`; `throttle` for wrong secrets |
 //! | which machine gets which node name, and which tokens | `names`, `tokens` |
+//! | who may found a further datacenter, and what it gets | `datacenters` |
 //! | when invitations and the tokens of lost nodes are removed | `cleanup` |
 //!
 //! The messages are in `protocol/invitations`. The catalog counts the uses. Decision 0068.
 
 pub(crate) mod cleanup;
+mod datacenters;
 mod error;
 pub(crate) mod names;
 mod reception;
@@ -22,6 +24,7 @@ mod throttle;
 mod tokens;
 mod trust;
 
+use crate::members::Members;
 use crate::protocol::invitations::{Application, Hello, Introduction, Verdict};
 use crate::tags::{ServerTags, server_address, servers};
 use catalog::View;
@@ -30,6 +33,7 @@ use model::acl::{self, InvitationId, InvitedRole, Secret};
 use prost::Message;
 use rutter_core::{BoxFuture, DraftInvitation, SecuringError};
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 pub use error::RedeemError;
 pub(crate) use reception::Reception;
@@ -56,18 +60,38 @@ pub trait Host: Send + Sync {
     fn provisions(&self, role: InvitedRole) -> BoxFuture<'_, Result<Provisions, SecuringError>>;
 }
 
-/// Gives an invitation its ID, its secret and the active root. Without `addresses`, it names the servers among the
-/// members, beginning with the server `own`.
-pub fn draft(
+/// Drafts the invitations of a server.
+pub struct Inviter(pub(crate) Arc<Members>);
+
+impl Inviter {
+    /// Gives an invitation its ID, its secret and the active root. Without `addresses`, it names the present servers.
+    pub fn draft(
+        &self,
+        view: &View,
+        terms: acl::Invitation,
+        addresses: &[String],
+    ) -> Result<DraftInvitation, SecuringError> {
+        let members = &self.0;
+
+        let present = if terms.grant.role == InvitedRole::Datacenter {
+            let federation = datacenters::Federation::of(members)?;
+            federation.check_name(view, &terms.grant.datacenter)?;
+            federation.own_servers()
+        } else {
+            present_servers(&members.now(), &members.own.name)
+        };
+        draft(view, &present, terms, addresses)
+    }
+}
+
+fn draft(
     view: &View,
-    members: &[Member],
-    own: &str,
+    present: &[PresentServer],
     terms: acl::Invitation,
     addresses: &[String],
 ) -> Result<DraftInvitation, SecuringError> {
     let root = view.authority().ok().flatten().and_then(|authority| authority.active());
     let root = root.and_then(|it| pki::Certificate::from_pem(it.certificate.as_bytes()).ok());
-    let present = present_servers(members, own);
     let (Some(root), Some(first)) = (root, present.first()) else {
         return Err(SecuringError("the cluster is still starting; try again".to_owned()));
     };
@@ -139,6 +163,7 @@ pub fn fuzz(bytes: &[u8]) {
     let _ = Verdict::decode(bytes);
     if let Ok(application) = Application::decode(bytes) {
         let _ = names::check_syntax(&application.name);
+        let _ = datacenters::offered_authority("dc2", &application.roots);
         let _ = pki::PublicKey::from_der(&application.public_key);
     }
     if let Ok(introduction) = Introduction::decode(bytes) {

@@ -21,7 +21,7 @@
 //! | servers of different versions | `formats` |
 //! | the certificate authority | `authority/` |
 //! | how a new machine gets its keys and tokens | `invitations/` |
-//! | other datacenters | `federation/` |
+//! | other datacenters | `federation/`; `datacenter_trust` for their roots and tokens |
 //! | metrics | `metrics`, `member_counts`, `margins` |
 //! | on which node a source or the writer of a sink runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `leader/`, one file each |
@@ -38,6 +38,7 @@ mod client;
 mod clock;
 mod clones;
 mod coordinates;
+mod datacenter_trust;
 mod error;
 mod federation;
 mod findings;

@@ -11,7 +11,9 @@ use crate::backups::{RecoverySource, ServerBackups};
 use crate::clock::Clock;
 use crate::clock::comparison::Comparison;
 use crate::clones::Clones;
+use crate::datacenter_trust::DatacenterTrust;
 use crate::error::{FatalError, StartError};
+use crate::federation::pool::ServerWan;
 use crate::forward::{self, Connected};
 use crate::in_flight::InFlight;
 use crate::leader::damping::Damping;
@@ -57,7 +59,7 @@ pub struct Cluster {
     members: Arc<Members>,
     feeds: Arc<Feeds>,
     certificates: Arc<Local>,
-    wan: Arc<crate::federation::pool::ServerWan>,
+    wan: Arc<ServerWan>,
     signer: Arc<Signer>,
     backups: Arc<ServerBackups>,
     /// Receives the reason if this server must stop: it could not join the configured nodes, or it is a clone.
@@ -225,6 +227,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let comparing = Task::reported("clock-comparison").may_finish();
     tasks.extend(comparison.map(|comparison| comparing.spawn(comparison.run())));
     tasks.extend(start_upkeep(&core, &members, &feeds));
+    tasks.extend(start_datacenter_trust(&wan, &backups));
     let surroundings = follow_nodes(&members, &access, &server.node, &mut tasks);
 
     let member_sync = MemberSync::new(server, acl_setup, &members, gossip_timing.remember);
@@ -282,6 +285,18 @@ fn start_upkeep(core: &Core, members: &Arc<Members>, feeds: &Arc<Feeds>) -> [Joi
             .may_finish()
             .spawn(core.metrics.clone().count_leaders(members.consensus.leadership())),
     ]
+}
+
+/// Starts what datacenters that are joined by invitation need, if this server has a WAN port.
+fn start_datacenter_trust(wan: &Arc<ServerWan>, backups: &ServerBackups) -> Option<JoinHandle<()>> {
+    backups.recovery.follow_wan(wan.members.wan.as_ref()?);
+
+    let trust = DatacenterTrust {
+        access: wan.access.clone(),
+        members: Arc::clone(&wan.members),
+        wan: Arc::<ServerWan>::clone(wan),
+    };
+    Some(Task::reported("datacenter-trust").spawn(trust.run()))
 }
 
 /// Starts the tasks that watch this node, its disk and the client agents. Returns what the node's own agent depends on.
@@ -433,6 +448,24 @@ impl Cluster {
     /// Admits invited machines from now on. Only the first call has an effect.
     pub fn serve_invitations(&self, host: Arc<dyn crate::invitations::Host>) {
         self.members.host.get_or_init(|| host);
+    }
+
+    /// Drafts this server's invitations.
+    pub fn inviter(&self) -> crate::invitations::Inviter {
+        crate::invitations::Inviter(Arc::clone(&self.members))
+    }
+
+    /// Trusts the CAs of other datacenters, and creates this datacenter's CA if there is none.
+    pub async fn trust(
+        &self,
+        peers: &[model::authority::PeerAuthority],
+    ) -> Result<(), rutter_core::CertificateError> {
+        self.signer.put_peers(peers).await
+    }
+
+    /// The value of [`model::acl::Token::home`] for the tokens of this datacenter's machines.
+    pub fn home_of_tokens(&self) -> &str {
+        self.signer.home_of_tokens()
     }
 
     /// This node's gossip; `None` if it has no port for it.

@@ -38,6 +38,10 @@ pub struct Membership {
     pub domain: String,
     /// The gossip addresses of the other servers.
     pub servers: Vec<String>,
+    /// The primary datacenter, if that is another one.
+    pub primary: Option<String>,
+    /// The WAN gossip addresses of servers in other datacenters.
+    pub wan_servers: Vec<String>,
     /// The secrets by their keys in `acl.tokens`.
     pub tokens: BTreeMap<&'static str, String>,
 }
@@ -127,7 +131,7 @@ server     = {is_server}
 retry_join       = {servers}
 bootstrap        = false
 bootstrap_expect = 0
-
+{federation}
 # The certificate and the gossip key are in the data directory. Without them, this line keeps the node from starting.
 tls {{ internal_rpc {{ verify_outgoing = true }} }}
 
@@ -144,7 +148,27 @@ acl {{
         is_server = machine.is_server,
         bind = bind.unwrap_or_default(),
         servers = json!(membership.servers),
+        federation = federation(membership),
     )
+}
+
+/// The settings about other datacenters; empty if there are none.
+fn federation(membership: &Membership) -> String {
+    let mut text = String::new();
+
+    if let Some(primary) = &membership.primary {
+        text += &format!(
+            "\n# Policies, roles and global tokens are copied from there.\nprimary_datacenter = {}\n",
+            json!(primary)
+        );
+    }
+    if !membership.wan_servers.is_empty() {
+        text += &format!(
+            "\nretry_join_wan     = {}\nretry_interval_wan = \"2s\"\n",
+            json!(membership.wan_servers)
+        );
+    }
+    text
 }
 
 /// The HAProxy sink of an invitation with `-load-balancer`.

@@ -10,6 +10,7 @@ use anyhow::{Context, anyhow, bail, ensure};
 use bytes::Bytes;
 use clap::Args;
 use cluster::{Archive, RECOVERY_SECRET_FILE, Recovery};
+use config::Loaded;
 use model::acl::Secret;
 use server::snapshots::{inspect, read_secret};
 use server::wiring::founding::{self, Backup, Founding};
@@ -133,6 +134,8 @@ fn found(
     if let Some(Backup { recovery, .. }) = &backup {
         cluster.datacenter.clone_from(&recovery.datacenter);
         cluster.domain.clone_from(&recovery.domain);
+        cluster.primary.clone_from(&recovery.primary);
+        cluster.wan_servers.clone_from(&recovery.wan_servers);
     }
 
     let machine = installation.describe(true, &[])?;
@@ -150,41 +153,57 @@ fn found(
 
     let secret = match &backup {
         Some(backup) => backup.secret.clone(),
-        // Backups that the user has already configured keep their secret.
-        None => match loaded
-            .own
-            .snapshot
-            .as_ref()
-            .and_then(|it| read_secret(it.secret_file.as_ref()?).ok())
-        {
-            Some(secret) => secret,
-            None => Secret(pki::random_secret()?.into()),
-        },
+        None => new_recovery_secret(&loaded)?,
     };
-    let gossip_key = crate::keygen::random_key()
-        .map_err(|error| anyhow!("the system has no random numbers: {error}"))?;
-
-    let founding = Founding {
-        management_token: Secret(state.user_token.as_str().into()),
-        dns_token: Secret(state.dns_token.as_str().into()),
-        gossip_key: config::decode_key(&gossip_key)?,
-        backup,
-    };
-
-    let founded = installation.place.as_agent(|| {
-        os::files::replace(
-            &installation.data.join(RECOVERY_SECRET_FILE),
-            format!("{}\n", secret.0),
-        )?;
-        founding::found(&loaded, &founding)
-    });
-    founded.context("the cluster is not complete yet; rerun the command to continue")?;
+    let founding = Founding { backup, ..founding_with_tokens(&state)? };
+    create_cluster(&installation, &loaded, &founding, &secret)
+        .context("the cluster is not complete yet; rerun the command to continue")?;
 
     output::print(match founding.backup {
         Some(_) => "Restored the cluster, with its certificate authority, gossip keys and tokens.",
         None => "Created a cluster with TLS, a gossip key, and ACLs that deny by default.",
     });
     installation.start(state)
+}
+
+/// A random secret, unless the user has already configured backups with a secret.
+pub(super) fn new_recovery_secret(loaded: &Loaded) -> anyhow::Result<Secret> {
+    let file = loaded.own.snapshot.as_ref().and_then(|it| it.secret_file.as_ref());
+
+    match file.and_then(|file| read_secret(file).ok()) {
+        Some(secret) => Ok(secret),
+        None => Ok(Secret(pki::random_secret()?.into())),
+    }
+}
+
+/// An empty cluster with the tokens of this record.
+pub(super) fn founding_with_tokens(state: &State) -> anyhow::Result<Founding> {
+    let gossip_key = crate::keygen::random_key()
+        .map_err(|error| anyhow!("the system has no random numbers: {error}"))?;
+
+    Ok(Founding {
+        management_token: Secret(state.user_token.as_str().into()),
+        dns_token: Secret(state.dns_token.as_str().into()),
+        gossip_key: config::decode_key(&gossip_key)?,
+        backup: None,
+        peers: Vec::new(),
+    })
+}
+
+/// Writes the data directory of a cluster's first server.
+pub(super) fn create_cluster(
+    installation: &Installation,
+    loaded: &Loaded,
+    founding: &Founding,
+    recovery_secret: &Secret,
+) -> anyhow::Result<()> {
+    installation.place.as_agent(|| {
+        os::files::replace(
+            &installation.data.join(RECOVERY_SECRET_FILE),
+            format!("{}\n", recovery_secret.0),
+        )?;
+        founding::found(loaded, founding)
+    })
 }
 
 /// A backup that was read and verified.

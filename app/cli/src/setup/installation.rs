@@ -246,6 +246,8 @@ impl Installation {
         let config = &loaded.config;
         let domain = cluster.domain.trim_matches('.');
 
+        let primary = cluster.primary.as_ref().unwrap_or(&config.primary_datacenter);
+
         let requirements = [
             (config.server == machine.is_server, format!("server = {}", machine.is_server)),
             (config.members.expect == cluster::Expect::Unknown, "bootstrap_expect = 0".to_owned()),
@@ -257,6 +259,14 @@ impl Installation {
             (
                 config.dns.domain.trim_matches('.').eq_ignore_ascii_case(domain),
                 format!("domain = {domain:?}"),
+            ),
+            (
+                config.primary_datacenter.eq_ignore_ascii_case(primary),
+                format!("primary_datacenter = {primary:?}"),
+            ),
+            (
+                cluster.wan_servers.is_empty() || config.ports.serf_wan.is_some(),
+                "a port in ports.serf_wan".to_owned(),
             ),
         ];
         for (is_met, setting) in requirements {

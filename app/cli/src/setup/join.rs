@@ -34,7 +34,11 @@ pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow
     let place = Place::choose(flags.dir.as_deref(), "join INVITATION")?;
     let mut installation = Installation::open(place, flags)?;
 
-    let state = match (installation.member(), invitation) {
+    let member = installation.member().map(|state| State { awaits_primary: false, ..state });
+    let state = match (member, invitation) {
+        (None, Ok(invitation)) if invitation.role == InvitedRole::Datacenter => {
+            super::datacenter::found(&mut installation, &invitation)?
+        }
         (None, invitation) => enrol(&mut installation, &invitation?)?,
         (Some(state), Ok(invitation)) if state.origin != origin(&invitation) => {
             join_again(&mut installation, state, &invitation)?
@@ -47,7 +51,7 @@ pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow
     installation.start(state)
 }
 
-fn origin(invitation: &Invitation) -> Origin {
+pub(super) fn origin(invitation: &Invitation) -> Origin {
     Origin::Join(invitation.id.to_string())
 }
 
@@ -100,6 +104,12 @@ fn join_again(
         installation.data.display()
     );
     ensure!(
+        invitation.role != InvitedRole::Datacenter,
+        "the invitation founds a new datacenter, but this machine is already a node of {}; nothing changed. Use another \
+         machine, or {afresh}",
+        state.datacenter
+    );
+    ensure!(
         invitation.is_for(&data_directory::roots(&installation.data)?),
         "the invitation is for another cluster than the one in which this machine is {}; nothing changed. To move \
          the machine, {afresh}",
@@ -142,7 +152,7 @@ fn join_again(
 }
 
 /// The servers whose names resolve. Redeeming the invitation reports the others.
-fn server_addresses(invitation: &Invitation) -> Vec<SocketAddr> {
+pub(super) fn server_addresses(invitation: &Invitation) -> Vec<SocketAddr> {
     invitation.servers.iter().filter_map(|server| server.to_socket_addrs().ok()).flatten().collect()
 }
 
@@ -160,11 +170,12 @@ fn redeem_for_node(
         datacenter: installation.written.datacenter.as_deref().map(str::to_lowercase),
         dns_names: auto.dns_names.clone(),
         addresses,
+        roots: String::new(),
     })
 }
 
 /// Redeems the invitation. The machine's secret is stored in `records` first, so that a repetition takes no further use.
-fn redeem(
+pub(super) fn redeem(
     invitation: &Invitation,
     records: &Path,
     applicant: impl FnOnce(Secret) -> Applicant,
@@ -204,6 +215,8 @@ fn configure(
         datacenter: welcome.datacenter.clone(),
         domain: welcome.domain.clone(),
         servers: welcome.gossip_addresses.clone(),
+        primary: welcome.primary.clone(),
+        wan_servers: Vec::new(),
         tokens: tokens.collect(),
     };
 
@@ -285,9 +298,7 @@ fn join_as_operator(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Resu
     let welcome = redeem(invitation, &directory, |secret| Applicant {
         node: host,
         secret,
-        datacenter: None,
-        dns_names: Vec::new(),
-        addresses: Vec::new(),
+        ..Applicant::default()
     })?;
 
     let server_name = format!("server.{}.{}", welcome.datacenter, welcome.domain.trim_matches('.'));

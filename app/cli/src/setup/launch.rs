@@ -180,13 +180,17 @@ async fn wait_until_member(
 ) -> anyhow::Result<()> {
     let began = Instant::now();
     let mut has_warned = false;
+    let gossip_port = match config.ports.serf_wan {
+        Some(port) if state.awaits_primary => port,
+        _ => config.ports.serf_lan,
+    };
 
-    while let Err(cause) = check_member(client, state).await {
+    while let Err(cause) = check_member(client, state, config).await {
         if began.elapsed() >= READY_TIMEOUT && !has_warned {
             let problem = format!(
                 "{} is set up and keeps trying, but is not yet a full member: {cause:#}. Check that the servers run, \
                  and that all nodes reach each other at the gossip port ({}, TCP and UDP)",
-                state.node, config.ports.serf_lan
+                state.node, gossip_port
             );
             match on_timeout {
                 OnTimeout::Fail => bail!(problem),
@@ -201,7 +205,7 @@ async fn wait_until_member(
     Ok(())
 }
 
-async fn check_member(client: &Client, state: &State) -> anyhow::Result<()> {
+async fn check_member(client: &Client, state: &State, config: &Config) -> anyhow::Result<()> {
     let query = Query::new().with_timeout(READY_TIMEOUT);
 
     let checks = client.get_json(&client::path("/v1/health/node/", &state.node), &query).await?;
@@ -216,6 +220,28 @@ async fn check_member(client: &Client, state: &State) -> anyhow::Result<()> {
             .any(|it| it["Node"] == state.node && it["Voter"] == true);
         ensure!(votes, "the server has no vote");
     }
+
+    if state.awaits_primary {
+        check_link(client, &config.primary_datacenter).await?;
+    }
+    Ok(())
+}
+
+/// Checks that a new datacenter and the primary have each read the other's catalog.
+async fn check_link(client: &Client, primary: &str) -> anyhow::Result<()> {
+    let query = Query::new().with_timeout(READY_TIMEOUT);
+
+    let replication = client.get_json("/v1/acl/replication", &query).await?;
+    ensure!(
+        replication["ReplicatedIndex"].as_u64().is_some_and(|index| index > 0),
+        "it has not copied the ACLs of {primary}, whose servers it must reach at their WAN addresses"
+    );
+
+    let accepted =
+        client.get_json("/v1/acl/token/self", &query.with_some("dc", Some(primary))).await;
+    accepted.with_context(|| {
+        format!("the servers of {primary} have not reached this server's port for servers")
+    })?;
     Ok(())
 }
 
@@ -258,16 +284,17 @@ fn next_steps(place: &Place, state: &State, config: &Config) -> String {
     }
 
     let shell = if *place == Place::Service { "" } else { ", in another shell" };
-    text += &match (&state.origin, state.services.first()) {
-        (Origin::Init | Origin::Restore(_), _) => format!(
+    let is_first_server = state.awaits_primary || !matches!(state.origin, Origin::Join(_));
+    text += &match state.services.first() {
+        _ if is_first_server => format!(
             "\nNext{shell}, create invitations, and run `rutter join INVITATION` on the other machines:\n\n  \
              rutter invite -server -uses=2    # for two more servers\n  \
              rutter invite -service=web       # for a machine that runs the service web\n"
         ),
-        (Origin::Join(_), Some(service)) => format!(
+        Some(service) => format!(
             "\nNext{shell}, start your program:\n\n  rutter run -name={service} -port=0 -- PROGRAM\n"
         ),
-        (Origin::Join(_), None) => {
+        None => {
             format!("\nNext{shell}, list the nodes with `rutter members`.\n")
         }
     };

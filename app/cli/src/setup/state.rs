@@ -45,6 +45,8 @@ pub struct State {
     pub config_paths: Vec<PathBuf>,
     /// Whether the last command had `-dns`.
     pub installs_dns: bool,
+    /// Whether the last command has founded a datacenter, and so waits for the primary. Later starts do not.
+    pub awaits_primary: bool,
 }
 
 impl State {

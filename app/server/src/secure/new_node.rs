@@ -113,7 +113,7 @@ impl Member {
         };
         match role {
             InvitedRole::Agent => provisions.files = self.shared_files(&steps),
-            InvitedRole::Server => {
+            InvitedRole::Server | InvitedRole::Datacenter => {
                 provisions.files = self.shared_files(&steps);
                 provisions.backup_secret = self.backup_secret()?;
             }

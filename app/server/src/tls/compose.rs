@@ -47,6 +47,8 @@ pub(super) fn settings(inputs: &Inputs, now: u64) -> [Settings; 4] {
     let is_secured = steps.has(Step::Certificates);
     let http = if is_secured { https.clone() } else { Settings::default() };
     let mut between = of(&config.nodes, nodes);
+    // Other datacenters get no access to the ports for clients.
+    between.authorities.extend(own.peer_roots());
     let own_certificate = match is_secured || nodes.identity.is_none() && config.auto.requests {
         true if inputs.is_server => OwnCertificate::IssuedToServer,
         true => OwnCertificate::IssuedToAgent,

@@ -24,8 +24,10 @@ pub(super) fn of(settings: &[Settings], own: &super::Own) -> Ends {
     let chains = settings.iter().filter_map(|it| it.identity.as_ref()).map(|it| &it.chain);
     let chains =
         chains.filter(|it| it.pem != own.chain).map(|it| (it, it.ends().into_iter().min()));
-    let authorities =
-        settings.iter().flat_map(|it| &it.authorities).filter(|it| it.pem != own.roots);
+    let authorities = settings
+        .iter()
+        .flat_map(|it| &it.authorities)
+        .filter(|it| it.pem != own.roots && it.pem != own.peer_roots);
     let all = authorities.map(|it| (it, it.ends().into_iter().max())).chain(chains);
     all.filter_map(|(file, end)| Some((file.origin.clone(), end?))).collect()
 }

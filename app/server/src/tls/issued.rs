@@ -16,6 +16,9 @@ pub const FILE: &str = "tls/node.json";
 pub struct Own {
     /// The roots of the authority.
     pub roots: String,
+    /// On a server: the roots of the other datacenters.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub peer_roots: String,
     /// The certificate of this node.
     pub chain: String,
     /// Its private key.
@@ -32,6 +35,7 @@ impl From<&NodeCertificate> for Own {
     fn from(new: &NodeCertificate) -> Own {
         Own {
             roots: new.roots.clone(),
+            peer_roots: new.peer_roots.clone(),
             chain: new.issued.chain.clone(),
             key: new.issued.key.0.to_string(),
         }
@@ -66,6 +70,13 @@ impl Own {
     pub(super) fn identity(&self) -> Option<Identity> {
         let chain = Certificates { origin: FILE.to_owned(), pem: self.chain.clone() };
         (!self.chain.is_empty()).then(|| Identity { chain, key: self.key.clone() })
+    }
+
+    pub(super) fn peer_roots(&self) -> Option<Certificates> {
+        (!self.peer_roots.is_empty()).then(|| Certificates {
+            origin: format!("the roots of other datacenters in {FILE}"),
+            pem: self.peer_roots.clone(),
+        })
     }
 
     pub(super) fn roots(&self) -> Option<Certificates> {

@@ -36,6 +36,7 @@ fn node(root: &Issuer, name: &str, seconds_left: i64, steps: usize) -> Inputs {
         false => terms.dns_names = vec![name.to_owned()],
     }
     let own = Own {
+        peer_roots: String::new(),
         roots: root.certificate().pem(),
         chain: root.sign(&terms, &key.public()).unwrap().pem(),
         key: key.pem(),

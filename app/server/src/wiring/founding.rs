@@ -1,4 +1,4 @@
-//! Creates a secured cluster in a data directory, for `rutter init`.
+//! Creates a secured cluster in a data directory, for `rutter init` and for the founder of a further datacenter.
 //!
 //! The log and the catalog run without any socket, so nobody can reach the cluster before it is secured. The directory
 //! ends up as `operator secure` would have left it. Every step can be repeated after an interruption.
@@ -19,6 +19,7 @@ use cluster::{Cluster, ServerRow};
 use config::steps::{Step, Steps};
 use config::{CONSUL_VERSION, Config, Loaded};
 use model::acl::{AgentRules, GLOBAL_MANAGEMENT, Links, Object, Secret, Templated, Token};
+use model::authority::PeerAuthority;
 use model::{Author, Origin, Owner, Tenant, Timestamp};
 use rutter_core::{Consistency, Credential, Proposal, RestoreRequest};
 use std::path::Path;
@@ -40,6 +41,8 @@ pub struct Founding {
     pub gossip_key: gossip::Key,
     /// The backup of the lost cluster that the new cluster replaces.
     pub backup: Option<Backup>,
+    /// The CAs of the datacenters that the new cluster joins.
+    pub peers: Vec<PeerAuthority>,
 }
 
 /// A verified backup.
@@ -126,6 +129,7 @@ async fn secure(
         keyring::write(&keyring_file, &gossip::Keyring { keys: vec![key.clone()], version: 0 })?;
     }
 
+    cluster.trust(&founding.peers).await?;
     write_access_rules(cluster, founding).await?;
 
     let names = config.tls.auto.dns_names.clone();
@@ -164,7 +168,7 @@ async fn write_access_rules(cluster: &Cluster, founding: &Founding) -> anyhow::R
     let access = cluster.access();
     let view = access.reader.current(Consistency::Default).await?;
 
-    let changes = access_rules(&view, founding, access.reader.now());
+    let changes = access_rules(&view, founding, cluster.home_of_tokens(), access.reader.now());
     let commands = changes.into_iter().map(|change| Command::Acl(Box::new(change))).collect();
     let proposal = Proposal::reconcile(author(), Owner::leader(), commands);
 
@@ -175,31 +179,47 @@ async fn write_access_rules(cluster: &Cluster, founding: &Founding) -> anyhow::R
 }
 
 /// The rule that agents need tokens, and the tokens that the catalog lacks.
-fn access_rules(view: &View, founding: &Founding, now: Timestamp) -> Vec<Change> {
+fn access_rules(view: &View, founding: &Founding, home: &str, now: Timestamp) -> Vec<Change> {
     let known = view.acl(Tenant::DEFAULT);
     let rules = AgentRules { are_trusted: false, need_tokens: true };
     let mut changes = vec![known.put(Object::AgentRules(rules))];
 
     if known.presented(&catalog::Token::new(&founding.management_token.0)).is_none() {
         let links = Links { policies: vec![GLOBAL_MANAGEMENT], ..Links::default() };
-        changes.push(Change::Bootstrap {
-            token: token("Operator, from rutter init", links, now),
-            secret: founding.management_token.clone(),
-            reset: known.bootstrapped(),
-        });
+        let token = token("Operator", links, home, now);
+        let secret = founding.management_token.clone();
+
+        if home.is_empty() {
+            changes.push(Change::Bootstrap { token, secret, reset: known.bootstrapped() });
+        } else {
+            // Only the primary datacenter is bootstrapped.
+            changes.push(Change::Create(Object::Token(token), Some(secret)));
+        }
     }
 
     if known.presented(&catalog::Token::new(&founding.dns_token.0)).is_none() {
         let dns = Templated { template: "builtin/dns".into(), ..Templated::default() };
         let links = Links { templated: vec![dns], ..Links::default() };
-        let token = token("DNS, from rutter init", links, now);
+        let token = token("DNS", links, home, now);
         changes.push(Change::Create(Object::Token(token), Some(founding.dns_token.clone())));
     }
 
     changes
 }
 
-fn token(description: &str, links: Links, created: Timestamp) -> Token {
-    let description = description.into();
-    Token { accessor: Uuid::new_v4(), description, links, created, ..Token::default() }
+fn token(holder: &str, links: Links, home: &str, created: Timestamp) -> Token {
+    let description = if home.is_empty() {
+        format!("{holder}, from rutter init")
+    } else {
+        format!("{holder} on the first server of {home}")
+    };
+
+    Token {
+        accessor: Uuid::new_v4(),
+        description: description.into(),
+        links,
+        home: home.into(),
+        created,
+        ..Token::default()
+    }
 }

@@ -61,9 +61,12 @@ impl Secrets {
             switches,
             backup_secret_file: own.snapshot.as_ref().and_then(|it| it.secret_file.clone()),
         });
+
+        let mut inviter = None;
         if let Role::Server(server) = cluster {
             server.serve_invitations(Arc::<Member>::clone(&member));
+            inviter = Some(server.inviter());
         }
-        Some(Coordinator::start(member, cluster.gossip()?))
+        Some(Coordinator::start(member, cluster.gossip()?, inviter))
     }
 }

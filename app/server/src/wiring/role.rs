@@ -214,6 +214,8 @@ pub(super) fn setups(
     let authority = cluster::AuthoritySetup {
         is_enabled: switches.authority,
         datacenter: config.datacenter.clone(),
+        primary: Some(config.primary_datacenter.to_ascii_lowercase())
+            .filter(|name| *name != config.datacenter),
         domain: config.dns.domain.clone(),
         cluster_id: config.connect.cluster_id.clone(),
         first: config.connect.first.clone(),

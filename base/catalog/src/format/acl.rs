@@ -90,6 +90,7 @@ fn kind_of(object: &Object) -> Kind {
         Object::Token(it) => Kind::Token(wire::Token {
             digest: it.digest.to_vec(),
             is_local: it.is_local,
+            home: it.home.to_string(),
             auth_method: it.auth_method.to_string(),
             created: it.created.0,
             expires: it.expires.map(|time| time.0),
@@ -143,6 +144,7 @@ impl TryFrom<wire::Object> for Object {
                 description,
                 links,
                 is_local: it.is_local,
+                home: it.home.into(),
                 auth_method: it.auth_method.into(),
                 created: Timestamp(it.created),
                 expires: it.expires.map(Timestamp),

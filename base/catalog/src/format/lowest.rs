@@ -62,7 +62,7 @@ const GUESTS: u32 = 16;
 /// The format since which a service port can carry HTTP.
 const HTTP_PORTS: u32 = 17;
 
-/// The format since which there are invitations and admissions.
+/// The format since which there are invitations, admissions and invited datacenters.
 const INVITATIONS: u32 = 17;
 
 /// The lowest format that can represent an entry.
@@ -84,6 +84,7 @@ fn of_command(command: &Command) -> u32 {
         Command::CloudMap(_) => CLOUD_MAP,
         Command::Acl(change) if matches!(**change, acl::Change::Invitation(_)) => INVITATIONS,
         Command::Acl(change) if is_of_invitations(&change.key()) => INVITATIONS,
+        Command::Acl(change) if writes_token_with_home(change) => INVITATIONS,
         Command::Acl(change) if change.key().is_of_nodes() => NODE_ACCESS,
         Command::Acl(_) => ACL,
         Command::CreateQuery(_)
@@ -94,6 +95,7 @@ fn of_command(command: &Command) -> u32 {
         | Command::PutCoordinates(_) => QUERIES,
         Command::PutVipRange(..) => VIPS,
         Command::SetTime(_) => SET_TIME,
+        Command::PutAuthority(authority, _) if !authority.peers.is_empty() => INVITATIONS,
         Command::PutAuthority(..) => AUTHORITY,
         Command::PutAutopilot(..) => AUTOPILOT,
         Command::Restore(restore) if restore.authority != RestoredAuthority::OfBackup => {
@@ -305,10 +307,20 @@ fn has_session_checks(state: &State) -> bool {
 fn has_invitations(state: &State) -> bool {
     let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
 
-    state.acl.objects.keys().any(|(_, key)| is_of_invitations(key))
+    // Only a datacenter with peers has tokens with a home, and it never loses its peers.
+    state.authority.values().any(|row| !row.peers.is_empty())
+        || state.acl.objects.keys().any(|(_, key)| is_of_invitations(key))
         || past.any(
             |row| matches!(row, PastRow::Row(Before::Acl((_, key), _)) if is_of_invitations(key)),
         )
+}
+
+fn writes_token_with_home(change: &acl::Change) -> bool {
+    let (acl::Change::Create(object, _) | acl::Change::Update(object)) = change else {
+        return false;
+    };
+
+    object.token().is_some_and(|token| !token.home.is_empty())
 }
 
 fn is_of_invitations(key: &Key) -> bool {

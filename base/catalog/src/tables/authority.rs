@@ -31,7 +31,9 @@ impl Rows for Table {
         row.map_or(0, |row| {
             let roots =
                 row.roots.iter().map(|root| root.certificate.len() + root.cross_signed.len());
-            (row.settings.shown.len() + roots.sum::<usize>()) as u64
+            let peers = row.peers.iter().map(|peer| peer.roots.len());
+            let bridges = row.bridges.iter().map(|link| link.len());
+            (row.settings.shown.len() + roots.chain(peers).chain(bridges).sum::<usize>()) as u64
         })
     }
 }
@@ -54,8 +56,11 @@ pub(crate) fn restore(running: &State, backup: &mut State, choice: RestoredAutho
                 own.roots.iter().filter(|root| saved.roots.iter().all(|it| it.id != root.id));
             let roots = only_own.map(former).chain(saved.roots.iter().cloned()).collect();
 
+            // The other datacenters are not restored, so what the cluster knows of them still holds.
+            let peers = if own.peers.is_empty() { &saved.peers } else { &own.peers };
+
             Arc::new(Row {
-                claim: Authority { roots, ..saved.claim.clone() },
+                claim: Authority { roots, peers: peers.clone(), ..saved.claim.clone() },
                 ..Row::clone(&saved)
             })
         }

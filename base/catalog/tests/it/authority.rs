@@ -25,7 +25,12 @@ fn put(unchanged: u64) -> Entry {
     };
     let new = Root { listed_until: None, created: Index(0), ..old.clone() };
     let settings = Settings { key_kind: old.key_kind, is_forced: true, ..Settings::default() };
-    let authority = Authority { cluster_id: "id".into(), roots: vec![old, new], settings };
+    let authority = Authority {
+        cluster_id: "id".into(),
+        roots: vec![old, new],
+        settings,
+        ..Authority::default()
+    };
     Entry {
         request: None,
         ..entry(vec![Command::PutAuthority(Box::new(authority), Index(unchanged))])
@@ -50,4 +55,22 @@ fn of_two_servers_that_create_the_authority_only_the_first_succeeds() {
     let view = apply(&view, [(Index(4), put(0)), (Index(5), put(0))]).view;
     let row = view.authority().expect("held").expect("created");
     assert_eq!([row.modified, row.roots[0].created, row.roots[1].created], [4, 2, 4].map(Index));
+}
+
+#[test]
+fn peers_and_bridges_are_stored_in_a_format_that_older_servers_refuse() {
+    let peer = model::authority::PeerAuthority {
+        datacenter: "dc2".into(),
+        roots: "roots".into(),
+        is_shut_out: true,
+    };
+    let authority =
+        Authority { peers: vec![peer], bridges: vec!["link".into()], ..Authority::default() };
+    let written = entry(vec![Command::PutAuthority(Box::new(authority), Index(0))]);
+    assert_eq!(decode_entry(&encode_entry(&written)), Ok(written.clone()));
+
+    let view = apply(&View::default(), [(Index(1), written)]).view;
+    let bytes = save(&view);
+    assert_eq!(format_of(&bytes), 17);
+    assert_eq!(&load(&bytes).expect("read"), view.state());
 }

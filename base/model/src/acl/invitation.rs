@@ -19,6 +19,8 @@ pub enum InvitedRole {
     Server,
     /// An operator's machine, which runs no agent.
     Operator,
+    /// The first server of a further datacenter.
+    Datacenter,
 }
 
 /// What an invitation grants.
@@ -30,6 +32,8 @@ pub struct Grant {
     pub services: Vec<Text>,
     /// Whether the machine gets a token for a load balancer.
     pub is_load_balancer: bool,
+    /// The name of the datacenter that the machine founds; empty for the other roles.
+    pub datacenter: Text,
 }
 
 /// An invitation as the servers store it.
@@ -137,7 +141,13 @@ impl InvitedRole {
             InvitedRole::Agent => "agent",
             InvitedRole::Server => "server",
             InvitedRole::Operator => "operator",
+            InvitedRole::Datacenter => "datacenter",
         }
+    }
+
+    /// Whether the machine becomes a node of the inviting datacenter.
+    pub fn is_member(self) -> bool {
+        matches!(self, InvitedRole::Agent | InvitedRole::Server)
     }
 
     /// Its number in stored rows and in the text of invitations, which never changes.
@@ -146,12 +156,18 @@ impl InvitedRole {
             InvitedRole::Agent => 1,
             InvitedRole::Server => 2,
             InvitedRole::Operator => 3,
+            InvitedRole::Datacenter => 4,
         }
     }
 
     /// The role with this number; `None` for a role of a newer version.
     pub fn from_number(number: u32) -> Option<InvitedRole> {
-        let all = [InvitedRole::Agent, InvitedRole::Server, InvitedRole::Operator];
+        let all = [
+            InvitedRole::Agent,
+            InvitedRole::Server,
+            InvitedRole::Operator,
+            InvitedRole::Datacenter,
+        ];
         all.into_iter().find(|role| u32::from(role.number()) == number)
     }
 }
@@ -193,6 +209,9 @@ impl Admission {
             InvitedRole::Agent | InvitedRole::Server => Admission::key_of_node(&self.name),
             InvitedRole::Operator => {
                 Kind::Admission.key(format_args!("operator/{:016x}", self.digest.0[0] >> 64))
+            }
+            InvitedRole::Datacenter => {
+                Kind::Admission.key(format_args!("datacenter/{}", self.grant.datacenter))
             }
         }
     }

@@ -127,6 +127,7 @@ pub(super) fn is_of_service(certificate: &CertificateDer<'_>) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NodeCertificate {
     /// The client agent that it names: in its SPIFFE id, or else as `NODE.client.DATACENTER.DOMAIN`.
+    /// An agent of another datacenter is `DATACENTER/NODE`, so that it cannot pass for its namesake here.
     pub agent: Option<String>,
     /// The first second of its validity, since 1970.
     pub not_before: u64,
@@ -138,8 +139,13 @@ impl NodeCertificate {
     pub(super) fn new(der: &CertificateDer<'_>, server_name: &str) -> NodeCertificate {
         let parsed = webpki::EndEntityCert::try_from(der).ok();
         let by_id = parsed.iter().flat_map(|it| it.valid_uri_names()).find_map(|uri| {
-            let (_, name) = uri.split_once("/agent/client/dc/")?.1.split_once("/id/")?;
-            url::form_urlencoded::parse(name.as_bytes()).next().map(|(name, _)| name.into_owned())
+            let (datacenter, name) = uri.split_once("/agent/client/dc/")?.1.split_once("/id/")?;
+            let (name, _) = url::form_urlencoded::parse(name.as_bytes()).next()?;
+
+            if server_name.split('.').nth(1).is_some_and(|own| own != datacenter) {
+                return Some(format!("{datacenter}/{name}"));
+            }
+            Some(name.into_owned())
         });
         let suffix = server_name.replacen("server.", ".client.", 1);
         let by_name = || {

@@ -266,6 +266,11 @@ impl Tls {
         self.0.rejections.wait(|| self.issued_certificate()).await;
     }
 
+    /// Whether this node's certificate is from the cluster's authority.
+    pub fn has_issued_certificate(&self) -> bool {
+        self.issued_certificate().is_some()
+    }
+
     /// The hash of this node's certificate, if that is from the cluster's authority.
     fn issued_certificate(&self) -> Option<u64> {
         let own = self.prepared()?.settings.between_nodes.as_ref()?.own_certificate;

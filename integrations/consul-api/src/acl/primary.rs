@@ -28,14 +28,33 @@ pub async fn go(call: &mut Call) -> Result<(), Problem> {
     })
 }
 
-/// The same, unless the token with this accessor belongs to the requested datacenter alone.
+/// The same, unless the token with this accessor belongs to the requested datacenter alone, or has a home.
 pub async fn go_for_token(call: &mut Call, accessor: &str) -> Result<(), Problem> {
     let view = call.here().reader.view();
     let token =
         view.acl(Tenant::DEFAULT).get(Kind::Token.key(accessor)).and_then(|row| row.token());
     let is_local = token.is_some_and(|token| token.is_local || !token.auth_method.is_empty());
+    let home = token.map(|token| token.home.clone()).unwrap_or_default();
     drop(view);
+
+    if !home.is_empty() {
+        return go_home(call, &home).await;
+    }
     if is_local { Ok(()) } else { go(call).await }
+}
+
+/// Makes this a request for the datacenter that owns a token. A change of a copy would be overwritten.
+async fn go_home(call: &mut Call, home: &str) -> Result<(), Problem> {
+    super::admit(call)?;
+    call.requested_datacenter()?;
+
+    call.move_to(home).await.map_err(|problem| match problem {
+        Problem::NoPathToDatacenter => Problem::Invalid(format!(
+            "{NO_PATH_TO_DATACENTER}: this token belongs to the datacenter {home}; nothing was changed. If that \
+             datacenter is gone, `rutter operator shut-out datacenter:{home}` in the primary ends all its tokens"
+        )),
+        other => other,
+    })
 }
 
 /// Waits until this datacenter has an object as the primary has it, or no longer has it.

@@ -8,7 +8,7 @@ use model::authority::{Authority, Root};
 use pki::{Certificate, Issuer};
 
 /// The most links that the TLS library of our nodes follows (`MAX_SUB_CA_COUNT` of webpki).
-const MAX_LINKS: usize = 6;
+pub(super) const MAX_LINKS: usize = 6;
 
 /// The stored links as PEM, newest first, from the root at index `signer` back until a root has no link.
 pub(super) fn stored_links(authority: &Authority, signer: usize) -> Vec<&str> {
@@ -44,7 +44,7 @@ pub(super) fn direct_links(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::authority::Settings;
+    use model::authority::{PeerAuthority, Settings};
     use pki::{Algorithm, Key, Terms};
     use rutter_core::AuthorityChange;
     use std::collections::BTreeMap;
@@ -52,8 +52,11 @@ mod tests {
     const NOW: i64 = 1_800_000_000;
 
     /// An authority after these rotations, of which `f` is a forced one, and the keys of its roots.
-    fn rotated(rotations: &str) -> (Authority, BTreeMap<String, String>) {
-        let mut authority = Authority::default();
+    fn rotated(
+        rotations: &str,
+        peers: Vec<PeerAuthority>,
+    ) -> (Authority, BTreeMap<String, String>) {
+        let mut authority = Authority { peers, ..Authority::default() };
         let mut keys = BTreeMap::new();
 
         for rotation in format!("f{rotations}").chars() {
@@ -76,9 +79,34 @@ mod tests {
     }
 
     #[test]
+    fn a_year_later_the_bridges_still_reach_the_six_former_roots() {
+        let later = NOW + 365 * 24 * 3600;
+        let (authority, keys) = rotated("rrfrrfrr", vec![PeerAuthority::default()]);
+
+        let terms =
+            Terms { serial: 1, not_before: later, not_after: later + 60, ..Terms::default() };
+        let subject = Key::generate(Algorithm::P256).unwrap().public();
+        let leaf =
+            issuer(authority.active().unwrap(), &keys).unwrap().sign(&terms, &subject).unwrap();
+        let bridges = Vec::from_iter(
+            authority.bridges.iter().map(|pem| Certificate::from_pem(pem.as_bytes()).unwrap()),
+        );
+
+        for (missed, root) in authority.roots.iter().rev().enumerate() {
+            let root = Certificate::from_pem(root.certificate.as_bytes()).unwrap();
+            assert_eq!(
+                leaf.verify(&bridges, &root, later).is_ok(),
+                missed <= 6,
+                "{missed} rotations missed"
+            );
+        }
+        assert!(rotated("rr", Vec::new()).0.bridges.is_empty());
+    }
+
+    #[test]
     fn the_chain_of_a_node_reaches_every_listed_root() {
         for rotations in ["", "r", "rr", "rfr", "ff", "rrrrrrrrrrrrrrr"] {
-            let (authority, keys) = rotated(rotations);
+            let (authority, keys) = rotated(rotations, Vec::new());
             let signer = authority.roots.len() - 1;
 
             let terms =

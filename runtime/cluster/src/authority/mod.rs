@@ -59,6 +59,8 @@ pub struct AuthoritySetup {
     pub is_enabled: Arc<std::sync::atomic::AtomicBool>,
     /// This datacenter.
     pub datacenter: String,
+    /// The primary datacenter, if that is another one.
+    pub primary: Option<String>,
     /// The DNS domain, for the names of nodes.
     pub domain: String,
     /// The first label of the trust domain; random if `None`.
@@ -142,7 +144,7 @@ impl Local {
         &self,
         credential: Credential,
         signing: Signing,
-    ) -> Result<(Issued, String), CertificateError> {
+    ) -> Result<NodeCertificate, CertificateError> {
         let issued = self.request_certificate(credential, signing).await;
 
         match &issued {
@@ -162,7 +164,7 @@ impl Local {
         &self,
         credential: Credential,
         signing: Signing,
-    ) -> Result<(Issued, String), CertificateError> {
+    ) -> Result<NodeCertificate, CertificateError> {
         // An empty `service` means a node's certificate. For a service, first make sure that this node holds the
         // authority.
         if !signing.service.is_empty() {
@@ -171,7 +173,7 @@ impl Local {
 
         let key = Key::generate(Algorithm::P256).map_err(unavailable)?;
         let signing = Signing { public_key: key.public().der(), ..signing };
-        let Signed { chain, uri, root, index, roots } =
+        let Signed { chain, uri, root, index, roots, peer_roots } =
             self.server.execute(credential, Operation::Sign(signing)).await?;
         let certificate = Certificate::from_pem(chain.as_bytes()).map_err(unavailable)?;
 
@@ -196,7 +198,7 @@ impl Local {
             authority_index: Index(index),
             index: self.reader.view().index(),
         };
-        Ok((issued, roots))
+        Ok(NodeCertificate { issued, roots, peer_roots, roots_index: Index(index) })
     }
 
     /// Whether a certificate is to be renewed, because of its age or because another root is active.
@@ -248,7 +250,7 @@ impl Local {
 
         let signing = Signing { service: service.to_owned(), ..Signing::default() };
         match self.issue(credential, signing).await {
-            Ok((mut new, _)) => {
+            Ok(NodeCertificate { issued: mut new, .. }) => {
                 // Blocking queries need a higher index, even if the catalog has not changed.
                 new.index = new.index.max(Index(old.map_or(0, |old| old.index.0) + 1));
                 let new = Arc::new(new);
@@ -333,8 +335,7 @@ impl Certificates for Local {
             let signing =
                 Signing { node: self.node.clone(), dns_names, addresses, ..Signing::default() };
 
-            let (issued, roots) = self.issue(Credential::OWN, signing).await?;
-            Ok(NodeCertificate { roots_index: issued.authority_index, issued, roots })
+            self.issue(Credential::OWN, signing).await
         })
     }
 }

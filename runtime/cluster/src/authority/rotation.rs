@@ -3,6 +3,7 @@
 //! A replaced root signs the new one, so that clients which know only the old root accept new certificates. It stays
 //! in the list for twice the longest lifetime of the certificates that it has signed.
 
+use super::chain::MAX_LINKS;
 use super::keys::name_of;
 use super::{refused, unavailable};
 use model::authority::{Authority, KeyKind, Root};
@@ -72,6 +73,7 @@ pub(super) fn next(
         }
     };
     let mut root = describe(&new, settings.leaf_lifetime);
+    add_bridge(&mut authority, &active, new.certificate(), now)?;
 
     if let Some(old) = authority.roots.last_mut() {
         let until = now + 2 * old.longest_leaf;
@@ -96,6 +98,29 @@ pub(super) fn next(
 
     authority.roots.push(root);
     Ok((authority, Some(new.into_key())))
+}
+
+/// Lets other datacenters verify a new root, however long they are away.
+///
+/// A forced rotation gets a bridge too if the old key exists. That gives the old key no power that it did not have.
+fn add_bridge(
+    authority: &mut Authority,
+    active: &Active<'_>,
+    new: &Certificate,
+    now: i64,
+) -> Result<(), CertificateError> {
+    let Ok(old) = active else { return Ok(()) };
+    if authority.peers.is_empty() {
+        return Ok(());
+    }
+
+    let bridge =
+        old.cross_sign(&terms(authority, now, new.not_after)?, new).map_err(unavailable)?;
+    authority.bridges.push(bridge.pem().into());
+    if authority.bridges.len() > MAX_LINKS {
+        authority.bridges.remove(0);
+    }
+    Ok(())
 }
 
 /// When the leader replaces the active root: early enough for all certificates to be renewed under the next, but not

@@ -11,7 +11,7 @@ use crate::network::{Handler, Messenger};
 use crate::protocol::authority::{Operation, Signed, Signing};
 use catalog::{Command, Outcome, Reply, Watch};
 use consensus::Consensus;
-use model::authority::{Authority, Root, Settings};
+use model::authority::{Authority, PeerAuthority, Root, Settings};
 use model::{Author, Index, Origin, Owner, Row};
 use pki::{Certificate, Issuer, Key, PublicKey, Terms};
 use rutter_core::{
@@ -40,7 +40,7 @@ const FORCE: &str = "run `rutter connect ca rotate -force-without-cross-signing`
 
 /// The authority on a server.
 pub(crate) struct Signer {
-    setup: AuthoritySetup,
+    pub setup: AuthoritySetup,
     access: CatalogAccess,
     clock: Arc<Clock>,
     exchange: Exchange,
@@ -231,6 +231,41 @@ impl Signer {
         Err(unavailable("other changes of the CA were faster; nothing was changed, try again"))
     }
 
+    /// Stores the CAs of other datacenters, in place of earlier CAs of the same datacenters.
+    pub async fn put_peers(&self, peers: &[PeerAuthority]) -> Result<(), CertificateError> {
+        for _ in 0..MAX_ATTEMPTS {
+            if self.put_peers_into(&*self.get_or_create().await?, peers).await? {
+                return Ok(());
+            }
+        }
+
+        Err(unavailable("other changes of the authority were faster; try again"))
+    }
+
+    /// Stores the CAs of other datacenters. Returns false if the authority has changed since `old` was read.
+    pub async fn put_peers_into(
+        &self,
+        old: &Row<Authority>,
+        peers: &[PeerAuthority],
+    ) -> Result<bool, CertificateError> {
+        // Every write makes all nodes renew their certificates.
+        if peers.iter().all(|peer| old.peers.contains(peer)) {
+            return Ok(true);
+        }
+
+        let mut next = old.claim.clone();
+        next.peers.retain(|known| peers.iter().all(|new| new.datacenter != known.datacenter));
+        next.peers.extend_from_slice(peers);
+        self.write(next, old.modified).await
+    }
+
+    /// This datacenter's name if it was founded by invitation, and so owns the tokens of its machines. Otherwise empty.
+    pub fn home_of_tokens(&self) -> &str {
+        let has_peers = self.stored().is_some_and(|row| !row.peers.is_empty());
+
+        if has_peers && self.setup.primary.is_some() { &self.setup.datacenter } else { "" }
+    }
+
     fn empty_authority(&self) -> Authority {
         let cluster_id =
             self.setup.cluster_id.clone().unwrap_or_else(|| uuid::Uuid::new_v4().to_string());
@@ -334,7 +369,14 @@ impl Signer {
         if is_for_node {
             let issuer_of = |root: &Root| self.local_issuer(root);
             chain += &chain::direct_links(authority, position, issuer_of, now..terms.not_after);
-            roots.extend(authority.roots.iter().map(|root| root.certificate.as_str()));
+            roots = authority.roots_pem();
+        }
+
+        // Only servers connect to other datacenters.
+        let mut peer_roots = String::new();
+        if is_for_node && requester == Requester::Server {
+            chain.extend(authority.bridges.iter().rev().map(|link| link.as_str()));
+            peer_roots = authority.peer_roots_pem();
         }
 
         // The receiver renews its certificate when the active root differs from this ID. So name the active root even
@@ -347,6 +389,7 @@ impl Signer {
             root,
             index: authority.modified.0,
             roots,
+            peer_roots,
         })
     }
 

@@ -53,7 +53,7 @@ pub(crate) struct ServerBackups {
     reader: Arc<dyn CatalogReader>,
     consensus: Consensus,
     signer: Arc<Signer>,
-    recovery: RecoverySource,
+    pub recovery: RecoverySource,
     saves: Arc<Semaphore>,
     restorer: Restorer,
     /// The archives that client agents are fetching.

@@ -2,15 +2,20 @@
 //! agents still accept. It is encrypted together with the key of the root.
 
 use super::Archive;
-use gossip::Keyring;
+use crate::federation::order::datacenter;
+use gossip::{Gossip, Keyring, Status};
 use model::acl::Secret;
 use pki::Key;
 use serde_json::{Value, json};
 use std::path::PathBuf;
+use std::sync::OnceLock;
 
 /// The file in a server's data directory with the secret for backups whose request has none. `rutter init` and
 /// `rutter join` write it.
 pub const RECOVERY_SECRET_FILE: &str = "recovery.secret";
+
+/// The most servers of other datacenters that a backup names. Reaching one of them is enough.
+const MAX_WAN_SERVERS: usize = 16;
 
 /// The settings that all nodes of a cluster share, and that are not in its catalog.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -21,6 +26,10 @@ pub struct Recovery {
     pub domain: String,
     /// The gossip keys.
     pub keyring: Keyring,
+    /// The primary datacenter, if that is another one.
+    pub primary: Option<String>,
+    /// The WAN gossip addresses of servers in other datacenters.
+    pub wan_servers: Vec<String>,
 }
 
 /// Why a cluster cannot be rebuilt from an archive.
@@ -75,6 +84,8 @@ impl Recovery {
             datacenter: note["Datacenter"].as_str()?.to_owned(),
             domain: note["Domain"].as_str()?.to_owned(),
             keyring: Keyring { keys, version: note["KeyringVersion"].as_u64()? },
+            primary: note["PrimaryDatacenter"].as_str().map(str::to_owned),
+            wan_servers: serde_json::from_value(note["WanServers"].clone()).unwrap_or_default(),
         })
     }
 }
@@ -85,6 +96,8 @@ pub(crate) struct RecoverySource {
     domain: String,
     keys: Option<gossip::Keys>,
     secret_file: Option<PathBuf>,
+    primary: Option<String>,
+    wan: OnceLock<Gossip>,
 }
 
 impl RecoverySource {
@@ -94,7 +107,25 @@ impl RecoverySource {
             domain: options.authority.domain.clone(),
             keys: options.network.as_ref().map(|network| network.keys.clone()),
             secret_file: options.data.as_ref().map(|data| data.join(RECOVERY_SECRET_FILE)),
+            primary: options.authority.primary.clone(),
+            wan: OnceLock::new(),
         }
+    }
+
+    /// Names the servers of this WAN pool in later backups.
+    pub fn follow_wan(&self, wan: &Gossip) {
+        self.wan.get_or_init(|| wan.clone());
+    }
+
+    fn wan_servers(&self) -> Vec<String> {
+        let Some(wan) = self.wan.get() else { return Vec::new() };
+
+        let mut others = wan.members().borrow().to_vec();
+        others.retain(|member| {
+            member.status != Status::Left && datacenter(member) != self.datacenter
+        });
+        others.sort_by_key(|member| member.status != Status::Alive);
+        others.iter().take(MAX_WAN_SERVERS).map(|member| member.address.to_string()).collect()
     }
 
     /// The line that [`Recovery::parse`] reads.
@@ -107,6 +138,8 @@ impl RecoverySource {
             "Domain": self.domain,
             "GossipKeys": keys,
             "KeyringVersion": keyring.version,
+            "PrimaryDatacenter": self.primary,
+            "WanServers": self.wan_servers(),
         });
         note.to_string()
     }

@@ -11,6 +11,7 @@ use model::acl::{Kind, Object, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Text, Timestamp};
 use rutter_core::{CatalogAccess, FindingKind, Replication, Reporter};
 use rutter_core::{Consistency, Proposal, RemoteDatacenter};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::time::{sleep, timeout};
@@ -176,6 +177,8 @@ fn copy(object: &Object, now: Timestamp) -> Option<Object> {
         Object::Token(token) if token.is_local || token.expires.is_some_and(|end| end <= now) => {
             None
         }
+        // `datacenter_trust` copies such a token from its home.
+        Object::Token(token) if !token.home.is_empty() => None,
         // Auth methods are not replicated, so the copy must not refer to one.
         Object::Token(token) => {
             Some(Object::Token(Token { auth_method: Text::EMPTY, ..token.clone() }))
@@ -201,15 +204,25 @@ fn differences(primary: &View, own: &View, now: Timestamp) -> IfCached<Vec<Chang
     let mut others = Vec::new();
 
     let is_local_token = |object: &Object| {
-        object.token().is_some_and(|it| it.is_local || !it.auth_method.is_empty())
+        object
+            .token()
+            .is_some_and(|it| it.is_local || !it.auth_method.is_empty() || !it.home.is_empty())
     };
     let digest = |object: &Object| object.token().map(|token| token.digest);
+
+    // The machines that this datacenter has admitted keep their policies.
+    let of_machines: BTreeSet<_> = here
+        .all(Kind::Admission)
+        .filter_map(|row| Some(Kind::Policy.key(row.admission()?.policy?)))
+        .collect();
 
     for kind in [Kind::Policy, Kind::Role, Kind::Token, Kind::Bootstrapped] {
         let is_gone = |row: &Object| there.get(row.key()).and_then(|it| copy(it, now)).is_none();
         removals.extend(
             here.all(kind)
-                .filter(|row| !is_local_token(row) && is_gone(row))
+                .filter(|row| {
+                    !is_local_token(row) && is_gone(row) && !of_machines.contains(&row.key())
+                })
                 .map(|row| Change::Remove(row.key())),
         );
 

@@ -5,7 +5,7 @@
 
 use catalog::acl::{Change, InvitationChange, Stored};
 use catalog::{NodeKey, View};
-use model::acl::{InvitedRole, Kind};
+use model::acl::Kind;
 use model::{Nanos, Tenant, Timestamp};
 
 /// How long an invalid invitation is kept, so that a machine which brings it learns the exact cause.
@@ -38,7 +38,7 @@ fn of_invitation(row: &Stored, now: Timestamp) -> Option<InvitationChange> {
 
 fn of_admission(view: &View, row: &Stored, now: Timestamp) -> Option<InvitationChange> {
     let admission = row.admission()?;
-    if admission.grant.role == InvitedRole::Operator {
+    if !admission.grant.role.is_member() {
         return forget_at(row, admission.created.after(RETRY_TIME), now);
     }
 

@@ -18,7 +18,7 @@ use std::net::SocketAddr;
 use uuid::Uuid;
 
 /// How long a name stays reserved for a machine that has redeemed an invitation, but has not started yet.
-const RESERVED_MINUTES: i64 = 5;
+pub(super) const RESERVED_MINUTES: i64 = 5;
 
 /// Why a machine does not get a name.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]

@@ -3,6 +3,7 @@
 //! Whatever can refuse a machine happens before the one write that takes the use.
 
 use super::cleanup::{INVITATION_DAYS, RETRY_TIME};
+use super::datacenters::{self, Federation};
 use super::error::in_words;
 use super::names::{self, Obstacle};
 use super::throttle::{self, Throttle};
@@ -17,7 +18,7 @@ use algorithms::sync::lock;
 use catalog::acl::{Change, InvitationChange, Redemption, digest};
 use catalog::{Command, Outcome, Reply, View};
 use model::acl::{
-    Admission, Invitation, InvitationId, InvitationState, InvitedRole, Kind, TokenPurpose,
+    Admission, Grant, Invitation, InvitationId, InvitationState, InvitedRole, Kind, TokenPurpose,
 };
 use model::{Author, Origin, Owner, Tenant, Timestamp};
 use net::peers::INVITED_GREETING;
@@ -128,7 +129,11 @@ impl Reception {
         }
 
         let role = invitation.grant.role;
-        let provisions = self.provisions(role, &visit.application).await?;
+        let provisions = self.provisions(&invitation.grant, &visit.application).await?;
+        if role == InvitedRole::Datacenter {
+            return self.admit_founder(visit, &view, admission, provisions, is_retry).await;
+        }
+
         let mut chain = String::new();
         if role != InvitedRole::Operator {
             self.check_name(&view, &admission).await?;
@@ -136,11 +141,41 @@ impl Reception {
         }
 
         if !is_retry {
-            let redemption = redemption(&view, admission.clone(), &provisions.datacenter)?;
+            let home = self.members.signer.home_of_tokens();
+            let redemption = redemption(&view, admission.clone(), &provisions.datacenter, home)?;
             view = self.commit(redemption, visit).await?;
         }
 
         let granted = self.grant(&view, &admission, provisions, chain);
+        granted.ok_or_else(|| Refusal::temporary("this server is behind the leader"))
+    }
+
+    /// Reserves a datacenter's name at the founder's first application, and trusts its CA at the second.
+    async fn admit_founder(
+        &self,
+        visit: &Visit,
+        view: &View,
+        admission: Admission,
+        provisions: Provisions,
+        is_retry: bool,
+    ) -> Result<Granted, Refusal> {
+        // Another server may have the WAN port that this server lacks.
+        let federation = Federation::of(&self.members).map_err(Refusal::temporary)?;
+        let name = admission.grant.datacenter.clone();
+        federation.check_name(view, &name).map_err(Refusal::lasting)?;
+        datacenters::check_reservation(view, &admission).map_err(Refusal::lasting)?;
+        let peer = datacenters::offered_authority(&name, &visit.application.roots)
+            .map_err(Refusal::lasting)?;
+
+        if !is_retry {
+            self.commit(redemption(view, admission, &provisions.datacenter, "")?, visit).await?;
+        }
+        if let Some(peer) = peer {
+            self.members.signer.put_peers(&[peer]).await.map_err(Refusal::temporary)?;
+            info!(datacenter = %name, "the certificate authority of a new datacenter is trusted");
+        }
+
+        let granted = federation.grant(view, &name, provisions);
         granted.ok_or_else(|| Refusal::temporary("this server is behind the leader"))
     }
 
@@ -209,15 +244,16 @@ impl Reception {
 
     async fn provisions(
         &self,
-        role: InvitedRole,
+        grant: &Grant,
         application: &Application,
     ) -> Result<Provisions, Refusal> {
         let host =
             self.members.host.get().ok_or_else(|| Refusal::temporary("the server is starting"))?;
         // Another server may have what this one lacks.
-        let provisions = host.provisions(role).await.map_err(Refusal::temporary)?;
+        let provisions = host.provisions(grant.role).await.map_err(Refusal::temporary)?;
 
-        let own = &provisions.datacenter;
+        let is_founder = grant.role == InvitedRole::Datacenter;
+        let own = if is_founder { grant.datacenter.as_str() } else { &provisions.datacenter };
         if let Some(other) =
             application.datacenter.as_ref().filter(|it| !it.eq_ignore_ascii_case(own))
         {
@@ -310,6 +346,11 @@ impl Reception {
             https_addresses.dedup();
         }
 
+        let mut peers = datacenters::trusted_roots(authority);
+        if admission.grant.role != InvitedRole::Server {
+            peers.clear();
+        }
+
         Some(Granted {
             datacenter: provisions.datacenter,
             domain: provisions.domain,
@@ -317,7 +358,7 @@ impl Reception {
             gossip_addresses: servers.iter().map(|server| server.gossip.to_string()).collect(),
             server_addresses: servers.into_iter().map(|server| server.address).collect(),
             https_addresses,
-            roots: authority.roots.iter().map(|root| root.certificate.as_str()).collect(),
+            roots: authority.roots_pem(),
             chain,
             files: provisions.files.into_iter().collect(),
             services: admission.grant.services.iter().map(ToString::to_string).collect(),
@@ -327,6 +368,9 @@ impl Reception {
             service_token: tokens::secret(view, admission, TokenPurpose::Services),
             load_balancer_token: tokens::secret(view, admission, TokenPurpose::LoadBalancer),
             backup_secret: provisions.backup_secret.map(|secret| secret.0.to_string()),
+            primary: self.members.signer.setup.primary.clone(),
+            wan_addresses: Vec::new(),
+            peers,
         })
     }
 }
@@ -376,6 +420,7 @@ fn redemption(
     view: &View,
     mut admission: Admission,
     datacenter: &str,
+    home: &str,
 ) -> Result<Redemption, Refusal> {
     let stored = view.acl(TENANT);
     // The first comparison usually saves counting the admissions.
@@ -389,7 +434,7 @@ fn redemption(
     }
 
     // A node that redeems a further invitation keeps what it has, unless an operator has taken its tokens away.
-    let is_node = admission.grant.role != InvitedRole::Operator;
+    let is_node = admission.grant.role.is_member();
     let earlier = if is_node { of_same_machine(view, &admission) } else { None };
     if let Some(earlier) = earlier {
         admission.predecessor = earlier.predecessor;
@@ -403,6 +448,6 @@ fn redemption(
         grant.services.dedup();
     }
 
-    let objects = tokens::issue(view, &mut admission, earlier, datacenter);
+    let objects = tokens::issue(view, &mut admission, earlier, datacenter, home);
     Ok(Redemption { admission, objects, checked_at: view.index() })
 }

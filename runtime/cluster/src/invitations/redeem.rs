@@ -9,6 +9,7 @@ use algorithms::Backoff;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::acl::{InvitedRole, Secret};
+use model::authority::PeerAuthority;
 use net::peers::INVITED_GREETING;
 use net::tls::{Connection, HandshakeError, Trust};
 use pki::{Algorithm, Certificate, Key};
@@ -48,6 +49,8 @@ pub struct Applicant {
     pub addresses: Vec<IpAddr>,
     /// If this is set, the servers of any other datacenter refuse the machine.
     pub datacenter: Option<String>,
+    /// For the founder of a datacenter, once it has created its CA: the roots that the primary is to trust, as PEM.
+    pub roots: String,
 }
 
 /// All that a machine gets for its invitation. In each list of addresses, the responding server comes first.
@@ -89,6 +92,12 @@ pub struct Welcome {
     pub load_balancer_token: Option<Secret>,
     /// For a server: the secret of the cluster's scheduled backups, if they have one.
     pub backup_secret: Option<Secret>,
+    /// The primary datacenter, if that is not the machine's own.
+    pub primary: Option<String>,
+    /// For the founder of a datacenter: the WAN gossip port of the primary's servers.
+    pub wan_addresses: Vec<String>,
+    /// For a server: the CAs of the other datacenters.
+    pub peers: Vec<PeerAuthority>,
 }
 
 /// Redeems an invitation at any of its servers, and retries while the obstacle may pass.
@@ -107,6 +116,7 @@ pub async fn redeem(
         dns_names: applicant.dns_names.clone(),
         addresses: applicant.addresses.iter().map(ToString::to_string).collect(),
         datacenter: applicant.datacenter.clone(),
+        roots: applicant.roots.clone(),
     };
 
     let began = Instant::now();
@@ -248,6 +258,12 @@ fn unreachable(address: impl std::fmt::Display, cause: impl std::fmt::Display) -
 }
 
 fn welcome(role: InvitedRole, granted: Granted, key: &Key) -> Welcome {
+    let peers = granted.peers.into_iter().map(|(datacenter, roots)| PeerAuthority {
+        datacenter: datacenter.into(),
+        roots: roots.into(),
+        is_shut_out: false,
+    });
+
     Welcome {
         role,
         datacenter: granted.datacenter,
@@ -267,6 +283,9 @@ fn welcome(role: InvitedRole, granted: Granted, key: &Key) -> Welcome {
         service_token: granted.service_token.map(secret),
         load_balancer_token: granted.load_balancer_token.map(secret),
         backup_secret: granted.backup_secret.map(secret),
+        primary: granted.primary,
+        wan_addresses: granted.wan_addresses,
+        peers: peers.collect(),
     }
 }
 

@@ -39,7 +39,7 @@ fn admitted(is_ephemeral: bool) -> View {
         is_ephemeral,
         ..Admission::default()
     };
-    let objects = tokens::issue(&view, &mut admission, None, "dc1");
+    let objects = tokens::issue(&view, &mut admission, None, "dc1", "");
 
     let redemption = Redemption { admission, objects, checked_at: view.index() };
     after(&view, [command(Change::Invitation(InvitationChange::Redeem(redemption.into())))])

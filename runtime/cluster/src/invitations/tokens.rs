@@ -12,11 +12,13 @@ use uuid::Uuid;
 /// Creates the policy and the tokens for an admission, and lists them in it.
 ///
 /// `earlier` is the same machine's previous admission. Its tokens keep their secrets, which running programs use.
+/// `home` is the value of [`Token::home`].
 pub(super) fn issue(
     view: &View,
     admission: &mut Admission,
     earlier: Option<&Admission>,
     datacenter: &str,
+    home: &str,
 ) -> Vec<NewObject> {
     let mut objects = Vec::new();
 
@@ -35,6 +37,7 @@ pub(super) fn issue(
             accessor,
             description: describe(admission, purpose).into(),
             links: links(admission, purpose, datacenter),
+            home: home.into(),
             created: admission.created,
             ..Token::default()
         };
@@ -62,6 +65,11 @@ fn accessor(admission: &Admission, purpose: TokenPurpose) -> Option<Uuid> {
 }
 
 fn purposes(grant: &Grant) -> Vec<TokenPurpose> {
+    // The founder of a datacenter creates its tokens there.
+    if grant.role == InvitedRole::Datacenter {
+        return Vec::new();
+    }
+
     let mut purposes = vec![TokenPurpose::User];
 
     if grant.role != InvitedRole::Operator {
@@ -83,9 +91,10 @@ fn links(admission: &Admission, purpose: TokenPurpose, datacenter: &str) -> Link
 
     match (purpose, admission.grant.role) {
         // A server stores all secrets anyway, and its user must be able to invite once the first server is lost.
-        (TokenPurpose::User, InvitedRole::Server | InvitedRole::Operator) => {
-            Links { policies: vec![GLOBAL_MANAGEMENT], ..Links::default() }
-        }
+        (
+            TokenPurpose::User,
+            InvitedRole::Server | InvitedRole::Operator | InvitedRole::Datacenter,
+        ) => Links { policies: vec![GLOBAL_MANAGEMENT], ..Links::default() },
         (TokenPurpose::User, InvitedRole::Agent) => {
             let policies = Vec::from_iter(admission.policy);
             Links { policies, services, templated: reading, ..Links::default() }

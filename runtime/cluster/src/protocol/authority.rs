@@ -88,6 +88,9 @@ pub(crate) struct Signed {
     /// All root certificates as PEM. Set only if a node's certificate was requested.
     #[prost(string, tag = "5")]
     pub roots: String,
+    /// The roots of the other datacenters as PEM. Set only for a server.
+    #[prost(string, tag = "6")]
+    pub peer_roots: String,
 }
 
 impl From<AuthorityChange> for Change {

@@ -62,6 +62,9 @@ pub(crate) struct Application {
     /// The datacenter that the machine insists on.
     #[prost(string, optional, tag = "8")]
     pub datacenter: Option<String>,
+    /// The roots of a new datacenter as PEM. Its founder applies twice, and has them only the second time.
+    #[prost(string, tag = "9")]
+    pub roots: String,
 }
 
 /// The response to an application, with one of its two fields.
@@ -110,6 +113,13 @@ pub(crate) struct Granted {
     pub load_balancer_token: Option<String>,
     #[prost(string, optional, tag = "16")]
     pub backup_secret: Option<String>,
+    #[prost(string, optional, tag = "17")]
+    pub primary: Option<String>,
+    #[prost(string, repeated, tag = "18")]
+    pub wan_addresses: Vec<String>,
+    /// The roots of other datacenters, by their names.
+    #[prost(btree_map = "string, string", tag = "19")]
+    pub peers: BTreeMap<String, String>,
 }
 
 /// Why the machine gets nothing.

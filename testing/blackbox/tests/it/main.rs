@@ -84,6 +84,7 @@ mod history;
 mod import_consul;
 mod init_and_join;
 mod invitations;
+mod invited_datacenters;
 mod join_by_srv;
 mod kept_drains;
 mod kubernetes;

@@ -79,6 +79,7 @@ impl From<&Grant> for wire::Grant {
         Self {
             role: grant.role.number().into(),
             services: strings(&grant.services),
+            datacenter: grant.datacenter.to_string(),
             is_load_balancer: grant.is_load_balancer,
         }
     }
@@ -91,6 +92,7 @@ impl TryFrom<wire::Grant> for Grant {
         Ok(Self {
             role: InvitedRole::from_number(grant.role).ok_or(Fault::Unknown("invited role"))?,
             services: text_list(grant.services),
+            datacenter: grant.datacenter.into(),
             is_load_balancer: grant.is_load_balancer,
         })
     }

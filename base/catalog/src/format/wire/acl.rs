@@ -87,6 +87,9 @@ pub(in crate::format) struct Token {
     pub created: u64,
     #[prost(uint64, optional, tag = "5")]
     pub expires: Option<u64>,
+    /// Since format 17.
+    #[prost(string, tag = "6")]
+    pub home: String,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -207,6 +210,8 @@ pub(in crate::format) struct Grant {
     pub services: Vec<String>,
     #[prost(bool, tag = "3")]
     pub is_load_balancer: bool,
+    #[prost(string, tag = "4")]
+    pub datacenter: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -1,5 +1,6 @@
 //! The messages of the certificate authority. Since format 13.
 
+use super::{strings, text_list};
 use model::Index;
 use model::authority::{self as ours, KeyKind};
 use prost::Message;
@@ -12,6 +13,21 @@ pub(in crate::format) struct Authority {
     roots: Vec<Root>,
     #[prost(message, required, tag = "3")]
     settings: Settings,
+    /// Since format 17, as are the bridges.
+    #[prost(message, repeated, tag = "4")]
+    peers: Vec<Peer>,
+    #[prost(string, repeated, tag = "5")]
+    bridges: Vec<String>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Peer {
+    #[prost(string, tag = "1")]
+    datacenter: String,
+    #[prost(string, tag = "2")]
+    roots: String,
+    #[prost(bool, tag = "3")]
+    is_shut_out: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -86,7 +102,13 @@ impl From<&ours::Authority> for Authority {
             created: it.created.0,
         };
         let roots = it.roots.iter().map(root).collect();
-        Authority { cluster_id: it.cluster_id.to_string(), roots, settings: (&it.settings).into() }
+        Authority {
+            cluster_id: it.cluster_id.to_string(),
+            roots,
+            settings: (&it.settings).into(),
+            peers: it.peers.iter().map(Into::into).collect(),
+            bridges: strings(&it.bridges),
+        }
     }
 }
 
@@ -107,7 +129,33 @@ impl From<Authority> for ours::Authority {
             created: Index(it.created),
         };
         let roots = it.roots.into_iter().map(root).collect();
-        ours::Authority { cluster_id: it.cluster_id.into(), roots, settings: it.settings.into() }
+        ours::Authority {
+            cluster_id: it.cluster_id.into(),
+            roots,
+            settings: it.settings.into(),
+            peers: it.peers.into_iter().map(Into::into).collect(),
+            bridges: text_list(it.bridges),
+        }
+    }
+}
+
+impl From<&ours::PeerAuthority> for Peer {
+    fn from(it: &ours::PeerAuthority) -> Self {
+        Peer {
+            datacenter: it.datacenter.to_string(),
+            roots: it.roots.to_string(),
+            is_shut_out: it.is_shut_out,
+        }
+    }
+}
+
+impl From<Peer> for ours::PeerAuthority {
+    fn from(it: Peer) -> Self {
+        ours::PeerAuthority {
+            datacenter: it.datacenter.into(),
+            roots: it.roots.into(),
+            is_shut_out: it.is_shut_out,
+        }
     }
 }
 

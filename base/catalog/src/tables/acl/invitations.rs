@@ -70,7 +70,7 @@ impl Tx<'_> {
 
         // If another machine had this name, its tokens and its right to certificates end here.
         self.remove_object(admission.key());
-        if admission.grant.role != InvitedRole::Operator {
+        if admission.grant.role.is_member() {
             self.remove_object(Kind::Enrolment.key(&admission.name));
         }
 
@@ -120,7 +120,7 @@ pub(super) fn keep_tokens_of_nodes(running: &State, backup: &mut State) {
         let former = Objects::get(backup, &(tenant, present.key()));
         let both = former.iter().chain([present]).filter_map(|row| row.admission());
 
-        for admission in both.filter(|it| it.grant.role != InvitedRole::Operator) {
+        for admission in both.filter(|it| it.grant.role.is_member()) {
             for key in admission.owned_objects() {
                 let key = (tenant, key);
                 Objects::put(backup, &key, Objects::get(running, &key));

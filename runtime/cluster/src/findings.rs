@@ -11,10 +11,11 @@ use crate::protocol::findings::decode;
 use bytes::Bytes;
 use consensus::Server;
 use futures_util::future::join_all;
-use gossip::{Gossip, MEMBERS_MAX, Notice, NoticeKind};
+use gossip::{Expected, Gossip, JoinError, MEMBERS_MAX, Notice, NoticeKind};
 use net::peers::Obstacle;
 use rutter_core::{Finding, FindingKind};
 use std::io::ErrorKind;
+use std::net::SocketAddr;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -54,7 +55,10 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Finding> {
         }
     }
 
-    let (of_links, of_root) = tokio::join!(join_all(links), members.signer.finding());
+    let pools =
+        Vec::from_iter(members.gossip.iter().chain(&members.wan).map(|it| of_gossip(it, own)));
+    let (of_links, of_root, of_pools) =
+        tokio::join!(join_all(links), members.signer.finding(), join_all(pools));
     let mut findings: Vec<_> = of_links.into_iter().flatten().chain(of_root).collect();
     findings.extend(members.clock.findings(own, status.is_leader));
     findings.extend(status.slow_sync.map(|sync| of_slow_disk(own, sync)));
@@ -76,7 +80,7 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Finding> {
 
     findings.extend(of_tls(members));
     findings.extend(members.clones.as_ref().and_then(|clones| clones.finding()));
-    findings.extend(members.gossip.iter().chain(&members.wan).flat_map(|it| of_gossip(it, own)));
+    findings.extend(of_pools.into_iter().flatten());
     if members.consensus.leadership().borrow().leader.is_none() {
         findings.extend(members.search.finding(own));
     }
@@ -236,7 +240,7 @@ pub(crate) fn kind_of(error: &std::io::Error) -> FindingKind {
 }
 
 /// What the gossip of the node `own` has noticed.
-pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Finding> {
+pub(crate) async fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Finding> {
     let finding = |Notice { kind, node, address }: Notice| {
         let (kind, what) = match kind {
             NoticeKind::NoUdp => {
@@ -268,18 +272,35 @@ pub(crate) fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Finding> {
     };
 
     let mut notices = gossip.notices();
-    notices.retain(|notice| !has_only_moved(notice, gossip));
+    let checks = Vec::from_iter(notices.iter().map(|notice| moved_to(notice, gossip)));
+    let moved = join_all(checks).await;
+    notices.retain(|notice| {
+        let is_rejection = matches!(notice.kind, NoticeKind::DuplicateId | NoticeKind::Refused(_));
+        !(is_rejection && moved.contains(&Some(notice.address)))
+    });
 
     notices.into_iter().map(finding).collect()
 }
 
-/// A node that returns with another address looks like a clone until its earlier run has failed. Any member may accept it
-/// after that, so the member that has rejected it only learns of this from the list of members.
-fn has_only_moved(notice: &Notice, gossip: &Gossip) -> bool {
-    matches!(notice.kind, NoticeKind::DuplicateId)
-        && gossip.members().borrow().iter().any(|member| {
-            member.name == notice.node
-                && member.address == notice.address
-                && member.status == gossip::Status::Alive
-        })
+/// The new address of a node that was rejected as a clone although no other copy responds.
+///
+/// A node that returns with another address is rejected until gossip has declared its earlier run failed, which takes up to
+/// a minute in the WAN pool. The remedy for a clone would destroy its data.
+async fn moved_to(notice: &Notice, gossip: &Gossip) -> Option<SocketAddr> {
+    if notice.kind != NoticeKind::DuplicateId {
+        return None;
+    }
+
+    let listed = gossip.members().borrow().iter().find(|it| it.name == notice.node).cloned()?;
+    if listed.address == notice.address {
+        return (listed.status == gossip::Status::Alive).then_some(notice.address);
+    }
+
+    let original = Expected::Exactly(listed.id);
+    match timeout(LINK_TIMEOUT, gossip.join_expecting(listed.address, &original)).await {
+        Ok(
+            Ok(()) | Err(JoinError::Itself | JoinError::Refused(_) | JoinError::OtherCluster(..)),
+        ) => None,
+        Ok(Err(JoinError::Io(_) | JoinError::OtherNode(_))) | Err(_) => Some(notice.address),
+    }
 }

@@ -179,7 +179,7 @@ impl Membership for ClientMembers {
             let own = self.shared.node.name.as_str();
             let contact = self.shared.link.contact.borrow().clone();
 
-            let mut findings = crate::findings::of_gossip(&self.gossip, own);
+            let mut findings = crate::findings::of_gossip(&self.gossip, own).await;
             // `false` says that this node does not lead. Only the leader reports that the cluster's time is wrong.
             findings.extend(self.shared.published.clock.findings(own, false));
             findings.extend(crate::findings::of_disks(&self.now()));

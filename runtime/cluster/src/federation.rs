@@ -6,16 +6,21 @@
 //! |---|---|
 //! | which datacenters there are, and how near | `order` |
 //! | a server's gossip with the servers of all datacenters, and what it does for agents | `pool` |
-//! | how a server finds lost ones again | `search` |
+//! | how a server finds lost ones again | `search`, `forgotten` |
+//! | how the servers of one datacenter bring each other into that gossip | `own_servers` |
+//! | whether all agree on the primary datacenter | `primaries` |
 //! | how a client agent learns of them | `learning` |
 //! | how one of them is followed | `client/remote` |
 //! | the copy of the primary's ACLs | `replication` |
 //!
-//! Decision 0031.
+//! Decisions 0031 and 0078.
 
+mod forgotten;
 pub(crate) mod learning;
 pub mod order;
+mod own_servers;
 pub(crate) mod pool;
+mod primaries;
 mod replication;
 pub(crate) mod search;
 
@@ -52,6 +57,8 @@ pub(crate) struct Datacenters {
     list: watch::Sender<Arc<Vec<Arc<RemoteDatacenter>>>>,
     /// A message for each name that several clusters share.
     twins: Mutex<Vec<String>>,
+    /// The finding while servers disagree about the primary datacenter.
+    primaries: Mutex<Option<Finding>>,
 }
 
 impl Datacenters {
@@ -63,6 +70,7 @@ impl Datacenters {
             followed: Mutex::default(),
             list: watch::Sender::default(),
             twins: Mutex::default(),
+            primaries: Mutex::default(),
         }
     }
 
@@ -106,6 +114,7 @@ impl Datacenters {
         });
 
         self.report_twins(members);
+        *lock(&self.primaries) = primaries::disagreement(members);
     }
 
     /// Logs each new conflict between clusters that have the same name.
@@ -132,11 +141,12 @@ impl Datacenters {
     }
 
     /// The findings for an operator: shared names, unreachable datacenters, differing clocks, and a
-    /// missing primary.
+    /// missing or disputed primary.
     fn problems(&self) -> Vec<Finding> {
         let twins = lock(&self.twins).clone();
         let mut problems =
             Vec::from_iter(twins.into_iter().map(|text| problem(text, TWINS_REMEDY)));
+        problems.extend(lock(&self.primaries).clone());
 
         for (name, Known { datacenter, .. }) in lock(&self.followed).iter() {
             if datacenter.remote.access.reader.following() == rutter_core::Following::Lost {
@@ -179,4 +189,12 @@ const TWINS_REMEDY: &str = "if one of them has data from before a recovery, stop
 /// A finding about other datacenters.
 fn problem(text: String, remedy: &str) -> Finding {
     FindingKind::Datacenter.finding(text).with_remedy(remedy)
+}
+
+/// A member of the pool whose name has the form `NODE.DATACENTER`.
+#[cfg(test)]
+fn test_member(name: &str, status: gossip::Status) -> Member {
+    let (_, datacenter) = name.split_once('.').unwrap();
+    let tags = [("dc".to_owned(), datacenter.to_owned())].into();
+    Member { name: name.to_owned(), id: 1, address: ([127, 0, 0, 1], 8302).into(), tags, status }
 }

@@ -76,8 +76,6 @@ pub struct WanOptions {
     pub timing: gossip::Timing,
     /// The servers to join.
     pub join: Join,
-    /// How this server follows the other datacenters.
-    pub remotes: DatacenterOptions,
 }
 
 /// How a server finds other servers and is reached by them.
@@ -100,6 +98,8 @@ pub struct Network {
     pub tags: gossip::Tags,
     /// Its settings for gossip with the servers of all datacenters; `None` without a port for that.
     pub wan: Option<WanOptions>,
+    /// How this server follows the other datacenters.
+    pub remotes: DatacenterOptions,
     /// Periods and time limits of gossip.
     pub timing: gossip::Timing,
     /// What a server with an empty data directory does.
@@ -117,6 +117,10 @@ pub struct Network {
 pub struct DatacenterOptions {
     /// The name of the datacenter that has the ACLs, if that is another one.
     pub primary: Option<String>,
+    /// This node's tokens. With the replication token, an operator accepts the ACLs of a rebuilt primary.
+    pub tokens: rutter_core::AgentTokens,
+    /// How long WAN gossip remembers a failed server.
+    pub reconnect_timeout: Duration,
     /// The DNS domain, for the names in the certificates of their servers.
     pub domain: String,
     /// Rows are released when nobody has requested them for this time, or for up to twice as long.

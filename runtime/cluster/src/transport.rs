@@ -178,7 +178,7 @@ impl Transport<'_> {
         let secrets = secrets(&network.keys, &network.tls, &self.identity);
         let addresses = Arc::clone(&self.addresses);
         let backups = Arc::clone(&self.backups);
-        let wan_options = network.wan.as_ref().map(|wan| wan.remotes.clone()).unwrap_or_default();
+        let wan_options = network.remotes.clone();
         let wan_join = network.wan.as_ref().map(|wan| wan.join.clone());
 
         let pools = start_gossip(&own, &mut network)?;
@@ -202,9 +202,7 @@ impl Transport<'_> {
             warn!("{CLOSED}");
         }
 
-        if let Some(join) = wan_join {
-            tasks.extend(wan.start(join, failed.clone()));
-        }
+        tasks.extend(wan.start(wan_join, failed.clone()));
         if let Some(gossip) = gossip {
             if is_open {
                 tasks.extend(start_joining(&members, gossip.clone(), network.join, failed));

@@ -274,7 +274,7 @@ const ACL_TOKENS: &[Key] = &[
     setting("initial_management", Text, "a management token that the leader creates").strict_if_used(),
     ignored("managed_service_provider"),
     setting("master", Text, OLDER_NAME).strict_if_used().alias_of("acl.tokens.initial_management"),
-    setting("replication", Text, "changes nothing, because replication needs no token").strict_if_used().reloadable(),
+    setting("replication", Text, "needed only to accept the ACLs of a primary that was rebuilt without a snapshot").strict_if_used().reloadable(),
 ];
 
 #[rustfmt::skip]

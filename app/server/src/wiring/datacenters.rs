@@ -5,17 +5,24 @@ use config::{Config, Own};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
-use rutter_core::{FindingKind, Following, Projection, Reporter, Wan};
+use rutter_core::{AgentTokens, FindingKind, Following, Projection, Reporter, Wan};
 use std::fmt;
 use std::sync::Arc;
 
 /// How this node follows them.
-pub fn options(config: &Config, own: &Own, table: &Arc<dns::Table>) -> DatacenterOptions {
+pub fn options(
+    config: &Config,
+    own: &Own,
+    table: &Arc<dns::Table>,
+    tokens: &AgentTokens,
+) -> DatacenterOptions {
     let table = Arc::clone(table);
     let primary = config.primary_datacenter.to_ascii_lowercase();
     DatacenterOptions {
         primary: (primary != config.datacenter && config.access.acl != catalog::Acl::Off)
             .then_some(primary),
+        tokens: tokens.clone(),
+        reconnect_timeout: config.wan.timing.remember,
         domain: config.dns.domain.clone(),
         idle_time: own.replica_idle_time,
         max_bytes: own.replica_max_bytes,

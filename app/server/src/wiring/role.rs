@@ -80,7 +80,7 @@ pub async fn start(
     table: &Arc<dns::Table>,
 ) -> anyhow::Result<Role> {
     let projections = vec![Arc::clone(table) as Arc<dyn Projection>];
-    let datacenters = super::datacenters::options(config, own, table);
+    let datacenters = super::datacenters::options(config, own, table, &ports.tokens);
 
     match ports.server.take() {
         Some(listener) => {
@@ -156,13 +156,7 @@ async fn start_server(
     let address = SocketAddr::new(config.advertise_wan(), identity.serf_wan_port);
     let timing = config.wan.timing.clone();
     let join = config.wan.join.clone();
-    let wan = wan.map(|sockets| cluster::WanOptions {
-        sockets,
-        address,
-        timing,
-        join,
-        remotes: datacenters,
-    });
+    let wan = wan.map(|sockets| cluster::WanOptions { sockets, address, timing, join });
     let network = Network {
         listener,
         connections,
@@ -172,6 +166,7 @@ async fn start_server(
         keys,
         tls,
         wan,
+        remotes: datacenters,
         tags,
         timing: members.timing.clone(),
         expect: members.expect,

@@ -1,7 +1,7 @@
 //! The other datacenters on a client agent, which is not in the WAN pool. Each response of the agent's server carries the
 //! version of the pool, and the agent requests the members when that version changes.
 
-use super::{Datacenters, order};
+use super::{Datacenters, order, own_servers};
 use crate::client::remote::{Home, Way};
 use crate::coordinates::convert;
 use crate::local_state::LocalState;
@@ -71,7 +71,10 @@ impl Learning {
 pub(super) fn listed(pool: &Pool) -> Vec<WanMember> {
     pool.members
         .iter()
-        .filter_map(|it| Some((shown(&it.member()?), it.coordinate().map(convert))))
+        .filter_map(|it| {
+            let member = it.member().filter(|member| !own_servers::is_borrowed(member))?;
+            Some((shown(&member), it.coordinate().map(convert)))
+        })
         .collect()
 }
 

@@ -1,9 +1,8 @@
 //! A server's membership in the WAN pool, which is the gossip group of the servers of all datacenters. This module also
 //! answers the requests that agents and other datacenters make about it.
-//!
-//! A server joins the other servers of its own datacenter in the pool by itself, so one `join -wan` connects two datacenters.
 
-use super::{Datacenters, learning, order, replication, search};
+use super::forgotten::Forgotten;
+use super::{Datacenters, learning, order, own_servers, replication, search};
 use crate::error::FatalError;
 use crate::joining::{self, SearchState, join};
 use crate::log::all;
@@ -13,9 +12,8 @@ use crate::protocol::agents::{self, Cause, Response, RpcFailure};
 use crate::protocol::federation::{
     KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request,
 };
-use algorithms::Backoff;
 use algorithms::sync::lock;
-use gossip::{Expected, Gossip, JoinError, Key, Member, Status};
+use gossip::{Gossip, JoinError, Key, Member, Status};
 use net::peers::Peer;
 use net::tls::Role;
 use prost::Message;
@@ -23,16 +21,16 @@ use rutter_core::Join;
 use rutter_core::{
     BoxFuture, CatalogAccess, MembershipError, RemoteDatacenter, Replication, Wan, WanMember,
 };
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use supervisor::Task;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
-use tokio::time::{sleep, timeout};
-use tracing::debug;
+use tokio::time::{Instant, sleep, timeout};
 
 /// The name that the pool uses in place of a datacenter name. No real datacenter can have angle brackets in its name.
 pub(crate) const NAME: &str = "<wan>";
@@ -40,12 +38,8 @@ pub(crate) const NAME: &str = "<wan>";
 /// How often the other datacenters are sorted by network distance again, if there are several.
 const ORDER_PERIOD: Duration = Duration::from_secs(5);
 
-/// The first and the longest pause before servers that are not in the pool are tried again.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(60);
-
-/// The time for the leader's response.
-const LEADER_LIMIT: Duration = Duration::from_secs(5);
+/// The time for the response of another server of this datacenter.
+const REQUEST_LIMIT: Duration = Duration::from_secs(5);
 
 /// The other datacenters of a server.
 pub(crate) struct ServerWan {
@@ -55,7 +49,12 @@ pub(crate) struct ServerWan {
     /// A hash of the pool's members and order, by which agents notice changes; 0 while there is no other datacenter.
     pub version: AtomicU64,
     pub replication: Mutex<Replication>,
-    search: SearchState,
+    pub(super) search: SearchState,
+    forgotten: Mutex<Forgotten>,
+    /// The servers of other datacenters that this server knows only from the lists of its peers; see `own_servers`.
+    borrowed: Mutex<Vec<Member>>,
+    /// Signals a change of `forgotten` or `borrowed` that gossip has not caused.
+    changed: Notify,
 }
 
 impl ServerWan {
@@ -71,51 +70,50 @@ impl ServerWan {
             version: AtomicU64::default(),
             replication: Mutex::default(),
             search: SearchState::default(),
+            forgotten: Mutex::default(),
+            borrowed: Mutex::default(),
+            changed: Notify::new(),
         })
     }
 
-    /// Starts the tasks. `failed` gets the reason if the configured servers cannot be joined.
+    /// Starts the tasks. `failed` gets the reason if the configured servers cannot be joined. `configured` is `None` without
+    /// a port for the pool.
     pub fn start(
         self: &Arc<Self>,
-        configured: Join,
+        configured: Option<Join>,
         failed: watch::Sender<Option<FatalError>>,
     ) -> Vec<JoinHandle<()>> {
-        let (Some(wan), Some(lan)) = (self.members.wan.clone(), self.members.gossip.clone()) else {
-            return Vec::new();
-        };
-        wan.enable_coordinates();
+        let Some(lan) = self.members.gossip.clone() else { return Vec::new() };
 
         let kept = &self.members.kept;
-        let known = kept.wan_members();
+        let mut known = kept.wan_members();
         let remembered = if known.is_empty() { kept.wan_addresses() } else { Vec::new() };
-        wan.recall(known);
+        self.set_borrowed(known.extract_if(.., |it| own_servers::is_borrowed(it)).collect());
+        if let Some(wan) = &self.members.wan {
+            wan.enable_coordinates();
+            wan.recall(known);
+        }
         // This must happen before any client is served, so that known datacenters still resolve after a restart.
-        self.refresh(&wan);
+        self.refresh();
 
         let mut tasks = vec![
-            Task::reported("wan-members").may_finish().spawn(Arc::clone(self).follow(wan.clone())),
-            Task::reported("wan-own-servers").may_finish().spawn(join_own_servers(
-                lan,
-                wan.clone(),
-                self.members.own.id,
-            )),
+            Task::reported("wan-members").may_finish().spawn(Arc::clone(self).follow()),
+            Task::reported("wan-own-servers")
+                .may_finish()
+                .spawn(own_servers::run(Arc::clone(self), lan)),
         ];
 
-        let searching = {
-            let this = Arc::clone(self);
-            let wan = wan.clone();
-            let configured = configured.clone();
-            async move {
-                search::run(&wan, this.own_name(), configured, remembered, &this.search).await;
-            }
-        };
-        tasks.push(Task::reported("wan-search").may_finish().spawn(searching));
+        if let Some((wan, configured)) = self.members.wan.clone().zip(configured) {
+            let searching =
+                search::run(Arc::clone(self), wan.clone(), configured.clone(), remembered);
+            tasks.push(Task::reported("wan-search").may_finish().spawn(searching));
 
-        tasks.push(Task::reported("wan-join").may_finish().spawn(async move {
-            if let Err(reason) = join(&wan, &configured, joining::Pool::Wan).await {
-                failed.send_replace(Some(reason));
-            }
-        }));
+            tasks.push(Task::reported("wan-join").may_finish().spawn(async move {
+                if let Err(reason) = join(&wan, &configured, joining::Pool::Wan).await {
+                    failed.send_replace(Some(reason));
+                }
+            }));
+        }
 
         if let Some(primary) = self.remotes.options.primary.clone() {
             let this = Arc::clone(self);
@@ -127,21 +125,51 @@ impl ServerWan {
         tasks
     }
 
-    fn own_name(&self) -> &str {
+    pub(super) fn own_name(&self) -> &str {
         order::datacenter(&self.members.own)
     }
 
+    /// The members that this server knows from its own WAN gossip.
+    pub(super) fn gossiped(&self) -> Arc<Vec<Member>> {
+        self.members.wan.as_ref().map(|wan| Arc::clone(&wan.members().borrow())).unwrap_or_default()
+    }
+
+    /// The gossiped and the borrowed members.
+    fn known(&self) -> Vec<Member> {
+        let mut members = self.gossiped().to_vec();
+        own_servers::merge(&mut members, lock(&self.borrowed).clone());
+        members
+    }
+
+    pub(super) fn set_borrowed(&self, members: Vec<Member>) {
+        let mut borrowed = lock(&self.borrowed);
+        if *borrowed != members {
+            *borrowed = members;
+            self.changed.notify_one();
+        }
+    }
+
+    /// The servers of lost datacenters that gossip has forgotten by now.
+    pub(super) fn forgotten(&self) -> Vec<Member> {
+        let mut forgotten = lock(&self.forgotten);
+        let timeout = self.remotes.options.reconnect_timeout;
+        forgotten.observe(&self.gossiped(), self.own_name(), timeout, Instant::now());
+        forgotten.servers()
+    }
+
     /// Brings the list of datacenters up to date, and returns the members of the others.
-    fn refresh(&self, wan: &Gossip) -> Vec<Member> {
-        let members = Arc::clone(&wan.members().borrow());
+    fn refresh(&self) -> Vec<Member> {
+        let wan = self.members.wan.as_ref();
+        let members = self.known();
         // Copy the coordinate to end the borrow at once. Gossip replaces it under the lock that `coordinates` takes, so a
         // longer borrow could deadlock.
-        let here = *wan.coordinate().borrow();
-        let order = order::by_distance(&members, self.own_name(), here, &wan.coordinates());
+        let here = wan.and_then(|wan| *wan.coordinate().borrow());
+        let coordinates = wan.map(Gossip::coordinates).unwrap_or_default();
+        let order = order::by_distance(&members, self.own_name(), here, &coordinates);
         self.remotes.update(&members, &order);
 
         let mut hasher = DefaultHasher::new();
-        for member in members.iter() {
+        for member in &members {
             (member.address, &member.tags, member.status as u8).hash(&mut hasher);
         }
         order.hash(&mut hasher);
@@ -155,13 +183,22 @@ impl ServerWan {
     }
 
     /// Refreshes the datacenters whenever the pool changes, and remembers their servers for the next start.
-    async fn follow(self: Arc<Self>, wan: Gossip) {
-        let mut changes = wan.members();
+    async fn follow(self: Arc<Self>) {
+        // Without a port for the pool, gossip never changes the list.
+        let unchanging = watch::Sender::default();
+        let mut changes =
+            self.members.wan.as_ref().map_or_else(|| unchanging.subscribe(), Gossip::members);
         let mut has_joined = false;
+        let reporter = rutter_core::Reporter::immediate();
 
         loop {
             changes.mark_unchanged();
-            let others = self.refresh(&wan);
+            let mut others = self.refresh();
+            let mut forgotten = self.forgotten();
+            // A server outside the pool may have borrowed what its own gossip has forgotten.
+            forgotten.retain(|it| self.remotes.get(order::datacenter(it)).is_none());
+            reporter.set(of_forgotten(&forgotten));
+            others.append(&mut forgotten);
 
             // Until another datacenter has joined, the file keeps the servers of the last run.
             has_joined |= !others.is_empty();
@@ -174,6 +211,7 @@ impl ServerWan {
 
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() { return },
+                () = self.changed.notified() => {}
                 () = sleep(ORDER_PERIOD), if self.remotes.remotes().len() > 1 => {}
             }
         }
@@ -181,17 +219,14 @@ impl ServerWan {
 
     /// The members of the pool and the order of the datacenters, as they are sent to agents.
     fn pool(&self) -> Pool {
-        let Some(wan) = &self.members.wan else { return Pool::default() };
+        let mut coordinates = BTreeMap::new();
+        if let Some(wan) = &self.members.wan {
+            coordinates = wan.coordinates();
+            coordinates.insert(self.members.own.id, wan.coordinate().borrow().unwrap_or_default());
+        }
 
-        let mut coordinates = wan.coordinates();
-        coordinates.insert(self.members.own.id, wan.coordinate().borrow().unwrap_or_default());
-
-        let members = wan
-            .members()
-            .borrow()
-            .iter()
-            .map(|it| Listed::new(it, coordinates.get(&it.id)))
-            .collect();
+        let members =
+            self.known().iter().map(|it| Listed::new(it, coordinates.get(&it.id))).collect();
         Pool {
             members,
             order: self.remotes.remotes().iter().map(|remote| remote.name.clone()).collect(),
@@ -204,10 +239,7 @@ impl ServerWan {
             return false;
         }
 
-        let pool = match &self.members.wan {
-            Some(wan) => Arc::clone(&wan.members().borrow()),
-            None => Arc::default(),
-        };
+        let pool = self.gossiped();
         let mut distant = pool.iter().filter(|it| order::datacenter(it) != self.own_name());
 
         match (peer.role, &peer.certificate) {
@@ -266,6 +298,20 @@ impl ServerWan {
         Ok(Response { bytes: bytes.into(), ..Response::default() })
     }
 
+    /// Sends a request to another server of this datacenter. Returns `None` if that server does not respond.
+    pub(super) async fn request(
+        &self,
+        server: consensus::Server,
+        operation: Operation,
+    ) -> Option<Response> {
+        let operation = agents::Operation::Datacenters(Request { operation: Some(operation) });
+        let statement = agents::Statement { is_server: true, ..Default::default() };
+
+        let messenger = self.members.messenger.as_ref()?;
+        let call = messenger.call(server, Kind::Agent, agents::encode(operation, statement));
+        Response::decode(timeout(REQUEST_LIMIT, call).await.ok()?.ok()?).ok()
+    }
+
     /// Asks the leader for the state of ACL replication.
     async fn replication_at_leader(&self) -> Result<Response, RpcFailure> {
         let address = self.access.reader.leadership().leader;
@@ -273,16 +319,7 @@ impl ServerWan {
             .find(|it| Some(&it.address) == address.as_ref())
             .cloned();
 
-        let operation = agents::Operation::Datacenters(Request {
-            operation: Some(Operation::Replication(true)),
-        });
-        let call = async {
-            let messenger = self.members.messenger.as_ref()?;
-            let statement = agents::Statement { is_server: true, ..Default::default() };
-            let call = messenger.call(leader?, Kind::Agent, agents::encode(operation, statement));
-            Response::decode(timeout(LEADER_LIMIT, call).await.ok()?.ok()?).ok()
-        };
-
+        let call = async { self.request(leader?, Operation::Replication(true)).await };
         let mut response = call.await.ok_or_else(|| RpcFailure::new(Cause::NoLeader, ""))?;
         match response.failure.take() {
             Some(failure) => Err(failure),
@@ -303,64 +340,18 @@ fn decode_key_change(request: &KeyChange) -> Result<Option<gossip::KeyChange>, R
     }
 }
 
-/// Joins the other servers of this datacenter in the WAN pool, and copies this server's tags there. Ends with gossip.
-async fn join_own_servers(lan: Gossip, wan: Gossip, own: u128) {
-    let mut changes = lan.members();
-    let mut pauses = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
+/// A finding for each datacenter that these forgotten servers belong to.
+fn of_forgotten(servers: &[Member]) -> Vec<rutter_core::Finding> {
+    let datacenters =
+        BTreeMap::from_iter(servers.iter().map(|it| (order::datacenter(it), &it.name)));
 
-    loop {
-        let local = Arc::clone(&changes.borrow_and_update());
-        let pool = Arc::clone(&wan.members().borrow());
-        let in_pool = |member: &Member| {
-            pool.iter().find(|it| it.id == member.id && it.status == Status::Alive)
-        };
-
-        let mut is_missing = false;
-        for member in local.iter().filter(|it| it.status == Status::Alive) {
-            let Some(port) = wan_port(member) else { continue };
-
-            let joined = match in_pool(member) {
-                Some(there) if member.id == own && there.tags != in_wan(&member.tags) => {
-                    wan.set_tags(in_wan(&member.tags)).map_err(|it| it.to_string())
-                }
-                None if member.id != own => {
-                    let address = (member.address.ip(), port).into();
-                    wan.join_expecting(address, &Expected::Exactly(member.id))
-                        .await
-                        .map_err(|it| it.to_string())
-                }
-                _ => Ok(()),
-            };
-            if let Err(error) = joined {
-                debug!(node = member.name, error, "server not joined in the WAN pool");
-                is_missing = true;
-            }
-        }
-
-        // Gossip can update a list in place only while nobody holds it.
-        drop(local);
-        drop(pool);
-
-        if !is_missing {
-            pauses.reset();
-        }
-        let pause = pauses.step();
-        let next_change = async {
-            // With thousands of agents the members change all the time.
-            sleep(FIRST_PAUSE / 4).await;
-            changes.changed().await
-        };
-        tokio::select! {
-            changed = next_change => if changed.is_err() { return },
-            () = sleep(pause), if is_missing => {}
-        }
-    }
-}
-
-/// The port on which a member gossips with other datacenters, if it does.
-fn wan_port(member: &Member) -> Option<u16> {
-    let port = member.tags.get("wan_join_port")?.parse().ok()?;
-    (port != 0).then_some(port)
+    let findings = datacenters.into_iter().map(|(name, server)| {
+        super::problem(
+            format!("no server of the datacenter {name} has responded within reconnect_timeout_wan"),
+            &format!("check the link to its ports 8300 and 8302, or if it is gone for good run `rutter force-leave -wan {server}` on each server"),
+        )
+    });
+    findings.collect()
 }
 
 /// The tags that a server publishes in the WAN pool, given its tags in its own datacenter.
@@ -395,7 +386,7 @@ impl Wan for ServerWan {
 
             match wan.join(address).await {
                 Ok(()) | Err(JoinError::Itself) => {
-                    self.refresh(wan);
+                    self.refresh();
                     Ok(())
                 }
                 Err(error) => Err(MembershipError::Refused(error.to_string())),
@@ -404,7 +395,14 @@ impl Wan for ServerWan {
     }
 
     fn force_leave(&self, name: &str, prune: bool) -> bool {
-        self.members.wan.as_ref().is_some_and(|wan| wan.force_leave(name, prune))
+        let was_listed = self.members.wan.as_ref().is_some_and(|wan| wan.force_leave(name, prune));
+        let was_forgotten = lock(&self.forgotten).remove(name);
+        let was_borrowed =
+            lock(&self.borrowed).extract_if(.., |it| it.name.eq_ignore_ascii_case(name)).count()
+                > 0;
+
+        self.changed.notify_one();
+        was_listed || was_forgotten || was_borrowed
     }
 
     fn problems(&self) -> Vec<rutter_core::Finding> {

@@ -1,7 +1,7 @@
 //! Copies the policies, roles and global tokens of the primary datacenter into this one's log, while this server leads.
 //!
 //! Local tokens, auth methods and the tokens of their logins belong to each datacenter. While the primary is away, the
-//! copies stay as they are.
+//! copies stay as they are. They also stay while a rebuilt primary waits for its restore (decision 0078).
 
 use super::Datacenters;
 use algorithms::sync::lock;
@@ -10,7 +10,7 @@ use catalog::{Command, IfCached, Outcome, Reply, View, Watch};
 use model::acl::{Kind, Object, Token};
 use model::{Author, Index, Origin, Owner, Tenant, Text, Timestamp};
 use rutter_core::{CatalogAccess, FindingKind, Replication, Reporter};
-use rutter_core::{Consistency, Proposal, RemoteDatacenter};
+use rutter_core::{Consistency, Proposal, ReadError, RemoteDatacenter, TokenUse};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
@@ -36,6 +36,49 @@ const PERIOD: Duration = Duration::from_secs(10);
 /// The time to fetch the secrets.
 const FETCH_LIMIT: Duration = Duration::from_secs(30);
 
+/// Why a round has failed. In the texts, "it" is the primary datacenter.
+#[derive(Debug, thiserror::Error)]
+enum Failure {
+    #[error("no server of it is known")]
+    NotJoined,
+    #[error("it does not respond, or has no leader")]
+    Unreachable,
+    #[error("it has no ACLs yet")]
+    NotBootstrapped,
+    #[error(
+        "it shares no token with the last copy, as after the loss of its disks; the last copy applies"
+    )]
+    Unrelated,
+    #[error("a local token has the id or the secret of a global one")]
+    Collision,
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("{0}")]
+    Write(String),
+}
+
+impl Failure {
+    fn remedy(&self) -> &'static str {
+        match self {
+            Failure::NotJoined => "run `rutter join -wan ADDRESS` on a server",
+            Failure::Unreachable => {
+                "check the link to the primary's port 8300, and run `rutter operator health` there"
+            }
+            Failure::NotBootstrapped => {
+                "enable ACLs in the primary and run `rutter acl bootstrap`; if it has lost its data, then restore its snapshot"
+            }
+            Failure::Unrelated => {
+                "restore the primary's snapshot; or, to replace all policies, roles and global tokens here, give each server of \
+                 this datacenter a new management token of the primary with `rutter acl set-agent-token replication SECRET`"
+            }
+            Failure::Collision => "delete that local token",
+            Failure::Read(_) | Failure::Write(_) => {
+                "remove the cause; replication then continues by itself"
+            }
+        }
+    }
+}
+
 /// Replicates for ever.
 pub(super) async fn run(
     access: &CatalogAccess,
@@ -50,6 +93,7 @@ pub(super) async fn run(
 
     loop {
         if !here.leadership().is_leader || here.view().acl_settings().is_none() {
+            reporter.clear();
             sleep(RETRY).await;
             continue;
         }
@@ -61,14 +105,15 @@ pub(super) async fn run(
             .map(|datacenter| datacenter.access.reader.subscribe(&[Watch::Acl(TENANT)]));
         let result = match datacenter.as_ref().zip(changes.as_ref()) {
             Some((datacenter, changes)) => {
-                round(access, datacenter).await.map(|index| (index, changes))
+                let consent = datacenters.options.tokens.get(TokenUse::Replication);
+                round(access, datacenter, &consent).await.map(|index| (index, changes))
             }
-            None => Err("no server of it is known; run `rutter join -wan`".to_owned()),
+            None => Err(Failure::NotJoined),
         };
 
         reporter.set(result.as_ref().err().map(|error| {
             let detail = format!("ACLs are not replicated from the datacenter {primary}: {error}");
-            FindingKind::Datacenter.finding(detail)
+            FindingKind::Datacenter.finding(detail).with_remedy(error.remedy())
         }));
 
         match result {
@@ -85,6 +130,7 @@ pub(super) async fn run(
                 let _either = timeout(PERIOD, either).await;
             }
             Err(error) => {
+                let error = format!("{error}; {}", error.remedy());
                 if failure.as_ref() != Some(&error) {
                     failure = Some(error.clone());
                     warn!(
@@ -102,40 +148,64 @@ pub(super) async fn run(
 }
 
 /// Brings this datacenter's copies into line with the primary. Returns the index of the primary's ACLs.
-async fn round(access: &CatalogAccess, primary: &RemoteDatacenter) -> Result<Index, String> {
+async fn round(
+    access: &CatalogAccess,
+    primary: &RemoteDatacenter,
+    consent: &catalog::Token,
+) -> Result<Index, Failure> {
     let there = &*primary.access.reader;
-    let view = there
-        .current(Consistency::Default)
-        .await
-        .map_err(|_| "it does not respond, or has no leader")?;
-    let own =
-        access.reader.current(Consistency::Default).await.map_err(|error| error.to_string())?;
+    let view = there.current(Consistency::Default).await.map_err(|_| Failure::Unreachable)?;
+    let own = access.reader.current(Consistency::Default).await?;
 
-    // Without this, a primary that is being set up would take all tokens away.
-    if view.acl(TENANT).bootstrapped() == Index(0) {
-        return Err(
-            "it has no ACLs yet; enable them there, and run `rutter acl bootstrap`".to_owned()
-        );
-    }
-
+    let owner = Owner::replication(&primary.name);
     let now = own.time().max(access.reader.now());
-    let compare = |view: &View| Ok((differences(view, &own, now)?, view.acl(TENANT).index()));
-    let (changes, index) = rutter_core::evaluate(there, view, FETCH_LIMIT, compare)
-        .await
-        .map_err(|error| error.to_string())?;
+    // Fetching secrets yields a later view, which may be of another cluster. So each view is checked.
+    let compare = |view: &View| match check_source(view, &own, &owner, consent) {
+        Ok(()) => Ok(Ok((differences(view, &own, &owner, now)?, view.acl(TENANT).index()))),
+        Err(failure) => Ok(Err(failure)),
+    };
+    let (changes, index) = rutter_core::evaluate(there, view, FETCH_LIMIT, compare).await??;
     drop(own);
 
     let mut changes = changes.into_iter().peekable();
     let mut is_all_written = true;
     while changes.peek().is_some() {
-        is_all_written &= write(access, next_batch(&mut changes)).await?;
+        is_all_written &= write(access, &owner, next_batch(&mut changes)).await?;
     }
 
-    if is_all_written {
-        Ok(index)
-    } else {
-        Err("a local token has the id or the secret of a global one; delete it".to_owned())
+    if is_all_written { Ok(index) } else { Err(Failure::Collision) }
+}
+
+/// Refuses a primary whose ACLs do not continue those that were copied before, because it would take all tokens away.
+///
+/// A cluster's ID cannot tell, since a restore or a recovery puts the same data into another cluster. The tokens can: even
+/// the anonymous token, which cannot be deleted, has a time of creation. `owner` marks the copies from this primary.
+fn check_source(
+    primary: &View,
+    own: &View,
+    owner: &Owner,
+    consent: &catalog::Token,
+) -> Result<(), Failure> {
+    let there = primary.acl(TENANT);
+    let here = own.acl(TENANT);
+    if there.bootstrapped() == Index(0) {
+        return Err(Failure::NotBootstrapped);
     }
+
+    let mut copies = here.all(Kind::Token).filter(|row| row.owner == *owner).peekable();
+    let is_first_copy = copies.peek().is_none();
+    let is_related = copies.any(|copy| {
+        let original = there.get(copy.key()).and_then(|row| row.token());
+        original.map(|it| it.created) == copy.token().map(|it| it.created)
+    });
+
+    // The token must be new, because a rebuilt primary creates its `initial_management` token again by itself.
+    let is_accepted = !consent.is_anonymous()
+        && here.presented(consent).is_none()
+        && there.presented(consent).is_some()
+        && primary.authorizer(consent).acl_write();
+
+    if is_first_copy || is_related || is_accepted { Ok(()) } else { Err(Failure::Unrelated) }
 }
 
 /// Takes as many changes as fit into one entry of the log.
@@ -159,14 +229,19 @@ fn next_batch(changes: &mut impl Iterator<Item = Change>) -> Vec<Command> {
 }
 
 /// Writes one batch. Returns false if a change was skipped because its condition failed.
-async fn write(access: &CatalogAccess, commands: Vec<Command>) -> Result<bool, String> {
+async fn write(
+    access: &CatalogAccess,
+    owner: &Owner,
+    commands: Vec<Command>,
+) -> Result<bool, Failure> {
     let author =
         Author { actor: "replication".into(), origin: Origin::Leader, ..Author::default() };
-    let proposal = Proposal::reconcile(author, Owner::leader(), commands);
+    let proposal = Proposal::reconcile(author, owner.clone(), commands);
 
-    match access.writer.propose(proposal).await.map_err(|error| error.to_string())?.outcome {
+    let committed = access.writer.propose(proposal).await;
+    match committed.map_err(|error| Failure::Write(error.to_string()))?.outcome {
         Outcome::Done(replies) => Ok(!replies.contains(&Reply::ConditionFailed)),
-        Outcome::Refused(refusal) => Err(refusal.to_string()),
+        Outcome::Refused(refusal) => Err(Failure::Write(refusal.to_string())),
     }
 }
 
@@ -197,7 +272,7 @@ fn name(object: &Object) -> &str {
 
 /// The changes that make this datacenter's copies equal to the primary's objects. Removals come
 /// first, so that their names and secrets are free for other objects.
-fn differences(primary: &View, own: &View, now: Timestamp) -> IfCached<Vec<Change>> {
+fn differences(primary: &View, own: &View, owner: &Owner, now: Timestamp) -> IfCached<Vec<Change>> {
     let there = primary.acl(TENANT);
     let here = own.acl(TENANT);
     let mut removals = Vec::new();
@@ -231,7 +306,7 @@ fn differences(primary: &View, own: &View, now: Timestamp) -> IfCached<Vec<Chang
                 || here.named(kind, name(&desired)).is_some_and(|it| it.key() != desired.key());
 
             match here.get(desired.key()) {
-                Some(old) if old.claim == desired => {}
+                Some(old) if old.claim == desired && old.owner == *owner => {}
                 Some(old)
                     if !is_local_token(old)
                         && digest(old) == digest(&desired)
@@ -268,7 +343,7 @@ mod tests {
     use super::*;
     use catalog::Acl;
     use doubles::FakeCatalog;
-    use model::acl::{Policy, Secret};
+    use model::acl::{GLOBAL_MANAGEMENT, Links, Policy, Secret};
     use uuid::Uuid;
 
     async fn apply(catalog: &Arc<FakeCatalog>, changes: Vec<Change>) {
@@ -296,6 +371,43 @@ mod tests {
             Object::Token(Token { accessor: Uuid::from_u128(id), ..token }),
             Some(Secret(secret.into())),
         )
+    }
+
+    /// A bootstrapped catalog whose only token is a management token.
+    async fn bootstrapped(id: u128, created: u64, secret: &str) -> Arc<View> {
+        let links = Links { policies: vec![GLOBAL_MANAGEMENT], ..Links::default() };
+        let management = Token { links, created: Timestamp(created), ..Token::default() };
+
+        let mut changes =
+            vec![token(id, secret, management), Change::Create(Object::Bootstrapped, None)];
+        let policies = catalog::acl::templates::built_in_policies();
+        changes.extend(policies.map(|it| Change::Create(Object::Policy(it), None)));
+
+        let catalog = FakeCatalog::new(Acl::DENY);
+        apply(&catalog, changes).await;
+        catalog.access().reader.view()
+    }
+
+    #[tokio::test]
+    async fn copies_are_replaced_only_by_related_or_accepted_acls() {
+        let own = bootstrapped(11, 1, "old").await;
+
+        for (id, created, secret, consent, is_followed) in [
+            (11, 1, "old", "", true),
+            (11, 2, "old", "", false),
+            (12, 2, "old", "old", false),
+            (12, 2, "new", "old", false),
+            (12, 2, "new", "typo", false),
+            (12, 2, "new", "new", true),
+        ] {
+            let primary = bootstrapped(id, created, secret).await;
+            let token = catalog::Token::new(consent);
+
+            // `apply` writes as the leader, so only that owner finds copies.
+            let checked = check_source(&primary, &own, &Owner::leader(), &token);
+            assert_eq!(checked.is_ok(), is_followed, "{id} {created} {secret} {consent}");
+            assert!(check_source(&primary, &own, &Owner::replication("dc9"), &token).is_ok());
+        }
     }
 
     #[tokio::test]
@@ -329,7 +441,8 @@ mod tests {
         )
         .await;
         let view = |of: &Arc<FakeCatalog>| of.access().reader.view();
-        let left = || differences(&view(&primary), &view(&own), Timestamp(9)).unwrap();
+        let left =
+            || differences(&view(&primary), &view(&own), &Owner::leader(), Timestamp(9)).unwrap();
         apply(&own, left()).await;
         assert!(left().is_empty());
         let is_known =

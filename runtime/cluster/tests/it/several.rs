@@ -95,6 +95,7 @@ async fn start(
     };
     let network = Network {
         wan: None,
+        remotes: Default::default(),
         tls: net::tls::Tls::default(),
         listener,
         connections: net::connections::Connections::new(0, 0),

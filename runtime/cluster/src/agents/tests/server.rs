@@ -202,6 +202,7 @@ fn options(listener: std::net::TcpListener) -> Options {
         tls: Default::default(),
         tags: Default::default(),
         wan: None,
+        remotes: Default::default(),
         timing: Default::default(),
         expect: Expect::Alone,
         join: Default::default(),

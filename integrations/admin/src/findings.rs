@@ -83,6 +83,7 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
 
     let mut findings = servers::findings(&servers, &members, has_leader, seen);
     findings.extend(of_failed_members(&members, &servers));
+    findings.extend(of_removed_voters(&members, &servers));
     findings.extend(of_restore(&context.datacenters.here().reader.view()));
     add_leases(&mut findings, &leases);
     findings.extend(context.datacenters.wan().iter().flat_map(|wan| wan.problems()));
@@ -180,6 +181,32 @@ fn of_failed_members(members: &[Member], servers: &[Server]) -> Vec<Finding> {
         }
         _ => failed.into_iter().map(finding).collect(),
     }
+}
+
+/// Reports that autopilot has shrunk the cluster. The remaining servers look healthy, but tolerate fewer failures.
+fn of_removed_voters(members: &[Member], servers: &[Server]) -> Option<Finding> {
+    let all = || members.iter().filter(|member| members::is_server(member));
+    let failed = all().filter(|member| member.status == MemberStatus::Failed);
+    let removed = failed.filter(|member| servers.iter().all(|it| name(it) != member.name)).count();
+
+    // Replaced servers stay members for a while, so `bootstrap_expect` is the better measure of the intended size.
+    let voters = servers.iter().filter(|it| it.known.server.has_vote).count();
+    let expected = all().filter_map(|it| it.tags.get("expect")?.parse::<usize>().ok()).max();
+    let intended = expected.filter(|count| *count > 3).unwrap_or(voters + removed);
+
+    // A fourth voter would tolerate no further failure, and autopilot never goes below three.
+    if removed == 0 || voters < 3 || intended <= voters.max(4) {
+        return None;
+    }
+
+    let detail = format!(
+        "the leader has removed failed servers, so only {voters} of {intended} servers vote"
+    );
+    let remedy = format!(
+        "{}; to keep the votes of failed servers in future, run `rutter operator autopilot set-config -min-quorum={intended}`",
+        FindingKind::VotersRemoved.advice()
+    );
+    Some(FindingKind::VotersRemoved.finding(detail).with_remedy(remedy))
 }
 
 /// What a forced restore has left open.

@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
+use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
 use serde_json::json;
 
@@ -69,6 +70,24 @@ fn a_failed_server_is_replaced_and_no_removal_loses_the_majority() -> Result<()>
         ensure!(health["FailureTolerance"] == 1, "{health}");
         Ok(())
     })
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn five_servers_that_have_shrunk_are_reported_with_min_quorum() -> Result<()> {
+    let launch = |name| Launch::durable().args(&["-bootstrap-expect=5", "-node", name]);
+    let first = launch("n1").listen()?;
+    let mut others = Vec::new();
+    for name in ["n2", "n3", "n4"] {
+        others.push(launch(name).retry_join(&first).listen()?);
+    }
+    let last = launch("n5").retry_join(&first).listen()?;
+    votes(&first, 5, 0)?;
+
+    last.kill()?;
+    let cli = Cli::of(first.http);
+    Finding::wait_for(&cli, "voters-removed", &["4 of 5 servers"])?
+        .ends_by("-min-quorum=5", || cli.output(&["force-leave", "n5"]).map(drop))
 }
 
 /// The leader needs it if the agent is gone, and Consul's API does not show it.

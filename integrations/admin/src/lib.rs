@@ -71,6 +71,11 @@ const fn search(evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>) -> Handler
 }
 
 const IMPORT: Handler = Handler::Read(read::Read::new(&ReadKind::Plain, import::record));
+const WHY: Handler = Handler::Read(read::Read {
+    searches: true,
+    prepare: Some(why::prepare),
+    ..read::Read::new(&ReadKind::Plain, why::why)
+});
 const SINK_PAGE: Handler = act!(sinks::page);
 
 /// Our own endpoints.
@@ -129,5 +134,5 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/stream/", Read, &[(Get, wait!(stream::stream))]).with_dc(),
     Route::new("/v1/rutter/trend", Bulk, &[(Get, search(trend::trend))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/weights/", Bulk, &[(Get, act!(weights::list)), (Put, act!(weights::set)), (Delete, act!(weights::remove))]).showing(&[Services, Nodes]),
-    Route::new("/v1/rutter/why/", Bulk, &[(Get, search(why::why))]).with_dc().showing(&[Services, Nodes]),
+    Route::new("/v1/rutter/why/", Bulk, &[(Get, WHY)]).with_dc().showing(&[Services, Nodes]),
 ];

@@ -30,7 +30,8 @@ use outcome::{
     DnsOutcomes, JudgedInstance, MAX_INSTANCES, Outcome, preferred_zone, render_instances,
 };
 use rutter_core::Absence;
-use rutter_core::{NameAnswer, NameQuestion};
+use rutter_core::{BoxFuture, NameAnswer, NameQuestion};
+use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{ReadInput, ReadOutput};
 use std::collections::BTreeMap;
@@ -45,6 +46,26 @@ const MAX_NODES: usize = 10;
 
 /// The most services of a node that are explained.
 const MAX_SERVICES: usize = 64;
+
+/// Takes the request where DNS takes a query for its name: to the datacenter in the name, and through a failover.
+pub fn prepare(call: &mut Call) -> BoxFuture<'_, Result<(), Problem>> {
+    Box::pin(async move {
+        call.requested_datacenter()?;
+        if call.query.given("service").is_some() {
+            return Ok(());
+        }
+
+        let name = call.name();
+        let datacenter = call.context.names.as_ref().and_then(|names| names.datacenter_of(&name));
+        let Some(datacenter) = datacenter else { return Ok(()) };
+        call.move_to(&datacenter).await?;
+
+        if let Some(names) = call.names() {
+            names.fetch_failover(&*call.here().reader, &name).await;
+        }
+        Ok(())
+    })
+}
 
 /// Explains a name.
 pub fn why(input: &ReadInput) -> Result<ReadOutput, Stop> {

@@ -1,6 +1,7 @@
 //! Explains a response: runs the query through the code that answers packets, and each instance through the
 //! code that encodes its rows.
 
+mod failover;
 mod near;
 mod rows;
 
@@ -21,8 +22,8 @@ use model::{Folded, Instance, InstanceId, NodeName, Row, Text};
 use rows::RowSource;
 use rutter_core::Absence;
 use rutter_core::{
-    BoxFuture, EntryPoints, HostedAnswer, HostedQuestion, Meaning, NameAnswer, NameQuestion, Names,
-    Presence, ZoneRecord,
+    BoxFuture, CatalogReader, EntryPoints, HostedAnswer, HostedQuestion, Meaning, NameAnswer,
+    NameQuestion, Names, Presence, ZoneRecord,
 };
 use std::borrow::Cow;
 use std::cell::LazyCell;
@@ -34,6 +35,42 @@ impl Names for Live {
         let name = name.to_lowercase();
         let table = self.table.of_datacenter(&name);
         Some(Arc::new(Live { table, elsewhere: Some(name), ..self.clone() }))
+    }
+
+    fn datacenter_of(&self, name: &str) -> Option<String> {
+        let name = parse(name)?;
+        let encoded = self.table.load();
+        let ZoneMatch::Inside(zone, before) = encoded.zones.find_for(&name, &Viewer::Operator)
+        else {
+            return None;
+        };
+        let (Lookup::Rows { datacenter, .. }
+        | Lookup::Node { datacenter, .. }
+        | Lookup::Query { datacenter, .. }) = zone.look_up(&name, before, rtype::SRV)
+        else {
+            return None;
+        };
+        if zone.number != CONSUL {
+            return None;
+        }
+
+        let options = self.settings.load();
+        let named = datacenter.unwrap_or(&options.datacenter);
+        let is_known = *named == *options.datacenter
+            || options.others.iter().any(|other| other.name.as_bytes() == named);
+        is_known.then(|| String::from_utf8_lossy(named).into_owned())
+    }
+
+    fn fetch_failover<'a>(
+        &'a self,
+        home: &'a dyn CatalogReader,
+        name: &'a str,
+    ) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Some(Meaning::Query(name)) = self.meaning(name, rtype::SRV) {
+                self.run_failover(home, &QueryRequest { name, client: None, edns: None }).await;
+            }
+        })
     }
 
     fn resolves(&self, host: &str) -> bool {
@@ -133,9 +170,7 @@ impl Names for Live {
         let encoder = stricter.as_ref().unwrap_or(&encoder);
         let current = Arc::clone(&self.table.load());
         let viewer = asked.client.map_or(Viewer::Operator, |client| Viewer::Client(Some(client)));
-        let is_in_a_zone =
-            |viewer| !matches!(current.zones.find_for(&question.name, viewer), ZoneMatch::Foreign);
-        let is_hidden = !is_in_a_zone(&viewer) && is_in_a_zone(&Viewer::Operator);
+        let is_hidden = is_hidden_from(&viewer, &current, &question.name);
         let mut rewritten = None;
         let (scheme, lookup) = match current.zones.find_for(&question.name, &viewer) {
             ZoneMatch::Inside(zone, before) => {
@@ -146,10 +181,7 @@ impl Names for Live {
             }
             _ => (CONSUL, Lookup::NoSuchName),
         };
-        let request = |query: &[u8]| {
-            let name = String::from_utf8_lossy(query).into_owned();
-            QueryRequest { name, client: asked.client, edns: question.edns }
-        };
+        let request = |query| query_request(query, asked, &question);
         let is_elsewhere = self.elsewhere.is_some();
 
         // The table shows neither the past nor stricter terms, and that of another datacenter may lag behind the view.
@@ -186,7 +218,12 @@ impl Names for Live {
                 service.instances(asked.qtype, asked.on)
             }
             Lookup::Query { query, .. } if reply.why != Why::Empty(Absence::NoSuchDatacenter) => {
-                of_query(view, encoder, &request(query), asked.qtype)
+                let request = request(query);
+                let instances = of_query(view, encoder, &request, asked.qtype);
+                match self.explain_failover(view, base, &request, &question, asked.tcp) {
+                    Some(answer) => return Some(NameAnswer { instances, ..answer }),
+                    None => instances,
+                }
             }
             _ => Vec::new(),
         };
@@ -225,6 +262,18 @@ impl Live {
             format!("{label}{}.", String::from_utf8_lossy(name.joined(0, name.labels())))
         })
     }
+}
+
+/// Whether a name is in a private zone that this viewer does not see.
+fn is_hidden_from(viewer: &Viewer, encoded: &EncodedView, name: &Name) -> bool {
+    let is_in_a_zone = |viewer| !matches!(encoded.zones.find_for(name, viewer), ZoneMatch::Foreign);
+    !is_in_a_zone(viewer) && is_in_a_zone(&Viewer::Operator)
+}
+
+/// The request for the prepared query with this name or id.
+fn query_request(query: &[u8], asked: &NameQuestion<'_>, question: &Question<'_>) -> QueryRequest {
+    let name = String::from_utf8_lossy(query).into_owned();
+    QueryRequest { name, client: asked.client, edns: question.edns }
 }
 
 /// The query as a packet.

@@ -57,6 +57,8 @@ pub struct Live {
     pub(crate) recursion: Option<Arc<Recursion>>,
     /// The other datacenter whose table this is, if it only explains the names of that.
     pub(crate) elsewhere: Option<String>,
+    /// This node's datacenter, to which the queries of other datacenters can fail over; `None` without sockets.
+    pub(crate) own_datacenter: Option<Other>,
 }
 
 impl Live {
@@ -76,6 +78,7 @@ impl Live {
             own: Vec::new(),
             recursion: None,
             elsewhere: None,
+            own_datacenter: None,
         })
     }
 

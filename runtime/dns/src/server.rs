@@ -4,6 +4,7 @@ use crate::config::Config;
 use crate::live::{Live, Settings};
 use crate::metrics::{Metrics, Path, Snapshot, Transport};
 use crate::options::Options;
+use crate::other::Other;
 use crate::recurse::Recursion;
 use crate::responder::Responder;
 use crate::serve::Worker;
@@ -111,11 +112,13 @@ pub fn start(
     let own: Vec<SocketAddr> = bound.iter().map(|bound| bound.address).collect();
     let options = Options::new(config, Vec::new(), &own)?;
     let recursion = Arc::new(Recursion::new(&config.limits, metrics.recursion()));
+    let name = String::from_utf8_lossy(&options.datacenter).into_owned();
     let live = Live {
         settings: Arc::new(Settings::new(options)),
         table: Arc::clone(table),
         changing: Arc::default(),
         elsewhere: None,
+        own_datacenter: Some(Other { name, table: Arc::clone(table), reader: Arc::clone(&reader) }),
         own: own.clone(),
         recursion: Some(Arc::clone(&recursion)),
     };

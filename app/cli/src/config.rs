@@ -4,6 +4,7 @@ use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::kv;
 use super::output::{self, items};
+use crate::catalog::datacenters::warn_unreplicated;
 use clap::{Args, Subcommand};
 use client::{Query, path};
 use config::entries::json;
@@ -90,6 +91,7 @@ impl Write {
             return Err(format!("Config entry not updated: {name}").into());
         }
         output::print(&format!("Config entry written: {name}"));
+        warn_unreplicated(&client, &self.connection, "config entries").await;
         Ok(())
     }
 }
@@ -204,6 +206,7 @@ impl Delete {
             return Err(format!("Config entry not deleted: {name}").into());
         }
         output::print(&format!("Config entry deleted: {name}"));
+        warn_unreplicated(&client, &self.connection, "config entries").await;
         Ok(())
     }
 }

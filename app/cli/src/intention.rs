@@ -2,6 +2,7 @@
 //!
 //! Source: Consul, "Consul Intention" and its subcommands.
 
+use crate::catalog::datacenters::warn_unreplicated;
 use clap::{Args, Subcommand};
 use client::failure::{CommandFailure, Outcome};
 use client::flags::ConnectionFlags;
@@ -172,9 +173,11 @@ impl Names {
 
     async fn delete(&self) -> Outcome {
         let (path, query) = self.target(self.connection.write())?;
-        let deleted = self.connection.client()?.request(Method::DELETE, &path, &query, "").await;
+        let client = self.connection.client()?;
+        let deleted = client.request(Method::DELETE, &path, &query, "").await;
         deleted.map_err(|error| format!("Error deleting the intention: {error}"))?;
         output::print("Intention deleted.");
+        warn_unreplicated(&client, &self.connection, "intentions").await;
         Ok(())
     }
 
@@ -231,6 +234,8 @@ impl Create {
                 .map_err(|error| format!("Error creating intention {shown:?}: {error}"))?;
             output::print(&format!("Created: {shown}"));
         }
+
+        warn_unreplicated(&client, &self.of.connection, "intentions").await;
         Ok(())
     }
 

@@ -5,6 +5,7 @@ use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::output::{self, Format, items};
 use clap::Args;
+use client::{Client, Query};
 
 /// Lists the datacenters.
 #[derive(Args)]
@@ -35,5 +36,26 @@ impl ListDatacenters {
             output::print(&output::cell(name));
         }
         Ok(())
+    }
+}
+
+/// After a change of `what`, which Consul replicates and rutter does not, warns if there are other datacenters.
+pub async fn warn_unreplicated(client: &Client, connection: &ConnectionFlags, what: &str) {
+    // The change has succeeded, so a failure here must not fail the command.
+    let Ok(found) = client.get_json("/v1/catalog/datacenters", &Query::new()).await else { return };
+    let mut names = Vec::from_iter(items(&found).iter().map(output::cell));
+
+    // The agent lists its own datacenter first.
+    let Some(changed) = connection.datacenter.clone().or_else(|| names.first().cloned()) else {
+        return;
+    };
+    names.retain(|name| !name.eq_ignore_ascii_case(&changed));
+
+    if !names.is_empty() {
+        output::eprint(&format!(
+            "Warning: {what} are not replicated, so this change applies only in the datacenter {changed}. \
+             Use -datacenter to make it in {} too.",
+            names.join(", ")
+        ));
     }
 }

@@ -1,6 +1,6 @@
 //! `rutter catalog`: lists datacenters, nodes and services.
 
-mod datacenters;
+pub mod datacenters;
 mod nodes;
 mod services;
 

@@ -8,7 +8,7 @@ use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use serde_json::json;
 
-fn join(from: &Server, to: &Server) -> Result<()> {
+pub fn join(from: &Server, to: &Server) -> Result<()> {
     Cli::of(from.http).output(&["join", "-wan", &to.address_of("wan")?.to_string()]).map(drop)
 }
 
@@ -202,4 +202,39 @@ fn a_second_cluster_of_one_name_and_a_wrong_clock_are_reported() -> Result<()> {
     own.client().put_ok("/v1/kv/key?dc=dc2", "an hour ahead")?;
     far.client().put_ok("/v1/kv/other?dc=dc1", "an hour behind")?;
     reports(&own, "clock of the datacenter dc2 differs by 3")
+}
+
+#[test]
+fn changes_of_intentions_and_config_entries_warn_that_they_stay_in_one_datacenter() -> Result<()> {
+    let own = server_in("dc1", "n1").start()?;
+    let far = server_in("dc2", "f1").start()?;
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("web.hcl").display().to_string();
+    std::fs::write(&file, r#"Kind = "service-defaults" Name = "web""#)?;
+
+    let check = |flags: &[&str], warning: &str| {
+        for (command, arguments, printed) in [
+            (["intention", "create"], &["web", "db"][..], "Created: web => db (allow)\n"),
+            (["intention", "delete"], &["web", "db"], "Intention deleted.\n"),
+            (["config", "write"], &[file.as_str()], "Config entry written: service-defaults/web\n"),
+            (
+                ["config", "delete"],
+                &["-filename", &file],
+                "Config entry deleted: service-defaults/web\n",
+            ),
+        ] {
+            let ran = Cli::of(own.http).run(&[&command, flags, arguments].concat())?;
+            ensure!(ran.code == 0 && ran.out == printed, "{ran:?}");
+            ensure!(
+                ran.err.contains(warning) && ran.err.is_empty() == warning.is_empty(),
+                "{ran:?}"
+            );
+        }
+        Ok(())
+    };
+
+    check(&[], "")?;
+    join(&own, &far)?;
+    check(&[], "only in the datacenter dc1. Use -datacenter to make it in dc2 too")?;
+    check(&["-datacenter=dc2"], "only in the datacenter dc2. Use -datacenter to make it in dc1 too")
 }

@@ -1,8 +1,11 @@
 //! Several datacenters in the real program.
 
+mod failover;
 mod link;
+mod pool;
 mod protected;
 mod requests;
+mod restore;
 mod sinks;
 
 use anyhow::{Result, ensure};

@@ -8,15 +8,17 @@ use blackbox::server::{Launch, Server};
 use blackbox::tools::printed;
 use serde_json::json;
 
-const ROOT: &str = "root-secret";
+pub const ACL: &str =
+    r#"-hcl=primary_datacenter = "dc1" acl { enabled = true default_policy = "deny" }"#;
+pub const ROOT: &str = "root-secret";
 const OLD: &str = "i0P+gFTkLPg0h53eNYjydg==";
 const NEW: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
 
-fn with_token(at: &Server, secret: &str) -> Cli {
+pub fn with_token(at: &Server, secret: &str) -> Cli {
     Cli::of(at.http).env("CONSUL_HTTP_TOKEN", secret)
 }
 
-fn field(output: &str, name: &str) -> Result<String> {
+pub fn field(output: &str, name: &str) -> Result<String> {
     Ok(output
         .lines()
         .find_map(|line| line.strip_prefix(name))
@@ -27,12 +29,11 @@ fn field(output: &str, name: &str) -> Result<String> {
 
 /// The servers of a primary and a secondary datacenter.
 fn two_with_acls() -> Result<(Server, Server)> {
-    let acl = r#"-hcl=primary_datacenter = "dc1" acl { enabled = true default_policy = "deny" }"#;
     let first = format!("-hcl=acl {{ tokens {{ initial_management = {ROOT:?} }} }}");
-    let primary = server_in("dc1", "n1").args(&[acl, &first]).listen()?;
+    let primary = server_in("dc1", "n1").args(&[ACL, &first]).listen()?;
     let secondary = server_in("dc2", "f1")
         .args(&[
-            acl,
+            ACL,
             "-retry-interval-wan=200ms",
             "-retry-join-wan",
             &primary.address_of("wan")?.to_string(),

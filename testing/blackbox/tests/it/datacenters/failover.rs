@@ -1,0 +1,80 @@
+//! A prepared query that has failed over: its explanation, and its answers while servers are away.
+
+use super::requests::join;
+use super::{instance, knows, resolves, server_in};
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::commands::Cli;
+use blackbox::expect::contains;
+use blackbox::server::{Launch, Server};
+use serde_json::json;
+
+fn create_query(at: &Server, service: &str) -> Result<()> {
+    let query = json!({ "Name": service, "Service": { "Service": service, "Failover": { "NearestN": 1 } } });
+    at.client()
+        .send("POST", "/v1/query", query.to_string().as_bytes())?
+        .expect_status(200)
+        .map(drop)
+}
+
+/// `why` comes first, so that it must fetch the rows itself.
+fn why_agrees_with_dns(at: &Server) -> Result<()> {
+    for (name, status, explanation) in [
+        ("db.query.consul", "NOERROR", "NOERROR with 1 record (the query has failed over to dc2)"),
+        (
+            "web.query.dc2.consul",
+            "NOERROR",
+            "NOERROR with 1 record (the query has failed over to dc1)",
+        ),
+        ("db.service.dc2.consul", "NOERROR", "DNS   serves 1 of 1"),
+        ("_db._tcp.service.DC2.consul.", "NOERROR", "DNS   serves 1 of 1"),
+        ("of-db.node.dc2.consul", "NOERROR", "NOERROR with 1 record"),
+        ("web.service.dc2.consul", "NXDOMAIN", "DNS   serves 0 of 0"),
+        ("db.service.dc9.consul", "NXDOMAIN", "no such datacenter"),
+        ("none.query.consul", "NXDOMAIN", "NXDOMAIN with 0 records"),
+    ] {
+        eventually(name, || {
+            contains(&Cli::of(at.http).run(&["why", name])?.out, &[explanation])?;
+            let dug = at.dig(name)?;
+            ensure!(dug.status == status, "{dug:?}");
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_failover_is_explained_and_is_never_denied_for_lack_of_a_server() -> Result<()> {
+    let home = server_in("dc1", "n1").start()?;
+    let far = server_in("dc2", "f1").start()?;
+    join(&home, &far)?;
+    home.client().register_in_catalog(instance("web", "10.1.0.1"))?;
+    far.client().register_in_catalog(instance("db", "10.2.0.1"))?;
+    for (at, service) in [(&home, "db"), (&home, "none"), (&far, "web")] {
+        create_query(at, service)?;
+    }
+
+    let agent = Launch::client_of(&home, "c1").start()?;
+    knows(&agent, &["dc1", "dc2"])?;
+    why_agrees_with_dns(&home)?;
+    why_agrees_with_dns(&agent)?;
+
+    far.kill()?;
+    never_denies(&home)?;
+    home.client().get("/v1/query/db/execute")?.expect_status(500)?;
+    let why = |name| Cli::of(home.http).run(&["why", name]);
+    contains(&why("db.query.consul")?.out, &["the last known instances of dc2"])?;
+    contains(&why("none.query.consul")?.out, &["SERVFAIL", "dc2, which does not respond"])?;
+
+    home.kill()?;
+    never_denies(&agent)
+}
+
+fn never_denies(at: &Server) -> Result<()> {
+    eventually("the loss", || at.client().get("/v1/query/none/execute?stale")?.expect_status(500))?;
+    ensure!(at.dig("none.query.consul")?.status == "SERVFAIL");
+
+    resolves(at, "db.query.consul", "10.2.0.1")?;
+    contains(&at.client().get("/v1/query/db/execute?stale")?.text(), &["10.2.0.1"])
+}

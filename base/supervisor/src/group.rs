@@ -21,8 +21,15 @@ const MAX_TURNS: usize = 128;
 
 tokio::task_local! {
     static CURRENT: Group;
-    /// Whether the member that has its turn wants to leave. It is set only in the task of a group.
-    static IS_LEAVING: Cell<bool>;
+    /// The state of the member that has its turn. It is set only in the task of a group.
+    static COMPANY: Cell<Company>;
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Company {
+    Alone,
+    WithOthers,
+    Leaving,
 }
 
 /// Tasks that never run at the same time. Clones refer to the same group.
@@ -63,17 +70,20 @@ impl Group {
         if !has_runner {
             let mut runner = Runner { group: self.clone(), members: BTreeMap::new(), next_id: 0 };
             let running = self.scope(poll_fn(move |context| runner.poll(context)));
-            tokio::spawn(IS_LEAVING.scope(Cell::new(false), running));
+            tokio::spawn(COMPANY.scope(Cell::new(Company::Alone), running));
         }
     }
 
-    /// Turns the calling member into a task of its own. It has no effect on any other task.
+    /// Moves the calling task to a group of its own, if it shares one with others.
+    ///
+    /// That is still cheaper than a plain task, for which tokio wakes a second worker whenever it wakes itself.
     pub async fn leave() {
         poll_fn(|context| {
-            if IS_LEAVING.try_with(|is_leaving| is_leaving.set(true)).is_err() {
+            if COMPANY.try_with(Cell::get).unwrap_or(Company::Alone) == Company::Alone {
                 return Poll::Ready(());
             }
 
+            COMPANY.with(|company| company.set(Company::Leaving));
             // A combinator around this future may poll only what was woken.
             context.waker().wake_by_ref();
             Poll::Pending
@@ -165,6 +175,9 @@ impl Runner {
     }
 
     fn run(&mut self, member: Arc<MemberWaker>) {
+        let company = if self.members.len() > 1 { Company::WithOthers } else { Company::Alone };
+        COMPANY.with(|current| current.set(company));
+
         let id = member.id;
         // A waker can outlive its member.
         let Some(work) = self.members.get_mut(&id) else { return };
@@ -174,12 +187,12 @@ impl Runner {
         let waker = Waker::from(member);
         let mut context = Context::from_waker(&waker);
         let outcome = catch_unwind(AssertUnwindSafe(|| work.as_mut().poll(&mut context)));
-        let is_leaving = IS_LEAVING.with(Cell::take);
+        let is_leaving = COMPANY.with(Cell::get) == Company::Leaving;
 
         if !matches!(outcome, Ok(Poll::Pending)) {
             self.members.remove(&id);
         } else if is_leaving && let Some(work) = self.members.remove(&id) {
-            tokio::spawn(work);
+            Group::default().spawn(work);
         }
     }
 }
@@ -201,7 +214,10 @@ mod tests {
 
     #[tokio::test]
     async fn members_share_a_task_until_they_leave() {
-        let ids = start(&Group::default(), async {
+        let group = Group::default();
+        group.spawn(Box::pin(std::future::pending()));
+
+        let ids = start(&group, async {
             let own = tokio::task::id();
             let other = start(&Group::current().unwrap(), async { tokio::task::id() });
             let other = other.await.unwrap();

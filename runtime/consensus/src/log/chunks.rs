@@ -173,6 +173,8 @@ pub(crate) struct Chunks {
     end: u64,
     /// The byte offset after the last record that the log's thread has received.
     sent: u64,
+    /// The number of syncs that were requested. raft-log reports its own count only with costly percentiles.
+    syncs: u64,
     directory: PathBuf,
     chunk_bytes: u64,
     /// The byte offset at which raft-log begins its next file.
@@ -188,6 +190,7 @@ impl Chunks {
             mark,
             end: 0,
             sent: 0,
+            syncs: 0,
             directory: directory.to_owned(),
             chunk_bytes: limits.chunk_bytes as u64,
             next_chunk: 0,
@@ -222,6 +225,7 @@ impl Chunks {
         let end = self.end;
         let mark = self.mark.clone();
         self.sent = end;
+        self.syncs += 1;
 
         let after = AfterSync(Some(Box::new(move |result| {
             if result.is_ok() {
@@ -322,8 +326,7 @@ impl Wal for Chunks {
 
     fn figures(&self) -> WalFigures {
         let Some(log) = &self.log else { return WalFigures::default() };
-        let syncs = log.stat().flush_metrics.sync_batch_count;
-        WalFigures { bytes: log.on_disk_size(), syncs }
+        WalFigures { bytes: log.on_disk_size(), syncs: self.syncs }
     }
 
     fn may_start_file(&self, bytes: usize) -> bool {

@@ -24,8 +24,8 @@ const CHANGES_PER_ROUND: u32 = (ROUND.as_millis() / PERIOD.as_millis()) as u32;
 /// The rounds that count. Together they include one of the garbage collections that Go forces every two minutes.
 const ROUNDS: u32 = 4;
 
-/// If the rounds take longer than planned by this factor, the load was not the one that the result claims.
-const MAX_STRETCH: f64 = 1.1;
+/// If a change is later than this, the load is not the one that the result claims.
+const MAX_DELAY: Duration = Duration::from_secs(5);
 
 fn prometheus(server: u16) -> Result<Server> {
     let directory = private_directory()?;
@@ -114,7 +114,13 @@ fn change(cluster: &Cluster, round: u32, start: Instant) -> Result<()> {
     let mut connection = Connection::open(cluster.leader)?;
 
     for turn in 0..CHANGES_PER_ROUND {
-        sleep((start + PERIOD * turn).saturating_duration_since(Instant::now()));
+        let due = start + PERIOD * turn;
+        sleep(due.saturating_duration_since(Instant::now()));
+        ensure!(
+            due.elapsed() <= MAX_DELAY,
+            "the changes are more than {MAX_DELAY:?} late, because the disk or the processors are too busy; \
+             stop other programs, or raise RUTTER_DAY_DIVISOR"
+        );
 
         // The stride spreads the changes over all services.
         let number = u64::from(round * CHANGES_PER_ROUND + turn);
@@ -175,11 +181,6 @@ pub fn compare(clusters: &Both<Cluster>) -> Result<()> {
     let last = Reading::take(clusters)?;
 
     clients.try_map(|clients| clients.check(clusters.rutter.size.instances))?;
-    ensure!(
-        last.at - first.at <= (ROUND * ROUNDS).mul_f64(MAX_STRETCH),
-        "the clusters did not keep up with the changes; stop other programs, or raise RUTTER_DAY_DIVISOR"
-    );
-
     last.percent_since(&first).print("servers on an ordinary day, % of a processor");
     Ok(())
 }

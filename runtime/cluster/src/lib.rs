@@ -76,6 +76,7 @@ mod tokens_in_use;
 mod transport;
 mod writer;
 
+pub use agents::{BareFeed, BareFeeds};
 pub use authority::AuthoritySetup;
 pub use backups::{Archive, ArchiveError, Provenance, inspect_archive};
 pub use backups::{RECOVERY_SECRET_FILE, Recovery, RecoveryError};

@@ -6,6 +6,7 @@
 //! An *interest* is a set of rows that the agent keeps a copy of, and a *feed* is what this server remembers of one
 //! agent.
 
+pub(super) mod bare;
 mod fetch;
 mod frames;
 

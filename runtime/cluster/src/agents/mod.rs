@@ -48,6 +48,7 @@ use sender::{Sender, is_shut_out};
 use std::sync::Arc;
 
 pub(crate) use feeds::Feeds;
+pub use feeds::bare::{BareFeed, BareFeeds};
 pub(crate) use findings::Findings;
 pub(crate) use light::is_light;
 pub(crate) use sender::rules;

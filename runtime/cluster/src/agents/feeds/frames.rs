@@ -136,3 +136,6 @@ impl Latest {
         std::ptr::eq(self.view.as_ptr(), Arc::as_ptr(view))
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -40,6 +40,12 @@ pub struct Chronicle {
     pub notes: Vec<Note>,
     /// The longest time for which the machine kept a runnable thread waiting.
     pub longest_stall: Duration,
+    /// When the machine kept a runnable thread waiting for longer than a heartbeat of the servers.
+    #[serde(default)]
+    pub stalls: Vec<Duration>,
+    /// Whether the cluster never got ready, on a machine that stalled again and again.
+    #[serde(default)]
+    pub is_starved_at_dawn: bool,
 }
 
 /// A period of time, which includes both ends.
@@ -406,6 +412,15 @@ impl Chronicle {
 
     pub fn troubles_at(&self, time: Duration) -> impl Iterator<Item = Trouble> {
         self.troubles_during(Span { from: time, to: time })
+    }
+
+    pub fn has_stall_during(&self, span: Span) -> bool {
+        self.stalls.iter().any(|stall| span.contains(*stall))
+    }
+
+    /// Whether a new Raft term was first seen in this period.
+    pub fn has_election_during(&self, span: Span) -> bool {
+        self.store.terms.values().any(|seen| span.contains(*seen))
     }
 
     /// Whether this machine dies for good at some time of the day.

@@ -58,7 +58,11 @@ pub fn live(plan: &Plan, directory: &Path) -> Result<()> {
     let world = for_the_day(World::start(site, kubernetes, plan.seed, diary)?);
     let stage = Stage { site, world, diary };
 
-    let lived = dawn(stage).and_then(|()| go_through(plan, stage));
+    spawn("starvation", move || starvation::watch(diary));
+    let lived = match dawn(stage) {
+        Ok(()) => go_through(plan, stage),
+        Err(error) => blame_failed_dawn(diary, error),
+    };
 
     site.save_logs(directory)?;
     let chronicle = diary.chronicle().clone();
@@ -82,6 +86,17 @@ fn dawn(stage: Stage) -> Result<()> {
 
     diary.chronicle().backup = diary.now();
     site.operate(&["snapshot", "save", &site.backup()]).map(drop)
+}
+
+/// Passes the error on, unless the machine was too busy for a cluster. Such a day counts as not judged.
+fn blame_failed_dawn(diary: &Diary, error: anyhow::Error) -> Result<()> {
+    if diary.chronicle().stalls.len() < starvation::STALLS_OF_A_STARVED_DAWN {
+        return Err(error);
+    }
+
+    diary.note(format!("the cluster did not get ready: {error:#}"));
+    diary.chronicle().is_starved_at_dawn = true;
+    Ok(())
 }
 
 fn all_is_well(chronicle: &Chronicle, interests: &[Interest]) -> Result<()> {
@@ -117,7 +132,8 @@ fn go_through(plan: &Plan, stage: Stage) -> Result<()> {
     let morning = diary.now();
     diary.note("all clients agree with the truth");
 
-    spawn("starvation", move || starvation::watch(diary));
+    // The founding may be slow without harm.
+    diary.chronicle().longest_stall = Duration::ZERO;
     stage.world.begin_churn();
 
     if plan.mishaps.is_empty() {

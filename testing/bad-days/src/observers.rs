@@ -159,6 +159,9 @@ impl Clients {
         let stage = self.stage;
         let observer = self.enlist(way, node, services);
 
+        // Each of these reads costs a connection and a round trip to the leader.
+        let pause = if way == Way::HealthRead { 2 * PAUSE } else { PAUSE };
+
         // A service whose requests time out must not keep the client from asking about the others.
         for service in services.iter().copied() {
             let step = move || {
@@ -167,7 +170,7 @@ impl Clients {
                 stage.diary.observe(observer, service, asked, answer);
                 Ok(())
             };
-            self.spawn_at(node, move || repeat(PAUSE, step));
+            self.spawn_at(node, move || repeat(pause, step));
         }
     }
 

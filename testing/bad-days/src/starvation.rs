@@ -12,6 +12,12 @@ use crate::diary::Diary;
 /// A day with a longer stall is not judged. Servers begin an election after one second of silence.
 pub const LONGEST_STALL: Duration = Duration::from_secs(1);
 
+/// `cluster.md`: "A round trip between servers must be shorter than a heartbeat."
+const HEARTBEAT: Duration = Duration::from_millis(100);
+
+/// So many stalls of a heartbeat explain why a cluster has not got ready. The probe runs about 180 times in that wait.
+pub const STALLS_OF_A_STARVED_DAWN: usize = 20;
+
 /// The scheduler prefers a thread that has just slept, so the probe must also work for a while to feel the load.
 const WORK: Duration = Duration::from_millis(5);
 
@@ -27,6 +33,9 @@ pub fn watch(diary: &Diary) -> Result<()> {
         let stall = began.elapsed().saturating_sub(PAUSE + WORK);
         let mut chronicle = diary.chronicle();
         chronicle.longest_stall = chronicle.longest_stall.max(stall);
+        if stall > HEARTBEAT {
+            chronicle.stalls.push(diary.now());
+        }
         Ok(())
     })
 }

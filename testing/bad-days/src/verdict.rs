@@ -53,7 +53,7 @@ impl Verdict {
     }
 
     fn from_chronicle(plan: &Plan, directory: &Path, chronicle: Chronicle) -> Verdict {
-        let is_starved = chronicle.longest_stall > LONGEST_STALL;
+        let is_starved = chronicle.is_starved_at_dawn || chronicle.longest_stall > LONGEST_STALL;
         let symptoms = if is_starved { Vec::new() } else { symptoms(&chronicle) };
         let pairs = if is_starved { Pairs::default() } else { Pairs::of_day(&chronicle) };
 

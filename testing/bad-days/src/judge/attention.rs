@@ -52,6 +52,7 @@ impl Expected {
                 Expected::about(node, &["server-silent", "link-down"])
             }
             Trouble::CutFromServers(node) => Expected::about(node, &["agent-silent"]),
+            // If that server leads, the findings name the nodes that it cannot gossip with.
             Trouble::GossipClosed(node) if node.is_server() => None,
             Trouble::GossipClosed(node) => Expected::about(node, &["no-gossip"]),
             Trouble::DiskFull(node) if node.is_server() => Expected::about(node, &["disk-full"]),
@@ -152,18 +153,23 @@ fn is_blurred(chronicle: &Chronicle, entry: &TroubleSpan) -> bool {
     others.any(|other| {
         let is_same_node =
             entry.trouble.node().is_some_and(|node| other.trouble.node() == Some(node));
-        let can_undo_it = is_same_node || other.trouble.is_rewind();
+
+        // A server without gossip hears nothing of the disks and clocks of other nodes.
+        let is_unheard = entry.trouble.node().is_some()
+            && matches!(other.trouble, Trouble::GossipClosed(node) if node.is_server());
+
+        let can_undo_it = is_same_node || is_unheard || other.trouble.is_rewind();
         can_undo_it && other.span.overlaps(entry.span)
     })
 }
 
 /// Whether the reporting server has been connected to a majority for long enough to know. Without a majority, no source
-/// runs, and a report has a worse thing to tell.
+/// runs, and a report has a worse thing to tell. Without any client agent, the servers assume that they are cut off.
 fn is_from_a_working_cluster(chronicle: &Chronicle, report: &HealthReport) -> bool {
     let recently = Span::before(report.span.to, TROUBLED_BOUND);
 
     Situation::worst_during(chronicle, recently)
-        .all(|situation| situation.is_connected(report.server) && situation.has_majority())
+        .all(|situation| situation.reaches_leader(report.server) && !situation.has_no_agent())
 }
 
 /// Clients got wrong answers in a calm time, and no server had anything to report.
@@ -189,6 +195,8 @@ fn is_silent(chronicle: &Chronicle, report: &HealthReport) -> bool {
 
     lost.contains(&report.server)
         || report.entries.iter().all(|entry| match entry.kind.as_str() {
+            // On a busy test machine, this finding is true.
+            "link-slow" => chronicle.has_stall_during(report.span.preceded(CALM_BOUND)),
             "no-tolerance" => lost.iter().any(|node| node.is_server()),
             "server-down" | "members-failed" => {
                 !entry.nodes.is_empty()

@@ -109,6 +109,12 @@ fn may_lack_leader(chronicle: &Chronicle, node: Node, request: Span) -> bool {
         return true;
     }
 
+    // A test machine that delays heartbeats causes elections. The monitoring sees them some seconds late.
+    let around = request.preceded(FAILOVER_BOUND).extended(FAILOVER_BOUND);
+    if chronicle.has_stall_during(around) && chronicle.has_election_during(around) {
+        return true;
+    }
+
     // The server that has just failed may have been the leader. `findings.md`: slow disks prolong the election.
     let bound = if has_slow_disk(chronicle, request) { TROUBLED_BOUND } else { FAILOVER_BOUND };
 

@@ -71,7 +71,7 @@ fn has_expired(chronicle: &Chronicle, tenure: &Tenure, listing: &Listing) -> boo
     let recently = listing.span.preceded(EXPIRY_BOUND);
 
     last_sign_of_life < recently.from
-        && !chronicle.store.terms.values().any(|elected| recently.contains(*elected))
+        && !chronicle.has_election_during(recently)
         && Situation::worst_during(chronicle, recently).all(|situation| situation.can_commit())
 }
 

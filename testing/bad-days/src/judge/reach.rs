@@ -6,6 +6,9 @@ use super::TROUBLED_BOUND;
 use crate::cast::{Node, Orchestrator, Service};
 use crate::chronicle::{Chronicle, Instance, NEVER, Observer, Span, Trouble, TroubleSpan, Way};
 
+/// `liveness.md`: "A dead node leaves all answers within 15 s".
+const DETECTION_BOUND: Duration = Duration::from_secs(15);
+
 /// The troubles of one moment.
 pub(super) struct Situation(Vec<Trouble>);
 
@@ -54,7 +57,7 @@ impl Situation {
         self.has_majority() && self.is_connected(node)
     }
 
-    fn has_no_agent(&self) -> bool {
+    pub(super) fn has_no_agent(&self) -> bool {
         !Node::AGENTS.into_iter().any(|agent| self.is_connected(agent))
     }
 
@@ -119,12 +122,16 @@ fn cannot_join(chronicle: &Chronicle, node: Node, time: Duration) -> bool {
         // The process starts a moment after its trouble has ended.
         let so_far = Span { from: entry.span.from, to: time }.preceded(Duration::from_secs(2));
         let has_started = chronicle.troubles_during(so_far).any(|trouble| trouble.stops(node));
+        let is_new =
+            chronicle.troubles_during(Span { from: Duration::ZERO, to: time }).any(|trouble| {
+                has_started && (trouble == Trouble::Wiped(node) || trouble == Trouble::Left(node))
+            });
 
         match entry.trouble {
             // `cluster.md`: "With TLS, a node that starts with a time outside the validity of the certificates cannot connect".
             Trouble::WrongClock(other) => has_started && other == node && chronicle.has_tls,
-            // A node finds its servers by gossip.
-            Trouble::GossipClosed(_) => has_started && lacks_gossip(chronicle, node, entry.span),
+            // `liveness.md`: without gossip, a node "learns of no new servers". It only returns to those of its last run.
+            Trouble::GossipClosed(_) => is_new && lacks_gossip(chronicle, node, entry.span),
             _ => false,
         }
     })
@@ -250,11 +257,22 @@ pub(super) fn knows_of_silence(
         entry.span.from < span.from && span.to <= entry.span.to && silences(chronicle, entry, node)
     });
 
+    if !is_silent {
+        return false;
+    }
+
+    // `liveness.md`: the times "start again with a new leader", and are 30 s after all servers have restarted.
+    let have_all_restarted = Node::SERVERS.into_iter().all(|server| {
+        chronicle.troubles_during(span.preceded(TROUBLED_BOUND)).any(|it| it.stops(server))
+    });
+    if have_all_restarted || chronicle.has_election_during(Span::before(span.to, DETECTION_BOUND)) {
+        return false;
+    }
+
     // `liveness.md`: servers that hear from no client agent at all assume that they are cut off themselves.
     let are_all_silent = Situation::worst_during(chronicle, span).any(|it| it.has_no_agent());
 
-    is_silent
-        && !are_all_silent
+    !are_all_silent
         && Situation::worst_during(chronicle, span)
             .all(|it| it.can_commit() && it.can_tell(observer))
 }

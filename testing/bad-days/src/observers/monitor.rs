@@ -11,7 +11,7 @@ use crate::chronicle::{HealthReport, ReportEntry};
 use crate::site::{Machine, Token};
 use crate::stage::Stage;
 
-const PAUSE: Duration = Duration::from_secs(2);
+const PAUSE: Duration = Duration::from_secs(3);
 
 /// The report waits for servers that do not respond.
 const TIMEOUT: Duration = Duration::from_secs(15);

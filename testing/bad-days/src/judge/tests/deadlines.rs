@@ -76,6 +76,12 @@ fn the_instances_of_a_dead_machine_leave_although_nobody_deregisters_them() {
     served_until(37).breaks(&[Rule::DeadMachinesLeave]);
     served_until(50).with(Trouble::CutFromServers(Node::Edge), 14..40).breaks(&[]);
 
+    for (elected, expected) in [(25, &[][..]), (20, &[Rule::DeadMachinesLeave])] {
+        let mut day = served_until(40);
+        day.0.store.terms.insert(2, Duration::from_secs(elected));
+        day.breaks(expected);
+    }
+
     let at_a_server = || served_until(50).at(Node::S1).with(Trouble::CutOff(Node::A2), 15..40);
     at_a_server().breaks(&[Rule::DeadMachinesLeave]);
     at_a_server().with(Trouble::CutOff(Node::Edge), 15..40).breaks(&[]);

@@ -72,3 +72,18 @@ fn a_wrong_clock_keeps_out_only_a_node_that_starts_with_tls() {
 fn a_client_dies_with_its_machine() {
     Day::of(Service::Billing).losing(Node::Edge, 20).failing(20..END).breaks(&[]);
 }
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn an_election_without_a_mishap_excuses_errors_only_on_a_stalling_machine() {
+    let day = |way, stalls: &[u64]| {
+        let mut day = Day::of(Service::Billing).by(way).failing(45..46);
+        day.0.store.terms.insert(2, Duration::from_secs(47));
+        day.0.stalls.extend(stalls.iter().copied().map(Duration::from_secs));
+        day
+    };
+
+    day(Way::HealthRead, &[44]).breaks(&[]);
+    day(Way::HealthRead, &[20]).breaks(REFUSED);
+    day(Way::ConsulDns, &[44]).breaks(REFUSED);
+}

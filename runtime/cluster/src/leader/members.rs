@@ -156,6 +156,12 @@ pub(crate) fn is_member(view: &View, node: &NodeName) -> bool {
     view.check(&key).is_ok_and(|row| row.is_some_and(|row| row.owner == Owner::leader()))
 }
 
+/// Whether a node has a liveness check that is not critical.
+pub(crate) fn is_passing(name: &NodeName, view: &View) -> IfCached<bool> {
+    let key = NodeKey::new(Tenant::DEFAULT, name).check(&CheckId::from(LIVENESS));
+    Ok(view.check(&key)?.is_some_and(|row| row.status != Status::Critical))
+}
+
 /// The check that reports whether the node is alive. While it is critical, so are all services on the node.
 pub(super) fn liveness(node: &NodeName, status: Status) -> Check {
     let output = match status {

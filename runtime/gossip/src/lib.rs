@@ -8,10 +8,11 @@
 //! `protocol/sim` runs thousands of nodes in one thread. `shell` drives it on a thread of its own, `publisher` keeps the
 //! list of members, `seal` encrypts, and `wire` has the format of messages. `protocol/events` spreads user events, and
 //! `vivaldi` computes the coordinate that `cluster/coordinates` writes. `keyring` has the keys, which `shell/keys` changes
-//! on all members (decision 0027).
+//! on all members (decision 0027). `attendance` is what the user knows about liveness from its own connections.
 //!
-//! Decisions 0002, 0027, 0030, 0037.
+//! Decisions 0002, 0027, 0030, 0037, 0077.
 
+mod attendance;
 mod counts;
 mod event;
 #[doc(hidden)]
@@ -30,6 +31,7 @@ mod stream;
 mod vivaldi;
 mod wire;
 
+pub use attendance::{Attendance, MIN_RETAINED, RECONNECT_TIME, RETENTION_LIMIT, Verdicts};
 pub use counts::Counts;
 pub use event::{EVENT_MAX, Event, EventTooLong};
 pub use introduction::{Affiliation, Expected};

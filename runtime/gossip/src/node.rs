@@ -1,5 +1,6 @@
 //! A running node, as its user sees it.
 
+use crate::attendance::{Attendance, Verdicts};
 use crate::counts::Counts;
 use crate::event::{EVENT_MAX, Event, EventTooLong};
 use crate::introduction::{Affiliation, Expected};
@@ -79,6 +80,17 @@ impl Gossip {
     /// With many members, changes are collected for up to 2 s. A list that is held until the next change costs a second one.
     pub fn members(&self) -> watch::Receiver<Arc<Vec<Member>>> {
         self.shell.members()
+    }
+
+    /// Says which members report to a server. This node then probes the absent members at once, and declares those
+    /// failed that do not respond. `None` ends that, and withdraws all verdicts.
+    pub fn set_attendance(&self, attendance: Option<Attendance>) {
+        self.shell.with(|protocol, now| protocol.set_attendance(now, attendance));
+    }
+
+    /// What follows from [`Gossip::set_attendance`]. Do not call this node while you borrow the value.
+    pub fn verdicts(&self) -> watch::Receiver<Verdicts> {
+        self.shell.verdicts.subscribe()
     }
 
     /// Exchanges the state with the node at this address, and so joins its cluster.

@@ -10,6 +10,7 @@
 //! | `members` | what is published, and the limit of members |
 //! | `suspicion`, `health` | Lifeguard: a slow node gives others more time, and needs agreement |
 //! | `downtime` | more time for a node that restarts, and none for a node that shuts down |
+//! | `witness` | on the leader: probes for members that have stopped reporting, and the verdict of both witnesses |
 //! | `clock` | time in which this process did not run does not count |
 //! | `names` | the decision between two nodes of the same name |
 //! | `events` | events, repeated like other changes and part of the full state |
@@ -40,6 +41,7 @@ mod state;
 mod suspicion;
 mod timers;
 mod window;
+mod witness;
 
 #[cfg(test)]
 pub(crate) mod sim;
@@ -71,6 +73,8 @@ use std::net::SocketAddr;
 use std::time::Duration;
 use suspicion::Suspicion;
 use timers::Timers;
+pub(crate) use witness::Machine;
+use witness::Witness;
 
 /// Monotonic time since the start of the node.
 pub(crate) type Time = Duration;
@@ -87,6 +91,8 @@ pub(crate) enum Output {
     Exchange { with: SocketAddr, expected: Expected },
     /// Send this datagram over TCP, and give the response to [`Protocol::probe_answered`].
     Probe { member: Identity, datagram: Vec<u8> },
+    /// Connect over TCP, and give the result to [`Protocol::connected`]. After a success, go on as for [`Output::Probe`].
+    Connect { member: Identity, datagram: Vec<u8> },
     /// Log this.
     Report(Report),
 }
@@ -130,6 +136,10 @@ pub(crate) struct Protocol {
     arrivals: usize,
     suspicions: BTreeMap<u128, Suspicion>,
     health: Health,
+    /// `None` unless the user says which members report.
+    witness: Option<Witness>,
+    /// Whether the published verdicts may be outdated.
+    has_new_verdicts: bool,
     vote: Option<Vote>,
     events: Events,
     probe: Option<Probe>,
@@ -181,6 +191,8 @@ impl Protocol {
             queue: Queue::default(),
             suspicions: BTreeMap::new(),
             health: Health::default(),
+            witness: None,
+            has_new_verdicts: false,
             vote: None,
             events: Events::default(),
             probe: None,

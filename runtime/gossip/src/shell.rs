@@ -16,6 +16,7 @@ mod requests;
 
 pub use requests::{Answered, Answerer};
 
+use crate::attendance::Verdicts;
 use crate::counts::Counts;
 use crate::event::Event;
 use crate::introduction::{Affiliation, Expected};
@@ -60,6 +61,9 @@ pub(crate) struct Shell {
     protocol: Mutex<Protocol>,
     members: watch::Sender<Arc<Vec<Member>>>,
     publisher: Mutex<Publisher>,
+    pub(crate) verdicts: watch::Sender<Verdicts>,
+    /// The permits for connections to members that have stopped reporting.
+    connecting: Semaphore,
     /// The members of a large datacenter have changed.
     has_changes: Notify,
     /// The permits for large states. Were both the same, two nodes could wait for each other.
@@ -133,6 +137,8 @@ impl Shell {
             protocol: Mutex::new(protocol),
             members: watch::Sender::default(),
             publisher: Mutex::default(),
+            verdicts: watch::Sender::default(),
+            connecting: Semaphore::new(calls::MAX_CONNECTING),
             has_changes: Notify::new(),
             large_initiated: Semaphore::new(LARGE_MAX),
             large_accepted: Semaphore::new(LARGE_MAX),
@@ -255,6 +261,11 @@ impl Shell {
         if let Some(coordinate) = protocol.take_coordinate() {
             self.coordinate.send_replace(Some(coordinate));
         }
+        if let Some(verdicts) = protocol.take_verdicts()
+            && *self.verdicts.borrow() != verdicts
+        {
+            self.verdicts.send_replace(verdicts);
+        }
         if protocol.has_events() {
             self.has_events.notify_one();
         }
@@ -269,6 +280,7 @@ impl Shell {
                 Output::Send { to, datagram } => self.send(to, &datagram),
                 Output::Exchange { with, expected } => self.begin_exchange(with, expected),
                 Output::Probe { member, datagram } => self.begin_probe(member, datagram),
+                Output::Connect { member, datagram } => self.begin_connect(member, datagram),
                 Output::Report(report) => self.rejections.log(report),
             }
         }

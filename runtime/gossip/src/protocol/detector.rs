@@ -32,6 +32,7 @@ impl Protocol {
         if let Message::PingReq { .. } = header.message {
             self.send(sender, &[], vec![Record::Relayed.encode()]);
         }
+        self.witness_message(&header);
         if !self.is_receiver(&header) {
             return Ok(());
         }

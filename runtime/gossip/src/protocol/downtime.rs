@@ -28,7 +28,12 @@ impl Protocol {
         let Identity { id, generation, .. } = self.identity();
         let record = Record::Downtime { id, generation, grace_s }.encode();
         let members = self.peers.several(NOTIFIED_MAX, &mut self.rng);
-        for member in &members {
+
+        // The leader judges this node, so it should not depend on others to pass the announcement on.
+        let servers = self.peers.servers().filter(|server| server.is_up()).filter_map(Peer::run);
+        let servers: Vec<_> =
+            servers.filter(|it| !members.contains(it)).take(NOTIFIED_MAX).collect();
+        for member in servers.iter().chain(&members) {
             self.send(*member, &[], vec![record.clone()]);
         }
         self.queue.push(Topic::Downtime(id), record);
@@ -40,6 +45,7 @@ impl Protocol {
     /// Learns the announcement of another node.
     pub(super) fn learn_downtime(&mut self, run: Identity, grace_s: u8, should_broadcast: bool) {
         if grace_s == 0 {
+            self.witness_shutdown(run.id);
             return self.apply(Claim::down(run), true);
         }
 

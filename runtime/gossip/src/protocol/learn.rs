@@ -42,7 +42,10 @@ impl Protocol {
                 }
             }
             Record::Downtime { id, generation, grace_s } => {
-                if let Some(run) = self.living(id).filter(|run| run.generation == generation) {
+                // The failure that follows from a shutdown may arrive before its announcement.
+                let claim = self.claim(id).filter(|claim| claim.is_up() || grace_s == 0);
+                if let Some(Claim { run, .. }) = claim.filter(|it| it.run.generation == generation)
+                {
                     self.learn_downtime(run, grace_s, should_broadcast);
                 }
             }
@@ -221,6 +224,7 @@ impl Protocol {
         if departed.flatten() >= Some(run.generation) {
             self.apply(Claim::down(run), false);
         } else {
+            self.witness_return(run.id);
             self.outputs.extend(self.report(run, Report::Joined));
         }
     }

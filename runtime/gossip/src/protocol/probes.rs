@@ -41,6 +41,11 @@ impl Protocol {
         std::mem::take(&mut self.has_moved).then_some(vivaldi.own)
     }
 
+    /// A number for a probe of our own. foca must not take its acknowledgement for that of its running probe.
+    pub(super) fn spare_probe_number(&self) -> u8 {
+        self.probe.map_or(0, |probe| probe.number.wrapping_add(u8::MAX / 2))
+    }
+
     /// Sends a message of foca.
     pub(super) fn send_message(&mut self, to: Identity, payload: &[u8]) {
         let mut records = Vec::new();

@@ -13,11 +13,12 @@ mod restarts;
 mod scale;
 mod stand_ins;
 mod thousands;
+mod witnesses;
 
 pub(crate) use costs::state_of_many;
 pub(crate) use thousands::setting;
 
-use super::{Answer, Offer, Output, Peer, Protocol, Rejection, Report, Time};
+use super::{Answer, Machine, Offer, Output, Peer, Protocol, Rejection, Report, Time};
 use crate::member::{Status, Tags};
 use crate::options::{Options, Timing};
 use crate::wire::Identity;
@@ -248,6 +249,7 @@ impl World {
                     let at = self.now + 5 * self.link_delay(index, member.address);
                     self.schedule(at, Event::Probe { from: index, member, datagram });
                 }
+                Output::Connect { member, datagram } => self.connect(index, member, datagram),
                 Output::Report(report) => {
                     if let Report::Failed(_, address) = report {
                         self.declared.push((self.now, address));
@@ -258,6 +260,20 @@ impl World {
         }
         self.wake(index);
         result
+    }
+
+    /// The kernel responds to a connection even if the process has ended or stalls.
+    fn connect(&mut self, from: usize, member: Identity, datagram: Vec<u8>) {
+        let to = self.addresses[&member.address];
+        if self.cut.contains(&(from, to)) || self.cut.contains(&(to, from)) {
+            return;
+        }
+
+        let machine = if self.nodes[to].is_running { Machine::Accepts } else { Machine::Refuses };
+        self.with(from, |protocol, now| protocol.connected(now, member, machine));
+
+        let at = self.now + 7 * self.link_delay(from, member.address);
+        self.schedule(at, Event::Probe { from, member, datagram });
     }
 
     fn wake(&mut self, index: usize) {

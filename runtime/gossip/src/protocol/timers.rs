@@ -61,6 +61,8 @@ pub(super) enum Timer {
     Suspicion(Identity, u16),
     /// Probe the member with this ID over UDP so many more times.
     Udp(u128, u8),
+    /// Judge and probe the members that do not report.
+    Witness,
 }
 
 /// All timers that are set, in their order.
@@ -145,6 +147,7 @@ impl Protocol {
                 Timer::Exchange => self.exchange_with_any(),
                 Timer::ExchangeAgain => self.exchange_again(),
                 Timer::Reconnect => self.reconnect(),
+                Timer::Witness => self.witness_round(),
                 Timer::Care => self.care(),
                 Timer::Suspicion(about, incarnation) => self.judge(about, incarnation),
                 Timer::Udp(id, left) => self.confirm_lack_of_udp(id, left),

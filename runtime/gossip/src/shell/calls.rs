@@ -3,6 +3,7 @@
 use super::Shell;
 use crate::introduction::{Expected, Introduction, Meeting, Mismatch};
 use crate::notice::{Notice, NoticeKind};
+use crate::protocol::Machine;
 use crate::seal::Ring;
 use crate::stream::{Allowance, ReadError, Side, read, write};
 use crate::wire::Identity;
@@ -11,10 +12,17 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 /// The time for a probe over TCP: four round trips of a second, with TLS.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// How long a machine has to accept or refuse a connection. TCP repeats a lost SYN after a second.
+const CONNECT_TIMEOUT: Duration = Duration::from_millis(1500);
+
+/// The most connections to members that have stopped reporting. Further ones wait for up to [`PROBE_TIMEOUT`].
+pub(super) const MAX_CONNECTING: usize = 256;
 
 /// Why a request has no response.
 #[derive(Debug, thiserror::Error)]
@@ -153,11 +161,34 @@ impl Shell {
     /// Sends a probe over TCP in the background.
     pub(super) fn begin_probe(self: &Arc<Self>, member: Identity, datagram: Vec<u8>) {
         let node = Arc::clone(self);
+        self.runtime.spawn(async move { node.complete_probe(member, &datagram).await });
+    }
+
+    async fn complete_probe(self: &Arc<Self>, member: Identity, datagram: &[u8]) {
+        if let Ok(Ok((_, response))) = timeout(PROBE_TIMEOUT, self.probe(member, datagram)).await {
+            self.with(|protocol, now| protocol.probe_answered(now, member, &response));
+        }
+    }
+
+    /// Finds out in the background whether a member's machine runs, and if so, probes the member over TCP.
+    pub(super) fn begin_connect(self: &Arc<Self>, member: Identity, datagram: Vec<u8>) {
+        let node = Arc::clone(self);
+
         self.runtime.spawn(async move {
-            if let Ok(Ok((_, response))) =
-                timeout(PROBE_TIMEOUT, node.probe(member, &datagram)).await
-            {
-                node.with(|protocol, now| protocol.probe_answered(now, member, &response));
+            let Ok(_permit) = timeout(PROBE_TIMEOUT, node.connecting.acquire()).await else {
+                return;
+            };
+
+            let machine = match timeout(CONNECT_TIMEOUT, TcpStream::connect(member.address)).await {
+                Ok(Ok(_)) => Machine::Accepts,
+                Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => Machine::Refuses,
+                Ok(Err(_)) | Err(_) => Machine::Silent,
+            };
+            tracing::debug!(address = %member.address, ?machine, "member neither reports nor responds over UDP");
+            node.with(|protocol, now| protocol.connected(now, member, machine));
+
+            if machine == Machine::Accepts {
+                node.complete_probe(member, &datagram).await;
             }
         });
     }

@@ -289,11 +289,11 @@ async fn start(
     let surroundings = Some(cluster.surroundings());
     let settings = agent_settings(config, shares.probes, open_files);
     let sources =
-        start_sources(config, process.extensions.setup.blocks.clone(), &settings, access.clone())?;
+        start_sources(config, process.extensions.setup.blocks.clone(), &settings, access)?;
     let checks = settings.clone();
     let settings = agent::Config { surroundings, tokens: process.tokens(), ..settings };
     let adoption = config.data.as_deref().and_then(Adoption::begin);
-    let agent = agent::start(settings, access).await;
+    let agent = agent::start(settings, cluster.anti_entropy_access()).await;
     let agent = agent.context("the agent's own registrations")?;
     cluster.report_on(&agent, process.tokens());
 

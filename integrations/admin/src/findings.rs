@@ -84,6 +84,7 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     let mut findings = servers::findings(&servers, &members, has_leader, seen);
     findings.extend(of_failed_members(&members, &servers));
     findings.extend(of_removed_voters(&members, &servers));
+    drop_false_failures(&mut findings, &members, &servers);
     findings.extend(of_restore(&context.datacenters.here().reader.view()));
     add_leases(&mut findings, &leases);
     findings.extend(context.datacenters.wan().iter().flat_map(|wan| wan.problems()));
@@ -207,6 +208,27 @@ fn of_removed_voters(members: &[Member], servers: &[Server]) -> Option<Finding> 
         FindingKind::VotersRemoved.advice()
     );
     Some(FindingKind::VotersRemoved.finding(detail).with_remedy(remedy))
+}
+
+/// Removes the failures that only a closed gossip port causes, because their remedy would remove living nodes.
+fn drop_false_failures(findings: &mut Vec<Finding>, members: &[Member], servers: &[Server]) {
+    let closed = findings.iter().filter(|it| it.kind == FindingKind::NoGossip);
+    let closed = BTreeSet::from_iter(closed.map(|it| it.subject.node.clone()));
+
+    // If this node is behind the closed port itself, it takes all others for failed.
+    let is_behind =
+        members.iter().any(|it| it.status == MemberStatus::Alive && closed.contains(&it.name));
+    let responds =
+        |node: &str| servers.iter().any(|it| name(it) == node && it.known.last_contact.is_some());
+
+    findings.retain(|finding| {
+        let is_in_doubt = is_behind || closed.contains(&finding.subject.node);
+        match finding.kind {
+            FindingKind::MembersFailed => !is_in_doubt,
+            FindingKind::ServerDown => !(is_in_doubt && responds(&finding.subject.node)),
+            _ => true,
+        }
+    });
 }
 
 /// What a forced restore has left open.

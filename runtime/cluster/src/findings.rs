@@ -3,7 +3,6 @@
 //! Each request makes a server test its connections to the other servers anew, so no finding
 //! outlives its cause.
 
-use crate::leader::silence;
 use crate::log::all;
 use crate::members::Members;
 use crate::network::{Kind, Messenger};
@@ -70,7 +69,7 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Finding> {
     let listed = members.watch().borrow().clone();
     findings.extend(members.agents.findings(&listed, status.cluster_id));
     findings.extend(members.agents.of_own_tokens(own));
-    findings.extend(silence::findings(members));
+    findings.extend(crate::liveness::findings(members));
     findings.extend(of_disks(&listed));
     findings.extend(of_agent_clocks(&listed));
     findings.extend(of_own_tasks(own));

@@ -19,7 +19,6 @@ mod renamed;
 pub(crate) mod room;
 pub(crate) mod servers;
 pub(crate) mod sessions;
-pub(crate) mod silence;
 pub(crate) mod tombstones;
 mod unconfirmed;
 
@@ -235,7 +234,7 @@ impl Runner {
 
         let subscription = self.access.reader.subscribe(&[Watch::Sessions(Tenant::DEFAULT)]);
         let mut members = self.member_sync.members.clone();
-        let mut silent = self.member_sync.silent.clone();
+        let mut evidence = self.member_sync.evidence.clone();
         let mut state = SyncState::default();
 
         let now = Instant::now();
@@ -262,10 +261,7 @@ impl Runner {
             tokio::select! {
                 () = sessions_changed => continue,
                 () = next_change(&mut members) => schedule.members = Instant::now(),
-                () = next_change(&mut silent) => {
-                    state.invalidate();
-                    schedule.members = Instant::now();
-                }
+                () = next_change(&mut evidence) => schedule.members = Instant::now(),
                 () = critical_duty.nodes_changed() => {
                     critical_duty.recheck_at = Some(critical_duty.last_recheck + critical::PAUSE);
                     continue;

@@ -12,7 +12,7 @@
 //! | what a server does with the members: as the leader, and otherwise | `leader/servers`, `leader/member_sync`; `following` |
 //! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
 //! | two servers with one identity; faults between nodes, for operators | `clones`; `findings` |
-//! | agents that no server hears from; tokens that expire | `leader/silence`; `tokens_in_use` |
+//! | which nodes report to a server; tokens that expire | `liveness`; `tokens_in_use` |
 //! | why the leader hands over when its disk is full | `leader/room` |
 //! | the time of day and the log's time | `clock` |
 //! | events, keys, and when a node writes its coordinate | `pool`, `coordinates` |
@@ -51,6 +51,7 @@ pub mod invitations;
 mod joining;
 mod leader;
 mod leases;
+mod liveness;
 mod local_state;
 mod log;
 mod machine;

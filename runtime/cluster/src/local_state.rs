@@ -7,6 +7,7 @@
 //! | `removed` | an operator removed this server from its cluster, and it may not join again with this data |
 //! | `members` | the addresses for gossip of the last known members, a line each |
 //! | `wan-members` | the same for the servers of other datacenters, each with a second line that describes it in JSON |
+//! | `servers` | the name and address of a client agent, and then its last known servers in JSON, a line each |
 //! | `cluster` | the ID of a client agent's cluster |
 //! | `node-secret` | the secret with which a client agent gets a new certificate after its last certificate has expired |
 //! | `clone` | this server is a copy of the server that the file names, and refuses to start |
@@ -132,13 +133,27 @@ impl LocalState {
 
     /// The servers of other datacenters in the last run, as failed members.
     pub fn wan_members(&self) -> Vec<Member> {
-        let member = |line: &str| {
-            let (name, id, address, tags) = serde_json::from_str(line).ok()?;
-            Some(Member { name, id, address, tags, status: Status::Failed })
-        };
-
         let text = self.read("wan-members").unwrap_or_default();
-        text.lines().filter_map(member).take(MAX_WAN_MEMBERS).collect()
+        text.lines().filter_map(parse_member).take(MAX_WAN_MEMBERS).collect()
+    }
+
+    /// The servers of a client agent's last run as failed members, if the same `owner` has stored them.
+    pub fn servers(&self, owner: &str) -> Vec<Member> {
+        let text = self.read("servers").unwrap_or_default();
+        let mut lines = text.lines();
+        if lines.next() != Some(owner) {
+            return Vec::new();
+        }
+
+        lines.filter_map(parse_member).take(MEMBERS_MAX).collect()
+    }
+
+    /// Remembers the servers of a client agent.
+    pub fn set_servers(&self, owner: &str, servers: &[Member]) {
+        let described = servers.iter().take(MEMBERS_MAX).map(describe_member);
+        let lines = std::iter::once(owner.to_owned()).chain(described);
+
+        self.set_lines("servers", lines.map(|line| line + "\n"));
     }
 
     /// The addresses of the servers of other datacenters, which is all that older versions have stored.
@@ -195,6 +210,7 @@ impl LocalState {
         {
             if !rejoins {
                 self.set_members(&[]);
+                self.set_servers("", &[]);
             }
             if let Err(error) = fs::remove_file(left) {
                 warn!(%error, "the file `left` was not removed");
@@ -212,10 +228,7 @@ impl LocalState {
 
     /// Remembers the servers of other datacenters. Older versions read only the lines with the addresses.
     pub fn set_wan_members(&self, members: &[Member]) {
-        let lines = |Member { name, id, address, tags, .. }: &Member| {
-            let described = serde_json::to_string(&(name, id, address, tags)).unwrap_or_default();
-            format!("{address}\n{described}\n")
-        };
+        let lines = |member: &Member| format!("{}\n{}\n", member.address, describe_member(member));
 
         self.set_lines("wan-members", members.iter().take(MAX_WAN_MEMBERS).map(lines));
     }
@@ -235,6 +248,15 @@ impl LocalState {
 
         os::files::replace(&data.join(name), text)
     }
+}
+
+fn describe_member(Member { name, id, address, tags, .. }: &Member) -> String {
+    serde_json::to_string(&(name, id, address, tags)).unwrap_or_default()
+}
+
+fn parse_member(line: &str) -> Option<Member> {
+    let (name, id, address, tags) = serde_json::from_str(line).ok()?;
+    Some(Member { name, id, address, tags, status: Status::Failed })
 }
 
 #[cfg(test)]

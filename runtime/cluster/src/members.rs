@@ -78,8 +78,8 @@ pub(crate) struct Members {
     pub port: Port,
     /// What this server has found about its agents.
     pub agents: crate::agents::findings::Findings,
-    /// While this server leads: the agents that no server hears from. `None` until it has asked all servers.
-    pub silent: watch::Sender<Option<crate::leader::silence::Silent>>,
+    /// Which agents report to this server, and what it concludes about all nodes while it leads.
+    pub liveness: crate::liveness::Liveness,
     /// The TLS between nodes; `None` if this server is always alone.
     pub tls: Option<net::tls::Tls>,
     /// The certificate authority.

@@ -154,7 +154,7 @@ impl Handler for Operator {
                 return crate::protocol::findings::encode(findings::of_this(&members).await);
             }
             if kind == Kind::Followers {
-                return crate::protocol::findings::encode_followers(members.agents.followers());
+                return crate::liveness::answer(&members, request).await;
             }
             // What remains is `Kind::Operate`: either a query for this server's state, or a change of the servers.
             if let Some(state) = health::answer(&members, &request) {

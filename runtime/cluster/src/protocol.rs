@@ -13,6 +13,7 @@ pub mod leader;
 pub mod leases;
 pub mod operator;
 pub(crate) mod proxies;
+pub(crate) mod roster;
 pub mod servers;
 mod values;
 

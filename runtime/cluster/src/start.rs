@@ -18,7 +18,7 @@ use crate::forward::{self, Connected};
 use crate::in_flight::InFlight;
 use crate::leader::damping::Damping;
 use crate::leader::member_sync::MemberSync;
-use crate::leader::{Duties, own_node, room, silence};
+use crate::leader::{Duties, own_node, room};
 use crate::local_state::LocalState;
 use crate::log::established_cluster;
 use crate::machine::{Machine, Published};
@@ -317,9 +317,9 @@ fn follow_nodes(
         publish,
     )));
     tasks.push(
-        Task::reported("silent-agents")
+        Task::fatal("liveness")
             .may_finish()
-            .spawn(silence::follow(Arc::clone(members), reader())),
+            .spawn(crate::liveness::follow(Arc::clone(members), reader())),
     );
     tasks.push(Task::reported("disk-space").may_finish().spawn(room::follow(Arc::clone(members))));
 

@@ -239,7 +239,7 @@ impl Transport<'_> {
             kept: self.kept,
             port: Port::default(),
             agents: self.agents,
-            silent: watch::Sender::default(),
+            liveness: Default::default(),
             tls,
             signer: self.signer,
             api: Default::default(),

@@ -286,6 +286,14 @@ impl Role {
         either!(self, access())
     }
 
+    /// The interfaces through which this node keeps its own rows correct.
+    pub fn anti_entropy_access(&self) -> CatalogAccess {
+        match self {
+            Role::Server(server) => server.access().clone(),
+            Role::Client(client) => client.anti_entropy_access(),
+        }
+    }
+
     /// What the anti-entropy of this node depends on.
     pub fn surroundings(&self) -> watch::Receiver<Surroundings> {
         either!(self, surroundings())

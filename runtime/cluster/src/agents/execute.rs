@@ -36,6 +36,14 @@ impl Agents {
         operation: Operation,
         failovers: Relayed,
     ) -> Result<Response, RpcFailure> {
+        let roster = &self.members.liveness.roster;
+        let _attending = match &operation {
+            _ if sender.is_relayed || sender.is_server => None,
+            Operation::Follow(follow) => roster.attend(&sender.peer, follow.vouched),
+            Operation::NextPage(_) => roster.attend(&sender.peer, None),
+            _ => None,
+        };
+
         match operation {
             Operation::Follow(follow) => self.follow(sender, follow, failovers).await,
             Operation::NextPage(agent) => self.feeds.next_page(agent).await,

@@ -10,6 +10,7 @@
 //!
 //! Large interests are fetched only while there is room for them. If rows grow beyond the limit, the largest are released.
 
+use super::comeback::{self, Comeback, Withheld};
 use super::journal::Journal;
 use crate::machine::Published;
 use crate::protocol::agents::MAX_SHOWN;
@@ -40,6 +41,9 @@ pub(super) struct Cache {
     pub translates: bool,
     /// Whether a server has refused [`Interest::ServiceNames`] since the last sweep, being of an older version.
     pub lacks_names: bool,
+    /// `None` unless these rows are from the datacenter in which this node is a member.
+    pub comeback: Option<Comeback>,
+    pub withheld: Withheld,
     /// The most bytes of rows that are not pinned.
     max_bytes: u64,
     /// The bytes of pinned rows, as [`Cache::shrink`] has estimated them last.
@@ -63,6 +67,8 @@ impl Cache {
             added: Vec::new(),
             translates: false,
             lacks_names: false,
+            comeback: None,
+            withheld: Withheld::default(),
             max_bytes,
             pinned_bytes: 0,
             acl,
@@ -307,8 +313,29 @@ impl Cache {
     }
 
     fn publish(&self, touched: &Touched) {
-        self.published.publish(self.replica.view(self.acl, self.shown.clone()), touched);
+        let view = self.replica.view(self.acl, self.shown.clone());
+        let published = self.published.view.load_full();
+
+        let is_withholding = self.withheld.borrow().is_some();
+        if is_withholding && comeback::is_complete(&published, &view) {
+            return self.end_comeback();
+        }
+
+        if is_withholding || self.comeback.as_ref().is_some_and(|it| it.begins(&published, &view)) {
+            self.withheld.send_replace(Some(Arc::new(view)));
+        } else {
+            self.published.publish(view, touched);
+        }
         self.published.waiters.wake(touched);
+    }
+
+    /// Publishes all changes that were withheld.
+    pub fn end_comeback(&self) {
+        let everything = Touched::everything();
+
+        self.published.publish(self.replica.view(self.acl, self.shown.clone()), &everything);
+        self.withheld.send_replace(None);
+        self.published.waiters.wake(&everything);
     }
 }
 

@@ -16,7 +16,8 @@
 //! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved`, `journal` |
 //! | how its findings reach the servers | `findings` |
-//! | the members; how the servers are found again | `members`; `search` |
+//! | the members; how the servers are found again | `members`; `search`, `known_servers` |
+//! | what clients see when the agent returns from a network cut | `comeback` |
 //!
 //! Decisions 0022 and 0043.
 
@@ -25,10 +26,12 @@ mod authority;
 mod backups;
 mod bare;
 mod cache;
+mod comeback;
 mod exchange;
 mod findings;
 mod follower;
 mod journal;
+mod known_servers;
 mod large;
 mod leaderless;
 mod link;
@@ -61,6 +64,7 @@ use crate::pool::follow_exclusions;
 use crate::tags::{add_failed_task, add_wrong_clock, with_standing};
 use cache::Cache;
 use catalog::{Interest, Interests, NodeKey};
+use comeback::{Audience, Comeback, Withheld};
 use consensus::DirectoryLock;
 use gossip::Gossip;
 use link::Link;
@@ -74,7 +78,8 @@ use rutter_core::{
 };
 use saved::Saved;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use supervisor::Task;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
@@ -110,6 +115,11 @@ struct ClientState {
     node: Node,
     published: Arc<Published>,
     cache: tokio::sync::Mutex<Cache>,
+    withheld: Withheld,
+    /// See `Follow::vouched`.
+    vouched: AtomicU64,
+    /// The last known servers that gossip does not list, while it lists no living server.
+    forgotten_servers: Mutex<Vec<gossip::Member>>,
     /// Notified when the rows of new interests have arrived.
     fetched: Notify,
     /// Notified when a response has changed rows.
@@ -148,6 +158,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let mut cache = Cache::new(acl, Arc::clone(&published), pinned, options.max_bytes);
     let saved = data.map(|data| Arc::new(Saved::new(&data)));
     let age = saved.as_ref().and_then(|saved| saved.load(&mut cache));
+    cache.comeback = Some(Comeback::new(NodeKey::new(Tenant::DEFAULT, &node.name)));
     let cluster = kept.cluster().or(cluster_id(&cache.cluster));
 
     let tokens = tokens::Presenter::new(node.name.as_str(), Some(options.tokens));
@@ -165,7 +176,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         Replicator::new(Arc::clone(&shared), members.gossip.members(), options.idle_time);
     let (own_node, desired_node) = watch::channel(shared.node.clone());
     let exclusions = follow_exclusions(Arc::clone(&access.reader), members.gossip.clone());
-    let updating = follow_own_node(Arc::clone(&shared), access.clone(), desired_node);
+    let updating = follow_own_node(Arc::clone(&shared), desired_node);
     let searching = Arc::clone(&members).search(options.join.clone(), remembered);
     let joining = join_configured(members.gossip.clone(), options.join, failed);
 
@@ -179,10 +190,7 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
         Task::reported("client-search").may_finish().spawn(searching),
         Task::fatal("client-join").may_finish().spawn(joining),
     ];
-    if let Some(saved) = &saved {
-        let saving = Arc::clone(saved).keep(Arc::clone(&shared));
-        tasks.push(Task::reported("client-cache-file").spawn(saving));
-    }
+    tasks.extend(start_outage_tasks(&members, saved.as_ref()));
 
     let restorer = Restorer::new(Arc::clone(&access.writer));
     let backups = Arc::new(backups::ClientBackups { shared: Arc::clone(&shared), restorer });
@@ -211,11 +219,25 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     })
 }
 
-async fn follow_own_node(
-    shared: Arc<ClientState>,
-    access: CatalogAccess,
-    desired: watch::Receiver<Node>,
-) {
+/// Starts the tasks that carry this agent through restarts and network faults.
+fn start_outage_tasks(members: &ClientMembers, saved: Option<&Arc<Saved>>) -> Vec<JoinHandle<()>> {
+    let ClientMembers { shared, gossip, kept, .. } = members;
+    let remembering = known_servers::follow(Arc::clone(shared), gossip.members(), Arc::clone(kept));
+
+    let mut tasks = vec![
+        Task::fatal("client-comeback").spawn(Arc::clone(shared).limit_comebacks()),
+        Task::reported("client-servers").may_finish().spawn(remembering),
+    ];
+    if let Some(saved) = saved {
+        let saving = Arc::clone(saved).keep(Arc::clone(shared));
+        tasks.push(Task::reported("client-cache-file").spawn(saving));
+    }
+
+    tasks
+}
+
+async fn follow_own_node(shared: Arc<ClientState>, desired: watch::Receiver<Node>) {
+    let access = access_for(&shared, Audience::AntiEntropy);
     own_node::follow(&access, desired, &shared.own).await;
 }
 
@@ -264,9 +286,13 @@ fn claim(data: &Path) -> Result<DirectoryLock, StartError> {
 
 /// The interfaces to the catalog. One writer also renews sessions and leases.
 fn access(shared: &Arc<ClientState>) -> CatalogAccess {
+    access_for(shared, Audience::Clients)
+}
+
+fn access_for(shared: &Arc<ClientState>, audience: Audience) -> CatalogAccess {
     let reader: Arc<dyn rutter_core::CatalogReader> =
-        Arc::new(reader::ClientReader(Arc::clone(shared)));
-    let sessions = Arc::new(writer::Writer::new(Arc::clone(shared)));
+        Arc::new(reader::ClientReader { shared: Arc::clone(shared), audience });
+    let sessions = Arc::new(writer::Writer::new(Arc::clone(shared), audience));
     let writer: Arc<dyn rutter_core::Writer> = Arc::clone(&sessions) as _;
 
     let node = shared.node.name.clone();
@@ -279,6 +305,12 @@ impl Client {
     /// The interfaces to the catalog.
     pub fn access(&self) -> &CatalogAccess {
         &self.access
+    }
+
+    /// The interfaces for this node's anti-entropy, which learns of the node's failure before the clients do.
+    pub fn anti_entropy_access(&self) -> CatalogAccess {
+        let CatalogAccess { reader, writer, .. } = access_for(&self.shared, Audience::AntiEntropy);
+        CatalogAccess { reader, writer, ..self.access.clone() }
     }
 
     /// The other datacenters.
@@ -320,6 +352,7 @@ impl Client {
     /// failed tasks. The task ends when the sender of `standing` is dropped.
     pub fn publish_standing(&self, mut standing: watch::Receiver<Standing>) {
         let gossip = self.gossip();
+        let shared = Arc::clone(&self.shared);
         let configured = self.tags.clone();
         let mut has_wrong_clock = self.shared.published.clock.is_wrong();
         let mut failed_tasks = supervisor::failed_tasks();
@@ -333,6 +366,11 @@ impl Client {
                     add_wrong_clock(&mut tags);
                 }
                 add_failed_task(&mut tags, &failed_tasks.borrow_and_update());
+
+                let vouched = standing.borrow().vouched.unwrap_or_default().0;
+                if shared.vouched.swap(vouched, Relaxed) != vouched {
+                    shared.link.wake();
+                }
 
                 if tags != published {
                     reporter.clear();
@@ -409,6 +447,9 @@ impl ClientState {
         Arc::new(ClientState {
             node,
             published,
+            withheld: cache.withheld.clone(),
+            vouched: AtomicU64::new(0),
+            forgotten_servers: Mutex::default(),
             cache: cache.into(),
             fetched: Notify::new(),
             changed: Notify::new(),

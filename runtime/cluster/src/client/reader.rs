@@ -3,6 +3,7 @@
 //! 4). An *interest* names a set of rows that the agent follows, such as one service.
 
 use super::ClientState;
+use super::comeback::Audience;
 use super::large::LargeState;
 use super::link::{Reached, Round};
 use crate::forward::route::TIMEOUT;
@@ -14,14 +15,17 @@ use rutter_core::{
 };
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 /// How many transfers of large rows a reader waits for before it gives up. A transfer fails if its
 /// server is lost.
 const MAX_TRANSFERS: u32 = 3;
 
 /// The reader of a client agent.
-pub(super) struct ClientReader(pub Arc<ClientState>);
+pub(super) struct ClientReader {
+    pub shared: Arc<ClientState>,
+    pub audience: Audience,
+}
 
 /// What a reader does if the rows that it needs are large.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,10 +37,16 @@ enum IfLarge {
 impl ClientState {
     /// Waits until the rows have everything up to an index, for a few seconds at most.
     pub(super) async fn reach(&self, index: Index) {
-        if self.published.view.load().index() < index {
+        self.reach_for(Audience::Clients, index).await;
+    }
+
+    /// Like [`ClientState::reach`], for the views of this audience.
+    pub(super) async fn reach_for(&self, audience: Audience, index: Index) {
+        if self.view_for(audience).index() < index {
             let deadline = Instant::now() + TIMEOUT;
             let at_least = |round: &mut Round| round.at_least = round.at_least.max(index);
             self.link.rounds(Reached::Server, deadline, at_least).await;
+            self.caught_up(audience).await;
         }
     }
 
@@ -46,7 +56,7 @@ impl ClientState {
         interest: Interest,
         limit: Duration,
     ) -> Result<Arc<View>, ReadError> {
-        self.hold_with(interest, limit, IfLarge::Transfer).await
+        self.hold_with(interest, limit, IfLarge::Transfer, Audience::Clients).await
     }
 
     /// Requests rows until a view has them. One round may not be enough, because the server can defer
@@ -56,18 +66,22 @@ impl ClientState {
         asked: Interest,
         limit: Duration,
         if_large: IfLarge,
+        audience: Audience,
     ) -> Result<Arc<View>, ReadError> {
         let mut deadline = Instant::now() + limit;
         let mut transfers = 0;
 
         loop {
-            let view = self.published.view.load_full();
+            let view = self.view_for(audience);
             if view.require(asked.clone()).is_ok() {
                 return Ok(view);
             }
 
             let Some(interest) = self.show(&asked).await else {
                 // The rows were here already, and the next view has them.
+                if timeout_at(deadline, self.caught_up(audience)).await.is_err() {
+                    return Err(ReadError::NotCached(asked));
+                }
                 continue;
             };
 
@@ -130,11 +144,11 @@ impl ClientState {
 
 impl rutter_core::CatalogReader for ClientReader {
     fn view(&self) -> Arc<View> {
-        self.0.published.view.load_full()
+        self.shared.view_for(self.audience)
     }
 
     fn marks(&self) -> Option<&KeyVersions> {
-        Some(&self.0.published.marks)
+        Some(&self.shared.published.marks)
     }
 
     fn current(&self, consistency: Consistency) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
@@ -146,23 +160,25 @@ impl rutter_core::CatalogReader for ClientReader {
                 }
             };
 
-            if !self.0.link.rounds(Reached::Leader, Instant::now() + TIMEOUT, confirm).await {
+            if !self.shared.link.rounds(Reached::Leader, Instant::now() + TIMEOUT, confirm).await {
                 return Err(ReadError::NoLeader);
             }
+
+            self.shared.caught_up(self.audience).await;
             Ok(self.view())
         })
     }
 
     fn reached(&self, index: Index) -> BoxFuture<'_, ()> {
-        Box::pin(self.0.reach(index))
+        Box::pin(self.shared.reach_for(self.audience, index))
     }
 
     fn subscribe(&self, watches: &[Watch]) -> Subscription {
-        self.0.published.waiters.subscribe(watches)
+        self.shared.published.waiters.subscribe(watches)
     }
 
     fn consumers(&self) -> &Consumers {
-        &self.0.published.consumers
+        &self.shared.published.consumers
     }
 
     fn hold(
@@ -170,7 +186,7 @@ impl rutter_core::CatalogReader for ClientReader {
         interest: Interest,
         limit: Duration,
     ) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
-        Box::pin(self.0.hold(interest, limit))
+        Box::pin(self.shared.hold_with(interest, limit, IfLarge::Transfer, self.audience))
     }
 
     fn hold_small(
@@ -178,39 +194,39 @@ impl rutter_core::CatalogReader for ClientReader {
         interest: Interest,
         limit: Duration,
     ) -> BoxFuture<'_, Result<Arc<View>, ReadError>> {
-        Box::pin(self.0.hold_with(interest, limit, IfLarge::Refuse))
+        Box::pin(self.shared.hold_with(interest, limit, IfLarge::Refuse, self.audience))
     }
 
     fn present(&self, token: &Token) {
-        if self.0.link.tokens.present(token, || self.view()) {
-            self.0.link.wake();
+        if self.shared.link.tokens.present(token, || self.view()) {
+            self.shared.link.wake();
         }
     }
 
     fn configure_tokens(&self, part: &str, tokens: Vec<rutter_core::TokenInUse>) {
-        if self.0.link.tokens.configure(part, tokens) {
-            self.0.link.wake();
+        if self.shared.link.tokens.configure(part, tokens) {
+            self.shared.link.wake();
         }
     }
 
     fn leadership(&self) -> Leadership {
-        let contact = self.0.link.contact.borrow();
+        let contact = self.shared.link.contact.borrow();
         Leadership { leader: contact.leader.clone(), is_leader: false, last_contact: contact.age() }
     }
 
     fn contact(&self) -> LeaderContact {
-        let contact = self.0.link.contact.borrow();
+        let contact = self.shared.link.contact.borrow();
         LeaderContact { has_leader: contact.leader.is_some(), age: contact.age() }
     }
 
     fn now(&self) -> model::Timestamp {
-        self.0.published.clock.time_of_day()
+        self.shared.published.clock.time_of_day()
     }
 
     fn following(&self) -> Following {
-        let contact = self.0.link.contact.borrow();
+        let contact = self.shared.link.contact.borrow();
         match contact.following {
-            _ if self.0.remote_datacenter.is_none() => Following::Active,
+            _ if self.shared.remote_datacenter.is_none() => Following::Active,
             Following::Idle if contact.has_failed => Following::Lost,
             other => other,
         }
@@ -219,9 +235,10 @@ impl rutter_core::CatalogReader for ClientReader {
     /// An agent has no log; its rows show the entry with this index.
     fn log_position(&self) -> LogPosition {
         let index = self.view().index().0;
-        let voters = self.0.link.contact.borrow().servers.iter().filter(|one| one.has_vote).count();
+        let voters =
+            self.shared.link.contact.borrow().servers.iter().filter(|one| one.has_vote).count();
         LogPosition {
-            cluster: *self.0.cluster.borrow(),
+            cluster: *self.shared.cluster.borrow(),
             last_index: index,
             commit_index: index,
             applied_index: index,

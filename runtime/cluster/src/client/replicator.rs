@@ -117,7 +117,7 @@ impl Replicator {
     async fn follow(mut self) {
         let mut input = Input::Started;
         loop {
-            let members = Arc::clone(&self.members.borrow());
+            let members = self.shared.with_forgotten_servers(&self.members.borrow());
             let known = Known { members: &members, cluster: self.shared.cluster() };
             let step = self.follower.step(input, known, Instant::now());
             drop(members);
@@ -155,7 +155,9 @@ impl Replicator {
             },
             Action::Pause { time, tried } => {
                 debug!(datacenter = self.shared.remote_datacenter, pause = ?time, "all servers tried; pausing");
-                let differ = |members: &Arc<Vec<Member>>| servers_among(members) != tried;
+                let differ = |members: &Arc<Vec<Member>>| {
+                    servers_among(&self.shared.with_forgotten_servers(members)) != tried
+                };
                 let changed = async { self.members.wait_for(differ).await.is_ok() };
                 tokio::select! {
                     biased;

@@ -3,6 +3,7 @@
 //! A write has a request key, so it is repeated at another server if the response is lost (invariant 6).
 
 use super::ClientState;
+use super::comeback::Audience;
 use crate::forward::leading::priority;
 use crate::forward::route::TIMEOUT;
 use crate::leader::members::is_member;
@@ -28,6 +29,7 @@ const MAX_ENTRY_BYTES: usize = MAX_MESSAGE_BYTES - (1 << 20);
 /// The writer of a client agent.
 pub(super) struct Writer {
     shared: Arc<ClientState>,
+    audience: Audience,
     waiting: Waiting,
     /// Identifies this process in request keys, within which `sequence` numbers the writes.
     client: Uuid,
@@ -35,9 +37,10 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub fn new(shared: Arc<ClientState>) -> Writer {
+    pub fn new(shared: Arc<ClientState>, audience: Audience) -> Writer {
         Writer {
             shared,
+            audience,
             waiting: Waiting::default(),
             client: Uuid::new_v4(),
             sequence: AtomicU64::new(0),
@@ -53,7 +56,7 @@ impl Writer {
 
         // The leader sets the entry's real timestamp. This time is only a lower bound for the first
         // attempt, which cannot be applied before the newest entry that this agent knows.
-        let time = Timestamp(shared.published.view.load().time().0.saturating_add(1));
+        let time = Timestamp(shared.view_for(Audience::AntiEntropy).time().0.saturating_add(1));
         let sequence = self.sequence.fetch_add(1, Ordering::Relaxed);
         let credential = self.take_credential(&mut proposal);
 
@@ -76,7 +79,7 @@ impl Writer {
         let committed = committed(response.index, &response.bytes)?;
 
         // The client must be able to read its own write at this agent.
-        shared.reach(committed.index).await;
+        shared.reach_for(self.audience, committed.index).await;
         Ok(committed)
     }
 
@@ -86,7 +89,7 @@ impl Writer {
         let shared = &*self.shared;
         timeout(TIMEOUT, shared.registered()).await.map_err(|_| WriteError::NoLeader)?;
 
-        if !is_member(&shared.published.view.load(), &shared.node.name) {
+        if !is_member(&shared.view_for(Audience::AntiEntropy), &shared.node.name) {
             return Err(WriteError::NoLeader);
         }
         Ok(())

@@ -5,11 +5,12 @@
 //! | is alive | its node, a passing liveness check and, for a server, an instance of service `consul` |
 //! | is alive, and has another ID than its node | the same, after everything that the former machine registered is removed |
 //! | is a client agent that is alive again | critical until the agent has corrected its rows |
-//! | is a client agent that no server hears from | passing, with a note that says since when (`silence`) |
-//! | has failed | the liveness check is critical, and so are all services on the node |
+//! | is a client agent that no server hears from | passing, with a note that says since when |
+//! | has failed in gossip or is unknown to it, but reports to a server | as if it were alive |
+//! | has failed according to both witnesses (`liveness`) | the liveness check is critical, and so are all services on the node |
 //! | has left | removed, with everything that its agent registered; a server is critical first, until its guests have moved |
 //! | was forgotten by gossip, `reconnect_timeout` after it failed | removed |
-//! | was never known to this leader | critical after [`UNKNOWN_FOR`], and removed after `reconnect_timeout` |
+//! | was never known to this leader | critical after 30 s (`unknown`), and removed after `reconnect_timeout` |
 //!
 //! Members of other clusters have no rows.
 //!
@@ -26,8 +27,8 @@ mod unknown;
 pub(crate) use state::SyncState;
 
 use super::members::{PERIOD, ServerRow, liveness};
-use super::silence::Silent;
 use crate::autopilot::Settings;
+use crate::liveness::Evidence;
 use crate::members::Members;
 use catalog::{Command, IfCached, View};
 use compare::{Knowledge, compare};
@@ -38,7 +39,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
-use unknown::{UNKNOWN_FOR, add_unknown};
+use unknown::Census;
 
 /// Up to this many members, all are compared after each change. That also repairs rows that were deregistered.
 const FEW: usize = 256;
@@ -53,8 +54,8 @@ pub(crate) struct MemberSync {
     pub acl: super::acl::AclSetup,
     /// All members, with this server; empty if it is alone.
     pub members: watch::Receiver<Arc<Vec<Member>>>,
-    /// The agents that no server hears from; `None` while that is not known.
-    pub silent: watch::Receiver<Option<Silent>>,
+    /// Which members are dead, and which only one witness hears from.
+    pub evidence: watch::Receiver<Arc<Evidence>>,
     /// The log, with its servers; `None` if this server is always alone.
     pub log: Option<Consensus>,
     /// How the log's servers are managed; `None` if this server is always alone.
@@ -106,7 +107,7 @@ impl MemberSync {
             own,
             acl,
             members: members.watch(),
-            silent: members.silent.subscribe(),
+            evidence: members.liveness.evidence.subscribe(),
             log: Some(members.consensus.clone()),
             autopilot: Some(Arc::clone(&members.autopilot)),
             forgotten_after,
@@ -124,7 +125,7 @@ impl MemberSync {
             own,
             acl: Default::default(),
             members,
-            silent: watch::channel(None).1,
+            evidence: watch::channel(Arc::default()).1,
             log: None,
             autopilot: None,
             forgotten_after,
@@ -141,14 +142,14 @@ impl MemberSync {
     pub fn expected(&self, view: &View, state: &mut SyncState, now: Instant) -> IfCached<Expected> {
         let members = self.now();
         let cluster = self.log.as_ref().and_then(|log| log.status().cluster_id);
-        let silent = self.silent.borrow().clone();
-        let knowledge = Knowledge { members: &members, silent: silent.as_ref() };
+        let evidence = Arc::clone(&self.evidence.borrow());
+        let knowledge = Knowledge { members: &members, evidence: &evidence };
 
         // `changed` also records the members, so it must be called even while they are few.
-        if let Some(changed) = state.changed(&members, now)
+        if let Some(changed) = state.changed(&members, &evidence, now)
             && members.len() > FEW
         {
-            state.seen.extend(changed.iter().map(|member| Folded::new(&member.name)));
+            state.unknown.seen.extend(changed.iter().map(|member| Folded::new(&member.name)));
             let mut expected = compare(&self.own_row(), changed, knowledge, cluster, view)?;
             state.wait_for_guests(&mut expected, view, now)?;
             return Ok(expected);
@@ -157,10 +158,15 @@ impl MemberSync {
         let mut expected = compare(&self.own_row(), members.iter(), knowledge, cluster, view)?;
         let own = self.own.node.name.fold();
         let known = members.iter().map(|member| Folded::new(&member.name)).chain([own]);
-        add_unknown(&mut expected, &known.collect(), view, state, now, self.forgotten_after)?;
+        let census = Census {
+            known: &known.collect(),
+            reports: &evidence.reports,
+            forgotten_after: self.forgotten_after,
+            now,
+        };
+        let due = state.unknown.add_to(&mut expected, census, view)?;
 
-        let period = if state.missing_since.is_empty() { PERIOD } else { UNKNOWN_FOR };
-        state.valid_until = Some(now + period);
+        state.valid_until = Some(due.unwrap_or(now + PERIOD));
         state.wait_for_guests(&mut expected, view, now)?;
         Ok(expected)
     }

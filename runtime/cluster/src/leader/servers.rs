@@ -7,6 +7,7 @@
 //! | has left in order, or gossip has forgotten it (`force-leave -prune`) | removes it |
 //! | returned under its name or address with an empty data directory | adds it in place of the former one, without waiting |
 //! | failed | removes it after [`FAILED_FOR`], if [`FEWEST_VOTERS`] and `min_quorum` remain and `cleanup_dead_servers` is set |
+//! | failed in gossip or was forgotten by it, but still takes the log | keeps it |
 //! | has the ID in the log of another one that is alive | does not move that ID to its address |
 //! | belongs to another cluster, or was removed by an operator | reports it, and does not add it |
 //!
@@ -33,6 +34,9 @@ use tracing::{error, info, warn};
 
 /// How long a server must have failed before it is removed.
 pub(crate) const FAILED_FOR: Duration = Duration::from_secs(10);
+
+/// A server that has responded to the log within this time has not failed.
+const CONTACT_AGE: Duration = Duration::from_secs(3);
 
 /// How long to wait after a change that failed, and after one that changed nothing.
 const RETRY: Duration = Duration::from_secs(1);
@@ -84,6 +88,8 @@ pub(crate) struct Situation {
     pub names: BTreeMap<u64, String>,
     /// Servers that have failed for at least [`FAILED_FOR`].
     pub failed: BTreeSet<u64>,
+    /// Servers that have just responded to the log, and so are alive whatever gossip says.
+    pub replicating: BTreeSet<u64>,
     /// Servers that have been healthy for the stable time.
     pub stable: BTreeSet<u64>,
     /// The configuration in effect.
@@ -199,11 +205,16 @@ impl LogServers {
         let status = self.log.status();
         let now = Instant::now();
 
+        let progress = self.log.progress().into_iter();
+        let replicating =
+            progress.filter(|it| it.last_contact.is_some_and(|age| age < CONTACT_AGE));
+        let replicating: BTreeSet<u64> = replicating.map(|server| server.id).collect();
+
         let mut failed = BTreeMap::new();
         for member in members {
             let Some(tags) = ServerTags::of(member) else { continue };
             self.names.insert(tags.log, member.name.clone());
-            if member.status == Status::Failed {
+            if member.status == Status::Failed && !replicating.contains(&tags.log) {
                 let since = self.failed.get(&tags.log).copied().unwrap_or(now);
                 failed.insert(tags.log, since);
             }
@@ -222,6 +233,7 @@ impl LogServers {
 
         Some(Situation {
             stable,
+            replicating,
             autopilot,
             own: status.node_id,
             cluster: status.cluster_id?,
@@ -429,7 +441,7 @@ impl Situation {
         }
 
         // Gossip listed the server earlier, since its name is known, but no longer does.
-        let is_forgotten = seen.is_none() && name.is_some();
+        let is_forgotten = seen.is_none() && name.is_some() && !self.replicating.contains(&id);
         if is_forgotten && !servers.iter().any(|new| self.replaces(new, server)) {
             return Some((shown(), "it is no member any more"));
         }

@@ -209,6 +209,10 @@ pub(crate) struct Follow {
     /// Whether the server may leave requested interests for a later request, so that they do not delay changes.
     #[prost(bool, tag = "22")]
     pub may_defer: bool,
+    /// The index of its recorded failure after which the agent has corrected its rows, or 0. This repeats the gossip tag
+    /// `rutter_vouched`, which does not pass a closed gossip port.
+    #[prost(uint64, optional, tag = "23")]
+    pub vouched: Option<u64>,
 }
 
 impl Follow {

@@ -1,4 +1,4 @@
-//! Lists of findings, and of the agents that a server hears from.
+//! Lists of findings.
 
 use algorithms::hash::{FNV_START, fnv1a};
 use bytes::Bytes;
@@ -43,26 +43,9 @@ struct Listed {
     is_published: bool,
 }
 
-#[derive(Message)]
-struct Followers {
-    /// A hash of each agent's name, so that 10,000 agents need only 80 kB.
-    #[prost(fixed64, repeated, tag = "1")]
-    names: Vec<u64>,
-}
-
 /// The hash by which a list of followers names an agent. An older agent states no name, and is listed by its address.
 pub(crate) fn follower_key(name: &str) -> u64 {
     fnv1a(FNV_START, model::Folded::new(name).as_str().as_bytes())
-}
-
-/// Encodes the keys of followers for the leader.
-pub(crate) fn encode_followers(names: Vec<u64>) -> Bytes {
-    Followers { names }.encode_to_vec().into()
-}
-
-/// Decodes the keys of followers; `None` if the message is unreadable.
-pub(crate) fn decode_followers(bytes: Bytes) -> Option<Vec<u64>> {
-    Followers::decode(bytes).ok().map(|followers| followers.names)
 }
 
 /// Encodes findings for another node.

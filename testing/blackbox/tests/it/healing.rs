@@ -3,6 +3,7 @@
 mod authority;
 mod certificates;
 mod disks;
+mod liveness;
 mod nodes;
 mod own_node;
 mod servers;

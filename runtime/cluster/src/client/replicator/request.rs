@@ -180,6 +180,7 @@ impl Replicator {
         let mut request = Follow {
             max_bytes: Some(LARGE_BYTES),
             may_defer: true,
+            vouched: Some(shared.vouched.load(Relaxed)),
             at_least: self.round.at_least.0,
             confirms: self.round.confirm.is_some(),
             needs_quorum: self.round.confirm == Some(Consistency::Consistent),

@@ -4,7 +4,7 @@ use super::{Agent, Expected};
 use crate::leader::members::{
     ServerRow, agent_rows, has_predecessor, is_member, is_passing, is_server, liveness,
 };
-use crate::leader::silence::Silent;
+use crate::liveness::{Evidence, Reports, WithoutGossip};
 use crate::tags::{ServerTags, is_client, vouched};
 use catalog::{IfCached, NodeKey, View};
 use gossip::{Member, Status};
@@ -16,7 +16,7 @@ use tracing::warn;
 #[derive(Clone, Copy)]
 pub(super) struct Knowledge<'k> {
     pub members: &'k [Member],
-    pub silent: Option<&'k Silent>,
+    pub evidence: &'k Evidence,
 }
 
 /// Compares the catalog with those of the chosen members that may be in this cluster.
@@ -41,14 +41,27 @@ pub(super) fn compare<'m>(
         }
 
         let name = NodeName::from(member.name.as_str());
+        let Evidence { verdicts, reports } = knowledge.evidence;
+        let report = reports.without_gossip.get(&name.fold());
+
         match (member.status, tags) {
             (Status::Alive | Status::Leaving, Some(tags)) => {
-                let node = node_of(member, view)?;
-                let version = tags.version.as_str().into();
-                expected.alive.push(ServerRow { node, port: tags.port, version });
+                expected.alive.push(server(member, &tags, view)?);
             }
             (Status::Alive, None) => expected.agents.extend(agent(member, knowledge, view)?),
-            (Status::Failed, _) if is_passing(&name, view)? => expected.failed.push(name),
+            (Status::Failed, _) if verdicts.dead.contains(&member.id) => {
+                expected.failed.extend(is_passing(&name, view)?.then_some(name));
+            }
+            (Status::Failed, Some(tags)) if report.is_some_and(|report| report.is_lasting) => {
+                expected.alive.push(server(member, &tags, view)?);
+            }
+            (Status::Failed, None) if let Some(report) = report => {
+                if is_member(view, &name) {
+                    expected.agents.extend(reporting_agent(report, view)?);
+                } else if report.is_lasting {
+                    expected.agents.extend(agent(member, knowledge, view)?);
+                }
+            }
             (Status::Left, _) if is_member(view, &name) || is_server(&name, view)? => {
                 expected.gone.push(name);
             }
@@ -59,10 +72,34 @@ pub(super) fn compare<'m>(
     Ok(expected)
 }
 
+fn server(member: &Member, tags: &ServerTags, view: &View) -> IfCached<ServerRow> {
+    let node = node_of(member, view)?;
+    Ok(ServerRow { node, port: tags.port, version: tags.version.as_str().into() })
+}
+
+/// What is to be written for a registered client agent that reports without gossip, if anything. Its node stays as it
+/// is, because what gossip says about it may be outdated.
+pub(super) fn reporting_agent(report: &WithoutGossip, view: &View) -> IfCached<Option<Agent>> {
+    let key = NodeKey::new(Tenant::DEFAULT, &report.name);
+    let passing = liveness(&report.name, model::Status::Passing);
+    let Some((node, old)) = view.node_row(&key)?.zip(view.check(&key.check(&passing.id))?) else {
+        return Ok(None);
+    };
+
+    // An older version vouches only by gossip. Without that, it gets ample time to correct its rows.
+    let has_vouched = report.vouched.map_or(report.is_lasting, |index| index == old.modified);
+    let must_wait = old.status == model::Status::Critical && !has_vouched;
+    if must_wait || old.claim == passing || is_server(&report.name, view)? {
+        return Ok(None);
+    }
+
+    Ok(Some(Agent { node: node.claim.clone(), former: None, liveness: Some(passing) }))
+}
+
 /// What is to be written for a client agent that is alive, if anything.
 fn agent(member: &Member, knowledge: Knowledge<'_>, view: &View) -> IfCached<Option<Agent>> {
     let node = node_of(member, view)?;
-    let liveness = liveness_of(member, &node, knowledge.silent, view)?;
+    let liveness = liveness_of(member, &node, &knowledge.evidence.reports, view)?;
     if agent_rows(&node, liveness.as_ref(), view)?.is_empty() {
         return Ok(None);
     }
@@ -89,7 +126,7 @@ fn agent(member: &Member, knowledge: Knowledge<'_>, view: &View) -> IfCached<Opt
 pub(super) fn liveness_of(
     member: &Member,
     node: &Node,
-    silent: Option<&Silent>,
+    reports: &Reports,
     view: &View,
 ) -> IfCached<Option<Check>> {
     let passing = liveness(&node.name, model::Status::Passing);
@@ -108,7 +145,7 @@ pub(super) fn liveness_of(
         return Ok(None);
     }
 
-    let silent_since = match silent {
+    let silent_since = match &reports.silent {
         Some(silent) => silent.get(&member.name).copied(),
         None => catalog::silence::since(old),
     };

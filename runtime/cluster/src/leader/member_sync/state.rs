@@ -1,13 +1,15 @@
 //! What a leader remembers between two comparisons, above all which members it need not compare again.
 
 use super::Expected;
+use super::unknown::UnknownNodes;
 use crate::leader::members::is_passing;
+use crate::liveness::{Evidence, Reports};
 use crate::tags::{is_client, vouched};
 use catalog::assessment::NodeDependence;
 use catalog::{IfCached, NodeKey, View};
 use gossip::Member;
 use model::{Folded, NodeName, Tenant};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -19,10 +21,9 @@ const TAKEOVER_PERIOD: Duration = Duration::from_millis(250);
 /// What a leader remembers between two comparisons of the catalog with the members.
 #[derive(Debug, Default)]
 pub(crate) struct SyncState {
-    /// Since when nodes of the catalog are missing among the members.
-    pub(super) missing_since: BTreeMap<Folded, Instant>,
-    /// Nodes that were members during this leader's term. Gossip has forgotten those that are missing now.
-    pub(super) seen: BTreeSet<Folded>,
+    pub(super) unknown: UnknownNodes,
+    /// The reports at the last comparison. They rarely change, and then all members are compared.
+    reports: Reports,
     /// Since when the nodes of servers that have left wait for their guests to move.
     vacating_since: BTreeMap<Folded, Instant>,
     /// The digests of the members at the last comparison, in the order of gossip's list.
@@ -39,10 +40,11 @@ struct Digest {
 }
 
 impl Digest {
-    fn of(member: &Member) -> Digest {
+    fn of(member: &Member, evidence: &Evidence) -> Digest {
         let hasher = BuildHasherDefault::<DefaultHasher>::default();
         let tags = (member.tags.get("id"), is_client(member), vouched(member));
-        let state = hasher.hash_one((tags, member.address, member.status as u8));
+        let is_dead = evidence.verdicts.dead.contains(&member.id);
+        let state = hasher.hash_one((tags, member.address, member.status as u8, is_dead));
         Digest { name: hasher.hash_one(&member.name), state }
     }
 }
@@ -89,10 +91,16 @@ impl SyncState {
     pub(super) fn changed<'m>(
         &mut self,
         members: &'m [Member],
+        evidence: &Evidence,
         now: Instant,
     ) -> Option<Vec<&'m Member>> {
-        let before =
-            std::mem::replace(&mut self.compared, members.iter().map(Digest::of).collect());
+        if self.reports != evidence.reports {
+            self.reports.clone_from(&evidence.reports);
+            self.invalidate();
+        }
+
+        let digests = members.iter().map(|member| Digest::of(member, evidence));
+        let before = std::mem::replace(&mut self.compared, digests.collect());
         let mut before = before.into_iter().peekable();
 
         let mut changed = Vec::new();

@@ -1,8 +1,10 @@
 //! Tables of members, and the rows that follow from them.
 
 use super::compare::liveness_of;
+use super::unknown::{UNKNOWN_FOR, UnknownNodes};
 use super::*;
 use crate::leader::members::agent_rows;
+use crate::liveness::{Reports, WithoutGossip};
 use crate::tags::ServerTags;
 use catalog::Acl;
 use doubles::FakeCatalog;
@@ -21,6 +23,12 @@ fn member(name: &str, status: Status, cluster: u128) -> Member {
     tags.add_to(&mut published);
     let address = "10.0.0.2:8301".parse().expect("an address");
     Member { name: name.into(), id: 2, address, tags: published, status }
+}
+
+/// Both witnesses agree about any failed member.
+fn all_dead() -> Evidence {
+    let verdicts = gossip::Verdicts { dead: [2].into(), ..Default::default() };
+    Evidence { verdicts, ..Evidence::default() }
 }
 
 fn server(name: &str) -> ServerRow {
@@ -46,7 +54,7 @@ fn check(names: &[&str], status: Status, cluster: u128, expected: &str) {
     let found = compare(
         &server("a"),
         &members,
-        Knowledge { members: &members, silent: None },
+        Knowledge { members: &members, evidence: &all_dead() },
         Some(CLUSTER),
         &catalog.view(),
     )
@@ -89,7 +97,7 @@ fn check_agents(agents: &[(&str, u128, Status)], expected: &str) {
     let found = compare(
         &server("a"),
         &members,
-        Knowledge { members: &members, silent: None },
+        Knowledge { members: &members, evidence: &all_dead() },
         Some(CLUSTER),
         &catalog.view(),
     )
@@ -134,7 +142,7 @@ fn a_failed_agent_is_served_again_when_it_has_vouched_for_its_rows() {
             Member { tags: tags.into_iter().collect(), ..member("c", Status::Alive, CLUSTER) };
         let node = Node { id: Some(model::NodeId::from_u128(id)), ..node.clone() };
 
-        let liveness = liveness_of(&member, &node, None, &view).expect("held");
+        let liveness = liveness_of(&member, &node, &Reports::default(), &view).expect("held");
         assert_eq!(liveness.is_some(), is_served, "{tag:?} {id}");
     }
 }
@@ -153,7 +161,7 @@ fn only_changed_agents_are_compared_until_one_is_gone_or_the_period_ends() {
             member
         };
         let members: Vec<Member> = names.chars().map(listed).collect();
-        let changed = state.changed(&members, began + after)?;
+        let changed = state.changed(&members, &Evidence::default(), began + after)?;
         Some(changed.iter().map(|it| it.name.as_str()).collect::<String>())
     };
     let rows = [("bds", Some("bds")), ("bds", Some("s")), ("abcDs", Some("acds")), ("acDs", None)];
@@ -171,7 +179,7 @@ fn a_failed_member_is_written_once() {
     let found = compare(
         &server("a"),
         &members,
-        Knowledge { members: &members, silent: None },
+        Knowledge { members: &members, evidence: &all_dead() },
         Some(CLUSTER),
         &catalog.view(),
     )
@@ -179,27 +187,108 @@ fn a_failed_member_is_written_once() {
     assert!(found.failed.is_empty());
 }
 
+/// A catalog with the server `a` and these client agents.
+fn with_agents(names: &[&str]) -> Arc<FakeCatalog> {
+    let catalog = catalog(&["a"]);
+    for name in names {
+        let node = server(name).node;
+        let passing = liveness(&node.name, model::Status::Passing);
+        catalog
+            .write_as(Owner::leader(), agent_rows(&node, Some(&passing), &catalog.view()).unwrap());
+    }
+    catalog
+}
+
+fn reports_of(name: &str, vouched: Option<model::Index>, is_lasting: bool) -> Reports {
+    let report = WithoutGossip { name: name.into(), vouched, is_lasting };
+    Reports { without_gossip: [(Folded::new(name), report)].into(), has_agents: true, silent: None }
+}
+
+#[test]
+fn gossip_alone_fails_nobody_and_an_agent_can_vouch_without_it() {
+    let catalog = with_agents(&["c"]);
+    let tags = [("role".to_owned(), "node".to_owned())].into();
+    let members = [Member { tags, ..member("c", Status::Failed, CLUSTER) }];
+    let expected = |reports: Reports| {
+        let evidence = Evidence { reports, ..Evidence::default() };
+        let knowledge = Knowledge { members: &members, evidence: &evidence };
+        compare(&server("a"), &members, knowledge, Some(CLUSTER), &catalog.view()).unwrap()
+    };
+    assert!(expected(Reports::default()).failed.is_empty());
+
+    catalog.write_as(Owner::leader(), vec![fail(&"c".into())]);
+    for (vouched, is_lasting, is_served) in [
+        (Some(model::Index(0)), true, false),
+        (Some(catalog.view().index()), false, true),
+        (None, false, false),
+        (None, true, true),
+    ] {
+        let agents = expected(reports_of("c", vouched, is_lasting)).agents;
+        assert_eq!(!agents.is_empty(), is_served, "{vouched:?} {is_lasting}");
+    }
+}
+
+/// Each row has the time, the members, the agent that only reports, and what follows for the registered `agents`.
+#[track_caller]
+fn check_unknown(agents: &[&str], rows: &[(Duration, &str, Option<&str>, &str)]) {
+    let catalog = with_agents(agents);
+    let began = Instant::now();
+    let mut unknown = UnknownNodes::default();
+
+    for (after, members, reporting, expected) in rows {
+        let census = Census {
+            known: &members.split(' ').map(Folded::new).collect(),
+            reports: &reporting.map(|name| reports_of(name, None, true)).unwrap_or_default(),
+            forgotten_after: FORGOTTEN_AFTER,
+            now: began + *after,
+        };
+        let mut found = Expected::default();
+        unknown.add_to(&mut found, census, &catalog.view()).unwrap();
+
+        let failed = found.failed.iter().map(|name| format!("failed {name}"));
+        let gone = found.gone.iter().map(|name| format!("gone {name}"));
+        assert_eq!(Vec::from_iter(failed.chain(gone)).join(", "), *expected, "after {after:?}");
+    }
+}
+
 #[test]
 fn nodes_that_gossip_has_forgotten_are_removed_and_unknown_ones_much_later() {
-    let catalog = catalog(&["a", "b", "c"]);
-    let began = Instant::now();
-    let mut state = SyncState::default();
-    let mut compare = |known: &[&str], after: Duration| {
-        let known = known.iter().map(|name| Folded::new(name)).collect();
-        let mut found = Expected::default();
-        let now = began + after;
-        add_unknown(&mut found, &known, &catalog.view(), &mut state, now, FORGOTTEN_AFTER)
-            .expect("held");
-        let names = |list: Vec<NodeName>| {
-            list.iter().map(NodeName::to_string).collect::<Vec<_>>().join(" ")
-        };
-        (names(found.failed), names(found.gone))
-    };
-    let none = String::new();
-    let c = "c".to_owned();
-    assert_eq!(compare(&["a", "b"], Duration::ZERO), (none.clone(), none.clone()));
-    assert_eq!(compare(&["a", "b"], UNKNOWN_FOR), (c.clone(), none.clone()));
-    assert_eq!(compare(&["a"], HOUR), (c.clone(), "b".to_owned()), "b was a member");
-    assert_eq!(compare(&["a"], HOUR), (c.clone(), "b".to_owned()), "until it is removed");
-    assert_eq!(compare(&["a", "b"], FORGOTTEN_AFTER), (none, c));
+    let rows = [
+        (Duration::ZERO, "a b", None, ""),
+        (UNKNOWN_FOR, "a b", None, "failed c"),
+        (HOUR, "a", None, "failed c, gone b"),
+        (HOUR, "a", None, "failed c, gone b"),
+        (FORGOTTEN_AFTER, "a b", None, "gone c"),
+    ];
+    check_unknown(&["b", "c"], &rows);
+}
+
+#[test]
+fn a_node_is_not_reaped_while_it_reports() {
+    let rows = [
+        (Duration::ZERO, "a b", Some("b"), ""),
+        (HOUR, "a", Some("b"), ""),
+        (20 * HOUR, "a", Some("b"), ""),
+        (21 * HOUR, "a", None, ""),
+        (21 * HOUR + gossip::RECONNECT_TIME, "a", None, "failed b"),
+        (21 * HOUR + FORGOTTEN_AFTER, "a", None, "gone b"),
+    ];
+    check_unknown(&["b"], &rows);
+}
+
+#[test]
+fn restarted_servers_that_hear_no_agent_retain_them_for_a_time() {
+    let never = [
+        (Duration::ZERO, "a", None, ""),
+        (2 * UNKNOWN_FOR, "a", None, ""),
+        (gossip::RETENTION_LIMIT, "a", None, "failed b, failed c, failed d"),
+    ];
+    check_unknown(&["b", "c", "d"], &never);
+
+    let healed = [
+        (Duration::ZERO, "a", None, ""),
+        (2 * UNKNOWN_FOR, "a", Some("b"), ""),
+        (2 * UNKNOWN_FOR + gossip::RECONNECT_TIME, "a c", Some("b"), "failed d"),
+    ];
+    check_unknown(&["b", "c", "d"], &healed);
 }

@@ -90,6 +90,14 @@ fn check_with(
 }
 
 #[test]
+fn a_server_that_gossip_has_forgotten_stays_while_it_replicates() {
+    let members = ["a alive", "b alive"];
+
+    check("1 2 13", "", &members, "remove c 13: it is no member any more");
+    check_with(|it| it.replicating = [13].into(), "1 2 13", "", &members, "");
+}
+
+#[test]
 fn new_servers_are_added_one_after_the_other() {
     check("1", "", &["a alive"], "");
     check("1", "", &["a alive", "b alive 2", "c alive 3"], "add b 2");

@@ -53,6 +53,11 @@ impl World {
         let mut member_sync = MemberSync::alone(ServerRow { node, ..ServerRow::default() });
         member_sync.members = members.subscribe();
 
+        // The second witness agrees whenever gossip lists the worker as failed.
+        let mut evidence = crate::liveness::Evidence::default();
+        evidence.verdicts.dead.extend([FIRST_MACHINE, SECOND_MACHINE]);
+        member_sync.evidence = watch::channel(Arc::new(evidence)).1;
+
         let duties = Duties::start(
             catalog.access(),
             leadership.subscribe(),

@@ -29,7 +29,8 @@ pub fn rutters<P>(start: impl Fn() -> Result<P>) -> Result<Vec<Entrant<P>>> {
     Ok(entrants)
 }
 
-fn further_programs() -> Vec<PathBuf> {
+/// The programs in `RUTTER_BESIDE`.
+pub fn further_programs() -> Vec<PathBuf> {
     match std::env::var_os("RUTTER_BESIDE") {
         Some(list) if !list.is_empty() => std::env::split_paths(&list).collect(),
         _ => Vec::new(),

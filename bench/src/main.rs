@@ -28,6 +28,7 @@ mod http;
 mod idle;
 mod kubernetes;
 mod kv;
+mod liveness;
 mod load;
 mod lookup;
 mod measure;
@@ -78,6 +79,8 @@ struct Bench {
 const KNOT: (&str, &str) = ("knotd", "knot");
 const NGINX: (&str, &str) = ("nginx", "nginx-light");
 const HAPROXY: (&str, &str) = ("haproxy", "haproxy");
+const IP: (&str, &str) = ("ip", "iproute2");
+const NFT: (&str, &str) = ("nft", "nftables");
 const WRK: (&str, &str) = ("wrk", "wrk");
 const ETCD: (&str, &str) = ("etcd", "etcd-server");
 
@@ -122,9 +125,10 @@ const BENCHES: &[Bench] = &[
     Bench { name: "day", run: fleet::day::run, seconds: 300, needs: &[] },
     Bench { name: "ordinary-day", run: fleet::day::run_ordinary, seconds: 210, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
+    Bench { name: "liveness", run: liveness::run, seconds: 600, needs: &[IP, NFT] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
     Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },
-    Bench { name: "vip", run: vip::run, seconds: 160, needs: &[HAPROXY, ("ip", "iproute2")] },
+    Bench { name: "vip", run: vip::run, seconds: 160, needs: &[HAPROXY, IP] },
 ];
 
 fn main() -> Result<()> {

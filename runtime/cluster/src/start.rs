@@ -229,7 +229,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let comparing = Task::reported("clock-comparison").may_finish();
     tasks.extend(comparison.map(|comparison| comparing.spawn(comparison.run())));
     tasks.extend(start_upkeep(&core, &members, &feeds));
-    tasks.extend(start_datacenter_trust(&wan, &backups));
+    tasks.push(start_datacenter_trust(&wan, &backups));
     let surroundings = follow_nodes(&members, &access, &server.node, &mut tasks);
 
     let member_sync = MemberSync::new(server, acl_setup, &members, gossip_timing.remember);
@@ -289,16 +289,18 @@ fn start_upkeep(core: &Core, members: &Arc<Members>, feeds: &Arc<Feeds>) -> [Joi
     ]
 }
 
-/// Starts what datacenters that are joined by invitation need, if this server has a WAN port.
-fn start_datacenter_trust(wan: &Arc<ServerWan>, backups: &ServerBackups) -> Option<JoinHandle<()>> {
-    backups.recovery.follow_wan(wan.members.wan.as_ref()?);
+/// Starts what datacenters that are joined by invitation need.
+fn start_datacenter_trust(wan: &Arc<ServerWan>, backups: &ServerBackups) -> JoinHandle<()> {
+    if let Some(pool) = &wan.members.wan {
+        backups.recovery.follow_wan(pool);
+    }
 
     let trust = DatacenterTrust {
         access: wan.access.clone(),
         members: Arc::clone(&wan.members),
         wan: Arc::<ServerWan>::clone(wan),
     };
-    Some(Task::reported("datacenter-trust").spawn(trust.run()))
+    Task::reported("datacenter-trust").spawn(trust.run())
 }
 
 /// Starts the tasks that watch this node, its disk and the client agents. Returns what the node's own agent depends on.

@@ -12,6 +12,7 @@
 pub mod day;
 #[cfg(feature = "fleet")]
 mod in_process;
+pub mod quiet;
 mod real;
 #[cfg_attr(not(feature = "fleet"), expect(dead_code, reason = "`in_process` uses the rest"))]
 mod servers;

@@ -122,6 +122,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
     Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
     Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
+    Bench { name: "quiet-servers", run: fleet::quiet::run, seconds: 150, needs: &[] },
     Bench { name: "day", run: fleet::day::run, seconds: 300, needs: &[] },
     Bench { name: "ordinary-day", run: fleet::day::run_ordinary, seconds: 210, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },

@@ -51,7 +51,8 @@ impl Bench {
         generator.env("RUTTER_BESIDE", std::env::join_paths(&self.beside)?);
 
         let has_day = self.includes("day") || self.includes("ordinary-day");
-        if self.includes("fleet") || self.includes("liveness") || has_day {
+        let beside_consul = ["fleet", "liveness", "quiet-servers"];
+        if has_day || beside_consul.into_iter().any(|name| self.includes(name)) {
             let programs = full_tier::programs("stack")?;
             generator.env("CONSUL_BIN", programs.join("consul"));
             generator.env("TRAEFIK_BIN", programs.join("traefik"));

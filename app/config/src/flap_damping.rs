@@ -18,7 +18,7 @@ const ENABLED: Key = Key::truth(
 
 const FAILURES: Key = Key::whole(
     "failures",
-    "so many failures within `window` withhold an instance; fewer also withhold instances that were only restarted",
+    "this many failures within `window` withhold an instance; fewer also withhold instances that were only restarted",
     Settings::OFF.failures as i64,
     2,
     100,

@@ -49,7 +49,7 @@ const PERMS: Key = Key::text_or(
 );
 const USER: Key =
     Key::text_or("user", "the name or number of the file's owner; otherwise it stays", "");
-const GROUP: Key = Key::text_or("group", "the same for its group", "");
+const GROUP: Key = Key::text_or("group", "the name or number of the file's group", "");
 const BACKUP: Key =
     Key::truth("backup", "whether the previous file is kept, with `.bak` after its name", false);
 const CREATE_DEST_DIRS: Key =
@@ -69,7 +69,7 @@ const VARIABLES: Key = Key::texts_or(
 );
 const DATACENTER: Key = Key::text_or(
     "datacenter",
-    "the datacenter of apps, and of queries without `@NAME`; otherwise the own one",
+    "the datacenter of apps, and of queries without `@NAME`; otherwise the agent's datacenter",
     "",
 );
 const REALM: Key = Key::text_or(

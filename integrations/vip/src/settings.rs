@@ -23,7 +23,7 @@ const DATAPATH: Key = Key::text_or(
 );
 const RANGE: Key = Key::text_or(
     "range",
-    "the IPv4 addresses of names, as `ADDRESS/PREFIX` or `FIRST-LAST`; inside 127.0.0.0/8 no rights are needed",
+    "the IPv4 addresses of names, as `ADDRESS/PREFIX` or `FIRST-LAST`; inside 127.0.0.0/8 no privileges are needed",
     "11.0.0.0/8",
 );
 const RANGE_V6: Key = Key::text_or(

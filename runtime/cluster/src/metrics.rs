@@ -25,7 +25,7 @@ pub struct Metrics {
     pub(crate) publish: Histogram,
     /// Proposals that were not written to the log, or whose outcome is unknown.
     pub(crate) failed: Counter,
-    /// Proposals that were sent to another server because it leads, with repetitions.
+    /// Proposals that were sent to another server because it leads, including retries.
     pub(crate) forwarded: Counter,
     /// Leaders that were elected after the first one that this server knew.
     leader_changes: Counter,
@@ -116,7 +116,7 @@ impl Metrics {
         );
         registry.register(
             "proposals_forwarded",
-            "Proposals sent to another server because it leads, with repetitions",
+            "Proposals sent to another server because it leads, including retries",
             self.forwarded.clone(),
         );
 

@@ -10,7 +10,7 @@ use std::sync::{Arc, Mutex, Weak};
 /// The key of every sink for its token.
 pub const TOKEN: Key = Key::text_or(
     "token",
-    "with ACLs, the secret of the token whose rights the sink has; without it, the agent's default token",
+    "with ACLs, the secret of the token with which the sink reads; without it, the agent's default token",
     "",
 );
 

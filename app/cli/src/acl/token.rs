@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 #[derive(Subcommand)]
 pub enum Command {
-    /// Create a token with the same rights as another
+    /// Create a token with the same permissions as another
     Clone(Duplicate),
     /// Create a token
     Create(Box<Create>),
@@ -28,7 +28,7 @@ pub enum Command {
     List(Printing),
     /// Print a token
     Read(Read),
-    /// Change the description or the rights of a token
+    /// Change the description or the permissions of a token
     Update(Box<Update>),
 }
 

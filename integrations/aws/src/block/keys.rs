@@ -29,8 +29,8 @@ pub const ACCESS_KEYS: Key = Key::texts_by_name(
 );
 pub const ACL_TOKENS: Key = Key::texts_by_name(
     "acl_tokens",
-    "with ACLs, the token whose rights each access key has: `acl_tokens { AKIDEXAMPLE = \"secret\" }`; other requests \
-     have those of the agent's default token",
+    "with ACLs, the token for each access key: `acl_tokens { AKIDEXAMPLE = \"secret\" }`; other requests \
+     use the agent's default token",
 );
 pub const SIGNATURES: Key = Key::text_or(
     "signatures",
@@ -74,8 +74,12 @@ pub const MAX_SERVICE_INSTANCES: Key = quota(
     1_000,
     1,
 );
-pub const MAX_NAMESPACE_INSTANCES: Key =
-    quota("max_namespace_instances", "the same for a namespace; 0 for no limit of its own", 0, 0);
+pub const MAX_NAMESPACE_INSTANCES: Key = quota(
+    "max_namespace_instances",
+    "the most instances in a namespace; 0 for no limit of its own",
+    0,
+    0,
+);
 pub const DISCOVER_RATE: Key = Key::whole(
     "discover_rate",
     "the calls of `DiscoverInstances` that this server accepts each second, with bursts of twice as many; 0 for all",

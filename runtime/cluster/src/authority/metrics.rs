@@ -49,7 +49,7 @@ impl Collector for Expiries {
         let gauges = [
             (
                 "ca_root_expiry_timestamp_seconds",
-                "When the active root ends; 0 without one",
+                "When the active root expires; 0 without one",
                 root.map_or(0, |it| it.not_after),
             ),
             (

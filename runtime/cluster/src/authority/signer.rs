@@ -239,7 +239,7 @@ impl Signer {
             }
         }
 
-        Err(unavailable("other changes of the authority were faster; try again"))
+        Err(unavailable("other changes of the CA were faster; try again"))
     }
 
     /// Stores the CAs of other datacenters. Returns false if the authority has changed since `old` was read.

@@ -15,15 +15,23 @@ pub enum Node {
     A2,
     /// A client agent that runs HAProxy, the virtual IPs and a template, and no application.
     Edge,
+    /// The server of the second datacenter, on the days that have one.
+    T1,
+    /// The client agent of the second datacenter.
+    B1,
 }
 
 impl Node {
+    /// The nodes of dc1, which the following lists divide.
     pub const ALL: [Node; 6] = [Node::S1, Node::S2, Node::S3, Node::A1, Node::A2, Node::Edge];
     pub const SERVERS: [Node; 3] = [Node::S1, Node::S2, Node::S3];
     pub const AGENTS: [Node; 3] = [Node::A1, Node::A2, Node::Edge];
 
     /// The machines that run applications. Each of them is also an agent of Mesos.
     pub const WORKERS: [Node; 2] = [Node::A1, Node::A2];
+
+    /// The nodes of dc2.
+    pub const SECONDARY: [Node; 2] = [Node::T1, Node::B1];
 
     pub fn name(self) -> &'static str {
         match self {
@@ -33,6 +41,8 @@ impl Node {
             Node::A1 => "a1",
             Node::A2 => "a2",
             Node::Edge => "edge",
+            Node::T1 => "t1",
+            Node::B1 => "b1",
         }
     }
 
@@ -40,6 +50,11 @@ impl Node {
         Ipv4Addr::new(10, 0, 77, self as u8 + 1)
     }
 
+    pub fn datacenter(self) -> Datacenter {
+        if Node::SECONDARY.contains(&self) { Datacenter::Secondary } else { Datacenter::Primary }
+    }
+
+    /// Whether it is a server of dc1.
     pub fn is_server(self) -> bool {
         Node::SERVERS.contains(&self)
     }
@@ -48,6 +63,31 @@ impl Node {
 impl fmt::Display for Node {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str(self.name())
+    }
+}
+
+/// One of the two datacenters.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub enum Datacenter {
+    Primary,
+    Secondary,
+}
+
+impl Datacenter {
+    pub const BOTH: [Datacenter; 2] = [Datacenter::Primary, Datacenter::Secondary];
+
+    pub fn name(self) -> &'static str {
+        match self {
+            Datacenter::Primary => "dc1",
+            Datacenter::Secondary => "dc2",
+        }
+    }
+
+    pub fn other(self) -> Datacenter {
+        match self {
+            Datacenter::Primary => Datacenter::Secondary,
+            Datacenter::Secondary => Datacenter::Primary,
+        }
     }
 }
 

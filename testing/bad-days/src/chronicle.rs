@@ -2,6 +2,7 @@
 //!
 //! Every time is counted from the start of the day.
 
+mod beacons;
 mod store;
 
 use std::collections::BTreeSet;
@@ -11,7 +12,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cast::{Node, Orchestrator, Service};
+use crate::cast::{Datacenter, Node, Orchestrator, Service};
+pub use beacons::{Beacon, Beacons, Edition, Probe, Question, Sighting, Signal};
 pub use store::{Listing, Lock, SESSION_TTL, Store, Tenure, Write};
 
 /// A time after the end of every day, to which a bound can still be added.
@@ -35,6 +37,9 @@ pub struct Chronicle {
     #[serde(default)]
     pub weight_readings: Vec<WeightReading>,
     pub store: Store,
+    /// Empty on a day with one datacenter.
+    #[serde(default)]
+    pub beacons: Beacons,
     pub health_reports: Vec<HealthReport>,
     /// The timeline for a reader.
     pub notes: Vec<Note>,
@@ -178,6 +183,10 @@ pub enum Trouble {
     Restore,
     /// One server becomes the whole cluster, and what it has not stored is lost.
     Recovery,
+    /// No packet passes between the two datacenters.
+    DatacentersCut,
+    /// From the start of a datacenter's empty servers until its backup is restored and its agents are back.
+    Rebuilding(Datacenter),
 }
 
 impl Trouble {
@@ -200,6 +209,8 @@ impl Trouble {
             | Trouble::SiteDnsDown
             | Trouble::DnsTokenDeleted
             | Trouble::ServiceTokenDeleted(_)
+            | Trouble::DatacentersCut
+            | Trouble::Rebuilding(_)
             | Trouble::Restore
             | Trouble::Recovery => None,
         }

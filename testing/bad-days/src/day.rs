@@ -18,7 +18,7 @@ use crate::chronicle::{Chronicle, Episode, Refusal};
 use crate::diary::Diary;
 use crate::judge::{CALM_BOUND, RECOVERY, disagreement};
 use crate::mishaps::{Mishap, Scene};
-use crate::observers::{self, Interest};
+use crate::observers::{self, Interest, beacons};
 use crate::plan::Plan;
 use crate::site::Site;
 use crate::stage::Stage;
@@ -54,7 +54,7 @@ pub fn live(plan: &Plan, directory: &Path) -> Result<()> {
     };
     let kubeconfig = kubernetes.map(|api| api.file("kubeconfig"));
 
-    let site = for_the_day(Site::new(network, plan.protection(), kubeconfig, diary)?);
+    let site = for_the_day(Site::new(network, plan.protection(), plan.nodes(), kubeconfig, diary)?);
     let world = for_the_day(World::start(site, kubernetes, plan.seed, diary)?);
     let stage = Stage { site, world, diary };
 
@@ -74,10 +74,13 @@ pub fn live(plan: &Plan, directory: &Path) -> Result<()> {
 fn dawn(stage: Stage) -> Result<()> {
     let Stage { site, diary, .. } = stage;
 
-    for node in Node::ALL {
+    for &node in &site.nodes {
         spawn(node.name(), move || repeat(SUPERVISION_PAUSE, || site.machine(node).supervise()));
     }
     site.found()?;
+    if site.has_secondary() {
+        add_secondary(stage)?;
+    }
 
     let interests = observers::start(stage);
     until_at_ease("the first right answers", DAWN_TIMEOUT, SUPERVISION_PAUSE, || {
@@ -97,6 +100,19 @@ fn blame_failed_dawn(diary: &Diary, error: anyhow::Error) -> Result<()> {
     diary.note(format!("the cluster did not get ready: {error:#}"));
     diary.chronicle().is_starved_at_dawn = true;
     Ok(())
+}
+
+/// Founds dc2, waits until each datacenter sees the other, and saves the backup of dc2.
+fn add_secondary(stage: Stage) -> Result<()> {
+    let Stage { site, diary, .. } = stage;
+    site.found_secondary()?;
+
+    beacons::start(stage)?;
+    until_at_ease("the first answers across datacenters", DAWN_TIMEOUT, SUPERVISION_PAUSE, || {
+        beacons::ensure_all_are_seen(site, &diary.chronicle().beacons)
+    })?;
+
+    site.operate_secondary(&["snapshot", "save", &site.secondary_backup()]).map(drop)
 }
 
 fn all_is_well(chronicle: &Chronicle, interests: &[Interest]) -> Result<()> {

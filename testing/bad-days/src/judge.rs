@@ -5,6 +5,7 @@
 mod agreement;
 mod attention;
 mod availability;
+mod datacenters;
 mod durability;
 mod emptiness;
 mod lingering;
@@ -64,6 +65,9 @@ pub enum Rule {
     OneHolder,
     DeadHoldersLose,
     LivingHoldersKeep,
+    BeaconsExist,
+    BeaconsAreAnswered,
+    BeaconsAreCurrent,
     OperationsSucceed,
     TroubleIsReported,
     CalmIsSilent,
@@ -85,6 +89,9 @@ impl fmt::Display for Rule {
             Rule::OneHolder => "a lock had two holders",
             Rule::DeadHoldersLose => "a dead holder kept its lock",
             Rule::LivingHoldersKeep => "a living holder lost its lock",
+            Rule::BeaconsExist => "with two datacenters, an existing service or token was denied",
+            Rule::BeaconsAreAnswered => "with two datacenters, a node lost its last known answer",
+            Rule::BeaconsAreCurrent => "a change did not reach the other datacenter",
             Rule::OperationsSucceed => "an operation still failed after the other mishaps",
             Rule::TroubleIsReported => "`operator health` did not report a lasting trouble",
             Rule::CalmIsSilent => "`operator health` was not silent although all was well",
@@ -158,11 +165,14 @@ impl History<'_> {
 
 /// All findings of a day, the earliest first.
 pub fn judge(chronicle: &Chronicle) -> Vec<Finding> {
+    let chronicle = &*datacenters::without_empty_primary(chronicle);
+
     let mut findings = orders::wrong_weights(chronicle);
     findings.extend(availability::of_store(chronicle));
     findings.extend(durability::finding(chronicle));
     findings.extend(locks::findings(chronicle));
     findings.extend(operations::findings(chronicle));
+    findings.extend(datacenters::findings(chronicle));
 
     for history in histories(chronicle) {
         let empty_answers = emptiness::findings(&history);

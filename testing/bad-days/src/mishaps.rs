@@ -5,6 +5,7 @@
 
 mod clock_step;
 mod cut;
+mod cut_datacenters;
 mod cut_from_orchestrators;
 mod cut_from_servers;
 mod delete_dns_token;
@@ -18,6 +19,7 @@ mod drain;
 mod gossip_closed;
 mod kill_agent;
 mod kill_all_servers;
+mod kill_secondary;
 mod kill_server;
 mod lose_machine;
 mod lose_rack;
@@ -27,6 +29,8 @@ mod only_task_crashes;
 mod orchestrator_down;
 mod orchestrator_hangs;
 mod pause;
+mod rebuild_primary;
+mod rebuild_secondary;
 mod recover;
 mod reinstall;
 mod reload;
@@ -34,6 +38,7 @@ mod replace_server;
 mod restore;
 mod rotate_gossip_key;
 mod rotate_root;
+mod rotate_secondary_root;
 mod site_dns_down;
 mod stop;
 mod stuck_check;
@@ -55,7 +60,7 @@ use crate::site::{Firewall, Site};
 use crate::stage::Stage;
 use crate::world::World;
 
-/// Processes, networks, disks, operations and orchestrators, in this order.
+/// Processes, networks, disks, operations, orchestrators and datacenters, in this order.
 pub static ALL: &[&Mishap] = &[
     &kill_server::MISHAP,
     &kill_agent::MISHAP,
@@ -94,6 +99,11 @@ pub static ALL: &[&Mishap] = &[
     &stuck_check::MISHAP,
     &stuck_port::MISHAP,
     &only_task_crashes::MISHAP,
+    &cut_datacenters::MISHAP,
+    &kill_secondary::MISHAP,
+    &rotate_secondary_root::MISHAP,
+    &rebuild_secondary::MISHAP,
+    &rebuild_primary::MISHAP,
 ];
 
 /// Longer than the judge's bound, so that the cluster must cope with a trouble while it lasts.
@@ -107,18 +117,43 @@ pub struct Mishap {
     /// An error means that the cluster kept refusing a step.
     pub(crate) befall: fn(&mut Scene) -> Result<()>,
     needs_protection: bool,
+    pub(crate) needs_secondary: bool,
+    /// The names of the mishaps that no planned day combines with it.
+    excluded: &'static [&'static str],
     /// Whether the operator tries it again after all other mishaps, if the cluster has refused it.
     pub(crate) is_repeatable: bool,
 }
 
 impl Mishap {
     const fn new(name: &'static str, befall: fn(&mut Scene) -> Result<()>) -> Mishap {
-        Mishap { name, befall, needs_protection: false, is_repeatable: false }
+        Mishap {
+            name,
+            befall,
+            needs_protection: false,
+            needs_secondary: false,
+            excluded: &[],
+            is_repeatable: false,
+        }
     }
 
     /// A mishap that concerns tokens, certificates or the gossip key.
     const fn with_protection(name: &'static str, befall: fn(&mut Scene) -> Result<()>) -> Mishap {
         Mishap { needs_protection: true, ..Mishap::new(name, befall) }
+    }
+
+    const fn with_secondary(self) -> Mishap {
+        Mishap { needs_secondary: true, ..self }
+    }
+
+    const fn never_with(self, excluded: &'static [&'static str]) -> Mishap {
+        Mishap { excluded, ..self }
+    }
+
+    /// Whether a planned day may have both mishaps.
+    pub(crate) fn can_meet(&self, other: &Mishap) -> bool {
+        self.name != other.name
+            && !self.excluded.contains(&other.name)
+            && !other.excluded.contains(&self.name)
     }
 
     const fn repeatable(self) -> Mishap {
@@ -134,6 +169,11 @@ impl Mishap {
     }
 
     pub(crate) fn can_befall(&self, protection: Protection) -> bool {
+        // The backup of such a cluster lacks its keys, so the rebuilt cluster would be a stranger to dc2.
+        if self.name == rebuild_primary::MISHAP.name && protection == Protection::OperatorSecure {
+            return false;
+        }
+
         !self.needs_protection || protection != Protection::None
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! A client runs in the network of the node that it uses, and reaches the node over loopback, as in the production guide.
 
+pub mod beacons;
 mod dns;
 mod health;
 mod held;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
-use crate::cast::Protection;
+use crate::cast::{Node, Protection};
 use crate::chronicle::{Chronicle, Episode};
 use crate::dice::Dice;
 use crate::mishaps::{self, Mishap};
@@ -38,6 +38,17 @@ impl Plan {
         Dice::new(self.seed, "kubernetes").one_in(8)
     }
 
+    /// The day's nodes. Some days have a second datacenter although no mishap needs it.
+    pub(crate) fn nodes(&self) -> Vec<Node> {
+        let mut nodes = Node::ALL.to_vec();
+
+        let is_needed = self.mishaps.iter().any(|mishap| mishap.needs_secondary);
+        if is_needed || Dice::new(self.seed, "datacenters").one_in(8) {
+            nodes.extend(Node::SECONDARY);
+        }
+        nodes
+    }
+
     pub(crate) fn names(&self) -> Vec<&'static str> {
         self.mishaps.iter().map(|mishap| mishap.name).collect()
     }
@@ -69,7 +80,10 @@ pub struct Pairs(BTreeSet<[String; 2]>);
 impl Pairs {
     /// How many pairs there are in all.
     pub fn possible() -> usize {
-        mishaps::ALL.len() * (mishaps::ALL.len() - 1) / 2
+        let ordered = mishaps::ALL
+            .iter()
+            .flat_map(|one| mishaps::ALL.iter().filter(|other| one.can_meet(other)));
+        ordered.count() / 2
     }
 
     /// The pairs that really met on a day. A mishap that had to be given up does not count.
@@ -98,7 +112,7 @@ impl Pairs {
     }
 
     fn lacks(&self, one: &Mishap, other: &Mishap) -> bool {
-        one.name != other.name && !self.0.contains(&pair(one.name, other.name))
+        one.can_meet(other) && !self.0.contains(&pair(one.name, other.name))
     }
 }
 
@@ -121,7 +135,8 @@ impl Planner {
     /// The mishap that adds the most new pairs to a day; among equals, that with the most pairs left.
     fn best_addition(&mut self, plan: &Plan) -> &'static Mishap {
         let is_possible = |mishap: &&&Mishap| {
-            mishap.can_befall(plan.protection()) && !plan.names().contains(&mishap.name)
+            mishap.can_befall(plan.protection())
+                && plan.mishaps.iter().all(|other| mishap.can_meet(other))
         };
 
         let best = mishaps::ALL.iter().filter(is_possible).max_by_key(|mishap| {

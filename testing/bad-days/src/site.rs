@@ -1,4 +1,4 @@
-//! The cluster of the production guide on six machines, and the commands of its operator.
+//! The cluster of the production guide on six machines, a second datacenter on some days, and the commands of its operator.
 //!
 //! The test's own host runs the orchestrators and the site's DNS server.
 
@@ -6,6 +6,8 @@ mod configuration;
 mod firewall;
 mod founding;
 mod machine;
+mod rebuilding;
+mod secondary;
 mod tokens;
 
 use std::path::{Path, PathBuf};
@@ -42,6 +44,8 @@ pub struct Site {
     pub protection: Protection,
     /// The kubeconfig of the day's Kubernetes, if it has one.
     kubeconfig: Option<PathBuf>,
+    /// The nodes of both datacenters.
+    pub nodes: Vec<Node>,
     directory: PathBuf,
     machines: Vec<Machine>,
     management_token: Mutex<String>,
@@ -54,21 +58,23 @@ impl Site {
     pub fn new(
         network: &Network,
         protection: Protection,
+        nodes: Vec<Node>,
         kubeconfig: Option<PathBuf>,
         diary: &'static Diary,
     ) -> Result<Site> {
         let directory = tempfile::tempdir()?.keep();
 
-        for node in Node::ALL {
+        for node in &nodes {
             Machine::mount_disk(&directory.join(node.name()))?;
         }
 
         let machine = |node: Node| Machine::new(node, network, &directory.join(node.name()), diary);
-        let machines = Node::ALL.into_iter().map(machine).collect::<Result<_>>()?;
+        let machines = nodes.iter().copied().map(machine).collect::<Result<_>>()?;
 
         Ok(Site {
             protection,
             kubeconfig,
+            nodes,
             directory,
             machines,
             management_token: Mutex::default(),
@@ -128,7 +134,8 @@ impl Site {
         Ok(output)
     }
 
-    fn working_server(&self) -> Result<Node> {
+    /// A server of dc1 that has a leader.
+    pub fn working_server(&self) -> Result<Node> {
         let has_leader =
             |server: &Node| self.get(*server, "/v1/status/leader").is_ok_and(|leader| leader != "");
 
@@ -211,7 +218,7 @@ impl Site {
 
     /// Writes the output of each node into a directory.
     pub fn save_logs(&self, directory: &Path) -> Result<()> {
-        for node in Node::ALL {
+        for &node in &self.nodes {
             std::fs::write(directory.join(format!("{node}.log")), self.machine(node).log())?;
         }
         Ok(())

@@ -40,6 +40,9 @@ impl Expected {
     /// `None` if the trouble need not be reported.
     pub fn of(trouble: Trouble) -> Option<Expected> {
         match trouble {
+            Trouble::DatacentersCut | Trouble::Down(Node::T1) => {
+                Expected::naming("dc2", &["datacenter"])
+            }
             Trouble::Down(node) | Trouble::Lost(node) | Trouble::CutOff(node)
                 if node.is_server() =>
             {
@@ -69,6 +72,7 @@ impl Expected {
             Trouble::Left(_)
             | Trouble::RolledBack(_)
             | Trouble::Wiped(_)
+            | Trouble::Rebuilding(_)
             | Trouble::Restore
             | Trouble::Recovery => None,
         }

@@ -1,5 +1,6 @@
 //! Each rule on small chronicles: one that breaks it, and the neighbouring ones that do not.
 
+mod datacenters;
 mod deadlines;
 mod errors;
 mod store;

@@ -46,7 +46,7 @@ pub(super) fn address(name: &str) -> Result<Option<Ipv4Addr>> {
     Ok(first.map(|record| record.data().addr()))
 }
 
-fn endpoints(name: &str) -> Endpoints {
+pub(super) fn endpoints(name: &str) -> Endpoints {
     let response = query(name, Rtype::SRV)?;
     let addresses: Vec<_> = response.additional()?.limit_to::<A>().collect::<Result<_, _>>()?;
     let mut endpoints = BTreeSet::new();

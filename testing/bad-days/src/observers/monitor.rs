@@ -18,12 +18,7 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 
 pub(super) fn watch(stage: Stage, server: Node) -> Result<()> {
     repeat(PAUSE, || {
-        let asked = stage.diary.now();
-        let entries = findings(stage).unwrap_or_else(|error| {
-            vec![ReportEntry { text: format!("{error:#}"), ..ReportEntry::default() }]
-        });
-
-        let report = HealthReport { server, span: stage.diary.since(asked), entries };
+        let report = report(stage, server);
         stage.diary.chronicle().health_reports.push(report);
 
         if let Ok(term) = term(stage) {
@@ -32,6 +27,16 @@ pub(super) fn watch(stage: Stage, server: Node) -> Result<()> {
         }
         Ok(())
     })
+}
+
+/// Asks the server on this machine.
+pub(super) fn report(stage: Stage, server: Node) -> HealthReport {
+    let asked = stage.diary.now();
+    let entries = findings(stage).unwrap_or_else(|error| {
+        vec![ReportEntry { text: format!("{error:#}"), ..ReportEntry::default() }]
+    });
+
+    HealthReport { server, span: stage.diary.since(asked), entries }
 }
 
 fn findings(stage: Stage) -> Result<Vec<ReportEntry>> {

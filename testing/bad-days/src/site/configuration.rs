@@ -4,7 +4,7 @@ use anyhow::Result;
 use blackbox::cluster::CLIENT;
 
 use super::{DOMAIN, HTTP_SOCKET, Site, Token};
-use crate::cast::{Node, Orchestrator, Protection, Service};
+use crate::cast::{Datacenter, Node, Orchestrator, Protection, Service};
 use crate::observers::TEMPLATE;
 use crate::world::{ECS_REGISTRY, SINK_NAMESPACE};
 
@@ -27,6 +27,7 @@ impl Site {
                 )
             }
             Node::Edge => self.edge_settings(),
+            Node::T1 | Node::B1 => self.secondary_settings(node),
         };
         let parts = [self.common_settings(node), role, self.protection_settings(node)];
 
@@ -41,7 +42,7 @@ impl Site {
             return Ok(());
         }
 
-        for node in Node::ALL {
+        for &node in &self.nodes {
             self.machine(node).configure("key.hcl", &format!("encrypt = {key:?}"))?;
         }
         Ok(())
@@ -49,7 +50,10 @@ impl Site {
 
     fn common_settings(&self, node: Node) -> String {
         let data = self.machine(node).data();
-        let servers = Node::SERVERS.map(|server| server.address().to_string());
+        let servers = match node.datacenter() {
+            Datacenter::Primary => addresses(&Node::SERVERS),
+            Datacenter::Secondary => addresses(&[Node::T1]),
+        };
 
         format!(
             r#"data_dir = {data:?}
@@ -87,6 +91,22 @@ impl Site {
         )
     }
 
+    fn secondary_settings(&self, node: Node) -> String {
+        // `join` writes all of these settings.
+        if self.invites_secondary() {
+            return String::new();
+        }
+
+        let mut settings = r#"datacenter = "dc2" primary_datacenter = "dc1""#.to_owned();
+        if node == Node::T1 {
+            let primary = addresses(&Node::SERVERS);
+            settings += &format!(
+                r#" server = true bootstrap_expect = 1 retry_join_wan = {primary:?} retry_interval_wan = "3s""#
+            );
+        }
+        settings
+    }
+
     fn kubernetes_settings(&self) -> String {
         let Some(kubeconfig) = &self.kubeconfig else { return String::new() };
         let exported = Service::OF_AGENTS.map(Service::name);
@@ -117,7 +137,7 @@ impl Site {
 
     fn protection_settings(&self, node: Node) -> String {
         let dns = self.secret(Token::Dns);
-        let tokens = match node.is_server() || self.protection == Protection::Init {
+        let tokens = match !Node::AGENTS.contains(&node) || self.protection == Protection::Init {
             true => format!(r#"tokens {{ dns = "{dns}" }}"#),
             false => format!(
                 r#"tokens {{ dns = "{dns}" agent = "{}" }}"#,
@@ -127,7 +147,9 @@ impl Site {
 
         match self.protection {
             Protection::None => String::new(),
-            Protection::OperatorSecure | Protection::Init if node.is_server() => {
+            Protection::OperatorSecure | Protection::Init
+                if node.is_server() || node == Node::T1 =>
+            {
                 format!("acl {{ {tokens} }}\n{SHORT_CERTIFICATES}")
             }
             Protection::OperatorSecure | Protection::Init => format!("acl {{ {tokens} }}"),
@@ -142,7 +164,7 @@ impl Site {
     fn tls_settings(&self, node: Node) -> String {
         let authority = self.file("consul-agent-ca.pem");
 
-        if !node.is_server() {
+        if !node.is_server() && node != Node::T1 {
             return format!(
                 "tls {{
                   defaults {{ ca_file = {authority:?} }}
@@ -152,8 +174,10 @@ impl Site {
             );
         }
 
-        let certificate = self.file(&format!("dc1-server-consul-{}.pem", node as usize));
-        let key = self.file(&format!("dc1-server-consul-{}-key.pem", node as usize));
+        let number = if node == Node::T1 { 0 } else { node as usize };
+        let stem = format!("{}-server-consul-{number}", node.datacenter().name());
+        let certificate = self.file(&format!("{stem}.pem"));
+        let key = self.file(&format!("{stem}-key.pem"));
         format!(
             "tls {{
               defaults {{ ca_file = {authority:?} cert_file = {certificate:?} key_file = {key:?} }}
@@ -163,4 +187,8 @@ impl Site {
             {SHORT_CERTIFICATES}"
         )
     }
+}
+
+fn addresses(nodes: &[Node]) -> Vec<String> {
+    nodes.iter().map(|node| node.address().to_string()).collect()
 }

@@ -14,7 +14,7 @@ impl Site {
         if self.protection == Protection::AutoEncrypt {
             self.create_secrets()?;
         }
-        for node in Node::ALL {
+        for &node in &self.nodes {
             self.write_configuration(node)?;
         }
 
@@ -23,7 +23,7 @@ impl Site {
 
         match self.protection {
             Protection::None | Protection::Init => {}
-            Protection::AutoEncrypt => self.bootstrap_acls()?,
+            Protection::AutoEncrypt => self.use_management_token(&self.bootstrap_acls()?),
             Protection::OperatorSecure => self.secure()?,
         }
         if self.protection != Protection::None {
@@ -73,6 +73,9 @@ impl Site {
         for _ in Node::SERVERS {
             tls(&["cert", "create", "-server"])?;
         }
+        if self.has_secondary() {
+            tls(&["cert", "create", "-server", "-dc=dc2"])?;
+        }
 
         self.configure_gossip_key(&self.new_gossip_key()?)
     }
@@ -85,13 +88,13 @@ impl Site {
         })
     }
 
-    fn bootstrap_acls(&self) -> Result<()> {
+    /// Returns the secret of the first management token.
+    pub(super) fn bootstrap_acls(&self) -> Result<String> {
         let token = self.persist("the first token", |server| {
             self.machine(server).call("PUT", "/v1/acl/bootstrap", "", &Value::Null)
         })?;
 
-        self.use_management_token(token["SecretID"].as_str().context("the token has no secret")?);
-        Ok(())
+        Ok(token["SecretID"].as_str().context("the token has no secret")?.to_owned())
     }
 
     fn secure(&self) -> Result<()> {

@@ -171,6 +171,7 @@ impl Machine {
 
     fn command_as_user(&self, words: &[&str]) -> Command {
         let mut command = self.host.command(&[&rutter().to_string_lossy()]);
+        command.env("HOME", self.file("home"));
         command.args(words).env("XDG_CONFIG_HOME", self.file("home")).env_remove("SUDO_USER");
 
         command

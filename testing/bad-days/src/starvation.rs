@@ -7,6 +7,7 @@ use blackbox::wait::let_pass;
 use nix::time::{ClockId, clock_gettime};
 
 use crate::background::repeat;
+use crate::chronicle::Chronicle;
 use crate::diary::Diary;
 
 /// A day with a longer stall is not judged. Servers begin an election after one second of silence.
@@ -22,6 +23,19 @@ pub const STALLS_OF_A_STARVED_DAWN: usize = 20;
 const WORK: Duration = Duration::from_millis(5);
 
 const PAUSE: Duration = Duration::from_millis(500);
+
+/// Whether the machine delayed a quarter of the probes by a heartbeat, and the servers kept losing their leader.
+///
+/// The manual promises no deadline on such a machine. Elections without stalls are the product's own fault.
+pub fn has_unsettled_the_servers(chronicle: &Chronicle) -> bool {
+    const MANY_ELECTIONS: usize = 3;
+
+    let watched = chronicle.watched;
+    let stalls = chronicle.stalls.iter().filter(|at| watched.contains(**at)).count();
+    let elections = chronicle.store.terms.values().filter(|at| watched.contains(**at)).count();
+
+    elections >= MANY_ELECTIONS && PAUSE * stalls as u32 > (watched.to - watched.from) / 4
+}
 
 /// Records for the rest of the day how late a small, regular piece of work gets done.
 pub fn watch(diary: &Diary) -> Result<()> {

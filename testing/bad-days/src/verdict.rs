@@ -12,7 +12,7 @@ use crate::day::CHRONICLE_FILE;
 use crate::judge::{Finding, Rule, Subject, judge};
 use crate::known::{self, KnownFailure};
 use crate::plan::{Pairs, Plan};
-use crate::starvation::LONGEST_STALL;
+use crate::starvation::{LONGEST_STALL, has_unsettled_the_servers};
 
 /// A day that was judged.
 pub struct Verdict {
@@ -53,8 +53,16 @@ impl Verdict {
     }
 
     fn from_chronicle(plan: &Plan, directory: &Path, chronicle: Chronicle) -> Verdict {
-        let is_starved = chronicle.is_starved_at_dawn || chronicle.longest_stall > LONGEST_STALL;
-        let symptoms = if is_starved { Vec::new() } else { symptoms(&chronicle) };
+        let mut symptoms = symptoms(&chronicle);
+
+        // A cluster that has kept its promises despite the elections has passed.
+        let is_starved = chronicle.is_starved_at_dawn
+            || chronicle.longest_stall > LONGEST_STALL
+            || (!symptoms.is_empty() && has_unsettled_the_servers(&chronicle));
+        if is_starved {
+            symptoms.clear();
+        }
+
         let pairs = if is_starved { Pairs::default() } else { Pairs::of_day(&chronicle) };
 
         Verdict {
@@ -173,9 +181,13 @@ mod tests {
             span: Span::before(Duration::from_secs(second), Duration::ZERO),
             entries: vec![ReportEntry::default()],
         };
-        let verdict = |longest_stall| {
+        let verdict = |longest_stall, stalls: u64, elections: u64| {
             let health_reports = vec![alarm(0), alarm(60)];
-            let chronicle = Chronicle { health_reports, longest_stall, ..Chronicle::default() };
+            let mut chronicle = Chronicle { health_reports, longest_stall, ..Chronicle::default() };
+            chronicle.watched.to = Duration::from_secs(60);
+            chronicle.stalls.extend((0..stalls).map(Duration::from_secs));
+            chronicle.store.terms.extend((0..elections).map(|term| (term, Duration::ZERO)));
+
             Verdict::from_chronicle(
                 &Plan { seed: 1, mishaps: Vec::new() },
                 Path::new("day"),
@@ -183,7 +195,11 @@ mod tests {
             )
         };
 
-        assert_eq!(verdict(Duration::ZERO).failures(false).count(), 1);
-        assert_eq!(verdict(2 * LONGEST_STALL).failures(true).count(), 0);
+        assert_eq!(verdict(Duration::ZERO, 0, 0).failures(false).count(), 1);
+        assert_eq!(verdict(2 * LONGEST_STALL, 0, 0).failures(true).count(), 0);
+
+        assert!(verdict(Duration::ZERO, 31, 3).is_starved);
+        assert!(!verdict(Duration::ZERO, 30, 9).is_starved);
+        assert!(!verdict(Duration::ZERO, 60, 2).is_starved);
     }
 }

@@ -29,7 +29,7 @@ fn text(output: &Output) -> String {
     String::from_utf8_lossy(&[&output.stdout[..], &output.stderr].concat()).into_owned()
 }
 
-/// Removes the mishaps and their troubles from the chronicle of each day in a directory.
+/// Removes the mishaps, their troubles and the stalls from the chronicle of each day in a directory.
 fn forget_troubles(days: &Path) -> Result<()> {
     for day in std::fs::read_dir(days)? {
         let file = day?.path().join("chronicle.json");
@@ -40,6 +40,7 @@ fn forget_troubles(days: &Path) -> Result<()> {
         let mut chronicle: Value = serde_json::from_slice(&std::fs::read(&file)?)?;
         chronicle["mishaps"] = Value::Array(Vec::new());
         chronicle["troubles"] = Value::Array(Vec::new());
+        chronicle["stalls"] = Value::Array(Vec::new());
         std::fs::write(file, chronicle.to_string())?;
     }
 

@@ -98,10 +98,13 @@ pub(crate) struct RecoverySource {
     secret_file: Option<PathBuf>,
     primary: Option<String>,
     wan: OnceLock<Gossip>,
+    retry_join_wan: Vec<String>,
 }
 
 impl RecoverySource {
     pub fn new(options: &crate::Options) -> RecoverySource {
+        let wan = options.network.as_ref().and_then(|network| network.wan.as_ref());
+
         RecoverySource {
             datacenter: options.authority.datacenter.clone(),
             domain: options.authority.domain.clone(),
@@ -109,6 +112,7 @@ impl RecoverySource {
             secret_file: options.data.as_ref().map(|data| data.join(RECOVERY_SECRET_FILE)),
             primary: options.authority.primary.clone(),
             wan: OnceLock::new(),
+            retry_join_wan: wan.map(|wan| wan.join.addresses.clone()).unwrap_or_default(),
         }
     }
 
@@ -124,6 +128,11 @@ impl RecoverySource {
         others.retain(|member| {
             member.status != Status::Left && datacenter(member) != self.datacenter
         });
+        if others.is_empty() {
+            // The first scheduled backup of a new datacenter can precede its first contact with the primary.
+            return self.retry_join_wan.clone();
+        }
+
         others.sort_by_key(|member| member.status != Status::Alive);
         others.iter().take(MAX_WAN_SERVERS).map(|member| member.address.to_string()).collect()
     }

@@ -117,9 +117,9 @@ impl Federation {
         }
 
         // A failed datacenter may only be cut off, and a namesake would lock it out for good.
-        if let Some(member) =
-            self.pool.iter().find(|it| datacenter(it) == name && it.status != Status::Left)
-        {
+        if let Some(member) = self.pool.iter().find(|it| {
+            datacenter(it) == name && matches!(it.status, Status::Alive | Status::Failed)
+        }) {
             return Err(Obstacle::Exists { name: name.to_owned(), server: member.name.clone() });
         }
 
@@ -229,6 +229,7 @@ mod tests {
             server("alive", Status::Alive),
             server("failed", Status::Failed),
             server("left", Status::Left),
+            server("left", Status::Leaving),
         ];
         let federation =
             Federation { primary: "dc1".into(), server: String::new(), pool: pool.into() };

@@ -88,7 +88,7 @@ const FIRST_STEPS: [&str; 2] = ["README.md", "tutorial.md"];
 
 /// Pages that have no example.
 const PROSE: &[&str] =
-    &["coming-from-consul-k8s.md", "comparison.md", "concepts.md", "credentials.md"];
+    &["coming-from-consul-k8s.md", "comparison.md", "concepts.md", "credentials.md", "liveness.md"];
 
 /// The sorted names in a directory of the workspace that `selects` accepts.
 fn names(directory: &str, selects: fn(&Path) -> bool) -> Result<Vec<String>> {

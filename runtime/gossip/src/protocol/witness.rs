@@ -275,20 +275,24 @@ impl Protocol {
         }
 
         let controls = self.controls(witness);
-        if cases.iter().any(|case| case.network != Network::Working) {
-            for control in &controls {
-                self.send_probe(*control, Message::Ping(self.spare_probe_number()));
-            }
-        }
+        let needs_proof = cases.iter().any(|case| case.network != Network::Working);
 
         let servers = self.peers.servers().filter(|peer| !witness.absent.contains_key(&peer.id));
-        let relays: Vec<Identity> = servers.filter_map(Peer::run).chain(controls).collect();
+        let relays: Vec<Identity> =
+            servers.filter_map(Peer::run).chain(controls.iter().copied()).collect();
 
         cases.sort_by_key(|case| case.probed_at);
         for mut case in cases.into_iter().take(MAX_PROBED) {
             self.probe_case(&case, &relays);
             case.count_probe(self.clock.now());
             witness.absent.insert(case.run.id, Absentee::Probed(case));
+        }
+
+        // These come last, because a member drops a datagram that one with a much higher number has overtaken.
+        if needs_proof {
+            for control in controls {
+                self.send_probe(control, Message::Ping(self.spare_probe_number()));
+            }
         }
     }
 

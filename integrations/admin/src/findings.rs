@@ -84,7 +84,7 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     let mut findings = servers::findings(&servers, &members, has_leader, seen);
     findings.extend(of_failed_members(&members, &servers));
     findings.extend(of_removed_voters(&members, &servers));
-    drop_false_failures(&mut findings, &members, &servers);
+    drop_false_failures(&mut findings, context.identity.node_name.as_str(), &servers);
     findings.extend(of_restore(&context.datacenters.here().reader.view()));
     add_leases(&mut findings, &leases);
     findings.extend(context.datacenters.wan().iter().flat_map(|wan| wan.problems()));
@@ -211,13 +211,12 @@ fn of_removed_voters(members: &[Member], servers: &[Server]) -> Option<Finding> 
 }
 
 /// Removes the failures that only a closed gossip port causes, because their remedy would remove living nodes.
-fn drop_false_failures(findings: &mut Vec<Finding>, members: &[Member], servers: &[Server]) {
+fn drop_false_failures(findings: &mut Vec<Finding>, own: &str, servers: &[Server]) {
     let closed = findings.iter().filter(|it| it.kind == FindingKind::NoGossip);
     let closed = BTreeSet::from_iter(closed.map(|it| it.subject.node.clone()));
 
     // If this node is behind the closed port itself, it takes all others for failed.
-    let is_behind =
-        members.iter().any(|it| it.status == MemberStatus::Alive && closed.contains(&it.name));
+    let is_behind = closed.contains(own);
     let responds =
         |node: &str| servers.iter().any(|it| name(it) == node && it.known.last_contact.is_some());
 

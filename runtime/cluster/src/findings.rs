@@ -245,6 +245,9 @@ pub(crate) async fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Finding> {
             NoticeKind::NoUdp => {
                 (FindingKind::NoUdp, format!("responds to {own} over TCP but not over UDP"))
             }
+            NoticeKind::OneWay => {
+                (FindingKind::NoGossip, format!("is alive, but responds to no probe of {own}"))
+            }
             NoticeKind::DuplicateId => (
                 FindingKind::Clone,
                 "was rejected as a clone: a living member has its ID".to_owned(),

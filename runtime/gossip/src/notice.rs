@@ -16,6 +16,8 @@ pub struct Notice {
 pub enum NoticeKind {
     /// It responds over TCP, and not over UDP.
     NoUdp,
+    /// It responds to no probe, and stays a member only through the connections that it opens itself.
+    OneWay,
     /// It was rejected, because a member that is alive has its ID.
     DuplicateId,
     /// It advertises a loopback address to another machine.

@@ -207,6 +207,7 @@ impl Protocol {
         let after = match timer {
             foca::Timer::ChangeSuspectToDown { member_id, incarnation, .. } => {
                 self.health.probe_ended(true);
+                self.count_failed_probe(member_id, incarnation);
                 self.read_back(member_id.id);
                 self.suspect(member_id, incarnation, self.own.id);
                 // Over a slow link without UDP, it learns of the suspicion only in this way.

@@ -2,7 +2,7 @@
 //!
 //! It is the same datagram, sent through a connection at the time of the indirect probe. So its acknowledgement prevents
 //! the suspicion, and changes travel both ways with it. A member that responds only there is probed over UDP a few more
-//! times, and then reported.
+//! times, and then reported. So is a member that responds to no probe at all, but keeps refuting its suspicions.
 //!
 //! Source: memberlist, `probeNode`, the fallback to TCP.
 
@@ -20,6 +20,18 @@ const CONFIRMATIONS: u8 = 3;
 /// For how long a member is reported after that, unless it responds.
 const REPORTED_TIME: Duration = Duration::from_secs(60);
 
+/// After so many failed probes in a row, with refutations between them, a member's port counts as closed.
+const ONE_WAY_PROBES: u8 = 3;
+
+/// The probes of a member that have failed since its last response.
+#[derive(Debug, Clone, Copy, Default)]
+struct FailedProbes {
+    count: u8,
+    /// The member's generation and incarnation at the last one. Only a living member raises them.
+    generation: u64,
+    incarnation: u16,
+}
+
 /// Whether a member responds over UDP.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Udp {
@@ -27,6 +39,7 @@ pub(super) struct Udp {
     unanswered: Option<Vec<u8>>,
     is_confirming: bool,
     reported_until: Time,
+    failed: FailedProbes,
 }
 
 impl Udp {
@@ -41,6 +54,21 @@ impl Protocol {
         let ping = self.peers.contact(member.id).and_then(|it| it.udp.unanswered.clone());
         if let Some(datagram) = ping.and_then(|ping| self.datagram(member, &ping, Vec::new())) {
             self.outputs.push(Output::Probe { member, datagram });
+        }
+    }
+
+    /// Notes that a probe has failed in all ways.
+    pub(super) fn count_failed_probe(&mut self, member: Identity, incarnation: u16) {
+        let now = self.clock.now();
+        let Some(Contact { udp, .. }) = self.peers.contact(member.id) else { return };
+        if udp.failed.generation == member.generation && udp.failed.incarnation == incarnation {
+            return;
+        }
+
+        let count = udp.failed.count.saturating_add(1);
+        udp.failed = FailedProbes { count, generation: member.generation, incarnation };
+        if count >= ONE_WAY_PROBES {
+            udp.reported_until = now + REPORTED_TIME;
         }
     }
 
@@ -64,6 +92,10 @@ impl Protocol {
         let handled = decode_datagrams(response).map(|it| self.handle_datagram(now, it));
         let has_responded = handled.flatten().flatten().count() > 0;
         let Some(Contact { udp, .. }) = self.peers.contact(member.id) else { return };
+        if has_responded {
+            udp.failed = FailedProbes::default();
+        }
+
         if has_responded
             && udp.unanswered.is_some()
             && !std::mem::replace(&mut udp.is_confirming, true)
@@ -97,7 +129,7 @@ impl Protocol {
         }
     }
 
-    /// The members that respond only over TCP.
+    /// The members that respond only over TCP, or to no probe at all.
     pub(crate) fn without_udp(&self) -> Vec<Notice> {
         let is_reported = |contact: &Contact| contact.udp.reported_until > self.clock.now();
         let living = self.peers.iter().filter(|peer| peer.is_up());
@@ -105,7 +137,9 @@ impl Protocol {
         let notices = reported.filter_map(|peer| {
             let node = peer.name()?.to_owned();
             let address = peer.run()?.address;
-            Some(Notice { kind: NoticeKind::NoUdp, node, address })
+            let is_one_way = peer.contact.as_ref()?.udp.failed.count >= ONE_WAY_PROBES;
+            let kind = if is_one_way { NoticeKind::OneWay } else { NoticeKind::NoUdp };
+            Some(Notice { kind, node, address })
         });
         notices.collect()
     }

@@ -102,6 +102,8 @@ struct World {
     cut: BTreeSet<(usize, usize)>,
     /// The same for datagrams alone.
     cut_udp: BTreeSet<(usize, usize)>,
+    /// The nodes that accept no probes over TCP, although their own connections work.
+    closed_tcp: BTreeSet<usize>,
     /// The wall clock at the start of the simulation.
     wall_ms: u64,
     /// The result of the last join of each node.
@@ -178,6 +180,7 @@ impl World {
             latency: None,
             cut: BTreeSet::new(),
             cut_udp: BTreeSet::new(),
+            closed_tcp: BTreeSet::new(),
             wall_ms: 1_700_000_000_000,
             joined: BTreeMap::new(),
             declared: Vec::new(),
@@ -379,6 +382,7 @@ impl World {
 
     fn handle(&mut self, index: usize, event: Event) {
         match event {
+            Event::Probe { .. } if self.closed_tcp.contains(&index) => {}
             Event::Probe { from, .. } if self.cut.contains(&(index, from)) => {}
             Event::Probe { from, member, datagram } => {
                 let response =

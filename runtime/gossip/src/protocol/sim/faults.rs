@@ -98,6 +98,23 @@ fn nodes_that_suspect_each_other_send_few_datagrams() {
 }
 
 #[test]
+fn a_port_that_is_closed_only_inbound_is_noticed_until_it_opens() {
+    let is_noticed = |world: &World| {
+        let notices = world.nodes[0].protocol.without_udp();
+        notices.iter().any(|it| it.kind == crate::NoticeKind::OneWay && it.address == address(3))
+    };
+
+    let mut world = World::cluster(1, 4);
+    world.cut_udp.extend([(0, 3), (1, 3), (2, 3)]);
+    world.closed_tcp.insert(3);
+    world.run_until("noticed", 60, is_noticed);
+
+    world.cut_udp.clear();
+    world.closed_tcp.clear();
+    world.run_until("withdrawn", 20, |world| !is_noticed(world));
+}
+
+#[test]
 fn one_broken_path_is_no_failure() {
     let mut world = World::cluster(1, 4);
     world.cut.insert((0, 1));

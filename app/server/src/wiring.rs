@@ -466,7 +466,8 @@ fn start_dns(
     metrics: &dns::Metrics,
 ) -> anyhow::Result<dns::Server> {
     let reader = Arc::clone(&cluster.access().reader);
-    let dns = dns::start(sockets, &dns_settings(config, shares), table, reader, metrics)?;
+    let others = datacenters::readers(&cluster.wan().remotes());
+    let dns = dns::start(sockets, &dns_settings(config, shares), table, reader, others, metrics)?;
 
     Task::reported("dns-datacenters").spawn(datacenters::follow(cluster.wan(), dns.live()));
     Task::reported("dns-findings").spawn(dns.live().report_findings());

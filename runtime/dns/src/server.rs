@@ -99,6 +99,9 @@ fn threads(config: &Config) -> usize {
 ///
 /// TCP and the slow path run on the current tokio runtime.
 ///
+/// `datacenters` are the other datacenters that the node already knows. Queries have been waiting in the sockets since
+/// they were bound, and would be denied if those datacenters were added a moment later.
+///
 /// # Panics
 /// Outside a tokio runtime.
 pub fn start(
@@ -106,6 +109,7 @@ pub fn start(
     config: &Config,
     table: &Arc<Table>,
     reader: Arc<dyn CatalogReader>,
+    datacenters: Vec<(String, Arc<dyn CatalogReader>)>,
     metrics: &Metrics,
 ) -> Result<Server, StartError> {
     let Sockets(bound, with_tls) = sockets;
@@ -122,6 +126,11 @@ pub fn start(
         own: own.clone(),
         recursion: Some(Arc::clone(&recursion)),
     };
+    if !datacenters.is_empty() {
+        // An invalid name must not stop DNS. The caller reports it when it next sets the datacenters.
+        let _ = live.set_datacenters(datacenters);
+    }
+
     let (stop_tasks, stopped) = watch::channel(false);
     let mut server = Server {
         addresses: own,

@@ -5,7 +5,9 @@ use config::{Config, Own};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
-use rutter_core::{AgentTokens, FindingKind, Following, Projection, Reporter, Wan};
+use rutter_core::{
+    AgentTokens, CatalogReader, FindingKind, Following, Projection, RemoteDatacenter, Reporter, Wan,
+};
 use std::fmt;
 use std::sync::Arc;
 
@@ -40,10 +42,7 @@ pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
     }
     loop {
         datacenters = wan.remotes();
-        let readers = datacenters
-            .iter()
-            .map(|datacenter| (datacenter.name.clone(), Arc::clone(&datacenter.access.reader)));
-        if let Err(error) = dns.set_datacenters(readers.collect()) {
+        if let Err(error) = dns.set_datacenters(readers(&datacenters)) {
             tracing::error!(%error, "DNS does not serve the other datacenters");
 
             let detail = format!("DNS does not serve the other datacenters: {error}");
@@ -54,6 +53,11 @@ pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
         }
         wan.changed(&datacenters).await;
     }
+}
+
+/// The catalog of each datacenter, with its name.
+pub fn readers(datacenters: &[Arc<RemoteDatacenter>]) -> Vec<(String, Arc<dyn CatalogReader>)> {
+    datacenters.iter().map(|it| (it.name.clone(), Arc::clone(&it.access.reader))).collect()
 }
 
 /// The metric of the other datacenters, which is read when it is scraped.

@@ -9,6 +9,7 @@ use super::fleet::{HEALTH_PATH, Member, Publish, Publisher, Role};
 use super::labels;
 use super::wrappers::Wrappers;
 use crate::cast::{Node, Service};
+use crate::chronicle::Trouble;
 use crate::site::{Site, Token};
 
 /// Keeps a file in the configuration of each worker equal to the instances that run there, as Puppet would.
@@ -20,6 +21,9 @@ pub(super) fn definitions(site: &'static Site, service: Service) -> Publisher {
             let with_token = |member: &Member| {
                 let mut definition = definition(service, member);
                 definition["token"] = site.secret(Token::Service(service)).into();
+                if member.role == Role::RarelyChecked && !has_lost_its_data(site, worker) {
+                    definition["check"]["interval"] = "10m".into();
+                }
                 definition
             };
             let definitions = Vec::from_iter(running_on(worker, members).map(with_token));
@@ -35,6 +39,11 @@ pub(super) fn definitions(site: &'static Site, service: Service) -> Publisher {
     };
 
     Publisher { service, steps: Node::WORKERS.map(on_worker).into() }
+}
+
+/// To such an agent every check is new, and `checks.md` lets the first run wait for "a random part of the interval".
+fn has_lost_its_data(site: &Site, worker: Node) -> bool {
+    site.diary.chronicle().troubles.iter().any(|entry| entry.trouble == Trouble::Wiped(worker))
 }
 
 /// Registers and deregisters instances at the agent of their machine, as Registrator would. Half of them do that
@@ -113,13 +122,12 @@ pub(super) fn id(service: Service, member: &Member) -> String {
 
 fn definition(service: Service, member: &Member) -> Value {
     let url = format!("http://{}{HEALTH_PATH}", member.endpoint);
-    let interval = if member.role == Role::RarelyChecked { "10m" } else { "1s" };
 
     json!({
         "id": id(service, member),
         "name": service.name(),
         "port": member.endpoint.port(),
         "meta": labels(service),
-        "check": { "http": url, "interval": interval, "timeout": "5s" },
+        "check": { "http": url, "interval": "1s", "timeout": "5s" },
     })
 }

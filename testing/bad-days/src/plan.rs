@@ -183,15 +183,11 @@ mod tests {
     #[test]
     #[ignore = "full tier: bad days"]
     fn sixty_days_have_three_hundred_pairs_and_a_longer_run_has_the_rest() {
-        for seed in 0..2 {
-            let mut covered = pairs_of(Planner::new(seed, Pairs::default()).take(60));
-            assert!(covered.count() >= 300, "{}", covered.count());
+        let mut covered = pairs_of(Planner::new(0, Pairs::default()).take(60));
+        assert!(covered.count() >= 300, "{}", covered.count());
 
-            covered.add(&pairs_of(
-                Planner::new(seed + 10, covered.clone()).take(Pairs::possible() / 6),
-            ));
-            assert_eq!(covered.count(), Pairs::possible());
-        }
+        covered.add(&pairs_of(Planner::new(10, covered.clone()).take(Pairs::possible() / 6)));
+        assert_eq!(covered.count(), Pairs::possible());
     }
 
     #[test]

@@ -21,6 +21,9 @@ const ROUND: Duration = Duration::from_secs(30);
 
 const CHANGES_PER_ROUND: u32 = (ROUND.as_millis() / PERIOD.as_millis()) as u32;
 
+/// In this round the clients read the whole catalog, which is no part of an ordinary day and may delay the changes.
+const WARM_UP_ROUND: u32 = 0;
+
 /// The rounds that count. Together they include one of the garbage collections that Go forces every two minutes.
 const ROUNDS: u32 = 4;
 
@@ -116,11 +119,14 @@ fn change(cluster: &Cluster, round: u32, start: Instant) -> Result<()> {
     for turn in 0..CHANGES_PER_ROUND {
         let due = start + PERIOD * turn;
         sleep(due.saturating_duration_since(Instant::now()));
-        ensure!(
-            due.elapsed() <= MAX_DELAY,
-            "the changes are more than {MAX_DELAY:?} late, because the disk or the processors are too busy; \
-             stop other programs, or raise RUTTER_DAY_DIVISOR"
-        );
+        if due.elapsed() > MAX_DELAY {
+            ensure!(
+                round == WARM_UP_ROUND,
+                "the changes are more than {MAX_DELAY:?} late, because the disk or the processors are too busy; \
+                 stop other programs, or raise RUTTER_DAY_DIVISOR"
+            );
+            continue;
+        }
 
         // The stride spreads the changes over all services.
         let number = u64::from(round * CHANGES_PER_ROUND + turn);
@@ -167,8 +173,7 @@ impl Reading {
 /// Runs the day in both clusters at once, and prints what their servers cost.
 pub fn compare(clusters: &Both<Cluster>) -> Result<()> {
     let clients = clusters.try_map(Clients::start)?;
-    // The clients read the whole catalog when they start, which is no part of an ordinary day.
-    change_both(clusters, 0)?;
+    change_both(clusters, WARM_UP_ROUND)?;
 
     let first = Reading::take(clusters)?;
     for round in 1..=ROUNDS {

@@ -4,7 +4,10 @@
 //! large: once as a read, and once as a waiter during changes that do not concern it. The routes come from the server's own
 //! table, so a new route is measured without being named here. Callgrind counts the instructions, so the speed and the load
 //! of the machine do not matter.
+//!
+//! The same requests are also made at a client agent, and `agents` measures what they cost its server.
 
+mod agents;
 mod callgrind;
 mod catalog;
 mod exceptions;
@@ -66,10 +69,14 @@ fn judge(measurements: Vec<Measurement>, exceptions: &[exceptions::Exception]) {
     assert!(problems.is_empty(), "{}", problems.join("\n"));
 }
 
-/// Measures all cases in both catalogs, and judges them.
-fn check(measure: fn(usize, &mut Counter), exceptions: &[exceptions::Exception]) {
+/// Measures all cases in both catalogs, and judges them. `input` prepares what need not run under callgrind.
+fn check(
+    input: fn() -> String,
+    measure: fn(usize, &mut Counter),
+    exceptions: &[exceptions::Exception],
+) {
     let in_both = |counter: &mut Counter| SIZES.iter().for_each(|size| measure(*size, counter));
-    if let Some(measurements) = callgrind::run(in_both) {
+    if let Some(measurements) = callgrind::run(input, in_both) {
         judge(measurements, exceptions);
     }
 }
@@ -77,13 +84,19 @@ fn check(measure: fn(usize, &mut Counter), exceptions: &[exceptions::Exception])
 #[test]
 #[ignore = "takes minutes; `make growth` runs it"]
 fn the_cost_of_each_route_grows_only_with_its_response() {
-    check(routes::measure, exceptions::ROUTES);
+    check(String::new, routes::measure, exceptions::ROUTES);
 }
 
 #[test]
 #[ignore = "takes minutes; `make growth` runs it"]
 fn the_cost_of_each_kind_of_name_grows_only_with_its_response() {
-    check(names::measure, &[]);
+    check(String::new, names::measure, &[]);
+}
+
+#[test]
+#[ignore = "takes minutes; `make growth` runs it"]
+fn the_cost_of_a_request_at_an_agent_for_its_server_grows_only_with_its_response() {
+    check(agents::list_requests, agents::measure, exceptions::AT_AGENTS);
 }
 
 #[test]

@@ -29,11 +29,17 @@ pub struct Span(usize);
 /// Sets marks, and lists the cases between them.
 #[derive(Default)]
 pub struct Counter {
+    input: String,
     marks: usize,
     cases: String,
 }
 
 impl Counter {
+    /// What the test has prepared before it started callgrind.
+    pub fn input(&self) -> &str {
+        &self.input
+    }
+
     /// Ends the span since the previous mark, and begins the next one.
     pub fn mark(&mut self) -> Span {
         growth_mark();
@@ -49,9 +55,10 @@ impl Counter {
 }
 
 /// Returns the measurements; `None` in the process that runs under callgrind.
-pub fn run(measure: impl FnOnce(&mut Counter)) -> Option<Vec<Measurement>> {
+pub fn run(input: fn() -> String, measure: impl FnOnce(&mut Counter)) -> Option<Vec<Measurement>> {
     if let Some(file) = std::env::var_os(CASES_FILE) {
-        let mut counter = Counter::default();
+        let input = std::fs::read_to_string("input").unwrap();
+        let mut counter = Counter { input, ..Counter::default() };
         measure(&mut counter);
         std::fs::write(file, counter.cases).unwrap();
         return None;
@@ -59,6 +66,8 @@ pub fn run(measure: impl FnOnce(&mut Counter)) -> Option<Vec<Measurement>> {
 
     testkit::require(&["valgrind"]);
     let directory = tempfile::tempdir().unwrap();
+    std::fs::write(directory.path().join("input"), input()).unwrap();
+
     let output = Command::new("valgrind")
         .args([
             "--tool=callgrind",

@@ -131,6 +131,22 @@ pub fn changing_instances(count: usize) -> Vec<Command> {
         .collect()
 }
 
+/// An instance of `web` with its own address, on a node with a check and with many instances that sort before it.
+pub fn crowded_node(count: usize) -> Vec<Command> {
+    let web = Instance {
+        node: "other-1".into(),
+        id: "w2".into(),
+        service: "web".into(),
+        address: "10.0.0.2".into(),
+        ..Instance::default()
+    };
+
+    let mut rows = changing_instances(count);
+    rows.push(Command::PutInstance(Box::new(web)));
+    rows.push(check("other-1", "", Status::Passing, ""));
+    rows
+}
+
 /// Changes of the tables that change all the time. None concerns a subject, and each turn makes other ones.
 pub fn unrelated_changes(turn: usize) -> Vec<Command> {
     let name = "other-0";

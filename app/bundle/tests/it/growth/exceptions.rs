@@ -51,3 +51,5 @@ pub const ROUTES: &[Exception] = &[
         cases: &["/v1/connect/intentions/00000000-0000-0000-0000-000000000007"],
     },
 ];
+
+pub const AT_AGENTS: &[Exception] = &[];

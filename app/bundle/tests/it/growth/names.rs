@@ -15,7 +15,7 @@ macro_rules! names_by_kind {
     }};
 }
 
-fn names() -> Vec<&'static str> {
+pub fn names() -> Vec<&'static str> {
     let kinds = names_by_kind! {
         Lookup::Rows { .. } => "v1.web.service.consul",
         Lookup::ForSrvOnly { .. } => "_web._tcp.consul",
@@ -49,13 +49,14 @@ fn names() -> Vec<&'static str> {
     [&kinds[..], &absent, &of_other_zones, &changing].concat()
 }
 
-fn ask(running: &Running, name: &str) {
+pub fn ask(running: &Running, name: &str) {
     for qtype in ["A", "SRV", "PTR"] {
         running.udp(&query(name, qtype)).unwrap();
     }
 }
 
-pub fn measure(size: usize, counter: &mut Counter) {
+/// A catalog with the rows that the names are about.
+pub fn world() -> World {
     let schemes = [vec![crate::names::mesos("true")], crate::names::cloud_map()].concat();
     let world = World::new(Config { schemes, ..Config::default() });
     world.write(subjects());
@@ -63,6 +64,11 @@ pub fn measure(size: usize, counter: &mut Counter) {
     world.lines(
         "aws namespace p aws.test | aws service p/web A:1 | aws instance p/web i v4=10.3.0.1",
     );
+    world
+}
+
+pub fn measure(size: usize, counter: &mut Counter) {
+    let world = world();
     (0..size).for_each(|number| world.write(others(number)));
     // A change copies one chunk of up to 64 rows, so the service must have full chunks in both catalogs.
     world.write(changing_instances(130 + size));

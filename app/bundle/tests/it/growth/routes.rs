@@ -28,7 +28,7 @@ fn variants() -> Vec<String> {
     paths
 }
 
-fn paths() -> Vec<String> {
+pub fn paths() -> Vec<String> {
     let readable = endpoints()
         .into_iter()
         .filter(|(pattern, method)| *method == "GET" && !ENDLESS.contains(pattern));

@@ -240,7 +240,12 @@ impl Slow {
                     return Ok(FailoverOutcome::Empty);
                 };
                 let result = table.query_result(&view, &query.elsewhere(&view), &request)?;
+
+                // The DNS token may not have been replicated there yet, and then hides all instances.
+                let has_unknown_token =
+                    query.row.token.is_empty() && table.encoder().permissions(&view).is_unknown();
                 match result.rows.served() {
+                    0 if has_unknown_token => Ok(FailoverOutcome::Unknown(nth)),
                     0 => Ok(FailoverOutcome::Empty),
                     _ => request
                         .answerable_from(&base, &view, Ok(result))

@@ -90,9 +90,14 @@ impl Site {
 
     /// Returns the secret of the first management token.
     pub(super) fn bootstrap_acls(&self) -> Result<String> {
-        let token = self.persist("the first token", |server| {
-            self.machine(server).call("PUT", "/v1/acl/bootstrap", "", &Value::Null)
+        // A lost response cannot be repeated, and the command waits much longer than a call.
+        let printed = self.persist("the first token", |server| {
+            self.machine(server).rutter("", &["acl", "bootstrap", "-format=json"])
         })?;
+
+        // Standard error follows the token.
+        let mut values = serde_json::Deserializer::from_str(&printed).into_iter::<Value>();
+        let token = values.next().context("no token was printed")??;
 
         Ok(token["SecretID"].as_str().context("the token has no secret")?.to_owned())
     }

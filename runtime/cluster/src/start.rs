@@ -228,8 +228,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
     let comparing = Task::reported("clock-comparison").may_finish();
     tasks.extend(comparison.map(|comparison| comparing.spawn(comparison.run())));
-    tasks.extend(start_upkeep(&core, &members, &feeds));
-    tasks.push(start_datacenter_trust(&wan, &backups));
+    tasks.extend(start_upkeep(&core, &wan, &feeds, &backups));
     let surroundings = follow_nodes(&members, &access, &server.node, &mut tasks);
 
     let member_sync = MemberSync::new(server, acl_setup, &members, gossip_timing.remember);
@@ -274,8 +273,15 @@ fn start_duties(
 }
 
 /// Starts the tasks that serve client agents, maintain the certificate authority, record when this server has caught
-/// up, and count elections.
-fn start_upkeep(core: &Core, members: &Arc<Members>, feeds: &Arc<Feeds>) -> [JoinHandle<()>; 5] {
+/// up, count elections, and exchange roots with other datacenters.
+fn start_upkeep(
+    core: &Core,
+    wan: &Arc<ServerWan>,
+    feeds: &Arc<Feeds>,
+    backups: &ServerBackups,
+) -> [JoinHandle<()>; 6] {
+    let members = &wan.members;
+
     [
         Task::reported("feed-expiry").spawn(Arc::clone(feeds).forget_idle()),
         Task::fatal("feed-dispatcher").spawn(Arc::clone(feeds).dispatch()),
@@ -286,6 +292,7 @@ fn start_upkeep(core: &Core, members: &Arc<Members>, feeds: &Arc<Feeds>) -> [Joi
         Task::reported("leader-metrics")
             .may_finish()
             .spawn(core.metrics.clone().count_leaders(members.consensus.leadership())),
+        start_datacenter_trust(wan, backups),
     ]
 }
 

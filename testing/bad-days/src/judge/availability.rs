@@ -46,7 +46,7 @@ fn is_promised(history: &History<'_>, error: &Observation) -> bool {
         }
         Way::BlockingQuery => may_lack_rows,
         Way::HealthRead => may_lack_leader(chronicle, node, span),
-        Way::HaProxy => may_time_out(history, span),
+        Way::HaProxy => may_time_out(history, span) || may_know_only_the_dead(history, span),
         Way::VirtualIp => {
             may_lack_rows || lacks_dns_token(chronicle, node, span) || may_time_out(history, span)
         }
@@ -100,6 +100,31 @@ fn may_time_out(history: &History<'_>, request: Span) -> bool {
 
         observer.node == Some(machine) || may_be_used
     })
+}
+
+/// Whether all instances that HAProxy has used are dead, and it need not have heard of that yet.
+///
+/// `agents.md`: an agent keeps the rows that it holds. HAProxy then retries for longer than the client waits.
+fn may_know_only_the_dead(history: &History<'_>, request: Span) -> bool {
+    let mut may_be_unaware = false;
+
+    for instance in history.instances() {
+        let mut earlier = history.observations.iter().filter(|seen| seen.span.to <= request.from);
+        if !earlier.any(|seen| seen.answer.contains(instance)) {
+            continue;
+        }
+        if instance.is_healthy_throughout(request) {
+            return false;
+        }
+
+        let Some(ended) = instance.ended else { continue };
+        let learned = reach::settled(history.chronicle, ended, TROUBLED_BOUND, |situation| {
+            situation.can_relay(instance, history.observer)
+        });
+        may_be_unaware |= request.overlaps(Span { from: ended, to: learned });
+    }
+
+    may_be_unaware
 }
 
 /// `cluster.md`: without a leader, default reads and writes fail.

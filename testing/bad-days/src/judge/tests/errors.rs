@@ -87,3 +87,18 @@ fn an_election_without_a_mishap_excuses_errors_only_on_a_stalling_machine() {
     day(Way::HealthRead, &[20]).breaks(REFUSED);
     day(Way::ConsulDns, &[44]).breaks(REFUSED);
 }
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn haproxy_may_time_out_until_it_hears_that_its_last_instance_has_ended() {
+    let failing_at = |second| {
+        let mut day = Day::of(Service::Shop).by(Way::HaProxy).serving(20..END, &[]);
+        day.0.instances[0].ended = Some(Duration::from_secs(20));
+        day.failing(second..second + 1)
+    };
+
+    failing_at(15).breaks(REFUSED);
+    failing_at(40).breaks(&[]);
+    failing_at(41).breaks(REFUSED);
+    failing_at(41).with(Trouble::CutFromServers(Node::Edge), 15..45).breaks(&[]);
+}

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
 
 use crate::entrants::further_programs;
@@ -29,7 +29,6 @@ const PHASE: Duration = Duration::from_secs(60);
 
 const PAUSE: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(200);
-const DEATH_LIMIT: Duration = Duration::from_secs(300);
 
 /// Runs the benchmark.
 pub fn run() -> Result<()> {
@@ -42,29 +41,29 @@ pub fn run() -> Result<()> {
     std::thread::scope(|scope| {
         let runs = Vec::from_iter(programs.iter().map(|it| scope.spawn(move || measure(it))));
 
-        for (program, run) in programs.iter().zip(runs) {
-            println!("  {}", program.display());
-            for line in run.join().expect("a run does not panic")? {
-                println!("    {line}");
-            }
-        }
-        Ok(())
+        runs.into_iter().try_for_each(|run| run.join().expect("a run does not panic"))
     })
 }
 
-/// Returns the lines of one program's report.
-fn measure(program: &Path) -> Result<Vec<String>> {
+/// Measures one program, and prints each figure as soon as it is known.
+fn measure(program: &Path) -> Result<()> {
+    let name = program.display();
+
     let mut site = Site::new(program)?;
     site.grow_to(SERVERS)?;
     let alone = idle_cost(&site)?;
     site.grow_to(NODES)?;
     let with_agents = idle_cost(&site)?;
     let per_agent = (with_agents - alone) / (NODES - SERVERS) as f64;
+    println!(
+        "  {name}: servers' CPU in ms/s: {alone:.2} alone, {per_agent:.3} more for each agent"
+    );
 
     site::lose_packets(10)?;
     let under_loss = failed_within(&site, PHASE).len();
     site::heal()?;
     let with_pauses = failed_with_pauses(&site)?.len();
+    println!("  {name}: living nodes failed: {under_loss} with loss, {with_pauses} with pauses");
     sleep(SETTLE);
 
     let mut single = Vec::new();
@@ -73,16 +72,11 @@ fn measure(program: &Path) -> Result<Vec<String>> {
         sleep(Duration::from_millis(fastrand::u64(1000..5000)));
         single.push(time_to_leave(&mut site, 1)?);
     }
-    let together = time_to_leave(&mut site, TOGETHER)?;
+    println!("  {name}: one dead machine leaves all answers: {} s", Spread::of(single).show(1));
 
-    Ok(vec![
-        format!("one dead machine leaves all answers: {} s", Spread::of(single).show(1)),
-        format!("{TOGETHER} of {} agents die together: {together:.1} s", TOGETHER + 1),
-        format!("living nodes declared failed: {under_loss} with loss, {with_pauses} with pauses"),
-        format!(
-            "servers' CPU in ms/s: {alone:.2} alone, {with_agents:.2} with agents, {per_agent:.3} per agent"
-        ),
-    ])
+    let together = time_to_leave(&mut site, TOGETHER)?;
+    println!("  {name}: {TOGETHER} of {} agents die together: {together:.1} s", TOGETHER + 1);
+    Ok(())
 }
 
 /// The CPU milliseconds that the servers use in a second.
@@ -129,14 +123,10 @@ fn failed_with_pauses(site: &Site) -> Result<BTreeSet<String>> {
 
 /// Powers off so many agents, and returns the seconds until no answer has them.
 fn time_to_leave(site: &mut Site, count: usize) -> Result<f64> {
-    ensure!(site.serves_the_living()?, "a living agent is not served");
-
+    site.wait_until_right()?;
     site.power_off(count)?;
-    let began = Instant::now();
-    while !site.serves_the_living()? {
-        ensure!(began.elapsed() < DEATH_LIMIT, "the answers are still wrong after {DEATH_LIMIT:?}");
-        sleep(POLL);
-    }
 
+    let began = Instant::now();
+    site.wait_until_right()?;
     Ok(began.elapsed().as_secs_f64())
 }

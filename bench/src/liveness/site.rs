@@ -18,7 +18,7 @@ use crate::process::{Server, found_in_sbin, private_directory};
 pub const SERVERS: usize = 3;
 
 const FIRST_HTTP_PORT: u16 = 9000;
-const START_LIMIT: Duration = Duration::from_secs(180);
+const WAIT_LIMIT: Duration = Duration::from_secs(300);
 
 /// The processes of one program.
 pub struct Site {
@@ -45,10 +45,20 @@ impl Site {
             self.nodes.push(self.start(index)?);
         }
 
+        self.wait_until_right()
+    }
+
+    /// Waits until exactly the living agents are served. An error, as during an election, counts as a wrong answer.
+    pub fn wait_until_right(&self) -> Result<()> {
         let began = Instant::now();
+
         while !self.serves_the_living().unwrap_or(false) {
-            ensure!(began.elapsed() < START_LIMIT, "not ready: {}", self.nodes[count - 1].log()?);
-            std::thread::sleep(Duration::from_secs(1));
+            ensure!(
+                began.elapsed() < WAIT_LIMIT,
+                "the answers stay wrong: {}",
+                self.nodes[0].log()?
+            );
+            std::thread::sleep(super::POLL);
         }
         Ok(())
     }
@@ -74,7 +84,7 @@ impl Site {
     }
 
     /// Whether all servers and the first agent serve as many instances as there are living agents.
-    pub fn serves_the_living(&self) -> Result<bool> {
+    fn serves_the_living(&self) -> Result<bool> {
         for node in self.nodes.iter().take(SERVERS + 1) {
             if list(node, "/v1/health/service/web?passing")?.len() != self.nodes.len() - SERVERS {
                 return Ok(false);

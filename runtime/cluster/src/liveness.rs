@@ -155,12 +155,13 @@ pub(crate) fn findings(members: &Members) -> Vec<Finding> {
         let silent_since = evidence.reports.silent.as_ref().and_then(|silent| silent.get(name));
 
         if evidence.verdicts.retained.contains(&member.id) {
-            let text = format!(
-                "neither {name} nor any other client agent responds, so the servers may be cut off; its instances are \
-                 retained for up to {} minutes",
+            // The details of all agents are shown in one line, so the explanation is in the remedy that they share.
+            let text = format!("{name} is cut off or dead");
+            let remedy = format!(
+                "repair the network between the servers and the client agents, or start any client agent; while none \
+                 responds, their instances are retained for up to {} minutes, which delays a failover",
                 gossip::RETENTION_LIMIT.as_secs() / 60
             );
-            let remedy = "repair the network between the servers and the client agents, or start any client agent";
             findings.push(FindingKind::AgentSilent.about(name, text).with_remedy(remedy));
         } else if let Some(since) = silent_since {
             let seconds = now.0.saturating_sub(since.0) / 1000;

@@ -141,7 +141,7 @@ fn a_server_that_is_cut_off_retains_its_agents_until_one_is_back() -> Result<()>
             }
 
             let cli = cluster.nodes[0].cli();
-            let finding = Finding::wait_for(&cli, "agent-silent", &["neither n2", "cut off"])?;
+            let finding = Finding::wait_for(&cli, "agent-silent", &["n2 is cut off or dead"])?;
             // By then, the probes would have condemned them.
             let_pass(Duration::from_secs(4));
             serves(&cluster.nodes[0], 3)?;

@@ -393,6 +393,29 @@ fn a_query_that_takes_too_long_fails_and_the_slow_path_is_bounded() {
 }
 
 #[test]
+fn a_datacenter_that_is_known_at_the_start_is_served_from_the_first_query() {
+    let world = small_world(Config::default());
+    let far = World::new(Config::default());
+    far.lines("node f1 10.2.0.1");
+
+    let runtime = runtime();
+    let server = {
+        let _inside = runtime.enter();
+        let listen = ["127.0.0.1:0".parse().expect("an address")];
+        let sockets = dns::bind(&listen, &world.config, &mut Default::default()).expect("bound");
+        let others = vec![("dc2".to_owned(), own(&far))];
+        let metrics = dns::Metrics::default();
+        dns::start(sockets, &world.config, &world.table, own(&world), others, &metrics)
+            .expect("starts")
+    };
+    let address = server.addresses()[0];
+    let running = Running { server: Some(server), address, world, runtime };
+
+    let answer = running.udp(&query("f1.node.dc2.consul", "A")).expect("an answer");
+    assert_eq!(answer["answer"][0]["rdata"], "10.2.0.1");
+}
+
+#[test]
 fn another_datacenter_is_queried_through_its_reader() {
     let world = small_world(Config::default());
     let far = World::new(Config::default());

@@ -4,7 +4,7 @@
 //!
 //! | to find | look in |
 //! |---|---|
-//! | which datacenters there are, and how near | `order` |
+//! | which datacenters there are, and how near | `order`, `awaited` |
 //! | a server's gossip with the servers of all datacenters, and what it does for agents | `pool` |
 //! | how a server finds lost ones again | `search`, `forgotten` |
 //! | how the servers of one datacenter bring each other into that gossip | `own_servers` |
@@ -15,6 +15,7 @@
 //!
 //! Decisions 0031 and 0078.
 
+mod awaited;
 mod forgotten;
 pub(crate) mod learning;
 pub mod order;
@@ -45,6 +46,8 @@ struct Known {
     datacenter: Arc<Followed>,
     /// The cluster whose servers are used. Several clusters may claim the same name.
     cluster: Option<u128>,
+    /// Whether the pool lists any of its servers; see `awaited`.
+    is_joined: bool,
 }
 
 /// The other datacenters of one node.
@@ -88,10 +91,15 @@ impl Datacenters {
         let mut list = Vec::new();
         for name in order {
             let known = followed.entry(name.clone()).or_insert_with(|| {
-                info!(datacenter = name, "datacenter joined");
                 let datacenter = Followed::start(name, &self.node, &self.way, &self.options);
-                Known { datacenter: Arc::new(datacenter), cluster: None }
+                Known { datacenter: Arc::new(datacenter), cluster: None, is_joined: false }
             });
+
+            let is_joined = members.iter().any(|it| order::datacenter(it) == name.as_str());
+            if is_joined && !known.is_joined {
+                info!(datacenter = name, "datacenter joined");
+            }
+            known.is_joined = is_joined;
 
             let former = known.cluster;
             known.datacenter.set_servers(order::servers_of(members, name, &mut known.cluster));
@@ -127,8 +135,12 @@ impl Datacenters {
         *known = twins;
     }
 
+    /// The datacenter with this name, if it is joined.
     fn get(&self, name: &str) -> Option<Arc<Followed>> {
-        lock(&self.followed).get(name).map(|known| Arc::clone(&known.datacenter))
+        lock(&self.followed)
+            .get(name)
+            .filter(|known| known.is_joined)
+            .map(|known| Arc::clone(&known.datacenter))
     }
 
     fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
@@ -148,13 +160,21 @@ impl Datacenters {
             Vec::from_iter(twins.into_iter().map(|text| problem(text, TWINS_REMEDY)));
         problems.extend(lock(&self.primaries).clone());
 
-        for (name, Known { datacenter, .. }) in lock(&self.followed).iter() {
-            if datacenter.remote.access.reader.following() == rutter_core::Following::Lost {
+        for (name, Known { datacenter, is_joined, .. }) in lock(&self.followed).iter() {
+            let is_lost =
+                datacenter.remote.access.reader.following() == rutter_core::Following::Lost;
+            if is_lost && *is_joined {
                 let failure = datacenter.failure();
                 let cause =
                     if failure.is_empty() { String::new() } else { format!(" ({failure})") };
                 let text = format!("no server of the datacenter {name} responds{cause}");
                 problems.push(problem(text, "check the link to its ports 8300 and 8302"));
+            } else if is_lost && self.options.primary.as_ref() != Some(name) {
+                let remedy = format!(
+                    "run `rutter join -wan ADDRESS` on a server, or if it is gone for good run \
+                     `rutter operator shut-out datacenter:{name}` in the primary"
+                );
+                problems.push(problem(format!("the datacenter {name} is not joined"), &remedy));
             }
 
             if let Some(apart) = datacenter.clocks_apart()
@@ -183,7 +203,8 @@ impl Datacenters {
 }
 
 /// What an operator does about two clusters with one name.
-const TWINS_REMEDY: &str = "if one of them has data from before a recovery, stop it, move its data directory away and \
+const TWINS_REMEDY: &str = "after a rebuild, wait about a minute until the former servers count as failed; \
+                            if one of them has data from before a recovery, stop it, move its data directory away and \
                             start it; otherwise give the others another -datacenter";
 
 /// A finding about other datacenters.

@@ -1,6 +1,7 @@
 //! A server's membership in the WAN pool, which is the gossip group of the servers of all datacenters. This module also
 //! answers the requests that agents and other datacenters make about it.
 
+use super::awaited::Awaited;
 use super::forgotten::Forgotten;
 use super::{Datacenters, learning, order, own_servers, replication, search};
 use crate::error::FatalError;
@@ -13,7 +14,9 @@ use crate::protocol::federation::{
     KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request,
 };
 use algorithms::sync::lock;
+use catalog::Watch;
 use gossip::{Gossip, JoinError, Key, Member, Status};
+use model::authority::PeerAuthority;
 use net::peers::Peer;
 use net::tls::Role;
 use prost::Message;
@@ -50,10 +53,11 @@ pub(crate) struct ServerWan {
     pub version: AtomicU64,
     pub replication: Mutex<Replication>,
     pub(super) search: SearchState,
+    awaited: Mutex<Awaited>,
     forgotten: Mutex<Forgotten>,
     /// The servers of other datacenters that this server knows only from the lists of its peers; see `own_servers`.
     borrowed: Mutex<Vec<Member>>,
-    /// Signals a change of `forgotten` or `borrowed` that gossip has not caused.
+    /// Signals a change of `awaited`, `forgotten` or `borrowed` that gossip has not caused.
     changed: Notify,
 }
 
@@ -70,6 +74,7 @@ impl ServerWan {
             version: AtomicU64::default(),
             replication: Mutex::default(),
             search: SearchState::default(),
+            awaited: Mutex::default(),
             forgotten: Mutex::default(),
             borrowed: Mutex::default(),
             changed: Notify::new(),
@@ -157,15 +162,29 @@ impl ServerWan {
         forgotten.servers()
     }
 
+    /// The datacenters whose roots the catalog has from invitations.
+    fn peers(&self) -> Vec<PeerAuthority> {
+        let view = self.access.reader.view();
+        let Ok(Some(authority)) = view.authority() else { return Vec::new() };
+        authority.peers.clone()
+    }
+
     /// Brings the list of datacenters up to date, and returns the members of the others.
     fn refresh(&self) -> Vec<Member> {
+        let peers = self.peers();
+        // The lock is held throughout, so that a concurrent call with older members cannot drop a datacenter.
+        let mut awaited = lock(&self.awaited);
+
         let wan = self.members.wan.as_ref();
         let members = self.known();
         // Copy the coordinate to end the borrow at once. Gossip replaces it under the lock that `coordinates` takes, so a
         // longer borrow could deadlock.
         let here = wan.and_then(|wan| *wan.coordinate().borrow());
         let coordinates = wan.map(Gossip::coordinates).unwrap_or_default();
-        let order = order::by_distance(&members, self.own_name(), here, &coordinates);
+        let mut order = order::by_distance(&members, self.own_name(), here, &coordinates);
+
+        awaited.observe(&peers, &members, self.own_name());
+        order.extend(awaited.names());
         self.remotes.update(&members, &order);
 
         let mut hasher = DefaultHasher::new();
@@ -188,6 +207,7 @@ impl ServerWan {
         let unchanging = watch::Sender::default();
         let mut changes =
             self.members.wan.as_ref().map_or_else(|| unchanging.subscribe(), Gossip::members);
+        let authority = self.access.reader.subscribe(&[Watch::Authority]);
         let mut has_joined = false;
         let reporter = rutter_core::Reporter::immediate();
 
@@ -211,6 +231,7 @@ impl ServerWan {
 
             tokio::select! {
                 changed = changes.changed() => if changed.is_err() { return },
+                () = authority.changed() => {}
                 () = self.changed.notified() => {}
                 () = sleep(ORDER_PERIOD), if self.remotes.remotes().len() > 1 => {}
             }
@@ -396,19 +417,22 @@ impl Wan for ServerWan {
 
     fn force_leave(&self, name: &str, prune: bool) -> bool {
         let was_listed = self.members.wan.as_ref().is_some_and(|wan| wan.force_leave(name, prune));
+        let was_awaited = lock(&self.awaited).give_up(name);
         let was_forgotten = lock(&self.forgotten).remove(name);
         let was_borrowed =
             lock(&self.borrowed).extract_if(.., |it| it.name.eq_ignore_ascii_case(name)).count()
                 > 0;
 
         self.changed.notify_one();
-        was_listed || was_forgotten || was_borrowed
+        was_listed || was_awaited || was_forgotten || was_borrowed
     }
 
     fn problems(&self) -> Vec<rutter_core::Finding> {
         let unjoined = self.search.causes().map(|causes| {
             let text = format!("another datacenter cannot be joined ({causes})");
-            super::problem(text, "check its servers, and -retry-join-wan")
+            let remedy = "check its servers, and -retry-join-wan; after a rebuild, first wait about a minute until the \
+                          former servers count as failed";
+            super::problem(text, remedy)
         });
 
         // An outdated address matters only while a datacenter is missing.
@@ -416,7 +440,13 @@ impl Wan for ServerWan {
         let is_lost = |remote: &Arc<RemoteDatacenter>| {
             remote.access.reader.following() == rutter_core::Following::Lost
         };
-        let is_any_missing = remotes.is_empty() || remotes.iter().any(is_lost);
+        let is_any_missing = if remotes.is_empty() {
+            // Invited datacenters are listed until an operator removes them, but their addresses stay configured.
+            let peers = self.peers();
+            peers.is_empty() || peers.iter().any(|peer| !peer.is_shut_out)
+        } else {
+            remotes.iter().any(|it| is_lost(it) || self.remotes.get(&it.name).is_none())
+        };
 
         let mut problems = self.remotes.problems();
         if is_any_missing {

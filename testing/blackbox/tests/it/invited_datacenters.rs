@@ -193,6 +193,7 @@ fn rebuild(server: &mut Machine, secret: &[u8]) -> Result<()> {
 #[test]
 #[ignore = "full tier: namespaces"]
 fn one_recovery_secret_rebuilds_either_datacenter() -> Result<()> {
+    require(&["dig"]);
     let site = Site::new()?;
     let mut pair = Pair::found(&site, &[QUICK_WAN])?;
     let secret = fs::read(pair.primary.dir().join("data/recovery.secret"))?;
@@ -203,7 +204,13 @@ fn one_recovery_secret_rebuilds_either_datacenter() -> Result<()> {
     rebuild(&mut pair.secondary, &secret)?;
     pair.is_linked()?;
 
+    // Only the backup tells the new primary that dc2 exists.
+    pair.secondary.kill();
     rebuild(&mut pair.primary, &secret)?;
+    let dig = ["dig", "@127.0.0.1", "-p", "8600", "consul.service.dc2.consul"];
+    contains(&pair.primary.host.run(&dig)?, &["SERVFAIL"])?;
+
+    pair.secondary.init(&[])?;
     pair.is_linked()
 }
 

@@ -15,15 +15,15 @@ const SEARCHED: u64 = 2000;
 /// A seed that finds the fault.
 fn recorded(bug: Bug) -> u64 {
     match bug {
-        Bug::EarlyAcknowledgement => 50,
+        Bug::EarlyAcknowledgement => 7,
         Bug::EveryoneFounds => 0,
         Bug::EarlyReadiness => 9,
         Bug::SlowClock => 55,
-        Bug::NewRequestKey => 15,
+        Bug::NewRequestKey => 7,
         Bug::NewFirstTry => 7,
         Bug::RefusedAlthoughUnknown => 57,
         Bug::UnconfirmedRead => 1,
-        Bug::UnappliedRead => 1,
+        Bug::UnappliedRead => 2,
         Bug::UnequalObject => 0,
         Bug::UnpublishedSnapshot => 0,
         Bug::HeartbeatsWithoutQuorum => 5,

@@ -1,5 +1,7 @@
 //! A cluster in a network namespace of the calling thread. Each node has a loopback address of its own.
 
+use std::io::Write;
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
@@ -10,7 +12,6 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 
-use crate::http::Connection;
 use crate::measure::exact_seconds;
 use crate::process::{Server, found_in_sbin, private_directory};
 
@@ -148,10 +149,15 @@ fn address(index: usize) -> String {
     format!("127.0.1.{}", index + 1)
 }
 
+/// Reads a list with HTTP/1.0, because Consul would send a long one in chunks.
 fn list(node: &Server, path: &str) -> Result<Vec<Value>> {
-    let (status, body) = Connection::open(node.http_port)?.get(path)?;
-    ensure!(status == 200, "{path}: status {status}");
-    Ok(serde_json::from_slice(&body)?)
+    let mut stream = TcpStream::connect(("127.0.0.1", node.http_port))?;
+    stream.set_read_timeout(Some(WAIT_LIMIT))?;
+    stream.write_all(format!("GET {path} HTTP/1.0\r\nHost: 127.0.0.1\r\n\r\n").as_bytes())?;
+
+    let response = std::io::read_to_string(stream)?;
+    let (head, body) = response.split_once("\r\n\r\n").context("the response is incomplete")?;
+    serde_json::from_str(body).with_context(|| format!("{path}: {head}"))
 }
 
 fn run(program: &str, arguments: &[&str]) -> Result<()> {

@@ -56,6 +56,8 @@ pub(crate) struct Reports {
     pub silent: Option<BTreeMap<String, Timestamp>>,
     /// The nodes that report, although gossip lists them as failed or not at all.
     pub without_gossip: BTreeMap<Folded, WithoutGossip>,
+    /// The nodes whose lack of gossip has lasted, also during a short gap in their reports.
+    pub closed_ports: Vec<NodeName>,
     /// Whether any client agent reports.
     pub has_agents: bool,
 }
@@ -172,8 +174,8 @@ pub(crate) fn findings(members: &Members) -> Vec<Finding> {
         }
     }
 
-    for node in evidence.reports.without_gossip.values().filter(|node| node.is_lasting) {
-        let name = node.name.as_str();
+    for node in &evidence.reports.closed_ports {
+        let name = node.as_str();
         let text = format!(
             "{name} reports to the servers, but the leader {} does not reach it by gossip; its instances stay in use",
             members.own.name

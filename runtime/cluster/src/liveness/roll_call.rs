@@ -22,6 +22,9 @@ const MEMBER_DELAY: Duration = Duration::from_millis(3);
 /// See [`WithoutGossip::is_lasting`]. An older server lists a dead agent for up to 9 s.
 const LASTING: Duration = Duration::from_secs(10);
 
+/// A closed gossip port stays known through a gap of this length in the node's reports. A reconnection causes such a gap.
+const REPORT_GAP: Duration = Duration::from_secs(5);
+
 /// What the servers have told the leader.
 #[derive(Debug, Default)]
 pub(super) struct Rosters {
@@ -59,8 +62,23 @@ pub(super) struct RollCall {
     absences: BTreeMap<String, Absence>,
     /// The silent agents at the last roll call with complete rosters.
     silent: Option<BTreeMap<String, Timestamp>>,
-    /// When the lack of gossip becomes lasting, for each node that only reports.
-    lasting_at: BTreeMap<Folded, Instant>,
+    /// The nodes that only report.
+    lacks: BTreeMap<Folded, LackOfGossip>,
+}
+
+#[derive(Debug)]
+struct LackOfGossip {
+    name: NodeName,
+    lasting_at: Instant,
+    /// Since when the node's reports have been missing too.
+    missed_at: Option<Instant>,
+}
+
+impl LackOfGossip {
+    /// When it is forgotten, or else when it becomes lasting.
+    fn deadline(&self) -> Instant {
+        self.missed_at.map_or(self.lasting_at, |missed_at| missed_at + REPORT_GAP)
+    }
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -148,25 +166,46 @@ impl RollCall {
             outcome.add_unknown(rosters, &of_members, view);
         }
 
-        self.time_lack_of_gossip(&mut outcome.reports, now.instant);
+        self.time_lack_of_gossip(members, &mut outcome.reports, now.instant);
         self.time_absences(members, &outcome.attendance, view, now);
         self.update_silent(members, rosters, now.instant);
         outcome.reports.silent.clone_from(&self.silent);
         outcome.reports.has_agents = rosters.has_agents;
 
-        let silent_at = self.absences.values().map(|absence| &absence.silent_at);
-        let deadlines = silent_at.chain(self.lasting_at.values()).copied();
+        let silent_at = self.absences.values().map(|absence| absence.silent_at);
+        let deadlines = silent_at.chain(self.lacks.values().map(LackOfGossip::deadline));
         outcome.due = deadlines.filter(|deadline| *deadline > now.instant).min();
         outcome
     }
 
-    fn time_lack_of_gossip(&mut self, reports: &mut Reports, now: Instant) {
-        self.lasting_at.retain(|name, _| reports.without_gossip.contains_key(name));
+    fn time_lack_of_gossip(&mut self, members: &[Member], reports: &mut Reports, now: Instant) {
+        if !self.lacks.is_empty() {
+            for member in members.iter().filter(|member| member.status != Status::Failed) {
+                let name = Folded::new(&member.name);
+                if !reports.without_gossip.contains_key(&name) {
+                    self.lacks.remove(&name);
+                }
+            }
+        }
+
+        for lack in self.lacks.values_mut() {
+            lack.missed_at.get_or_insert(now);
+        }
+        self.lacks.retain(|_, lack| now < lack.deadline());
 
         for (name, node) in &mut reports.without_gossip {
-            let lasting_at = self.lasting_at.entry(name.clone()).or_insert(now + LASTING);
-            node.is_lasting = now >= *lasting_at;
+            let lack = self.lacks.entry(name.clone()).or_insert_with(|| LackOfGossip {
+                name: node.name.clone(),
+                lasting_at: now + LASTING,
+                missed_at: None,
+            });
+            lack.missed_at = None;
+            node.is_lasting = now >= lack.lasting_at;
         }
+
+        let lasting =
+            self.lacks.values().filter(|lack| lack.missed_at.unwrap_or(now) >= lack.lasting_at);
+        reports.closed_ports = lasting.map(|lack| lack.name.clone()).collect();
     }
 
     fn time_absences(
@@ -219,6 +258,36 @@ mod tests {
         let tags = [("role".to_owned(), "node".to_owned())].into();
         let address = ([10, 0, 0, host], 8301).into();
         Member { name: name.to_owned(), id: host.into(), address, tags, status }
+    }
+
+    #[test]
+    fn a_closed_port_stays_known_through_a_short_gap_in_the_reports() {
+        let began = Instant::now();
+        let mut roll_call = RollCall::default();
+
+        for (second, status, reports, is_closed) in [
+            (0, Status::Failed, true, false),
+            (10, Status::Failed, true, true),
+            (11, Status::Failed, false, true),
+            (12, Status::Failed, true, true),
+            (13, Status::Alive, true, false),
+            // A node that was only dying has no closed port.
+            (20, Status::Failed, true, false),
+            (29, Status::Failed, false, false),
+            (31, Status::Failed, false, false),
+            (32, Status::Failed, true, true),
+            (40, Status::Failed, false, true),
+            (45, Status::Failed, false, false),
+        ] {
+            let nodes = HashMap::from_iter(reports.then_some((node_key(1), None)));
+            let rosters = Rosters { nodes, ..Rosters::default() };
+            let instant = began + Duration::from_secs(second);
+            let now = Moment { instant, time_of_day: Timestamp(second) };
+
+            let outcome = roll_call.take(&[agent("a", 1, status)], &rosters, &View::default(), now);
+
+            assert_eq!(outcome.reports.closed_ports.len(), usize::from(is_closed), "at {second} s");
+        }
     }
 
     #[test]

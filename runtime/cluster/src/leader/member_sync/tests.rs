@@ -201,7 +201,11 @@ fn with_agents(names: &[&str]) -> Arc<FakeCatalog> {
 
 fn reports_of(name: &str, vouched: Option<model::Index>, is_lasting: bool) -> Reports {
     let report = WithoutGossip { name: name.into(), vouched, is_lasting };
-    Reports { without_gossip: [(Folded::new(name), report)].into(), has_agents: true, silent: None }
+    Reports {
+        without_gossip: [(Folded::new(name), report)].into(),
+        has_agents: true,
+        ..Reports::default()
+    }
 }
 
 #[test]

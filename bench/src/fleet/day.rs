@@ -27,7 +27,7 @@ use super::servers::{Servers, System};
 use crate::measure::exact_seconds;
 use crate::process::{Server, free_port};
 
-/// At this size, both clusters and their clients fit on two cores.
+/// Two cores cannot start the agents of the full size. If the changes fall behind, raise `RUTTER_DAY_DIVISOR`.
 const DEFAULT_DIVISOR: u64 = 4;
 
 /// Prometheus and Traefik use the tokens of two agents, so there must be as many.

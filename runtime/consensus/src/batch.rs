@@ -119,15 +119,11 @@ impl Batcher {
         self.wake.notify_one();
     }
 
-    /// The batch after one of `last_size` proposals; `None` after [`Batcher::close`].
-    async fn next(&self, last_size: usize) -> Option<Vec<Waiting>> {
-        // Each yield costs a system call, and a lone writer has nobody to wait for.
-        let has_several_writers = last_size > 1 || self.has_waiting();
-        let yields = if has_several_writers { YIELDS } else { 0 };
-
+    /// The next batch; `None` after [`Batcher::close`].
+    async fn next(&self) -> Option<Vec<Waiting>> {
         loop {
             // Clients that just received a response are about to send the next proposal.
-            for _ in 0..yields {
+            for _ in 0..YIELDS {
                 tokio::task::yield_now().await;
             }
             match self.take_batch() {
@@ -135,10 +131,6 @@ impl Batcher {
                 batch => return batch,
             }
         }
-    }
-
-    fn has_waiting(&self) -> bool {
-        self.lock().as_ref().is_some_and(|it| !it.urgent.is_empty() || !it.usual.is_empty())
     }
 
     fn take_batch(&self) -> Option<Vec<Waiting>> {
@@ -170,10 +162,7 @@ impl Batcher {
 /// are not committed within `limit` is reported as unknown. The engine then rejects the next batches
 /// itself. A single server only waits for its own disk, which completes the write or fails.
 pub(crate) async fn submit_batches<H: Host>(raft: Node<H>, batcher: Arc<Batcher>, limit: Duration) {
-    let mut last_size = 0;
-
-    while let Some(batch) = batcher.next(last_size).await {
-        last_size = batch.len();
+    while let Some(batch) = batcher.next().await {
         let _turn = batcher.turn.lock().await;
         let (proposals, answers): (Vec<_>, Vec<_>) =
             batch.into_iter().map(|waiting| (waiting.proposal, waiting.answer)).unzip();
@@ -281,6 +270,6 @@ mod tests {
         batcher.close();
         assert_eq!(waits.await, Err(Rejected::NotLeader(None)));
         assert_eq!(batcher.propose(Urgent, proposal(1)).await, Err(Rejected::NotLeader(None)));
-        assert!(batcher.next(0).await.is_none());
+        assert!(batcher.next().await.is_none());
     }
 }

@@ -82,9 +82,9 @@ pub trait Answer: Send + Sync {
         request: Bytes,
     ) -> BoxFuture<'static, Option<Bytes>>;
 
-    /// Whether the handler of this request computes little and never blocks. It then needs no task of its own, and the
-    /// request can be sent with [`Peers::notify`].
-    fn is_light(&self, _kind: u8, _request: &[u8]) -> bool {
+    /// Whether requests of this kind can be sent with [`Peers::notify`]. The connection's task polls the handler of a
+    /// notice only once, so the handler must take effect before it waits, and must compute little.
+    fn accepts_notices(&self, _kind: u8) -> bool {
         false
     }
 

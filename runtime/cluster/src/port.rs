@@ -158,12 +158,8 @@ impl Answer for Answers {
         Box::pin(async move { Some(response.await) })
     }
 
-    fn is_light(&self, kind: u8, request: &[u8]) -> bool {
-        match Kind::from_number(kind) {
-            Some(Kind::Log) => true,
-            Some(Kind::Agent) => crate::agents::is_light(request),
-            _ => false,
-        }
+    fn accepts_notices(&self, kind: u8) -> bool {
+        kind == Kind::Log as u8
     }
 
     fn receive_invited(&self, stream: Connection, from: IpAddr) -> BoxFuture<'_, ()> {

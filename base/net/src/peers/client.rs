@@ -155,7 +155,7 @@ impl Peers {
         self.send(to, kind, request, true)
     }
 
-    /// Sends a short, [light](super::Answer::is_light) request without waiting for a response.
+    /// Sends a short request as a [notice](super::Answer::accepts_notices), without waiting for a response.
     ///
     /// The server runs the handler only until that has to wait. The notice is lost if the server has not been called
     /// recently, or if the connection fails or is congested.

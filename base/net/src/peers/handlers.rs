@@ -1,42 +1,31 @@
 //! The requests of a connection that are being handled.
 //!
-//! Each request gets a task, so that its work delays no other request. The connection's own task polls the few whose
-//! handlers only wait, which saves two handovers between tasks for each message of the log.
+//! Each request gets a task, so that its work delays no other request. A notice has no response to wait for, and
+//! therefore needs no task.
 
 use super::frames::{CHUNK_BYTES, Frame, MAX_MESSAGE_BYTES, NOTICE};
-use super::{Answer, BUDGET, BoxFuture, Peer, cost};
+use super::{Answer, BUDGET, Peer, cost};
 use bytes::Bytes;
 use std::collections::HashMap;
-use std::future::poll_fn;
 use std::io;
 use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Waker};
 use tokio::task::coop::unconstrained;
 use tokio::task::{AbortHandle, JoinError, JoinSet};
 use tracing::warn;
-
-/// The most requests without a task. All of them are polled whenever the connection wakes, so further ones get a task.
-const MAX_INLINE: usize = 4;
 
 /// The requests of one connection. Dropping this cancels them.
 pub(super) struct Handlers {
     answer: Arc<dyn Answer>,
     peer: Arc<Peer>,
     tasks: JoinSet<Handled>,
-    inline: Vec<Inline>,
     running: HashMap<u64, Running>,
     cost: usize,
 }
 
-struct Inline {
-    request: u64,
-    response: BoxFuture<'static, Option<Bytes>>,
-}
-
 struct Running {
-    /// `None` for a request that is handled inline.
-    task: Option<AbortHandle>,
+    task: AbortHandle,
     cost: usize,
 }
 
@@ -48,8 +37,7 @@ pub(super) struct Handled {
 
 impl Handlers {
     pub(super) fn new(answer: Arc<dyn Answer>, peer: Arc<Peer>) -> Handlers {
-        let running = HashMap::new();
-        Handlers { answer, peer, tasks: JoinSet::new(), inline: Vec::new(), running, cost: 0 }
+        Handlers { answer, peer, tasks: JoinSet::new(), running: HashMap::new(), cost: 0 }
     }
 
     /// How many bytes further requests may have.
@@ -60,9 +48,8 @@ impl Handlers {
     /// Begins to handle a message. An error means that the client has broken the protocol.
     pub(super) fn begin(&mut self, request: u64, kind: u8, body: Bytes) -> io::Result<()> {
         let peer = Arc::clone(&self.peer);
-        let is_light = body.len() <= CHUNK_BYTES && self.answer.is_light(kind, &body);
 
-        if request == NOTICE && is_light {
+        if request == NOTICE && body.len() <= CHUNK_BYTES && self.answer.accepts_notices(kind) {
             let handling = pin!(unconstrained(self.answer.answer(peer, kind, body)));
             let _nobody_waits = handling.poll(&mut Context::from_waker(Waker::noop()));
             return Ok(());
@@ -77,15 +64,11 @@ impl Handlers {
             return invalid("a repeated number of a request");
         }
 
-        let task = if is_light && self.inline.len() < MAX_INLINE {
-            self.inline.push(Inline { request, response: self.answer.answer(peer, kind, body) });
-            None
-        } else {
-            let answer = Arc::clone(&self.answer);
-            Some(self.tasks.spawn(async move {
-                Handled { request, response: answer.answer(peer, kind, body).await }
-            }))
-        };
+        let answer = Arc::clone(&self.answer);
+        let handling =
+            async move { Handled { request, response: answer.answer(peer, kind, body).await } };
+        let task = self.tasks.spawn(handling);
+
         self.running.insert(request, Running { task, cost });
         self.cost += cost;
         Ok(())
@@ -95,28 +78,12 @@ impl Handlers {
         let Some(Running { task, cost }) = self.running.remove(&request) else { return };
 
         self.cost -= cost;
-        match task {
-            Some(task) => task.abort(),
-            None => self.inline.retain(|inline| inline.request != request),
-        }
+        task.abort();
     }
 
-    /// Waits until a handler ends. Dropping the future loses nothing.
-    pub(super) async fn next_ended(&mut self) -> Result<Handled, JoinError> {
-        poll_fn(|context| {
-            for place in 0..self.inline.len() {
-                if let Poll::Ready(response) = self.inline[place].response.as_mut().poll(context) {
-                    let request = self.inline.remove(place).request;
-                    return Poll::Ready(Ok(Handled { request, response }));
-                }
-            }
-
-            match self.tasks.poll_join_next(context) {
-                Poll::Ready(Some(ended)) => Poll::Ready(ended),
-                Poll::Ready(None) | Poll::Pending => Poll::Pending,
-            }
-        })
-        .await
+    /// Waits until a handler ends; `None` if none is running. Dropping the future loses nothing.
+    pub(super) async fn next_ended(&mut self) -> Option<Result<Handled, JoinError>> {
+        self.tasks.join_next().await
     }
 
     /// A task that has ended already.

@@ -305,7 +305,7 @@ async fn answer_all(
                 }
                 Event::Period => {}
             },
-            ended = handlers.next_ended() => {
+            Some(ended) = handlers.next_ended() => {
                 // The writes of one batch end together, and their responses share a packet.
                 let mut next = Some(ended);
                 while let Some(ended) = next {

@@ -29,8 +29,8 @@ impl Drop for Waits {
 }
 
 impl Answer for Handler {
-    fn is_light(&self, kind: u8, _: &[u8]) -> bool {
-        matches!(kind, ECHO | WAIT | COUNT)
+    fn accepts_notices(&self, kind: u8) -> bool {
+        kind == COUNT
     }
 
     fn answer(&self, _: Arc<Peer>, kind: u8, request: Bytes) -> BoxFuture<'static, Option<Bytes>> {
@@ -119,7 +119,6 @@ async fn a_dropped_call_ends_the_work_for_it() {
     let mut calls: Vec<_> =
         (0..8).map(|_| tokio::spawn(peers.call(at(&to), WAIT, Bytes::new()))).collect();
     reaches(&mut waiting, 8).await;
-    // The first request is handled inline, and the last in a task.
     calls[0].abort();
     calls.pop().unwrap().abort();
     reaches(&mut waiting, 6).await;

@@ -4,7 +4,7 @@
 //! | to find | look in |
 //! |---|---|
 //! | who sends a request; what it needs | `sender`; `permissions`, `writes`, `enrolment` |
-//! | what is done for it; whether it needs a task | `execute`, `relay`, `leases`; `light` |
+//! | what is done for it | `execute`, `relay`, `leases` |
 //! | the requests for rows and changes; what is remembered of one agent; which rows it gets | `feeds`; `feed`; `presented` |
 //! | which agents a change concerns; its bytes, which they share | `dispatch`; `feeds/frames`, `encoded` |
 //! | how many agents may begin to follow in a second; how many get rows at a time | `pace`; `turns` |
@@ -21,7 +21,6 @@ mod feed;
 mod feeds;
 pub(crate) mod findings;
 mod leases;
-mod light;
 mod log_state;
 mod pace;
 mod permissions;
@@ -50,7 +49,6 @@ use std::sync::Arc;
 pub(crate) use feeds::Feeds;
 pub use feeds::bare::{BareFeed, BareFeeds};
 pub(crate) use findings::Findings;
-pub(crate) use light::is_light;
 pub(crate) use sender::rules;
 
 /// Responds to the requests of client agents.

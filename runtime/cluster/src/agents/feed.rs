@@ -249,7 +249,7 @@ impl Feed {
         // The window does not describe the step of an agent that has missed a response.
         let old_view = self.applied.as_ref().and_then(|rows| rows.view.clone());
         let is_at_window = old_view.as_ref().is_some_and(|old| Arc::ptr_eq(old, &since));
-        let changed = changed.filter(|_| is_at_window);
+        let changed = if is_at_window { changed } else { None };
 
         let unchanged = match &changed {
             Some(topics) if !topics.iter().any(|it| may_change_permissions(it)) => {
@@ -279,7 +279,7 @@ impl Feed {
         let from = old_view.as_ref().map_or(from, |view| view.position());
         let is_same_visibility =
             old_visibility.as_ref().is_some_and(|old| Arc::ptr_eq(old, &visibility));
-        let changed_topics = changed.filter(|_| is_same_visibility);
+        let changed_topics = if is_same_visibility { changed } else { None };
         Ok(Step { from, old_view, old_visibility, view, visibility, changed_topics })
     }
 

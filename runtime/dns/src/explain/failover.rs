@@ -20,9 +20,10 @@ impl Live {
     /// The datacenters to which a query of this handle's datacenter can fail over, the nearest first.
     fn failover_targets(&self) -> Vec<Other> {
         let options = self.settings.load();
-        let all =
-            self.own_datacenter.iter().filter(|_| self.elsewhere.is_some()).chain(&options.others);
-        all.filter(|other| Some(&other.name) != self.elsewhere.as_ref()).cloned().collect()
+        let Some(home) = &self.elsewhere else { return options.others.to_vec() };
+
+        let all = self.own_datacenter.iter().chain(&options.others);
+        all.filter(|other| other.name != *home).cloned().collect()
     }
 
     /// Runs the failover of a query, so that this node holds the rows for [`Live::explain_failover`].

@@ -239,7 +239,10 @@ fn finding(finding: &HealthFinding) -> String {
     };
 
     let cause = match cause.char_indices().nth(MAX_CAUSE) {
-        Some((end, _)) => format!("{} […]", &cause[..end]),
+        Some((limit, _)) => {
+            let end_of_word = cause[..limit].rfind(' ').unwrap_or(limit);
+            format!("{} […]", &cause[..end_of_word])
+        }
         None => cause.clone(),
     };
     item(&format!("{}: {cause}", finding.kind), remedy)

@@ -77,6 +77,34 @@ fn an_agent_gets_from_another_datacenter_what_the_token_of_its_client_or_query_m
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
+fn a_failover_to_a_datacenter_that_lacks_the_dns_token_fails_and_is_not_denied() -> Result<()> {
+    let (primary, secondary) = two_with_acls()?;
+    let registration = instance("db", "10.0.0.7").to_string();
+    secondary.client().put_ok(&format!("/v1/catalog/register?token={ROOT}"), registration)?;
+
+    let query = json!({ "Name": "q", "Service": { "Service": "db", "Failover": { "Datacenters": ["dc2"] } } });
+    let path = format!("/v1/query?token={ROOT}");
+    primary.client().send("POST", &path, query.to_string().as_bytes())?.expect_status(200)?;
+
+    // A local token is never replicated, so it stands for a global token that has not arrived yet.
+    let operator = with_token(&primary, ROOT);
+    let local =
+        operator.output(&["acl", "token", "create", "-local", "-policy-name=global-management"])?;
+    let local_secret = field(&local, "SecretID:")?;
+
+    for (secret, status) in [(ROOT, "NOERROR"), (local_secret.as_str(), "SERVFAIL")] {
+        operator.output(&["acl", "set-agent-token", "dns", secret])?;
+        eventually(status, || {
+            let dug = primary.dig("q.query.consul")?;
+            ensure!(dug.status == status, "{dug:?}");
+            Ok(())
+        })?;
+    }
+    Ok(())
+}
+
+#[test]
 fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<()> {
     let (primary, secondary) = two_with_acls()?;
     let there = with_token(&primary, ROOT);

@@ -159,6 +159,12 @@ pub trait CatalogReader: Send + Sync {
         LeaderContact { has_leader: now.leader.is_some(), age: now.last_contact }
     }
 
+    /// How old the view is at most. On a client agent, this exceeds the age in [`contact`](Self::contact), which assumes
+    /// that a silent server has had nothing to send.
+    fn worst_age(&self) -> Duration {
+        self.contact().age
+    }
+
     /// The time of day, also on a machine whose clock differs from those of most servers.
     fn now(&self) -> model::Timestamp {
         let since = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();

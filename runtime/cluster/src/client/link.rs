@@ -152,9 +152,13 @@ impl Contact {
         match self.age {
             // A server with a leader sends each change at once, so the rows do not age meanwhile.
             Some(age) if self.leader.is_some() => age,
-            Some(age) => age + self.responded_at.elapsed(),
-            None => Duration::ZERO,
+            _ => self.worst_age(),
         }
+    }
+
+    /// How old the rows are if the connection failed unnoticed right after the last response.
+    pub fn worst_age(&self) -> Duration {
+        self.age.map_or(Duration::ZERO, |age| age + self.responded_at.elapsed())
     }
 }
 

@@ -219,6 +219,10 @@ impl rutter_core::CatalogReader for ClientReader {
         LeaderContact { has_leader: contact.leader.is_some(), age: contact.age() }
     }
 
+    fn worst_age(&self) -> Duration {
+        self.shared.link.contact.borrow().worst_age()
+    }
+
     fn now(&self) -> model::Timestamp {
         self.shared.published.clock.time_of_day()
     }

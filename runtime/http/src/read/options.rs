@@ -55,6 +55,7 @@ impl ReadOptions {
             self.consistency = Some(Consistency::Default);
         }
         match self.consistency {
+            None if self.may_be_too_old(reader) => reader.current(Consistency::Default).await,
             None => Ok(reader.view()),
             Some(consistency) => reader.current(consistency).await,
         }
@@ -63,6 +64,7 @@ impl ReadOptions {
     /// A view that is as up to date as required, if that needs no other server.
     pub(super) fn view_at_once(&self, reader: &dyn CatalogReader) -> Option<Arc<View>> {
         match self.consistency {
+            None if self.may_be_too_old(reader) => None,
             None if self.accepts_view_of(reader) => Some(reader.view()),
             Some(Consistency::Default) => reader.leased(),
             _ => None,
@@ -72,6 +74,12 @@ impl ReadOptions {
     /// Whether this node's own view is sufficient for a stale read.
     pub(super) fn accepts_view_of(&self, reader: &dyn CatalogReader) -> bool {
         reader.is_complete() && self.most_behind.is_none_or(|most| reader.contact().age <= most)
+    }
+
+    /// Whether a client agent's server has been silent for longer than the client accepts. Usually nothing has changed, but
+    /// only a round trip can tell that from a broken link.
+    fn may_be_too_old(&self, reader: &dyn CatalogReader) -> bool {
+        self.most_behind.is_some_and(|most| reader.worst_age() > most)
     }
 
     /// Whether there is a leader, and how old a view from [`view`](Self::view) may be.
@@ -86,8 +94,15 @@ impl ReadOptions {
     }
 }
 
-/// The current view; `None` without a leader, at once if that is known.
+/// How long `?cached` waits for the leader's confirmation. Its client prefers old data to a long wait.
+const CONFIRMATION_LIMIT: Duration = Duration::from_secs(1);
+
+/// The current view; `None` if no leader confirms it in time.
 async fn confirmed(reader: &dyn CatalogReader) -> Option<Arc<View>> {
-    let has_leader = reader.contact().has_leader;
-    if has_leader { reader.current(Consistency::Default).await.ok() } else { None }
+    if !reader.contact().has_leader {
+        return None;
+    }
+
+    let current = reader.current(Consistency::Default);
+    tokio::time::timeout(CONFIRMATION_LIMIT, current).await.ok()?.ok()
 }

@@ -6,6 +6,7 @@ use blackbox::expect::resolves;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{require, run};
+use blackbox::wait::{SOON, until_true};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
@@ -79,6 +80,26 @@ fn without_servers_an_agent_serves_what_it_served_and_loses_no_registration() ->
         Ok(())
     })?;
     ensure!(agent.client().get("/v1/kv/motto?raw")?.text() == "onward");
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn max_stale_holds_before_an_agent_has_noticed_that_its_server_is_gone() -> Result<()> {
+    let (_launch, server) = server()?;
+    server.client().register_instance("web", "10.0.0.1")?;
+    let agent = started(&client("c1", &server))?;
+    is_on(&agent, "web", &["s1"])?;
+
+    let strict = "/v1/health/service/web?max_stale=1us";
+    let confirmed = agent.client().get(strict)?.expect_status(200)?;
+    ensure!(confirmed.json()?[0].is_object());
+
+    server.process.signal(Signal::SIGSTOP)?;
+    until_true("a stopped server", SOON, || server.process.is_stopped())?;
+
+    agent.client().get(strict)?.expect_status(500)?;
+    agent.client().get("/v1/health/service/web?max_stale=1h")?.expect_status(200)?;
     Ok(())
 }
 

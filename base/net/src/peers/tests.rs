@@ -391,3 +391,13 @@ async fn requests_that_time_out_do_not_keep_a_silent_connection_open() {
     }
     assert!(call.is_finished());
 }
+
+#[tokio::test]
+async fn a_connection_that_ends_without_a_byte_is_not_taken_for_plain_text() {
+    let listener = TcpListener::bind(any()).await.unwrap();
+    drop(TcpStream::connect(listener.local_addr().unwrap()).await.unwrap());
+    let (stream, _) = listener.accept().await.unwrap();
+
+    let accepted = Secrets::default().tls.accept_node(stream).await;
+    assert!(matches!(accepted, Err(crate::tls::Refusal::Io(_))));
+}

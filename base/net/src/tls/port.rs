@@ -179,9 +179,14 @@ impl Tls {
     /// Accepts another node with or without TLS, whichever it begins with.
     pub async fn accept_node(&self, stream: TcpStream) -> Result<(Connection, Presented), Refusal> {
         let mut first = [0];
-        if stream.peek(&mut first).await? == 0 || first != [HANDSHAKE] {
+        if stream.peek(&mut first).await? == 0 {
+            // A TCP health check or an abandoned attempt says nothing about the TLS settings of the other end.
+            return Err(Refusal::Io(std::io::ErrorKind::UnexpectedEof.into()));
+        }
+        if first != [HANDSHAKE] {
             return Ok((Box::new(stream), Presented::Plain));
         }
+
         let configured = self.prepared().and_then(|it| Some((it.server.clone()?, it)));
         let Some((config, prepared)) = configured else {
             // Anything that is not TLS shows the other end the cause.

@@ -15,6 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Instant;
 use tracing::{info, warn};
 
 /// The name of the table in nftables.
@@ -135,9 +136,16 @@ impl Datapaths {
         result
     }
 
-    /// Ends the kernel's flows to endpoints that were removed.
+    /// When a further [`Datapaths::sweep`] is needed after one that begins now.
+    pub fn next_sweep(&self) -> Option<Instant> {
+        self.kernel.iter().flatten().next()?.next_sweep(Instant::now())
+    }
+
+    /// Ends the kernel's flows to endpoints that were removed, and the unanswered flows to withheld endpoints.
     pub fn sweep(&mut self) {
-        if let Some(Err(error)) = self.kernel.iter_mut().flatten().map(Kernel::sweep).next() {
+        let Some(kernel) = self.kernel.iter_mut().flatten().next() else { return };
+
+        if let Err(error) = kernel.sweep(Instant::now()) {
             warn!(%error, "flows to removed endpoints of virtual IPs not ended");
         }
     }

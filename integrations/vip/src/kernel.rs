@@ -10,17 +10,20 @@ mod rule;
 mod table;
 #[cfg(test)]
 mod tests;
+mod withheld;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
+use std::time::Instant;
 
 use nix::sys::socket::SockProtocol;
 
 use self::batch::Batch;
 use self::conntrack::Flow;
 pub use self::monitor::Monitor;
+use self::withheld::{Route, Withheld};
 use super::plan::{Front, Plan, Protocol, Target};
 use sinks::netlink::Socket;
 
@@ -41,6 +44,7 @@ pub struct Kernel {
     needs_sweep: bool,
     /// The fronts that were removed since the last sweep.
     removed: BTreeSet<Front>,
+    withheld: Withheld,
 }
 
 impl Kernel {
@@ -60,6 +64,7 @@ impl Kernel {
             is_known: false,
             needs_sweep: false,
             removed: BTreeSet::new(),
+            withheld: Withheld::default(),
         })
     }
 
@@ -75,6 +80,8 @@ impl Kernel {
         }
         self.removed.extend(self.plan.keys().filter(|front| !plan.contains_key(front)));
         self.needs_sweep |= !self.removed.is_empty();
+        self.withheld.observe(&self.plan, plan, Instant::now());
+
         self.plan.clone_from(plan);
         self.addresses.clone_from(addresses);
         self.is_known = true;
@@ -86,21 +93,36 @@ impl Kernel {
         self.is_known = false;
     }
 
-    /// Deletes the flows that lead to no target of their front, if a change can have left any. Returns their number.
-    pub fn sweep(&mut self) -> io::Result<usize> {
-        if !self.needs_sweep {
+    /// When a further [`Kernel::sweep`] is needed after one at `now`, even if the plan stays the same.
+    pub fn next_sweep(&self, now: Instant) -> Option<Instant> {
+        self.withheld.next_due(now)
+    }
+
+    /// Deletes the flows that lead to no target of their front, and those that a withheld target has never answered.
+    /// Returns their number. It does nothing unless a change can have left such flows.
+    pub fn sweep(&mut self, now: Instant) -> io::Result<usize> {
+        let silent = self.withheld.take_due(now);
+        if !self.needs_sweep && silent.is_empty() {
             return Ok(0);
         }
-        let valid: HashSet<(Front, SocketAddr)> = (self.plan.iter())
-            .flat_map(|(front, targets)| targets.iter().map(|target| (*front, target.address)))
-            .collect();
-        let is_stale = |&Flow { front, target, .. }: &Flow| {
-            let is_ours = self.plan.contains_key(&front)
+
+        let mut valid = HashSet::new();
+        for (front, targets) in &self.plan {
+            valid.extend(targets.iter().map(|it| Route { front: *front, target: it.address }));
+        }
+
+        let is_stale = |&Flow { front, target, is_unanswered, .. }: &Flow| {
+            let route = Route { front, target };
+            if valid.contains(&route) {
+                return is_unanswered && silent.contains(&route);
+            }
+
+            self.plan.contains_key(&front)
                 || self.addresses.contains(&front.address.ip())
-                || (self.removed.contains(&front) && target != front.address);
-            is_ours && !valid.contains(&(front, target))
+                || (self.removed.contains(&front) && target != front.address)
         };
         let deleted = conntrack::delete(&mut self.socket, is_stale)?;
+
         self.needs_sweep = false;
         self.removed.clear();
         Ok(deleted)

@@ -163,8 +163,10 @@ impl VipSink {
         };
         // Each change of any instance comes here, and most change no virtual IP.
         let is_due = checks || now >= self.next || !Arc::ptr_eq(&self.last.0, &planned);
+        let mut next_sweep = None;
         if is_due {
             self.last = self.access.with(apply).await;
+            next_sweep = self.access.with(|datapaths| datapaths.next_sweep()).await;
             // It goes on in the background.
             drop(self.access.with(Datapaths::sweep));
         }
@@ -174,7 +176,8 @@ impl VipSink {
         if is_due {
             let next = if diagnostics.is_empty() { self.checked + CHECK } else { now + RETRY };
             let ends = planned.leaving.values().map(|(_, until)| *until);
-            self.next = ends.chain(self.ports.next_release()).fold(next, Instant::min);
+            self.next =
+                ends.chain(self.ports.next_release()).chain(next_sweep).fold(next, Instant::min);
         }
         diagnostics
             .extend(planned.refused.iter().map(|(_, it)| it).chain(&planned.diagnostics).cloned());

@@ -23,6 +23,8 @@ const TUPLE_PROTOCOL: u16 = 2;
 const PROTOCOL_NUMBER: u16 = 1;
 const TCP_INFO: u16 = 1;
 const TCP_STATE: u16 = 1;
+/// `TCP_CONNTRACK_SYN_SENT`.
+const CONNECTING_STATE: u8 = 1;
 /// `TCP_CONNTRACK_FIN_WAIT` to `TCP_CONNTRACK_CLOSE`.
 const CLOSING_STATES: std::ops::RangeInclusive<u8> = 4..=8;
 
@@ -38,6 +40,8 @@ pub(super) struct Flow {
     pub(super) target: SocketAddr,
     /// False for a TCP connection that is closing or closed.
     pub(super) is_open: bool,
+    /// Whether it is a TCP connection whose first packet has had no reply.
+    pub(super) is_unanswered: bool,
 }
 
 /// The attributes of one end of a tuple.
@@ -93,6 +97,7 @@ impl Flow {
             front: Front { address: DESTINATION.parse(original)?, protocol },
             target: SOURCE.parse(attribute(entry, REPLY_TUPLE)?)?,
             is_open: !matches!(state, Some([state]) if CLOSING_STATES.contains(state)),
+            is_unanswered: matches!(state, Some([CONNECTING_STATE])),
         })
     }
 }

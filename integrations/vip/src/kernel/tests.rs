@@ -44,7 +44,7 @@ fn start() -> Kernel {
 #[track_caller]
 fn apply(kernel: &mut Kernel, front: Front, targets: Arc<[Target]>) -> usize {
     kernel.apply(&Plan::from([(front, targets)]), &addresses()).unwrap();
-    kernel.sweep().unwrap()
+    kernel.sweep(Instant::now()).unwrap()
 }
 
 /// The endpoints of consecutive connections.
@@ -118,6 +118,38 @@ fn a_connection_survives_draining_and_a_restart_but_not_the_removal_of_its_targe
 
 #[test]
 #[ignore = "full tier: other programs"]
+fn a_connection_that_a_withheld_target_never_answers_moves_to_another_target() {
+    isolated(|| {
+        let mut kernel = start();
+        let front = tcp_front(FRONTS[0]);
+        let endpoints = [LOOPBACKS[0]; 2].map(Endpoint::on);
+        apply(&mut kernel, front, weighted(&endpoints, &[1, 0]));
+        let mut kept = Connection::open(front.address, &endpoints);
+
+        let port = endpoints[0].address.port();
+        shell(&format!(
+            "nft 'add table ip dead; add chain ip dead in {{ type filter hook input priority -10; }}; \
+             add rule ip dead in tcp dport {port} tcp flags syn drop'"
+        ));
+        let waiting =
+            std::thread::spawn(move || TcpStream::connect_timeout(&front.address, TIMEOUT));
+        eventually(|| (kernel.flows().unwrap().values().sum::<u64>() == 2).then_some(()));
+
+        let before = Instant::now();
+        kernel.apply(&Plan::from([(front, weighted(&endpoints, &[0, 1]))]), &addresses()).unwrap();
+        assert_eq!(kernel.sweep(before).unwrap(), 0);
+
+        let due = kernel.next_sweep(before).unwrap();
+        assert_eq!(kernel.sweep(due).unwrap(), 1);
+
+        let _connected = waiting.join().unwrap().unwrap();
+        eventually(|| endpoints[1].accept());
+        kept.exchange();
+    });
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
 fn a_restart_deletes_the_flows_of_a_front_that_is_gone_and_no_others() {
     isolated(|| {
         let front = tcp_front(FRONTS[0]);
@@ -127,7 +159,7 @@ fn a_restart_deletes_the_flows_of_a_front_that_is_gone_and_no_others() {
         let mut direct = Connection::open(endpoints[0].address, &endpoints);
         let mut kernel = start();
         kernel.apply(&Plan::new(), &BTreeSet::new()).unwrap();
-        assert_eq!(kernel.sweep().unwrap(), 1);
+        assert_eq!(kernel.sweep(Instant::now()).unwrap(), 1);
         cut.expect_reset();
         direct.exchange();
     });

@@ -150,6 +150,12 @@ pub trait CatalogReader: Send + Sync {
     /// them reported when they end.
     fn configure_tokens(&self, _part: &str, _tokens: Vec<TokenInUse>) {}
 
+    /// Waits until the view has what a server knows of the [presented](Self::present) tokens, for a few seconds at most.
+    /// That needs no leader.
+    fn tokens_resolved(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// The current leader.
     fn leadership(&self) -> Leadership;
 

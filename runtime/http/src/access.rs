@@ -176,10 +176,21 @@ impl Call {
                 return checked;
             }
         }
+
+        // Only a leader can say that a token does not exist, but any server can tell a client agent that it does. After a
+        // restart, the agent has to ask for all its clients' tokens again.
         let reader = Arc::clone(&self.here().reader);
+        if !reader.contact().has_leader {
+            reader.tokens_resolved().await;
+            if let Some(checked) = self.check_in_view() {
+                return checked;
+            }
+        }
+
         let Ok(view) = reader.current(Consistency::Default).await else {
-            return self.without_leader();
+            return self.check_in_view().unwrap_or_else(|| self.without_leader());
         };
+
         let permissions = view.authorizer(&self.token);
         self.must_be_known(&permissions)?;
         self.remember_token(permissions.accessor());

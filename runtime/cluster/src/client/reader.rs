@@ -203,6 +203,15 @@ impl rutter_core::CatalogReader for ClientReader {
         }
     }
 
+    fn tokens_resolved(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            // Each round carries the tokens that the server lacks.
+            if self.shared.link.rounds(Reached::Server, Instant::now() + TIMEOUT, |_| {}).await {
+                self.shared.caught_up(self.audience).await;
+            }
+        })
+    }
+
     fn configure_tokens(&self, part: &str, tokens: Vec<rutter_core::TokenInUse>) {
         if self.shared.link.tokens.configure(part, tokens) {
             self.shared.link.wake();

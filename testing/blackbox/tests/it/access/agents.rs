@@ -72,3 +72,30 @@ fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
     ensure!(std::fs::metadata(data.join("acl-tokens.json"))?.permissions().mode() & 0o777 == 0o600);
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: slow"]
+fn an_agent_that_restarts_without_a_leader_learns_tokens_from_any_server() -> Result<()> {
+    let pair = || protected(Launch::durable(), "").args(&["-bootstrap-expect=2"]);
+    let survivor = pair().args(&["-node=n1"]).listen()?;
+    let other = start(&pair().args(&["-node=n2", "-join", &survivor.gossip.to_string()]))?;
+
+    let root = Caller::new(&survivor, ROOT);
+    root.register("m1", "web", "10.0.0.1")?;
+    let app = root.issue("app", &finds("web"))?;
+
+    let launch = agent_of(&survivor, "c1", "leave_on_terminate = false");
+    let agent = start(&launch)?;
+    app.at(&agent).sees(STALE, "10.0.0.1")?;
+
+    other.kill()?;
+    root.sees("/v1/status/leader", r#""""#)?;
+    agent.stop()?;
+    let agent = launch.listen()?;
+    agent.process.wait_for_output(&["following a server"])?;
+
+    ensure!(app.at(&agent).get(STALE)?.expect_status(200)?.text().contains("10.0.0.1"));
+
+    let stranger = Caller::new(&agent, "no-such-secret");
+    stranger.refused("GET", STALE, &Value::Null, 403, "no leader can confirm the token")
+}

@@ -192,7 +192,7 @@ impl Job for SourceJob {
             let _run = Run(runner);
 
             let mut tasks = JoinSet::new();
-            tasks.spawn(read((self.open)(), runner.publisher.clone()));
+            tasks.spawn(read((self.open)(), runner.publisher.until_reset()));
             tasks.spawn(
                 Task::reported("source-writer").may_finish().supervise(runner.follower().run()),
             );

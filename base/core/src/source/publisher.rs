@@ -29,6 +29,8 @@ pub struct Published {
     interval: Option<Duration>,
     earlier: Earlier,
     is_trial: bool,
+    /// How many times it was reset.
+    run: u64,
 }
 
 /// The rows that the catalog had of a source when it started. The source continues from them, so that a restart or a
@@ -45,12 +47,16 @@ pub struct Earlier {
 
 /// The sending end, with which a source publishes.
 #[derive(Debug, Clone)]
-pub struct Publisher(watch::Sender<Published>);
+pub struct Publisher {
+    sender: watch::Sender<Published>,
+    /// The only run in which it may publish; `None` for any run.
+    run: Option<u64>,
+}
 
 /// Creates the channel between a source and the loop that follows it.
 pub fn publishing() -> (Publisher, watch::Receiver<Published>) {
     let (sender, receiver) = watch::channel(Published::default());
-    (Publisher(sender), receiver)
+    (Publisher { sender, run: None }, receiver)
 }
 
 impl Published {
@@ -109,9 +115,27 @@ impl Published {
 }
 
 impl Publisher {
+    /// A publisher that has no effect after the next [`Publisher::reset`].
+    ///
+    /// An aborted task may still be running on another thread, and what it publishes would never be withdrawn.
+    pub fn until_reset(&self) -> Publisher {
+        Publisher { sender: self.sender.clone(), run: Some(self.sender.borrow().run) }
+    }
+
+    fn modify(&self, change: impl FnOnce(&mut Published)) {
+        self.sender.send_if_modified(|published| {
+            if self.run.is_some_and(|run| run != published.run) {
+                return false;
+            }
+
+            change(published);
+            true
+        });
+    }
+
     /// Publishes the set that was read. An unchanged set must be published, too: it confirms the last one.
     pub fn publish(&self, set: Set) {
-        self.0.send_modify(|published| {
+        self.modify(|published| {
             published.replace(set);
             published.count_read();
         });
@@ -124,7 +148,7 @@ impl Publisher {
         read_at: BTreeMap<Text, Option<Instant>>,
         failure: Option<Finding>,
     ) {
-        self.0.send_modify(|published| {
+        self.modify(|published| {
             let is_read = |(name, at): (&Text, &Option<Instant>)| {
                 *at > published.parts_read_at.get(name).copied().flatten()
             };
@@ -139,22 +163,22 @@ impl Publisher {
     /// Publishes a set after a change that was reported rather than read. It does not confirm that missing instances are
     /// gone.
     pub fn change(&self, set: Set) {
-        self.0.send_modify(|published| published.replace(set));
+        self.modify(|published| published.replace(set));
     }
 
     /// Reports that everything was read again and that the last set has not changed.
     pub fn confirm(&self) {
-        self.0.send_modify(Published::count_read);
+        self.modify(Published::count_read);
     }
 
     /// Reports that reading failed; the last set remains valid.
     pub fn fail(&self, failure: Finding) {
-        self.0.send_modify(|published| published.failure = Some(failure));
+        self.modify(|published| published.failure = Some(failure));
     }
 
     /// States the time from one read to the next, after which the source is no longer current.
     pub fn reads_every(&self, interval: Duration) {
-        self.0.send_if_modified(|published| {
+        self.sender.send_if_modified(|published| {
             published.interval = Some(interval);
             false
         });
@@ -162,29 +186,51 @@ impl Publisher {
 
     /// Makes the HTTP API pass the events for this source to an inbox.
     pub fn accept_events(&self, inbox: Arc<dyn Inbox>) {
-        self.0.send_modify(|published| published.inbox = Some(inbox));
+        self.modify(|published| published.inbox = Some(inbox));
     }
 
     /// Forgets everything that was published. `earlier` are the source's rows in the catalog, if it starts now.
     pub fn reset(&self, earlier: Earlier) {
-        self.0.send_replace(Published { earlier, ..Published::default() });
+        self.modify(|published| {
+            *published = Published { earlier, run: published.run + 1, ..Published::default() }
+        });
     }
 
     /// Takes the rows that the catalog had when the source started.
     pub fn take_earlier(&self) -> Earlier {
         let mut earlier = Earlier::default();
-        self.0.send_modify(|published| earlier = std::mem::take(&mut published.earlier));
+        self.modify(|published| earlier = std::mem::take(&mut published.earlier));
         earlier
     }
 
     /// Marks the run that publishes here as a trial.
     pub fn begin_trial(&self) {
-        self.0.send_modify(|published| published.is_trial = true);
+        self.modify(|published| published.is_trial = true);
     }
 
     /// Whether the source only runs to show that it can be read from this node. Another node has its lease, so the source
     /// must not consume anything, such as the messages of a queue.
     pub fn is_trial(&self) -> bool {
-        self.0.borrow().is_trial
+        self.sender.borrow().is_trial
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_source_that_was_stopped_publishes_nothing() {
+        let (publisher, published) = publishing();
+        let stopped = publisher.until_reset();
+        stopped.publish(Set::default());
+        assert_eq!(published.borrow().reads, 1);
+
+        publisher.reset(Earlier::default());
+        stopped.publish(Set::default());
+        assert_eq!(published.borrow().reads, 0);
+
+        publisher.until_reset().publish(Set::default());
+        assert_eq!(published.borrow().reads, 1);
     }
 }

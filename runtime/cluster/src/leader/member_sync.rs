@@ -12,7 +12,7 @@
 //! | was forgotten by gossip, `reconnect_timeout` after it failed | removed |
 //! | was never known to this leader | critical after 30 s (`unknown`), and removed after `reconnect_timeout` |
 //!
-//! Members of other clusters have no rows.
+//! Members of other clusters get no rows. A server that has rows from before a recovery fails as soon as gossip says so.
 //!
 //! In a large datacenter, a change makes the leader compare only the servers and the changed
 //! members with the catalog. All members are compared periodically, after a failed write, and when

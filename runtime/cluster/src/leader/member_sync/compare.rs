@@ -36,13 +36,20 @@ pub(super) fn compare<'m>(
             Some(tags) => tags.cluster.is_some() && tags.cluster != cluster,
             None => !is_client(member),
         };
-        if is_foreign {
-            continue;
-        }
 
         let name = NodeName::from(member.name.as_str());
         let Evidence { verdicts, reports } = knowledge.evidence;
         let report = reports.without_gossip.get(&name.fold());
+
+        if is_foreign {
+            // A recovery makes a new cluster, whose catalog still lists the lost servers of the former one.
+            let is_lost =
+                matches!(member.status, Status::Failed | Status::Left) && report.is_none();
+            if is_lost && is_server(&name, view)? && is_passing(&name, view)? {
+                expected.failed.push(name);
+            }
+            continue;
+        }
 
         match (member.status, tags) {
             (Status::Alive | Status::Leaving, Some(tags)) => {

@@ -75,6 +75,8 @@ fn rows_follow_the_status_of_their_member() {
     check(&["a"], Status::Failed, CLUSTER, "");
     check(&["a"], Status::Left, CLUSTER, "");
     check(&["a"], Status::Alive, 8, "");
+    check(&["a"], Status::Failed, 8, "");
+    check(&["a", "b"], Status::Failed, 8, "failed b");
 }
 
 /// What follows from client agents with these names, IDs and statuses, if the catalog has `c` with the ID 1.

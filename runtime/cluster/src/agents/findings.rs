@@ -13,7 +13,7 @@ use crate::protocol::findings::follower_key;
 use crate::tokens_in_use;
 use algorithms::sync::lock;
 use catalog::{Exposure, Interest, Token, View, Visibility};
-use model::{Folded, Owner, Tenant};
+use model::{Folded, Index, Owner, Tenant};
 use rutter_core::{Finding, FindingKind};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -68,6 +68,8 @@ struct RefusalKey {
 struct Refusal {
     cause: String,
     at: Instant,
+    /// The index of the last restore at that time.
+    restored: Index,
 }
 
 type Refusals = BTreeMap<RefusalKey, Refusal>;
@@ -164,8 +166,11 @@ impl Findings {
             return;
         }
 
+        let refusal =
+            Refusal { cause: cause.clone(), at: Instant::now(), restored: self.last_restore() };
+
         // The agent keeps trying, so only the first refusal is logged.
-        let earlier = refusals.insert(key, Refusal { cause: cause.clone(), at: Instant::now() });
+        let earlier = refusals.insert(key, refusal);
         if earlier.is_none() {
             warn!(node, %peer, topic = ?activity, error = cause, "request of an agent refused");
         }
@@ -227,10 +232,19 @@ impl Findings {
         findings
     }
 
-    /// Locks the refusals, and drops the expired ones.
+    fn last_restore(&self) -> Index {
+        self.published.view.load().tables().restored
+    }
+
+    /// Locks the refusals, and drops the outdated ones.
     fn refusals(&self) -> MutexGuard<'_, Refusals> {
+        // A restore brings back both the agent's token and its rows, so the agent may never repeat the refused write.
+        let restored = self.last_restore();
+
         let mut refusals = lock(&self.refusals);
-        refusals.retain(|key, refusal| refusal.at.elapsed() < key.activity.lasts());
+        refusals.retain(|key, refusal| {
+            refusal.at.elapsed() < key.activity.lasts() && refusal.restored == restored
+        });
         refusals
     }
 }

@@ -61,6 +61,12 @@ impl Diary {
         self.chronicle().troubles.push(TroubleSpan { trouble, span });
     }
 
+    /// Records a trouble that the test has not caused, and that has lasted until now.
+    pub fn record_past(&self, trouble: Trouble, length: Duration) {
+        let span = Span::before(self.now(), length);
+        self.chronicle().troubles.push(TroubleSpan { trouble, span });
+    }
+
     /// Records an answer that has just arrived.
     pub fn observe(&self, observer: Observer, service: Service, asked: Duration, answer: Answer) {
         let observation = Observation { observer, service, span: self.since(asked), answer };

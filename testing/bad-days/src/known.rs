@@ -47,4 +47,12 @@ pub static ALL: &[KnownFailure] = &[
                 && case.is_seen_at_a_rolled_back_node()
         },
     },
+    // The marker of a task's end is a row like any other, and the source that set it no longer knows the task's node.
+    KnownFailure {
+        name: "forgotten-task-end",
+        cause: "a restore forgets that a task has ended, and the source of an unreachable orchestrator still lists it",
+        explains: |case| {
+            case.breaks(Rule::EndedInstancesLeave) && case.is_task_that_one_source_cannot_drop()
+        },
+    },
 ];

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use super::reach::{self, Situation};
-use super::{CALM_BOUND, Finding, History, Rule, TROUBLED_BOUND};
+use super::{CALM_BOUND, Finding, History, Rule, TROUBLED_BOUND, emptiness};
 use crate::cast::Node;
 use crate::chronicle::{Answer, Chronicle, Observation, Span, Trouble, Way, Write};
 
@@ -46,7 +46,7 @@ fn is_promised(history: &History<'_>, error: &Observation) -> bool {
         }
         Way::BlockingQuery => may_lack_rows,
         Way::HealthRead => may_lack_leader(chronicle, node, span),
-        Way::HaProxy => may_time_out(history, span) || may_know_only_the_dead(history, span),
+        Way::HaProxy => may_time_out(history, span) || may_know_only_the_dead(history, error),
         Way::VirtualIp => {
             may_lack_rows || lacks_dns_token(chronicle, node, span) || may_time_out(history, span)
         }
@@ -102,29 +102,26 @@ fn may_time_out(history: &History<'_>, request: Span) -> bool {
     })
 }
 
-/// Whether all instances that HAProxy has used are dead, and it need not have heard of that yet.
+/// Whether HAProxy need not have heard of the end of an instance yet, and an empty answer would be right too.
 ///
 /// `agents.md`: an agent keeps the rows that it holds. HAProxy then retries for longer than the client waits.
-fn may_know_only_the_dead(history: &History<'_>, request: Span) -> bool {
-    let mut may_be_unaware = false;
+fn may_know_only_the_dead(history: &History<'_>, error: &Observation) -> bool {
+    if emptiness::owed_instance(history, error).is_some() {
+        return false;
+    }
 
-    for instance in history.instances() {
-        let mut earlier = history.observations.iter().filter(|seen| seen.span.to <= request.from);
-        if !earlier.any(|seen| seen.answer.contains(instance)) {
-            continue;
-        }
-        if instance.is_healthy_throughout(request) {
-            return false;
-        }
-
-        let Some(ended) = instance.ended else { continue };
+    history.instances().any(|instance| {
+        let Some(ended) = instance.ended else { return false };
         let learned = reach::settled(history.chronicle, ended, TROUBLED_BOUND, |situation| {
             situation.can_relay(instance, history.observer)
         });
-        may_be_unaware |= request.overlaps(Span { from: ended, to: learned });
-    }
 
-    may_be_unaware
+        let mut earlier =
+            history.observations.iter().filter(|seen| seen.span.to <= error.span.from);
+        let was_used = earlier.any(|seen| seen.answer.contains(instance));
+
+        was_used && error.span.overlaps(Span { from: ended, to: learned })
+    })
 }
 
 /// `cluster.md`: without a leader, default reads and writes fail.

@@ -30,7 +30,10 @@ pub(super) fn findings(history: &History<'_>) -> Vec<Finding> {
 }
 
 /// An instance that this client was served before, and that nothing has happened to since.
-fn owed_instance<'h>(history: &'h History<'_>, empty: &Observation) -> Option<&'h Instance> {
+pub(super) fn owed_instance<'h>(
+    history: &'h History<'_>,
+    empty: &Observation,
+) -> Option<&'h Instance> {
     history.instances().find(|instance| {
         let earlier = history.observations.iter().filter(|seen| seen.span.to <= empty.span.from);
         let Some(last_served) = earlier.rev().find(|seen| seen.answer.contains(instance)) else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::TROUBLED_BOUND;
-use crate::cast::{Node, Orchestrator, Service};
+use crate::cast::{Datacenter, Node, Orchestrator, Service};
 use crate::chronicle::{Chronicle, Instance, NEVER, Observer, Span, Trouble, TroubleSpan, Way};
 
 /// `liveness.md`: "A dead node leaves all answers within 15 s".
@@ -131,7 +131,11 @@ fn cannot_join(chronicle: &Chronicle, node: Node, time: Duration) -> bool {
             // `cluster.md`: "With TLS, a node that starts with a time outside the validity of the certificates cannot connect".
             Trouble::WrongClock(other) => has_started && other == node && chronicle.has_tls,
             // `liveness.md`: without gossip, a node "learns of no new servers". It only returns to those of its last run.
-            Trouble::GossipClosed(_) => is_new && lacks_gossip(chronicle, node, entry.span),
+            Trouble::GossipClosed(_) => {
+                let has_new_servers =
+                    !node.is_server() && chronicle.troubles_during(so_far).any(makes_new_cluster);
+                (is_new || has_new_servers) && lacks_gossip(chronicle, node, entry.span)
+            }
             _ => false,
         }
     })
@@ -242,8 +246,18 @@ pub(super) fn hides(chronicle: &Chronicle, trouble: Trouble, agent: Node) -> boo
             let mut cuts = chronicle.troubles.iter().filter(|entry| entry.trouble == trouble);
             cuts.any(|cut| lacks_gossip(chronicle, agent, cut.span))
         }
+        // `liveness.md`: without gossip, a node "learns of no new servers".
+        _ if makes_new_cluster(trouble) => {
+            let mut foundings = chronicle.troubles.iter().filter(|entry| entry.trouble == trouble);
+            foundings.any(|founding| lacks_gossip(chronicle, agent, founding.span))
+        }
         _ => trouble.stops(agent),
     }
+}
+
+/// Whether the servers have another cluster ID afterwards, so that the agents must find them again.
+fn makes_new_cluster(trouble: Trouble) -> bool {
+    matches!(trouble, Trouble::Recovery | Trouble::Rebuilding(Datacenter::Primary))
 }
 
 /// Whether a node was silent for the whole period, while that news had a way to a client.

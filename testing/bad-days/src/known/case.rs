@@ -41,6 +41,25 @@ impl Case<'_> {
             && instance.host.is_some_and(|host| self.follows(Trouble::RolledBack(host)))
     }
 
+    /// Whether a task ended before a restore, and one of its two orchestrators was unreachable from then until recently.
+    pub fn is_task_that_one_source_cannot_drop(&self) -> bool {
+        let Subject::Answers { service, instance: Some(task), .. } = &self.finding.subject else {
+            return false;
+        };
+        let Some(ended) = task.ended else { return false };
+
+        let since_end = Span { from: ended, to: self.finding.at };
+        let is_restored =
+            self.chronicle.troubles_during(since_end).any(|it| it == Trouble::Restore);
+
+        let mut outages = service.orchestrators().iter().map(|it| Trouble::Unreachable(*it));
+        let has_missed_it = outages.any(|outage| {
+            self.follows(outage) && self.chronicle.troubles_at(ended).any(|it| it == outage)
+        });
+
+        Service::OF_MARATHON.contains(service) && is_restored && has_missed_it
+    }
+
     /// Whether the trouble lasted at the time of the finding, or within the time for recovery before it.
     fn follows(&self, trouble: Trouble) -> bool {
         let recently = Span::before(self.finding.at, RECOVERY);

@@ -43,6 +43,12 @@ const READY: &str = "agent running";
 /// `init` and `join` print this when the node's files are complete, just before they become the agent.
 const SET_UP: &str = "credentials are saved";
 
+/// A part of the last line of a server that could not write its log.
+const LOG_MEETS_FULL_DISK: &str = "the disk is full; free some space and restart the server";
+
+/// How long the ports of a process may have been closed when we notice its exit.
+const EXIT_TIME: Duration = Duration::from_secs(1);
+
 /// A machine and its node.
 pub struct Machine {
     pub host: Host,
@@ -242,6 +248,11 @@ impl Machine {
             // A node that cannot start says the same several times a second.
             if !state.earlier_output.trim_end().ends_with(last_line) {
                 self.diary.note(format!("{} ended by itself ({status}): {last_line}", self.node));
+            }
+
+            // `durability.md`: "If a write of the log fails nevertheless, the process exits with a message".
+            if last_line.contains(LOG_MEETS_FULL_DISK) {
+                self.diary.record_past(Trouble::Down(self.node), EXIT_TIME);
             }
 
             state.earlier_output += &output;

@@ -102,3 +102,13 @@ fn haproxy_may_time_out_until_it_hears_that_its_last_instance_has_ended() {
     failing_at(41).breaks(REFUSED);
     failing_at(41).with(Trouble::CutFromServers(Node::Edge), 15..45).breaks(&[]);
 }
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn an_instance_that_is_withdrawn_cannot_replace_one_that_has_ended() {
+    let failing = || Day::of(Service::Shop).by(Way::HaProxy).failing(ENDED + 1..ENDED + 2);
+    let drain = Instruction::Drain(endpoint(STEADY));
+
+    failing().breaks(REFUSED);
+    failing().with_order(drain, ENDED..ENDED + 5).breaks(&[]);
+}

@@ -28,6 +28,7 @@ use agent::Return;
 use anyhow::Context;
 use config::{Config, Inputs, Loaded};
 use ending::{Ending, Signals};
+use futures_util::FutureExt;
 use net::connections::Connections;
 use protection::Secrets;
 use restart::Successor;
@@ -284,6 +285,7 @@ async fn start(
 
     let table = dns::table(&config.dns);
     let cluster = role::start(config, &loaded.own, &identity, ports, &table).await?;
+    let started = tokio::time::Instant::now();
 
     let access = cluster.access().clone();
     let surroundings = Some(cluster.surroundings());
@@ -299,7 +301,7 @@ async fn start(
 
     // A node whose certificate has ended while it was down needs a new one before it can update its rows.
     let securing = secrets.maintain(config, &loaded.own, &cluster);
-    let is_complete = cluster.wait_until_ready().await?;
+    let is_complete = cluster.wait_until_ready(started).await?;
     config_entries::start(config, cluster.access()).await;
     initial_tokens::start(config, cluster.access());
     register_at_start(&agent, loaded, adoption).await?;
@@ -466,10 +468,11 @@ fn start_dns(
     metrics: &dns::Metrics,
 ) -> anyhow::Result<dns::Server> {
     let reader = Arc::clone(&cluster.access().reader);
-    let others = datacenters::readers(&cluster.wan().remotes());
+    let wan = cluster.wan();
+    let others = wan.known().now_or_never().map(|()| datacenters::readers(&wan.remotes()));
     let dns = dns::start(sockets, &dns_settings(config, shares), table, reader, others, metrics)?;
 
-    Task::reported("dns-datacenters").spawn(datacenters::follow(cluster.wan(), dns.live()));
+    Task::reported("dns-datacenters").spawn(datacenters::follow(wan, dns.live()));
     Task::reported("dns-findings").spawn(dns.live().report_findings());
     Ok(dns)
 }

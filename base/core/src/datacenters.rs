@@ -68,6 +68,11 @@ pub trait Wan: Send + Sync {
     /// The other datacenters, the nearest first.
     fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>>;
 
+    /// Waits until that list is known. A new client agent has an empty list until a server has responded.
+    fn known(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// Waits until that list is no longer this one.
     fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()>;
 

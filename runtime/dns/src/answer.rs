@@ -414,6 +414,7 @@ impl<'a> Answer<'a, '_, '_> {
         }
         match options.others.iter().position(|other| other.name.as_bytes() == named) {
             Some(other) => Err(Detour::Datacenter(other)),
+            None if options.awaits_others => Err(Detour::DatacenterList),
             None => Ok(false),
         }
     }

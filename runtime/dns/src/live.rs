@@ -110,9 +110,12 @@ impl Live {
     /// Replaces the settings. Sockets, threads and limits stay as they are.
     pub fn reconfigure(&self, config: &Config) -> Result<(), BadDomain> {
         let _changing = lock(&self.changing);
-        let mut options = Options::new(config, self.settings.load().others.clone(), &self.own)?;
         let before = Arc::clone(&self.settings.load());
+
+        let mut options = Options::new(config, before.others.clone(), &self.own)?;
+        options.awaits_others = before.awaits_others;
         options.routes.keep_known(&before.routes);
+
         self.table.reconfigure(config);
         self.settings.replace(options);
         if let Some(recursion) = &self.recursion {

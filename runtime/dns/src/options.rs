@@ -16,6 +16,8 @@ pub(crate) struct Options {
     pub datacenter: Box<[u8]>,
     /// Other datacenters that can be queried, the nearest first.
     pub others: Vec<crate::other::Other>,
+    /// Whether the node has yet to learn the other datacenters, and so cannot deny any.
+    pub awaits_others: bool,
     pub node_ttl: u32,
     pub a_record_limit: usize,
     pub udp_answer_limit: usize,
@@ -41,6 +43,7 @@ impl Options {
             domain: consul::apexes(config)?.swap_remove(0),
             datacenter: lower(&config.datacenter),
             others,
+            awaits_others: false,
             node_ttl: seconds(config.node_ttl),
             a_record_limit: config.a_record_limit,
             udp_answer_limit: config.udp_answer_limit.clamp(1, 8),

@@ -100,7 +100,8 @@ fn threads(config: &Config) -> usize {
 /// TCP and the slow path run on the current tokio runtime.
 ///
 /// `datacenters` are the other datacenters that the node already knows. Queries have been waiting in the sockets since
-/// they were bound, and would be denied if those datacenters were added a moment later.
+/// they were bound, and would be denied if those datacenters were added a moment later. With `None`, names in any other
+/// datacenter fail until [`Live::set_datacenters`] is called.
 ///
 /// # Panics
 /// Outside a tokio runtime.
@@ -109,12 +110,14 @@ pub fn start(
     config: &Config,
     table: &Arc<Table>,
     reader: Arc<dyn CatalogReader>,
-    datacenters: Vec<(String, Arc<dyn CatalogReader>)>,
+    datacenters: Option<Vec<(String, Arc<dyn CatalogReader>)>>,
     metrics: &Metrics,
 ) -> Result<Server, StartError> {
     let Sockets(bound, with_tls) = sockets;
     let own: Vec<SocketAddr> = bound.iter().map(|bound| bound.address).collect();
-    let options = Options::new(config, Vec::new(), &own)?;
+    let mut options = Options::new(config, Vec::new(), &own)?;
+    options.awaits_others = datacenters.is_none();
+
     let recursion = Arc::new(Recursion::new(&config.limits, metrics.recursion()));
     let name = String::from_utf8_lossy(&options.datacenter).into_owned();
     let live = Live {
@@ -126,7 +129,9 @@ pub fn start(
         own: own.clone(),
         recursion: Some(Arc::clone(&recursion)),
     };
-    if !datacenters.is_empty() {
+    if let Some(datacenters) = datacenters
+        && !datacenters.is_empty()
+    {
         // An invalid name must not stop DNS. The caller reports it when it next sets the datacenters.
         let _ = live.set_datacenters(datacenters);
     }

@@ -94,6 +94,8 @@ enum Missing {
     Query(QueryRequest),
     /// The rows of another datacenter.
     Datacenter(Other),
+    /// The list of datacenters, which a query cannot fetch.
+    DatacenterList,
     /// The response of a recursor.
     Response,
     /// The addresses of host names. The number repeats the random selection in which they are.
@@ -291,6 +293,7 @@ impl Slow {
                 Err(Detour::Datacenter(other)) => {
                     Err(Missing::Datacenter(options.others[other].clone()))
                 }
+                Err(Detour::DatacenterList) => Err(Missing::DatacenterList),
                 Err(Detour::Foreign) => Err(Missing::Response),
                 Err(Detour::Hosts) => {
                     Err(Missing::Hosts(std::mem::take(&mut scratch.unresolved), random))

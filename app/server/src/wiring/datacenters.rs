@@ -36,12 +36,10 @@ pub fn options(
 /// For ever: gives DNS the present list.
 pub async fn follow(wan: Arc<dyn Wan>, dns: dns::Live) {
     let failure = Reporter::immediate();
-    let mut datacenters = wan.remotes();
-    if datacenters.is_empty() {
-        wan.changed(&datacenters).await;
-    }
+    wan.known().await;
+
     loop {
-        datacenters = wan.remotes();
+        let datacenters = wan.remotes();
         if let Err(error) = dns.set_datacenters(readers(&datacenters)) {
             tracing::error!(%error, "DNS does not serve the other datacenters");
 

@@ -384,7 +384,10 @@ impl Role {
     /// Waits until the catalog is complete and has the server's own rows. If they cannot be written, as on a full disk or
     /// without a majority of the servers, the server starts with the data that it has. Returns false for a client
     /// agent, and for a server that has yet to receive the catalog from a cluster.
-    pub async fn wait_until_ready(&self) -> anyhow::Result<bool> {
+    ///
+    /// The time counts from `started`, because the server has been catching up since then, and a slow disk may have
+    /// delayed this call by seconds.
+    pub async fn wait_until_ready(&self, started: tokio::time::Instant) -> anyhow::Result<bool> {
         if self.client().is_some() {
             self.catch_up().await;
             return Ok(false);
@@ -394,9 +397,10 @@ impl Role {
         }
 
         tokio::select! {
+            biased;
             _ = async { tokio::join!(self.ready(), self.catch_up()) } => {}
             error = self.fatal() => return Err(error.into()),
-            () = tokio::time::sleep(READY_LIMIT) => {
+            () = tokio::time::sleep_until(started + READY_LIMIT) => {
                 warn!("this server's own rows could not be written yet; serving what is there");
             }
         }

@@ -51,6 +51,17 @@ pub(crate) enum Way {
 pub(crate) struct Home(pub(super) Arc<ClientState>);
 
 impl Home {
+    /// Whether a server has ever responded, in this run or in a run whose rows are stored.
+    pub fn has_had_contact(&self) -> bool {
+        self.0.link.contact.borrow().age.is_some()
+    }
+
+    /// Waits until a server responds, and returns its version of the WAN pool's member list.
+    pub async fn first_version(&self) -> u64 {
+        let mut contact = self.0.link.contact.subscribe();
+        contact.wait_for(|now| now.server.is_some()).await.map_or(0, |now| now.pool)
+    }
+
     /// Waits until the agent's server reports a version of the WAN pool's member list other than
     /// `known`, and returns that version.
     pub async fn other_version(&self, known: u64) -> u64 {

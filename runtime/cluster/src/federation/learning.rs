@@ -12,15 +12,24 @@ use rutter_core::{BoxFuture, MembershipError, RemoteDatacenter, Replication, Wan
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// The pause after a failed request.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// The version of a pool without other datacenters.
+const ALONE: u64 = 0;
+
+/// Matches no pool, because any pool with other datacenters has an odd version.
+const NO_VERSION: u64 = 2;
 
 /// The other datacenters of a client agent.
 pub(crate) struct Learning {
     pub remotes: Datacenters,
     pub home: Home,
     kept: Arc<LocalState>,
+    /// Whether the list comes from a server, in this run or an earlier one.
+    is_known: watch::Sender<bool>,
 }
 
 impl Learning {
@@ -37,14 +46,20 @@ impl Learning {
         // sorted by name.
         remotes.update(&members, &order::by_distance(&members, "", None, &Default::default()));
 
-        Arc::new(Learning { remotes, home, kept })
+        let is_known = watch::Sender::new(!members.is_empty() || home.has_had_contact());
+        Arc::new(Learning { remotes, home, kept, is_known })
     }
 
     /// Follows the pool for ever.
     pub async fn run(self: Arc<Self>) {
-        // A pool without other datacenters has the version 0, and any other pool an odd version. So 2 matches no
-        // pool, and datacenters that are remembered from the last run are always refreshed.
-        let mut known = if self.remotes.remotes().is_empty() { 0 } else { 2 };
+        let mut known = NO_VERSION;
+
+        // Most clusters have one datacenter, and their agents need not ask.
+        let first = self.home.first_version().await;
+        if first == ALONE && self.remotes.remotes().is_empty() {
+            self.is_known.send_replace(true);
+            known = ALONE;
+        }
 
         loop {
             let version = self.home.other_version(known).await;
@@ -55,6 +70,7 @@ impl Learning {
 
             let mut members: Vec<_> = pool.members.iter().filter_map(|it| it.member()).collect();
             self.remotes.update(&members, &pool.order);
+            self.is_known.send_replace(true);
             known = version;
 
             // Remember the servers of the other datacenters for the next start.
@@ -81,6 +97,13 @@ pub(super) fn listed(pool: &Pool) -> Vec<WanMember> {
 impl Wan for Learning {
     fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
         self.remotes.remotes()
+    }
+
+    fn known(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            // This cannot fail, because `self` owns the sender.
+            let _ = self.is_known.subscribe().wait_for(|is_known| *is_known).await;
+        })
     }
 
     fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()> {

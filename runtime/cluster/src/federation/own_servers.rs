@@ -3,6 +3,9 @@
 //! A server that is missing from this server's pool is asked for its own list, over the server port. That list has its WAN
 //! address. While the join fails, this server *borrows* the other datacenters from the list, because it would otherwise
 //! deny that they exist. Requests for them need only their server port.
+//!
+//! A join does not pass on failed members. So each server is also asked once if it is in the pool, and a datacenter that is
+//! down stays borrowed until it returns or the lender gives it up.
 
 use super::order::datacenter;
 use super::pool::{ServerWan, in_wan};
@@ -14,6 +17,7 @@ use futures_util::future::{join_all, select_ok};
 use gossip::{Expected, Gossip, Member, Status};
 use prost::Message;
 use rutter_core::{Finding, Reporter};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -49,9 +53,11 @@ pub(super) fn merge(members: &mut Vec<Member>, borrowed: impl IntoIterator<Item 
     }
 }
 
-/// A server of this datacenter that is alive, but not in this server's pool.
-struct Missing {
+/// A living server of this datacenter that may know datacenters which this server's gossip lacks.
+struct Lender {
     member: Member,
+    /// Whether this server's pool lists it as alive.
+    is_in_pool: bool,
     /// The address in the datacenter's own network, with the port for WAN gossip.
     local_address: SocketAddr,
     /// The members that it knows from its own gossip; `None` if it does not respond.
@@ -65,6 +71,8 @@ pub(super) async fn run(server: Arc<ServerWan>, lan: Gossip) {
     let mut wan_changes = wan.unwrap_or(&lan).members();
     let mut pauses = Backoff::new(FIRST_PAUSE, MAX_PAUSE);
     let reporter = Reporter::after(REPORT_DELAY);
+    // The IDs of the servers that have been asked, and had nothing to lend.
+    let mut settled = BTreeSet::new();
 
     loop {
         lan_changes.mark_unchanged();
@@ -73,17 +81,30 @@ pub(super) async fn run(server: Arc<ServerWan>, lan: Gossip) {
             publish_tags(&server, &lan, wan);
         }
 
-        let mut missing = find_missing(&server, &lan);
-        let requests = Vec::from_iter(missing.iter_mut().map(|it| it.request_pool(&server)));
+        // Once a cluster has added this server, gossip lists the servers that it can ask.
+        let has_cluster = server.access.reader.is_complete();
+
+        let mut lenders = living_peers(&server, &lan);
+        settled.retain(|id| lenders.iter().any(|it| it.member.id == *id && it.is_in_pool));
+        lenders.retain(|it| !settled.contains(&it.member.id));
+
+        let requests = Vec::from_iter(lenders.iter_mut().map(|it| it.request_pool(&server)));
         join_all(requests).await;
-        borrow(&server, &lan, &missing);
+        borrow(&server, &lan, &lenders);
+        if has_cluster && !server.is_known() {
+            server.declare_known();
+        }
+
+        let exhausted = lenders.extract_if(.., |it| it.has_nothing_to_lend(&server));
+        settled.extend(exhausted.map(|it| it.member.id));
 
         if let Some(wan) = wan {
-            let joins = Vec::from_iter(missing.iter().map(|it| it.join(&server, wan)));
+            let missing = lenders.iter().filter(|it| !it.is_in_pool);
+            let joins = Vec::from_iter(missing.map(|it| it.join(&server, wan)));
             reporter.set(join_all(joins).await.into_iter().flatten());
         }
 
-        if missing.is_empty() {
+        if lenders.is_empty() {
             pauses.reset();
         }
         let pause = pauses.step();
@@ -97,7 +118,8 @@ pub(super) async fn run(server: Arc<ServerWan>, lan: Gossip) {
         };
         tokio::select! {
             changed = next_change => if changed.is_err() { return },
-            () = sleep(pause), if !missing.is_empty() => {}
+            () = sleep(pause), if !lenders.is_empty() => {}
+            () = sleep(FIRST_PAUSE / 4), if !server.is_known() => {}
         }
     }
 }
@@ -129,19 +151,19 @@ fn tags_of(id: u128, gossip: &Gossip) -> Option<gossip::Tags> {
     gossip.members().borrow().iter().find(|it| it.id == id).map(|it| it.tags.clone())
 }
 
-fn find_missing(server: &ServerWan, lan: &Gossip) -> Vec<Missing> {
+fn living_peers(server: &ServerWan, lan: &Gossip) -> Vec<Lender> {
     let local = Arc::clone(&lan.members().borrow());
     let pool = server.gossiped();
 
-    let mut missing = Vec::new();
+    let mut peers = Vec::new();
     for member in local.iter().filter(|it| is_living_peer(server, it)) {
         let is_in_pool = pool.iter().any(|it| it.id == member.id && it.status == Status::Alive);
-        if !is_in_pool && let Some(port) = wan_port(member) {
+        if let Some(port) = wan_port(member) {
             let local_address = SocketAddr::new(member.address.ip(), port);
-            missing.push(Missing { member: member.clone(), local_address, pool: None });
+            peers.push(Lender { member: member.clone(), is_in_pool, local_address, pool: None });
         }
     }
-    missing
+    peers
 }
 
 /// Whether a LAN member is another server that is alive and gossips with other datacenters.
@@ -157,11 +179,11 @@ fn wan_port(member: &Member) -> Option<u16> {
     (port != 0).then_some(port)
 }
 
-/// Replaces the borrowed members by the servers of other datacenters that the missing servers know.
-fn borrow(server: &ServerWan, lan: &Gossip, missing: &[Missing]) {
+/// Replaces the borrowed members by the servers of other datacenters that the lenders know.
+fn borrow(server: &ServerWan, lan: &Gossip, lenders: &[Lender]) {
     let mut borrowed = Vec::new();
-    for pool in missing.iter().filter_map(|it| it.pool.as_ref()) {
-        merge(&mut borrowed, pool.iter().filter(|it| datacenter(it) != server.own_name()).cloned());
+    for lender in lenders {
+        merge(&mut borrowed, lender.offer(server));
     }
     for member in &mut borrowed {
         member.tags.insert(BORROWED_TAG.to_owned(), String::new());
@@ -173,13 +195,32 @@ fn borrow(server: &ServerWan, lan: &Gossip, missing: &[Missing]) {
 
     // The other datacenters do not vanish because the servers that knew them are silent or have failed.
     let has_peers = lan.members().borrow().iter().any(|it| is_living_peer(server, it));
-    let have_all_responded = has_peers && missing.iter().all(|it| it.pool.is_some());
+    let have_all_responded = has_peers && lenders.iter().all(|it| it.pool.is_some());
     if have_all_responded || !borrowed.is_empty() {
         server.set_borrowed(borrowed);
     }
 }
 
-impl Missing {
+impl Lender {
+    /// The servers of other datacenters that are worth borrowing from it.
+    fn offer(&self, server: &ServerWan) -> Vec<Member> {
+        let mut offer = self.pool.clone().unwrap_or_default();
+        offer.retain(|member| datacenter(member) != server.own_name());
+
+        if self.is_in_pool {
+            let gossiped = server.gossiped();
+            let known = BTreeSet::from_iter(gossiped.iter().map(datacenter));
+            offer.retain(|member| {
+                member.status != Status::Left && !known.contains(datacenter(member))
+            });
+        }
+        offer
+    }
+
+    fn has_nothing_to_lend(&self, server: &ServerWan) -> bool {
+        self.is_in_pool && self.pool.is_some() && self.offer(server).is_empty()
+    }
+
     async fn request_pool(&mut self, server: &ServerWan) {
         let Some(tags) = ServerTags::of(&self.member) else { return };
         let target =

@@ -59,6 +59,8 @@ pub(crate) struct ServerWan {
     borrowed: Mutex<Vec<Member>>,
     /// Signals a change of `awaited`, `forgotten` or `borrowed` that gossip has not caused.
     changed: Notify,
+    /// False while a new server has yet to ask its peers which datacenters exist.
+    is_known: watch::Sender<bool>,
 }
 
 impl ServerWan {
@@ -78,6 +80,7 @@ impl ServerWan {
             forgotten: Mutex::default(),
             borrowed: Mutex::default(),
             changed: Notify::new(),
+            is_known: watch::Sender::new(true),
         })
     }
 
@@ -100,6 +103,7 @@ impl ServerWan {
         }
         // This must happen before any client is served, so that known datacenters still resolve after a restart.
         self.refresh();
+        self.is_known.send_replace(self.access.reader.is_complete());
 
         let mut tasks = vec![
             Task::reported("wan-members").may_finish().spawn(Arc::clone(self).follow()),
@@ -140,7 +144,7 @@ impl ServerWan {
     }
 
     /// The gossiped and the borrowed members.
-    fn known(&self) -> Vec<Member> {
+    fn all_members(&self) -> Vec<Member> {
         let mut members = self.gossiped().to_vec();
         own_servers::merge(&mut members, lock(&self.borrowed).clone());
         members
@@ -152,6 +156,16 @@ impl ServerWan {
             *borrowed = members;
             self.changed.notify_one();
         }
+    }
+
+    pub(super) fn is_known(&self) -> bool {
+        *self.is_known.borrow()
+    }
+
+    /// Publishes the list of datacenters as complete.
+    pub(super) fn declare_known(&self) {
+        self.refresh();
+        self.is_known.send_replace(true);
     }
 
     /// The servers of lost datacenters that gossip has forgotten by now.
@@ -176,7 +190,7 @@ impl ServerWan {
         let mut awaited = lock(&self.awaited);
 
         let wan = self.members.wan.as_ref();
-        let members = self.known();
+        let members = self.all_members();
         // Copy the coordinate to end the borrow at once. Gossip replaces it under the lock that `coordinates` takes, so a
         // longer borrow could deadlock.
         let here = wan.and_then(|wan| *wan.coordinate().borrow());
@@ -247,7 +261,7 @@ impl ServerWan {
         }
 
         let members =
-            self.known().iter().map(|it| Listed::new(it, coordinates.get(&it.id))).collect();
+            self.all_members().iter().map(|it| Listed::new(it, coordinates.get(&it.id))).collect();
         Pool {
             members,
             order: self.remotes.remotes().iter().map(|remote| remote.name.clone()).collect(),
@@ -386,6 +400,13 @@ pub(crate) fn in_wan(tags: &gossip::Tags) -> gossip::Tags {
 impl Wan for ServerWan {
     fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
         self.remotes.remotes()
+    }
+
+    fn known(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async {
+            // This cannot fail, because `self` owns the sender.
+            let _ = self.is_known.subscribe().wait_for(|is_known| *is_known).await;
+        })
     }
 
     fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()> {

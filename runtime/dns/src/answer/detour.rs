@@ -20,6 +20,8 @@ pub(crate) enum Detour<'n> {
     Query(Cow<'n, [u8]>),
     /// The name is in another datacenter: the index in `Options::others`.
     Datacenter(usize),
+    /// The name may be in another datacenter, but this node has not learned yet which ones exist.
+    DatacenterList,
     /// The name is for the recursors.
     Foreign,
     /// `Scratch::unresolved` has host names that the response contains and that recursors have to resolve.
@@ -39,7 +41,11 @@ impl Detour<'_> {
             Detour::Service(scheme, key) => Some(Part::of_key(*scheme, key)),
             Detour::Node(node) => Some(Part::Node(Folded::new(&String::from_utf8_lossy(node)))),
             Detour::Address(ip) => Some(Part::Address(*ip)),
-            Detour::Query(_) | Detour::Datacenter(_) | Detour::Foreign | Detour::Hosts => None,
+            Detour::Query(_)
+            | Detour::Datacenter(_)
+            | Detour::DatacenterList
+            | Detour::Foreign
+            | Detour::Hosts => None,
         }
     }
 
@@ -48,7 +54,7 @@ impl Detour<'_> {
         match self {
             Detour::Service(..) | Detour::Node(_) | Detour::Address(_) => DetourReason::NotCached,
             Detour::Query(_) => DetourReason::Query,
-            Detour::Datacenter(_) => DetourReason::Datacenter,
+            Detour::Datacenter(_) | Detour::DatacenterList => DetourReason::Datacenter,
             Detour::Foreign => DetourReason::Foreign,
             Detour::Hosts => DetourReason::HostName,
         }
@@ -61,6 +67,7 @@ impl Detour<'_> {
             Detour::Address(ip) => Detour::Address(ip),
             Detour::Query(query) => Detour::Query(query.into_owned().into()),
             Detour::Datacenter(other) => Detour::Datacenter(other),
+            Detour::DatacenterList => Detour::DatacenterList,
             Detour::Foreign => Detour::Foreign,
             Detour::Hosts => Detour::Hosts,
         }

@@ -258,6 +258,11 @@ impl Slow {
 
         match rutter_core::fail_over(&query, &readers, LastKnown::Accepted, execute).await {
             FailoverOutcome::Found(encoded) => Some(encoded),
+            FailoverOutcome::Empty
+                if options.awaits_others && query.service.failover != Default::default() =>
+            {
+                None
+            }
             FailoverOutcome::Empty => Some(base),
             FailoverOutcome::Unknown(_) => None,
         }

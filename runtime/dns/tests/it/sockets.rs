@@ -405,7 +405,7 @@ fn a_datacenter_that_is_known_at_the_start_is_served_from_the_first_query() {
         let sockets = dns::bind(&listen, &world.config, &mut Default::default()).expect("bound");
         let others = vec![("dc2".to_owned(), own(&far))];
         let metrics = dns::Metrics::default();
-        dns::start(sockets, &world.config, &world.table, own(&world), others, &metrics)
+        dns::start(sockets, &world.config, &world.table, own(&world), Some(others), &metrics)
             .expect("starts")
     };
     let address = server.addresses()[0];

@@ -45,7 +45,7 @@ pub fn start(
     let _inside = runtime.enter();
     let listen = [address.parse().expect("an address")];
     let sockets = dns::bind(&listen, &world.config, &mut Default::default())?;
-    dns::start(sockets, &world.config, &world.table, readers, Vec::new(), &Metrics::default())
+    dns::start(sockets, &world.config, &world.table, readers, Some(Vec::new()), &Metrics::default())
 }
 
 pub fn own(world: &World) -> Arc<dyn CatalogReader> {

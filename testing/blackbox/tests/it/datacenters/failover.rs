@@ -7,7 +7,9 @@ use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
+use blackbox::wait::let_pass;
 use serde_json::json;
+use std::time::Duration;
 
 fn create_query(at: &Server, service: &str) -> Result<()> {
     let query = json!({ "Name": service, "Service": { "Service": service, "Failover": { "NearestN": 1 } } });
@@ -77,4 +79,45 @@ fn never_denies(at: &Server) -> Result<()> {
 
     resolves(at, "db.query.consul", "10.2.0.1")?;
     contains(&at.client().get("/v1/query/db/execute?stale")?.text(), &["10.2.0.1"])
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_new_agent_denies_no_datacenter_before_it_has_learned_them() -> Result<()> {
+    let home = server_in("dc1", "n1").start()?;
+    let agent = Launch::client().args(&["-node=c1"]).listen()?;
+    let name = "db.service.dc2.consul";
+    ensure!(agent.dig(name)?.status == "SERVFAIL");
+
+    Cli::of(agent.http).output(&["join", &home.gossip.to_string()])?;
+    eventually("a denial", || {
+        ensure!(agent.dig(name)?.status == "NXDOMAIN");
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_new_server_knows_a_datacenter_that_is_down_until_it_is_given_up() -> Result<()> {
+    let home = server_in("dc1", "n1").start()?;
+    let far = server_in("dc2", "f1").start()?;
+    join(&home, &far)?;
+    far.kill()?;
+    eventually("the failure", || {
+        contains(&Cli::of(home.http).output(&["members", "-wan"])?, &["failed"])
+    })?;
+
+    let flags = ["-bootstrap-expect=2", "-join", &home.gossip.to_string()];
+    let new = server_in("dc1", "n2").args(&flags).start()?;
+    eventually("the join", || {
+        contains(&Cli::of(new.http).output(&["members", "-wan"])?, &["n1.dc1"])
+    })?;
+
+    // A server revises what it has borrowed a quarter of a second after it has joined.
+    let_pass(Duration::from_secs(1));
+    knows(&new, &["dc1", "dc2"])?;
+    ensure!(new.dig("db.service.dc2.consul")?.status == "SERVFAIL");
+
+    Cli::of(home.http).output(&["force-leave", "-wan", "f1.dc2"])?;
+    knows(&new, &["dc1"])
 }

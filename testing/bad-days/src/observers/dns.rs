@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -18,6 +19,9 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Without EDNS, a response has only three instances.
 const PAYLOAD_SIZE: u16 = 4096;
+
+/// A node that was paused answers old queries, whose ports may belong to newer queries by then.
+static NEXT_ID: AtomicU16 = AtomicU16::new(0);
 
 pub(super) fn consul_name(_: Stage, service: Service) -> Endpoints {
     endpoints(&format!("{service}.service.consul"))
@@ -65,6 +69,7 @@ pub(super) fn endpoints(name: &str) -> Endpoints {
 /// The response of the node on this machine, if a resolver would take it for an answer.
 fn query(name: &str, kind: Rtype) -> Result<Message<Vec<u8>>> {
     let mut question = MessageBuilder::new_vec().question();
+    question.header_mut().set_id(NEXT_ID.fetch_add(1, Ordering::Relaxed));
     question.header_mut().set_rd(true);
     question.push((Name::vec_from_str(name)?, kind))?;
 

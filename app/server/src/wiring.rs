@@ -443,7 +443,7 @@ fn serve(
         membership: Some(cluster.membership()),
         certificates: Some(cluster.certificates()),
         backups: Some(process.last_backup.recording(cluster.backups())),
-        pool: cluster.gossip().map(cluster::pool),
+        pool: cluster.pool(&config.node.name),
         log: Some(process.log()),
         names: Some(Arc::new(dns.live())),
         registrar: cluster.registrar(&agent, &mut tasks),

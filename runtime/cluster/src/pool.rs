@@ -1,30 +1,49 @@
 //! Gives the HTTP API what it needs of gossip, and gossip what it needs of the catalog.
 
+mod reach;
+
 use crate::coordinates::convert;
 use crate::tags::shown;
 use catalog::Watch;
 use gossip::{Gossip, Key, KeyChange, Keyring};
-use model::Tenant;
+use model::{NodeName, Tenant};
 use rutter_core::{
     BoxFuture, CatalogReader, GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolStats,
 };
 use std::sync::Arc;
 
 /// Wraps this node's gossip in the interface that the HTTP API uses. A pool is a set of nodes that gossip together.
-pub fn pool(gossip: Gossip) -> Arc<dyn GossipPool> {
-    Arc::new(Pool(gossip))
+pub fn pool(gossip: Gossip, reader: Arc<dyn CatalogReader>, node: NodeName) -> Arc<dyn GossipPool> {
+    Arc::new(Pool { gossip, reader, node })
 }
 
-struct Pool(Gossip);
+struct Pool {
+    gossip: Gossip,
+    reader: Arc<dyn CatalogReader>,
+    /// This node's name.
+    node: NodeName,
+}
+
+impl Pool {
+    /// The report in which this node refuses a change of the keyring.
+    fn refusal(&self, cause: &reach::Unreached) -> KeyReport {
+        let text = format!("{cause}; open the gossip port, and then install the key again");
+
+        let members = self.gossip.members().borrow().clone();
+        let own = members.iter().filter(|member| member.name == self.node.as_str());
+        let refusals = own.map(|member| (shown(member), Err(MemberError(text.clone()))));
+        KeyReport { members: refusals.collect(), is_sent: false }
+    }
+}
 
 impl GossipPool for Pool {
     fn fire(&self, content: Vec<u8>) -> Option<u64> {
-        self.0.fire(content).ok()
+        self.gossip.fire(content).ok()
     }
 
     fn events(&self) -> BoxFuture<'_, Vec<PoolEvent>> {
         Box::pin(async move {
-            let events = self.0.events().await.into_iter();
+            let events = self.gossip.events().await.into_iter();
             events.map(|event| PoolEvent { time: event.time, content: event.content }).collect()
         })
     }
@@ -38,7 +57,13 @@ impl GossipPool for Pool {
         };
 
         Some(Box::pin(async move {
-            let gossip::KeyReport { members, is_sent } = self.0.manage_keys(change).await;
+            if matches!(change, Some(KeyChange::Use(_) | KeyChange::Remove(_)))
+                && let Err(cause) = reach::require_all(&self.gossip, &*self.reader).await
+            {
+                return self.refusal(&cause);
+            }
+
+            let gossip::KeyReport { members, is_sent } = self.gossip.manage_keys(change).await;
             let members = members.into_iter().map(|(member, keys)| {
                 (shown(&member), keys.map(bytes).map_err(|error| MemberError(error.0)))
             });
@@ -48,7 +73,7 @@ impl GossipPool for Pool {
 
     fn clocks(&self) -> BoxFuture<'_, Vec<(String, Result<i64, MemberError>)>> {
         Box::pin(async move {
-            self.0
+            self.gossip
                 .clocks()
                 .await
                 .into_iter()
@@ -58,19 +83,19 @@ impl GossipPool for Pool {
     }
 
     fn coordinate(&self) -> model::Coordinate {
-        convert(self.0.coordinate().borrow().unwrap_or_default())
+        convert(self.gossip.coordinate().borrow().unwrap_or_default())
     }
 
     fn stats(&self) -> PoolStats {
         let gossip::Counts { event_time, unsent_events, health_score, coordinate_resets, .. } =
-            self.0.counts();
+            self.gossip.counts();
 
         PoolStats {
             event_time,
             unsent_events,
             health_score,
             coordinate_resets,
-            has_key: self.0.has_key(),
+            has_key: self.gossip.has_key(),
         }
     }
 }

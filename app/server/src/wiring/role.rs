@@ -361,6 +361,12 @@ impl Role {
         }
     }
 
+    /// What the HTTP API needs of the gossip of this node.
+    pub fn pool(&self, node: &model::NodeName) -> Option<Arc<dyn rutter_core::GossipPool>> {
+        let reader = Arc::clone(&self.access().reader);
+        Some(cluster::pool(self.gossip()?, reader, node.clone()))
+    }
+
     /// Adds the metrics to a registry.
     pub fn register(&self, registry: &mut Registry) {
         either!(self, register(registry));

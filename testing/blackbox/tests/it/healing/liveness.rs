@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually, while_reading};
+use blackbox::expect::contains;
 use blackbox::findings::{Finding, entries};
 use blackbox::own_machine::on_own_machine;
 use blackbox::wait::let_pass;
@@ -86,6 +87,35 @@ fn an_agent_without_gossip_keeps_its_instances_and_sessions_and_is_reported() ->
 
             finding.ends_by("allow UDP and TCP to the gossip port", || cluster.heal())?;
             still_exists(&session, &cluster.nodes[0])
+        })
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn neither_side_of_a_closed_gossip_port_can_change_the_primary_key() -> Result<()> {
+    const OLD_KEY: &str = "i0P+gFTkLPg0h53eNYjydg==";
+    const NEW_KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
+
+    on_own_machine(TOOLS, || {
+        with_site(1, 1, &format!("{QUICK_GOSSIP} encrypt = {OLD_KEY:?}"), |cluster| {
+            let server = cluster.nodes[0].cli();
+            let agent = cluster.nodes[1].cli();
+            server.output(&["keyring", "-install", NEW_KEY])?;
+            close(cluster, 1, GOSSIP)?;
+
+            for (cli, cause) in
+                [(&server, "does not reach n2"), (&agent, "no majority of the servers")]
+            {
+                eventually("a failed member", || {
+                    contains(&cli.output(&["members"])?, &["failed"])
+                })?;
+                let refused = cli.run(&["keyring", "-use", NEW_KEY])?;
+                contains(&refused.err, &[cause, "nothing was changed"])?;
+            }
+
+            cluster.heal()?;
+            eventually("the change", || server.output(&["keyring", "-use", NEW_KEY])).map(drop)
         })
     })
 }

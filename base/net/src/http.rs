@@ -35,7 +35,6 @@ use body::{BodyBudget, BodySpace, Source};
 use bytes::Bytes;
 use chunks::SendLimits;
 use dispatcher::{Dispatcher, Parked};
-use futures_util::stream::{FuturesUnordered, StreamExt};
 use http::{HeaderValue, StatusCode, header};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
@@ -485,11 +484,6 @@ async fn engine(
         Poll::Pending if dispatcher.may_park() => Poll::Ready(EngineStop::RequestWaits),
         Poll::Pending => Poll::Pending,
     });
-
-    // Polling this future takes two locks that all connections share. In the set it is polled only when it was woken, and
-    // not for each request.
-    let mut time_is_up = FuturesUnordered::from_iter([shared.retirement.time_is_up()]);
-
     let ended = tokio::select! {
         biased;
         served = served => match served {
@@ -502,7 +496,7 @@ async fn engine(
                 return Some((Idle { stream: parts.io.into_inner(), unread }, parked));
             }
         },
-        _ = time_is_up.next() => {
+        () = shared.retirement.time_is_up() => {
             Pin::new(&mut serving).graceful_shutdown();
             tokio::select! {
                 ended = serving => ended,

@@ -65,6 +65,16 @@ impl Site {
 
             let_pass(EMPTY_TIME);
             self.operate_secondary(&["snapshot", "restore", "-force", &backup])?;
+
+            // `backups.md`: an ordinary snapshot lacks the CA's key. In dc1, the operator follows the same advice later.
+            if self.protection == Protection::AutoEncrypt {
+                self.operate_secondary(&[
+                    "connect",
+                    "ca",
+                    "rotate",
+                    "-force-without-cross-signing",
+                ])?;
+            }
         }
 
         self.wait_for_return(Node::B1)

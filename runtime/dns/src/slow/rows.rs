@@ -164,7 +164,12 @@ impl Slow {
 
         let mut rows = rows.unwrap_or_else(|| EncodedView::clone(&table.load()));
         match (with_part, &part) {
-            (Some(with_part), _) => rows.adopt(&part, &with_part),
+            (Some(with_part), _) => {
+                rows.adopt(&part, &with_part);
+
+                // The part may come from a newer view, which is the first to show that the token does not exist.
+                rows.has_unknown_token |= with_part.has_unknown_token;
+            }
             // Most reverse lookups are for addresses outside the catalog. The recursors can answer them even while no
             // server is reachable.
             (None, Part::Address(ip)) if self.settings.load().recurses => {

@@ -91,7 +91,11 @@ impl Table {
             Ok(query) => Ok(self.query_result(view, &query, request)?),
             Err(absence) => Err(absence),
         };
-        request.answerable_from(base, view, result)
+        let mut answerable = request.answerable_from(base, view, result)?;
+
+        // The view may be newer than `base`, and the first to show that the token does not exist.
+        answerable.has_unknown_token |= self.encoder().permissions(view).is_unknown();
+        Ok(answerable)
     }
 }
 

@@ -105,6 +105,19 @@ fn a_failover_to_a_datacenter_that_lacks_the_dns_token_fails_and_is_not_denied()
 }
 
 #[test]
+#[ignore = "full tier: other programs"]
+fn the_first_query_for_another_datacenter_fails_too_if_the_dns_token_is_unknown() -> Result<()> {
+    let (primary, secondary) = two_with_acls()?;
+    let registration = instance("db", "10.0.0.7").to_string();
+    secondary.client().put_ok(&format!("/v1/catalog/register?token={ROOT}"), registration)?;
+    with_token(&primary, ROOT).output(&["acl", "set-agent-token", "dns", "deleted"])?;
+
+    let dug = primary.dig("db.service.dc2.consul")?;
+    ensure!(dug.status == "SERVFAIL", "{dug:?}");
+    Ok(())
+}
+
+#[test]
 fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<()> {
     let (primary, secondary) = two_with_acls()?;
     let there = with_token(&primary, ROOT);

@@ -30,6 +30,7 @@ use frames::Frames;
 use model::Index;
 use rutter_core::{CatalogReader, Consistency, TokenInUse};
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -90,6 +91,14 @@ struct CachedServers {
     read_at: Instant,
 }
 
+/// The key of an agent in [`Feeds::followers`]. Older agents state no name, so their address stands in for it.
+pub(super) fn key_of_agent(name: &str, address: IpAddr) -> u64 {
+    match name {
+        "" => follower_key(&address.to_string()),
+        name => follower_key(name),
+    }
+}
+
 impl Feeds {
     pub fn new(reader: Arc<dyn CatalogReader>, log: impl LogState + 'static) -> Feeds {
         Feeds {
@@ -133,12 +142,11 @@ impl Feeds {
 
         let subscribers = self.subscribers();
         let senders = in_use.iter().filter_map(|agent| subscribers.get(agent)).map(|it| &it.sender);
-        let key = |sender: &Sender| match sender.name.as_str() {
-            "" => follower_key(&sender.peer.address.to_string()),
-            name => follower_key(name),
-        };
 
-        senders.filter(|sender| !sender.is_relayed && !sender.is_server).map(key).collect()
+        senders
+            .filter(|sender| !sender.is_relayed && !sender.is_server)
+            .map(|sender| key_of_agent(&sender.name, sender.peer.address))
+            .collect()
     }
 
     /// Wakes the agents whose rows change. Never returns.

@@ -4,7 +4,7 @@
 //! The second kind is derived from the rows that an agent maintains, so it is found even while the agent writes
 //! nothing.
 
-use super::feeds::{Feeds, Subscriber};
+use super::feeds::{Feeds, Subscriber, key_of_agent};
 use super::reported::Reported;
 use super::sender::{Sender, rules};
 use super::writes::node_of;
@@ -26,6 +26,9 @@ use tracing::warn;
 /// The most refusals that are remembered, and the most characters of a name or a cause in one.
 const MAX_REFUSALS: usize = 4096;
 const MAX_TEXT: usize = 512;
+
+/// For how long a refused write is reported if its agent does not follow this server.
+const ABSENT_WRITER_TIME: Duration = Duration::from_secs(10);
 
 /// What was refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -190,6 +193,8 @@ impl Findings {
         let view = self.published.view.load_full();
         let names = AgentNames::new(listed);
 
+        self.forget_absent_writers();
+
         let mut findings = Vec::new();
         for (key, refusal) in self.refusals().iter() {
             let node = names.resolve(&key.node, key.address);
@@ -230,6 +235,21 @@ impl Findings {
             }
         }
         findings
+    }
+
+    /// Drops the refused writes of agents that have stopped or moved. This server would never learn of their new tokens,
+    /// and their next server reports them if they are still refused.
+    fn forget_absent_writers(&self) {
+        if self.refusals().is_empty() {
+            return;
+        }
+
+        let followers = BTreeSet::from_iter(self.followers());
+        self.refusals().retain(|key, refusal| {
+            key.activity != Activity::Write
+                || refusal.at.elapsed() < ABSENT_WRITER_TIME
+                || followers.contains(&key_of_agent(&key.node, key.address))
+        });
     }
 
     fn last_restore(&self) -> Index {

@@ -5,7 +5,9 @@ use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
+use blackbox::wait::until_at_ease;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 fn server() -> Result<(Server, Caller)> {
     let server = start(&protected(Launch::durable(), ""))?;
@@ -162,6 +164,23 @@ fn an_agent_with_an_unknown_token_needs_a_valid_token_and_no_upgrade() -> Result
     let text = Finding::wait_for(&root.cli(), "agent-refused", &["c1 cannot write"])?.text;
     ensure!(text.contains("a valid token") && !text.contains("upgrade"), "{text}");
     Ok(())
+}
+
+#[test]
+#[ignore = "full tier: slow"]
+fn a_server_stops_reporting_the_refused_write_of_an_agent_that_has_gone() -> Result<()> {
+    let (server, root) = server()?;
+    let agent = agent_of(&server, "c1", r#"acl { tokens { agent = "unknown" } }"#).listen()?;
+    root.sees("/v1/rutter/health", "c1 cannot write")?;
+
+    agent.kill()?;
+
+    // The refusal for a connected agent lasts 70 seconds, so the limit must be shorter.
+    until_at_ease("the end of the finding", Duration::from_secs(50), Duration::from_secs(1), || {
+        let health = root.cli().run(&["operator", "health"])?;
+        ensure!(!health.out.contains("c1 cannot write"), "{health:?}");
+        Ok(())
+    })
 }
 
 #[test]

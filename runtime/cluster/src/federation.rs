@@ -58,6 +58,8 @@ pub(crate) struct Datacenters {
     followed: Mutex<BTreeMap<String, Known>>,
     /// The datacenters as clients see them, the nearest first.
     list: watch::Sender<Arc<Vec<Arc<RemoteDatacenter>>>>,
+    /// Whether that list is complete. It is not while a new node has yet to ask a server which datacenters exist.
+    is_known: watch::Sender<bool>,
     /// A message for each name that several clusters share.
     twins: Mutex<Vec<String>>,
     /// The finding while servers disagree about the primary datacenter.
@@ -72,6 +74,7 @@ impl Datacenters {
             way,
             followed: Mutex::default(),
             list: watch::Sender::default(),
+            is_known: watch::Sender::new(true),
             twins: Mutex::default(),
             primaries: Mutex::default(),
         }
@@ -145,6 +148,20 @@ impl Datacenters {
 
     fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
         Arc::clone(&self.list.borrow())
+    }
+
+    fn is_known(&self) -> bool {
+        *self.is_known.borrow()
+    }
+
+    fn set_known(&self, is_known: bool) {
+        self.is_known.send_replace(is_known);
+    }
+
+    /// Waits until the list is complete.
+    async fn known(&self) {
+        // This cannot fail, because `self` owns the sender.
+        let _ = self.is_known.subscribe().wait_for(|is_known| *is_known).await;
     }
 
     async fn changed(&self, since: &Arc<Vec<Arc<RemoteDatacenter>>>) {

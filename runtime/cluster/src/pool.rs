@@ -24,16 +24,26 @@ struct Pool {
     node: NodeName,
 }
 
-impl Pool {
-    /// The report in which this node refuses a change of the keyring.
-    fn refusal(&self, cause: &reach::Unreached) -> KeyReport {
+/// Lists or changes the keys of all members. `node` is this node, which refuses a change that would lock a living node out.
+pub(crate) async fn manage_keys(
+    gossip: &Gossip,
+    reader: &dyn CatalogReader,
+    node: &str,
+    change: Option<KeyChange>,
+) -> gossip::KeyReport {
+    if matches!(change, Some(KeyChange::Use(_) | KeyChange::Remove(_)))
+        && let Err(cause) = reach::require_all(gossip, reader).await
+    {
         let text = format!("{cause}; open the gossip port, and then install the key again");
 
-        let members = self.gossip.members().borrow().clone();
-        let own = members.iter().filter(|member| member.name == self.node.as_str());
-        let refusals = own.map(|member| (shown(member), Err(MemberError(text.clone()))));
-        KeyReport { members: refusals.collect(), is_sent: false }
+        // Gossip always lists its own node.
+        let members = gossip.members().borrow().clone();
+        let own = members.iter().filter(|member| member.name == node);
+        let refusals = own.map(|member| (member.clone(), Err(gossip::RequestError(text.clone()))));
+        return gossip::KeyReport { members: refusals.collect(), is_sent: false };
     }
+
+    gossip.manage_keys(change).await
 }
 
 impl GossipPool for Pool {
@@ -57,13 +67,8 @@ impl GossipPool for Pool {
         };
 
         Some(Box::pin(async move {
-            if matches!(change, Some(KeyChange::Use(_) | KeyChange::Remove(_)))
-                && let Err(cause) = reach::require_all(&self.gossip, &*self.reader).await
-            {
-                return self.refusal(&cause);
-            }
-
-            let gossip::KeyReport { members, is_sent } = self.gossip.manage_keys(change).await;
+            let gossip::KeyReport { members, is_sent } =
+                manage_keys(&self.gossip, &*self.reader, self.node.as_str(), change).await;
             let members = members.into_iter().map(|(member, keys)| {
                 (shown(&member), keys.map(bytes).map_err(|error| MemberError(error.0)))
             });

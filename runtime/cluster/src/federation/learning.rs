@@ -12,7 +12,6 @@ use rutter_core::{BoxFuture, MembershipError, RemoteDatacenter, Replication, Wan
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
 
 /// The pause after a failed request.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -28,8 +27,6 @@ pub(crate) struct Learning {
     pub remotes: Datacenters,
     pub home: Home,
     kept: Arc<LocalState>,
-    /// Whether the list comes from a server, in this run or an earlier one.
-    is_known: watch::Sender<bool>,
 }
 
 impl Learning {
@@ -46,8 +43,9 @@ impl Learning {
         // sorted by name.
         remotes.update(&members, &order::by_distance(&members, "", None, &Default::default()));
 
-        let is_known = watch::Sender::new(!members.is_empty() || home.has_had_contact());
-        Arc::new(Learning { remotes, home, kept, is_known })
+        // A list from a server counts even if it is from an earlier run.
+        remotes.set_known(!members.is_empty() || home.has_had_contact());
+        Arc::new(Learning { remotes, home, kept })
     }
 
     /// Follows the pool for ever.
@@ -57,7 +55,7 @@ impl Learning {
         // Most clusters have one datacenter, and their agents need not ask.
         let first = self.home.first_version().await;
         if first == ALONE && self.remotes.remotes().is_empty() {
-            self.is_known.send_replace(true);
+            self.remotes.set_known(true);
             known = ALONE;
         }
 
@@ -70,7 +68,7 @@ impl Learning {
 
             let mut members: Vec<_> = pool.members.iter().filter_map(|it| it.member()).collect();
             self.remotes.update(&members, &pool.order);
-            self.is_known.send_replace(true);
+            self.remotes.set_known(true);
             known = version;
 
             // Remember the servers of the other datacenters for the next start.
@@ -100,10 +98,7 @@ impl Wan for Learning {
     }
 
     fn known(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            // This cannot fail, because `self` owns the sender.
-            let _ = self.is_known.subscribe().wait_for(|is_known| *is_known).await;
-        })
+        Box::pin(self.remotes.known())
     }
 
     fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()> {

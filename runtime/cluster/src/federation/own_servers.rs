@@ -91,7 +91,7 @@ pub(super) async fn run(server: Arc<ServerWan>, lan: Gossip) {
         let requests = Vec::from_iter(lenders.iter_mut().map(|it| it.request_pool(&server)));
         join_all(requests).await;
         borrow(&server, &lan, &lenders);
-        if has_cluster && !server.is_known() {
+        if has_cluster && !server.remotes.is_known() {
             server.declare_known();
         }
 
@@ -119,7 +119,7 @@ pub(super) async fn run(server: Arc<ServerWan>, lan: Gossip) {
         tokio::select! {
             changed = next_change => if changed.is_err() { return },
             () = sleep(pause), if !lenders.is_empty() => {}
-            () = sleep(FIRST_PAUSE / 4), if !server.is_known() => {}
+            () = sleep(FIRST_PAUSE / 4), if !server.remotes.is_known() => {}
         }
     }
 }

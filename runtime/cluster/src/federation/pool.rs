@@ -59,8 +59,6 @@ pub(crate) struct ServerWan {
     borrowed: Mutex<Vec<Member>>,
     /// Signals a change of `awaited`, `forgotten` or `borrowed` that gossip has not caused.
     changed: Notify,
-    /// False while a new server has yet to ask its peers which datacenters exist.
-    is_known: watch::Sender<bool>,
 }
 
 impl ServerWan {
@@ -80,7 +78,6 @@ impl ServerWan {
             forgotten: Mutex::default(),
             borrowed: Mutex::default(),
             changed: Notify::new(),
-            is_known: watch::Sender::new(true),
         })
     }
 
@@ -103,7 +100,7 @@ impl ServerWan {
         }
         // This must happen before any client is served, so that known datacenters still resolve after a restart.
         self.refresh();
-        self.is_known.send_replace(self.access.reader.is_complete());
+        self.remotes.set_known(self.access.reader.is_complete());
 
         let mut tasks = vec![
             Task::reported("wan-members").may_finish().spawn(Arc::clone(self).follow()),
@@ -158,14 +155,10 @@ impl ServerWan {
         }
     }
 
-    pub(super) fn is_known(&self) -> bool {
-        *self.is_known.borrow()
-    }
-
     /// Publishes the list of datacenters as complete.
     pub(super) fn declare_known(&self) {
         self.refresh();
-        self.is_known.send_replace(true);
+        self.remotes.set_known(true);
     }
 
     /// The servers of lost datacenters that gossip has forgotten by now.
@@ -317,7 +310,10 @@ impl ServerWan {
             }
             Operation::Keys(request) => {
                 let change = decode_key_change(&request)?;
-                Keyrings::from(lan()?.manage_keys(change).await).encode_to_vec()
+                let node = &self.members.own.name;
+                let report =
+                    crate::pool::manage_keys(lan()?, &*self.access.reader, node, change).await;
+                Keyrings::from(report).encode_to_vec()
             }
             // Only the leader replicates. A request is forwarded at most once, so that it cannot go round in circles.
             Operation::Replication(is_forwarded)
@@ -403,10 +399,7 @@ impl Wan for ServerWan {
     }
 
     fn known(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
-            // This cannot fail, because `self` owns the sender.
-            let _ = self.is_known.subscribe().wait_for(|is_known| *is_known).await;
-        })
+        Box::pin(self.remotes.known())
     }
 
     fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()> {

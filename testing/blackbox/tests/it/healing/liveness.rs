@@ -18,6 +18,9 @@ const WEB: &str = r#"-hcl=service { name = "web" port = 80 }"#;
 const EVERYTHING: &str = "";
 const GOSSIP: &str = "meta l4proto { tcp, udp } th dport 8301";
 
+const OLD_KEY: &str = "i0P+gFTkLPg0h53eNYjydg==";
+const NEW_KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
+
 /// Runs a scenario with these servers, and after them client agents that each offer `web`.
 fn with_site(
     servers: u8,
@@ -94,9 +97,6 @@ fn an_agent_without_gossip_keeps_its_instances_and_sessions_and_is_reported() ->
 #[test]
 #[ignore = "full tier: other programs"]
 fn neither_side_of_a_closed_gossip_port_can_change_the_primary_key() -> Result<()> {
-    const OLD_KEY: &str = "i0P+gFTkLPg0h53eNYjydg==";
-    const NEW_KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
-
     on_own_machine(TOOLS, || {
         with_site(1, 1, &format!("{QUICK_GOSSIP} encrypt = {OLD_KEY:?}"), |cluster| {
             let server = cluster.nodes[0].cli();
@@ -116,6 +116,38 @@ fn neither_side_of_a_closed_gossip_port_can_change_the_primary_key() -> Result<(
 
             cluster.heal()?;
             eventually("the change", || server.output(&["keyring", "-use", NEW_KEY])).map(drop)
+        })
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn another_datacenter_cannot_lock_out_a_node_without_gossip() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_hosts(3, |cluster| {
+            let gossip = &format!("{QUICK_GOSSIP} encrypt = {OLD_KEY:?}");
+            cluster.nodes[0].start_with(&[gossip, "-bootstrap"])?;
+            cluster.nodes[1].use_client_agent();
+            cluster.nodes[1].start_with(&[gossip, JOIN, WEB])?;
+            cluster.nodes[2].start_with(&[
+                gossip,
+                "-bootstrap",
+                "-datacenter=dc2",
+                "-retry-join-wan=10.0.77.1",
+            ])?;
+            serves(&cluster.nodes[0], 1)?;
+
+            let far = cluster.nodes[2].cli();
+            eventually("the join", || far.output(&["catalog", "nodes", "-datacenter=dc1"]))?;
+            far.output(&["keyring", "-install", NEW_KEY])?;
+
+            close(cluster, 1, GOSSIP)?;
+            eventually("a failed member", || {
+                contains(&cluster.nodes[0].cli().output(&["members"])?, &["failed"])
+            })?;
+
+            let refused = far.run(&["keyring", "-use", NEW_KEY])?;
+            contains(&refused.err, &["dc1", "does not reach n2"])
         })
     })
 }

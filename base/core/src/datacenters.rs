@@ -5,6 +5,7 @@ use crate::{
     MembershipError,
 };
 use crate::{CatalogReader, Sessions, Writer};
+use futures_util::FutureExt;
 use model::{Coordinate, Index};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -129,6 +130,11 @@ impl Datacenters {
     /// The other datacenters, the nearest first.
     pub fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>> {
         self.wan().map(Wan::remotes).unwrap_or_default()
+    }
+
+    /// Whether [`Datacenters::remotes`] is complete; see [`Wan::known`].
+    pub fn are_known(&self) -> bool {
+        self.wan().is_none_or(|wan| wan.known().now_or_never().is_some())
     }
 
     /// Another datacenter by name, ignoring case.

@@ -74,10 +74,13 @@ impl ReadFormat for Format {
         &self,
         call: &'c Call,
     ) -> Option<rutter_core::BoxFuture<'c, Option<Result<ReadOutput, Problem>>>> {
-        let remotes =
-            Some(call.context.datacenters.remotes()).filter(|remotes| !remotes.is_empty())?;
         let (Action::Execute, name) = action(call) else { return None };
-        Some(Box::pin(execute::fail_over(call, name, remotes)))
+
+        let datacenters = &call.context.datacenters;
+        if datacenters.are_known() && datacenters.remotes().is_empty() {
+            return None;
+        }
+        Some(Box::pin(execute::fail_over(call, name)))
     }
 
     fn found(

@@ -21,6 +21,11 @@ use serde_json::json as value;
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// How long a failover on a new node waits for the list of datacenters.
+const DATACENTER_LIST_WAIT: Duration = Duration::from_secs(2);
 
 /// `?limit`; without a positive one there is none.
 pub fn limit(call: &Call) -> Result<usize, Problem> {
@@ -85,28 +90,38 @@ fn caller(call: &Call) -> Result<Caller<'_>, Problem> {
 /// The result of a query that has no instance in its own datacenter, from the first other one that has any; or else
 /// from the last that was tried. `None` if no other is tried, and an error if a datacenter that may have instances does not
 /// respond.
-pub async fn fail_over(
-    call: &Call,
-    name: String,
-    remotes: Arc<Vec<Arc<rutter_core::RemoteDatacenter>>>,
-) -> Option<Result<ReadOutput, Problem>> {
+pub async fn fail_over(call: &Call, name: String) -> Option<Result<ReadOutput, Problem>> {
     let view = call.here().reader.view();
     let datacenters = &call.context.datacenters;
     let found = query::resolve(&view, Tenant::DEFAULT, &name).ok()?.ok()?;
+    let caller = Caller { near: "", ..caller(call).ok()? };
+    if found.service.failover == Default::default() {
+        return None;
+    }
+    let nothing = found.execute(&caller).ok().filter(|it| it.served.is_empty())?;
+
+    if timeout(DATACENTER_LIST_WAIT, datacenters.wan()?.known()).await.is_err() {
+        return Some(Err(Problem::Invalid(format!(
+            "{NO_PATH_TO_DATACENTER}: the query has found no instance, and this node has not learned yet which other datacenters exist"
+        ))));
+    }
+
+    let remotes = datacenters.remotes();
     let own = call.remote.is_some().then(|| (datacenters.own(), &datacenters.here().reader));
     let others =
         remotes.iter().filter(|it| call.remote.as_ref().is_none_or(|home| home.name != it.name));
     let others: Vec<_> =
         own.into_iter().chain(others.map(|it| (it.name.as_str(), &it.access.reader))).collect();
     let order = found.failover(&others.iter().map(|(name, _)| *name).collect::<Vec<_>>());
-    let caller = Caller { near: "", ..caller(call).ok()? };
-    let nothing = (!order.is_empty())
-        .then(|| found.execute(&caller).ok())?
-        .filter(|it| it.served.is_empty())?;
+    if order.is_empty() {
+        return None;
+    }
+
     for (_, reader) in order.iter().map(|nth| others[*nth]) {
         reader.present(&call.token);
         rutter_core::introduce(&**reader, &call.token).await;
     }
+
     let execute = |nth: usize, view: &View| {
         let there = found.elsewhere(view);
         let result = there.execute(&caller)?;

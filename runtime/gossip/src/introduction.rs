@@ -121,8 +121,10 @@ impl Meeting<'_> {
         let Introduction { name, datacenter, .. } = self.callee;
         match mismatch {
             Mismatch::Datacenter => other_datacenter(&self.caller.datacenter, datacenter),
+            // Both nodes log this, and neither knows which of them is wrong. Blaming one would make an operator reset it.
             Mismatch::Cluster(id) => format!(
-                "{name} already has the data of another cluster ({id:032x}) than {}; both keep their data",
+                "either {} or {name} already has the data of another cluster ({name} is in {id:032x}); both keep their \
+                 data. After a recovery, reset only a server that has no leader",
                 self.caller.name
             ),
             Mismatch::Node => format!("the address now belongs to another node, {name}"),

@@ -51,7 +51,10 @@ const ALL_ADVICE: &[Advice] = &[
         Remedy::Command(&["connect", "ca", "rotate", "-force-without-cross-signing"]),
     ),
     Advice::new("an operator removed this server from its cluster", Remedy::Reset),
-    Advice::new("already has the data of another cluster", Remedy::Reset),
+    Advice {
+        symptom: Some("There is no leader"),
+        ..Advice::new("already has the data of another cluster", Remedy::Reset)
+    },
     Advice::new("this server is a clone of", Remedy::Reset),
     Advice {
         symptom: Some("There is no leader"),
@@ -69,7 +72,7 @@ pub fn follow_advice(stage: Stage, morning: Duration) -> Result<Duration> {
     let read_so_far = Node::ALL.map(|node| site.machine(node).log().len());
     let_pass(SECOND_LOOK);
 
-    let messages =
+    let mut messages =
         Node::ALL.map(|node| messages_since(stage, node, read_so_far[node as usize], first_look));
 
     for advice in ALL_ADVICE {
@@ -78,6 +81,11 @@ pub fn follow_advice(stage: Stage, morning: Duration) -> Result<Duration> {
         diary.note(format!("{node} says \"{}\"", advice.message));
 
         let outcome = apply(stage, &advice.remedy, node, morning);
+        if let Remedy::Reset = advice.remedy {
+            // Its other messages were about the data that it no longer has.
+            messages[node as usize].clear();
+        }
+
         if let Err(error) = &outcome {
             diary.note(format!("the advice does not work: {error:#}"));
 

@@ -1,4 +1,4 @@
-//! Starts all parts of an agent, and ends them in reverse order.
+//! Starts all parts of an agent. The module `ending` ends them in reverse order, and `life` decides when.
 //!
 //! Ports are bound first, so that a second process with the same ports fails before it changes anything. Then the log
 //! and the catalog are started, then the agent, and last the HTTP and DNS servers, so that all responses are made from
@@ -10,6 +10,7 @@ mod datacenters;
 mod ending;
 pub mod founding;
 mod initial_tokens;
+mod life;
 mod protection;
 mod restart;
 mod role;
@@ -17,21 +18,20 @@ mod settings;
 
 use crate::access;
 use crate::adoption::Adoption;
-use crate::banner::{self, Bound};
+use crate::banner::Bound;
 use crate::extensions::BoundPort;
 use crate::metrics::Numbers;
+use crate::nofile;
 use crate::process::{Parts, Process};
 use crate::self_check::SelfCheck;
 use crate::sockets::{Sockets, add_dns_tls, local_addresses, reachable};
-use crate::{identity, logs, nofile, pages, pid, sample};
 use agent::Return;
 use anyhow::Context;
-use config::{Config, Inputs, Loaded};
-use ending::{Ending, Signals};
+use config::{Config, Loaded};
 use futures_util::FutureExt;
+pub use life::{Plan, run};
 use net::connections::Connections;
 use protection::Secrets;
-use restart::Successor;
 pub use restart::release_sockets;
 use role::Ports;
 pub use role::Role;
@@ -43,95 +43,15 @@ use std::net::{SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
 use std::sync::Arc;
 use std::time::Duration;
-use supervisor::{Supervision, Task};
+use supervisor::Task;
 use tokio_util::task::AbortOnDropHandle;
-use tracing::{info, warn};
-
-/// What to run.
-pub struct Plan {
-    /// The configuration.
-    pub loaded: Loaded,
-    /// The files and flags of the configuration, for reloads.
-    pub inputs: Inputs,
-    /// Whether to run the sample service and print commands to try.
-    pub sample: bool,
-    /// The name by which the program was invoked.
-    pub invoked_as: String,
-    /// The version of rutter that other members see.
-    pub version: String,
-}
+use tracing::info;
 
 /// After this time, a node that has joined has run all that only its start needs.
 const SETTLED: Duration = Duration::from_secs(2);
 
 /// How long it may take to accept the connections that have queued up during a restart.
 const BACKLOG_TIME: Duration = Duration::from_secs(2);
-
-/// How long an idle blocking thread is kept. Such a thread takes over other requests while one renders a large
-/// response, and its memory is released when it ends.
-const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(1);
-
-/// How often free memory is returned to the system.
-const TRIM_PERIOD: Duration = Duration::from_secs(5);
-
-/// Runs an agent until a signal or a fatal error ends it.
-pub fn run(plan: Plan) -> anyhow::Result<()> {
-    let Plan { loaded, inputs, sample, invoked_as, version } = plan;
-
-    // Until it is ready, this process alone holds the inherited sockets. So they close if it fails to start.
-    let inherited = os::inheritance::take();
-    if !inherited.is_empty() {
-        release_sockets();
-        restart::reap_inherited_children();
-    }
-    let successor = Successor::find(&inputs);
-
-    pages::keep_small();
-    let supervision = Supervision::begin();
-    let level = logs::start(&loaded.config, &invoked_as)?;
-    for warning in &loaded.warnings {
-        warn!(warning, "configuration");
-    }
-    for error in &loaded.config.errors {
-        tracing::error!(error, "configuration");
-    }
-    let process = Arc::new(Process::new(inputs, &loaded, level, version));
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(threads())
-        .thread_keep_alive(THREAD_KEEP_ALIVE)
-        .enable_all()
-        .build()?;
-    runtime.spawn(Task::reported("memory-trim").supervise(trim_memory()));
-
-    let done = runtime.block_on(run_until_stopped(
-        loaded,
-        process,
-        supervision,
-        inherited,
-        &successor,
-        sample,
-        invoked_as,
-    ));
-    runtime.shutdown_background();
-
-    match done? {
-        Some(sockets) => Err(successor.start(&sockets)),
-        None => Ok(()),
-    }
-}
-
-async fn trim_memory() {
-    loop {
-        tokio::time::sleep(TRIM_PERIOD).await;
-        os::trim_memory();
-    }
-}
-
-/// The number of worker threads: one for each processor, and at least two, because one may be busy with a large
-/// response.
-fn threads() -> usize {
-    std::thread::available_parallelism().map_or(2, usize::from).max(2)
-}
 
 /// The limits that depend on file descriptors, lowered if the system has too few.
 fn shares() -> nofile::Shares {
@@ -143,88 +63,6 @@ fn shares() -> nofile::Shares {
         probes: agent::MAX_PROBES,
         recursions: dns::Limits::default().sent_to_recursors,
     })
-}
-
-/// Returns the sockets for the next process if the agent is to restart.
-async fn run_until_stopped(
-    loaded: Loaded,
-    process: Arc<Process>,
-    supervision: Supervision,
-    inherited: Vec<OwnedFd>,
-    successor: &Successor,
-    sample: bool,
-    invoked_as: String,
-) -> anyhow::Result<Option<Vec<OwnedFd>>> {
-    let mut signals = Signals::listen()?;
-    let mut config = loaded.config.clone();
-
-    let comeback = if inherited.is_empty() { Return::AfterOutage } else { Return::Seamless };
-    let mut handover = net::Handover::new(inherited);
-    let sockets = Sockets::bind(&config, &mut handover)?;
-    let added = process.extensions.bind(&config.tls.dialects, &mut handover)?;
-    let listeners = handover.finish();
-
-    config.node_id = identity::node_id(&config)?;
-    config.node.id = Some(config.node_id);
-    identity::remember_address(&config);
-    process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
-    process.load_tokens(&mut config)?;
-
-    let running = tokio::select! {
-        biased;
-        failure = supervision.fatal() => return Err(failure.into()),
-        running = start(&config, &loaded, sockets, added, comeback, &process) => running?,
-        signal = signals.stop.next() => {
-            info!(signal, "stopped before it was ready");
-            process.manager.stopping();
-            return Ok(None);
-        }
-    };
-
-    let pid_file = pid::File::write(config.pid_file.as_deref())?;
-    if config.auto_reload {
-        let process = Arc::clone(&process);
-        let files = loaded.files.clone();
-        Task::reported("auto-reload").spawn(async move { process.follow_files(files).await });
-    }
-    announce(&config, &running.bound, &invoked_as);
-    process.manager.store_sockets(&listeners);
-    process.manager.ready();
-    if sample {
-        show_sample(&config, &running).await?;
-    }
-
-    let ended =
-        running.wait_for_end(&config, &process, &mut signals, &supervision, successor).await;
-    drop(supervision);
-
-    // Unless another process takes over, each port must close when its server stops.
-    let ending = *ended.as_ref().unwrap_or(&Ending::Stop);
-    let listeners = (ending == Ending::Restart).then_some(listeners);
-    let keeps_its_id = ending == Ending::Restart && matches!(successor, Successor::InPlace { .. });
-    if !keeps_its_id {
-        process.manager.stopping();
-    }
-
-    tokio::select! {
-        () = running.end(ending, &process) => {}
-        signal = signals.stop.next() => {
-            warn!(signal, "the end was cut short");
-            return ended.map(|_| None);
-        }
-    }
-
-    if keeps_its_id {
-        pid_file.keep();
-    }
-    ended.map(|_| listeners)
-}
-
-/// Prints and logs that the agent runs, and what is open to others.
-fn announce(config: &Config, bound: &Bound, invoked_as: &str) {
-    banner::print(config, bound, invoked_as);
-    access::warn_of_open_ports(config, bound.encrypted);
-    info!(http = ?bound.http, dns = ?bound.dns, "agent running");
 }
 
 /// All running parts.
@@ -598,14 +436,6 @@ fn start_sinks(
         ..sinks::Tools::default()
     };
     Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools))
-}
-
-async fn show_sample(config: &Config, running: &Running) -> anyhow::Result<()> {
-    sample::start(&*running.agent.registrar(), &config.node.name).await?;
-    let http = running.bound.http.first().copied();
-    let dns = running.bound.dns.first().copied();
-    tokio::spawn(sample::show(http, dns));
-    Ok(())
 }
 
 #[cfg(test)]

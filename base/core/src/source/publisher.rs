@@ -122,9 +122,14 @@ impl Publisher {
         Publisher { sender: self.sender.clone(), run: Some(self.sender.borrow().run) }
     }
 
+    /// Whether this publisher's run of the source has not been stopped.
+    fn is_current(&self, published: &Published) -> bool {
+        self.run.is_none_or(|run| run == published.run)
+    }
+
     fn modify(&self, change: impl FnOnce(&mut Published)) {
         self.sender.send_if_modified(|published| {
-            if self.run.is_some_and(|run| run != published.run) {
+            if !self.is_current(published) {
                 return false;
             }
 
@@ -179,7 +184,9 @@ impl Publisher {
     /// States the time from one read to the next, after which the source is no longer current.
     pub fn reads_every(&self, interval: Duration) {
         self.sender.send_if_modified(|published| {
-            published.interval = Some(interval);
+            if self.is_current(published) {
+                published.interval = Some(interval);
+            }
             false
         });
     }

@@ -14,6 +14,9 @@ use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 use uuid::Uuid;
 
+/// Under callgrind on a busy machine, a route that examines the whole catalog takes more than half a minute.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(150);
+
 pub struct TestServer {
     pub server: Server,
     pub catalog: Arc<FakeCatalog>,
@@ -181,7 +184,7 @@ pub async fn ask_bytes(
     stream.write_all(body.as_bytes()).await.expect("sent");
     let mut answer = Vec::new();
     let reading = stream.read_to_end(&mut answer);
-    tokio::time::timeout(Duration::from_secs(30), reading).await.expect("in time").expect("read");
+    tokio::time::timeout(RESPONSE_LIMIT, reading).await.expect("in time").expect("read");
     parse(&answer)
 }
 

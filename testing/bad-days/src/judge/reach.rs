@@ -243,16 +243,17 @@ pub(super) fn hides(chronicle: &Chronicle, trouble: Trouble, agent: Node) -> boo
     match trouble {
         Trouble::CutOff(node) => node == agent,
         Trouble::CutFromServers(node) if node == agent => {
-            let mut cuts = chronicle.troubles.iter().filter(|entry| entry.trouble == trouble);
-            cuts.any(|cut| lacks_gossip(chronicle, agent, cut.span))
+            lacks_gossip_during(chronicle, agent, trouble)
         }
         // `liveness.md`: without gossip, a node "learns of no new servers".
-        _ if makes_new_cluster(trouble) => {
-            let mut foundings = chronicle.troubles.iter().filter(|entry| entry.trouble == trouble);
-            foundings.any(|founding| lacks_gossip(chronicle, agent, founding.span))
-        }
+        _ if makes_new_cluster(trouble) => lacks_gossip_during(chronicle, agent, trouble),
         _ => trouble.stops(agent),
     }
+}
+
+fn lacks_gossip_during(chronicle: &Chronicle, agent: Node, trouble: Trouble) -> bool {
+    let mut entries = chronicle.troubles.iter().filter(|entry| entry.trouble == trouble);
+    entries.any(|entry| lacks_gossip(chronicle, agent, entry.span))
 }
 
 /// Whether the servers have another cluster ID afterwards, so that the agents must find them again.

@@ -19,9 +19,6 @@ use tokio::time::sleep;
 
 const PERIOD: Duration = Duration::from_secs(2);
 
-/// A setup script sets the tokens within this time after it has enabled ACLs.
-const ACCESS_DELAY: Duration = Duration::from_secs(5);
-
 /// How long after the last refused connection its finding ends.
 const REFUSAL_MEMORY: Duration = Duration::from_secs(10);
 
@@ -56,7 +53,8 @@ impl SelfCheck {
     }
 
     async fn run(self) {
-        let access = Reporter::after(ACCESS_DELAY);
+        // The usual delay lets a setup script set the tokens after it has enabled ACLs.
+        let access = Reporter::new();
         let refusals = Reporter::new();
 
         loop {

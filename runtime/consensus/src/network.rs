@@ -97,6 +97,11 @@ impl<H: Host> Peer<H> {
         &mut self,
         request: AppendEntriesRequest<Config<H>>,
     ) -> Result<AppendResult<Config<H>>, Rpc<H>> {
+        // Its heartbeats would keep a leader in office that can commit nothing. Without them, the others elect a new one.
+        if self.log.is_hung() {
+            return Err(Unreachable::new(&io::Error::other("the leader's own disk hangs")).into());
+        }
+
         let extent = Extent::of(&request);
 
         match self.call(Request::Append(request)).await? {

@@ -6,11 +6,11 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::marker::PhantomData;
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 use algorithms::sync::lock;
-use openraft::AsyncRuntime;
+use openraft::{AsyncRuntime, Instant};
 use tokio::sync::oneshot;
 
 use super::{Wal, WalFigures};
@@ -36,21 +36,28 @@ enum State {
     Offloaded {
         backlog: VecDeque<Operation>,
         figures: WalFigures,
+        /// When the present operation began.
+        since: Duration,
     },
     /// An offloaded operation has failed, so no later operation may reach the disk.
     Failed,
 }
 
 /// The only way to a log.
-pub(super) struct Access<H> {
+pub(super) struct Access<H: Host> {
     state: Mutex<State>,
     shared: Arc<EngineState>,
-    host: PhantomData<fn() -> H>,
+    /// The moment in the state counts from here.
+    started: <H::Runtime as AsyncRuntime>::Instant,
 }
 
 impl<H: Host> Access<H> {
     pub(super) fn new(wal: Box<dyn Wal>, shared: Arc<EngineState>) -> Arc<Access<H>> {
-        Arc::new(Access { state: Mutex::new(State::Available(wal)), shared, host: PhantomData })
+        Arc::new(Access {
+            state: Mutex::new(State::Available(wal)),
+            shared,
+            started: Instant::now(),
+        })
     }
 
     /// Runs an operation now, or after the earlier operations. If it fails later, that is a fatal error of the server.
@@ -67,7 +74,11 @@ impl<H: Host> Access<H> {
             }
             State::Available(wal) => {
                 let backlog = VecDeque::from([Box::new(operation) as Operation]);
-                let offloaded = State::Offloaded { backlog, figures: wal.figures() };
+                let offloaded = State::Offloaded {
+                    backlog,
+                    figures: wal.figures(),
+                    since: self.started.elapsed(),
+                };
                 if let State::Available(wal) = std::mem::replace(&mut *state, offloaded) {
                     self.offload(wal);
                 }
@@ -104,6 +115,14 @@ impl<H: Host> Access<H> {
         }
     }
 
+    /// For how long one operation has kept all others from the log, including reads.
+    pub(super) fn blocked_for(&self) -> Duration {
+        match &*lock(&self.state) {
+            State::Offloaded { since, .. } => self.started.elapsed().saturating_sub(*since),
+            State::Available(_) | State::Failed => Duration::ZERO,
+        }
+    }
+
     fn offload(self: &Arc<Self>, wal: Box<dyn Wal>) {
         let worker = Arc::clone(self);
         let working = H::Runtime::spawn(H::offload(move || worker.work_off(wal)));
@@ -123,13 +142,14 @@ impl<H: Host> Access<H> {
     fn work_off(&self, mut wal: Box<dyn Wal>) -> io::Result<()> {
         loop {
             let mut state = lock(&self.state);
-            let State::Offloaded { backlog, .. } = &mut *state else {
+            let State::Offloaded { backlog, since, .. } = &mut *state else {
                 return Err(failed_earlier());
             };
             let Some(operation) = backlog.pop_front() else {
                 *state = State::Available(wal);
                 return Ok(());
             };
+            *since = self.started.elapsed();
             drop(state);
 
             operation(wal.as_mut())?;

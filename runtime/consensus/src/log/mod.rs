@@ -53,6 +53,10 @@ const RECORD_BYTES: usize = 64;
 /// The effect of a record that has no payload.
 const SMALL_RECORD: Effect = Effect::Adds { bytes: RECORD_BYTES };
 
+/// An operation that blocks the log for this long hangs. It needs up to three syncs, and a disk on which each takes 2 s
+/// is only slow.
+const HANG_TIME: Duration = Duration::from_secs(7);
+
 /// Called once, with the result of syncing the write.
 pub(crate) type Done = Box<dyn FnOnce(io::Result<()>) + Send>;
 
@@ -174,6 +178,11 @@ impl<H: Host> LogStore<H> {
     /// How long a sync takes, if the disk is slow.
     pub(crate) fn slow_sync(&self) -> Option<Duration> {
         lock(&self.latency).slow_sync(self.started.elapsed())
+    }
+
+    /// Whether a hanging disk keeps entries even from being read, so that a leader cannot replicate them.
+    pub(crate) fn is_hung(&self) -> bool {
+        self.wal.blocked_for() >= HANG_TIME
     }
 
     /// Whether the election in which this server has last voted may still be waiting for disks as slow as its own.

@@ -76,7 +76,7 @@ impl Bench<'_> {
         let separator = if path.contains('?') { '&' } else { '?' };
         let index = self.server.catalog.access().reader.view().index();
 
-        let waiter = tokio::spawn(self.get(&format!("{path}{separator}index={index}&wait=20s")));
+        let waiter = tokio::spawn(self.get(&format!("{path}{separator}index={index}&wait=2m")));
         until("it waits", || waiting(self) > 0 || waiter.is_finished()).await;
         let span = self.measure_changes().await;
 

@@ -30,6 +30,7 @@ pub const ROUTES: &[Exception] = &[
             "/v1/rutter/doctor",
             "/v1/rutter/import/managed",
             "/v1/rutter/labels/services?word=web",
+            "/v1/rutter/service-metrics",
             "/v1/rutter/status",
         ],
     },
@@ -40,6 +41,7 @@ pub const ROUTES: &[Exception] = &[
             "/v1/rutter/diff/web",
             "/v1/rutter/history/web",
             "/v1/rutter/trend?service=web",
+            "/v1/rutter/why/web",
         ],
     },
     Exception {

@@ -3,7 +3,7 @@
 use super::failure::Outcome;
 use super::output;
 use clap::Args;
-use config::{Format, Inputs};
+use config::{Format, Inputs, Raw};
 use std::path::PathBuf;
 
 /// Flags of `rutter validate`.
@@ -17,6 +17,9 @@ pub struct ValidateFlags {
     /// Format of all files, whatever their extension: hcl or json
     #[arg(long, value_name = "LANGUAGE", value_parser = Format::named)]
     config_format: Option<Format>,
+    /// Data directory, if the agent gets it as a flag instead of from the files
+    #[arg(long, value_name = "DIRECTORY")]
+    data_dir: Option<PathBuf>,
     /// Print nothing if the files are valid
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     quiet: Option<bool>,
@@ -34,6 +37,7 @@ impl ValidateFlags {
         let inputs = Inputs {
             paths: self.paths,
             format: self.config_format,
+            flags: Raw { data_dir: self.data_dir, ..Raw::default() },
             only_checked: true,
             ..Inputs::default()
         };

@@ -23,6 +23,18 @@ fn valid_files_are_accepted() -> Result<()> {
 }
 
 #[test]
+fn the_data_directory_can_be_a_flag_as_for_the_agent() -> Result<()> {
+    let launch = Launch::bare(&["validate", "-data-dir=data", "a.hcl"]);
+    std::fs::write(launch.dir().join("a.hcl"), "node_name = \"n\"\nbind_addr = \"10.0.0.1\"")?;
+
+    let (status, output) = launch.clone().run()?;
+
+    ensure!(status.success() && output == "Configuration is valid!\n", "{output}");
+    ensure!(!launch.dir().join("data").exists(), "validating must not create the directory");
+    Ok(())
+}
+
+#[test]
 fn all_errors_are_reported_at_once() -> Result<()> {
     let launch = Launch::bare(&["validate", "."]);
     std::fs::write(launch.dir().join("a.hcl"), "datacentre = \"x\"\nlog_level = \"loud\"\n")?;

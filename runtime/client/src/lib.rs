@@ -509,6 +509,8 @@ pub enum KnownCause {
     LacksAgentRead,
     /// The token lacks the permission `service:read`.
     LacksServiceRead,
+    /// The token lacks the permission `service:write`.
+    LacksServiceWrite,
     /// ACLs are enabled, but have not been bootstrapped.
     NotBootstrapped,
     /// The agent cannot reach the requested datacenter.
@@ -537,6 +539,9 @@ impl ClientError {
             }
             403 if api_errors::lacks_permission(body, "service:read") => {
                 Some(KnownCause::LacksServiceRead)
+            }
+            403 if api_errors::lacks_permission(body, "service:write") => {
+                Some(KnownCause::LacksServiceWrite)
             }
             _ => None,
         }

@@ -81,13 +81,23 @@ fn ensure_tolerable(run: &Run, error: &ClientError) -> Result<(), String> {
         }
         // The permission that the agent names would not be enough to register.
         _ if error.known_cause() == Some(KnownCause::LacksServiceRead) => format!(
-            "Permission denied: you need a token with 'service:write' on {name:?}; pass it with -token or \
-             CONSUL_HTTP_TOKEN"
+            "Permission denied: you need a token with 'service:write' on {name:?}; {}",
+            token_advice(name)
         ),
+        _ if error.known_cause() == Some(KnownCause::LacksServiceWrite) => {
+            format!("{error}; {}", token_advice(name))
+        }
         _ if is_refusal(error) => error.to_string(),
         _ => return Ok(()),
     };
     Err(format!("Error registering {name}: {cause}; the program was not started"))
+}
+
+fn token_advice(service: &str) -> String {
+    format!(
+        "create a token with `rutter acl token create -service-identity={service} -secret-only`, and pass it with \
+         -token-file, -token or CONSUL_HTTP_TOKEN"
+    )
 }
 
 fn report_delay(run: &Run, error: &ClientError) {

@@ -71,7 +71,7 @@ fn a_program_is_served_from_its_first_check_and_drained_before_its_signal() -> R
 
     let anonymous = Cli::of(server.http).run(&["run", "-name=web", "--", "echo", "ran"])?;
     ensure!(anonymous.code == 1 && anonymous.out.is_empty(), "{anonymous:?}");
-    contains(&anonymous.err, &[r#"'service:write' on "web""#])?;
+    contains(&anonymous.err, &[r#"'service:write' on "web""#, "-service-identity=web"])?;
 
     // No other test uses this address, so the port stays free until this test listens in place of the program.
     let script = format!(

@@ -127,6 +127,7 @@ fn an_operators_token_is_replaced_by_one_token_for_each_service() -> Result<()> 
     let admin = site.root.issue("admin", r#"acl = "write" node_prefix "" { policy = "read" }"#)?;
     let refused = admin.cli().run(&["run", "-name=db", "true"])?;
     ensure!(refused.code == 1 && refused.err.contains("service:write"), "{refused:?}");
+    ensure!(refused.err.contains("acl token create -service-identity="), "{refused:?}");
     ensure!(site.root.get("/v1/catalog/service/db")?.json()? == json!([]));
 
     site.server.process.signal(nix::sys::signal::Signal::SIGSTOP)?;

@@ -47,9 +47,8 @@ pub(super) struct Interface {
 /// Why no address can be advertised.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum NoAddress {
-    /// Scripts know this text from Consul.
-    #[error("Multiple {0} addresses found. Please configure one with 'bind' and/or 'advertise'.")]
-    Ambiguous(&'static str),
+    #[error(transparent)]
+    Ambiguous(ranges::Ambiguous),
     #[error(
         "this node last advertised {0}, but the machine now has no address that other machines can reach; start the \
          agent again when the network is up, or set advertise_addr"
@@ -306,7 +305,9 @@ mod tests {
     #[test]
     fn routes_decide_between_addresses_of_one_range() {
         let host = Host::with("eth0=10.0.2.15 eth1=192.168.56.2");
-        assert_eq!(host.agent(), Err(NoAddress::Ambiguous("private IPv4")));
+        let error = host.agent().unwrap_err().to_string();
+        assert!(error.starts_with("Multiple private IPv4 addresses found."), "{error}");
+        assert!(error.ends_with("-bind=10.0.2.15 or -bind=192.168.56.2"), "{error}");
 
         let host = Host { default_source: "10.0.2.15", ..host };
         check(host.agent(), "10.0.2.15");

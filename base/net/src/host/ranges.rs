@@ -3,7 +3,25 @@
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 
-/// Takes the first kind of address that the host has. The error names the kind of which it has several.
+/// The host has several addresses of one kind. Scripts know the first two sentences of the message from Consul.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "Multiple {kind} addresses found. Please configure one with 'bind' and/or 'advertise'. \
+     Choose the address at which the other machines reach this one: {}",
+    as_flags(addresses)
+)]
+pub(super) struct Ambiguous {
+    kind: &'static str,
+    addresses: BTreeSet<IpAddr>,
+}
+
+fn as_flags(addresses: &BTreeSet<IpAddr>) -> String {
+    let flags: Vec<String> = addresses.iter().map(|address| format!("-bind={address}")).collect();
+
+    flags.join(" or ")
+}
+
+/// Takes the first kind of address that the host has.
 ///
 /// Consul takes the only private IPv4 address or, for `::`, the only public IPv6 one, and otherwise does not start.
 /// Source: Consul, `ipaddr/detect.go`.
@@ -12,7 +30,7 @@ pub(super) fn choose(
     all: &[IpAddr],
     any: IpAddr,
     has_peers: bool,
-) -> Result<IpAddr, &'static str> {
+) -> Result<IpAddr, Ambiguous> {
     let of = |list: &[IpAddr], kind| -> BTreeSet<IpAddr> {
         list.iter().copied().filter(|ip| Kind::of(*ip) == Some(kind)).collect()
     };
@@ -42,7 +60,9 @@ pub(super) fn choose(
     for (found, name, is_strict) in candidates {
         match found.first() {
             Some(only) if found.len() == 1 => return Ok(*only),
-            Some(_) if has_peers || is_strict => return Err(name),
+            Some(_) if has_peers || is_strict => {
+                return Err(Ambiguous { kind: name, addresses: found });
+            }
             _ => {}
         }
     }
@@ -91,7 +111,7 @@ mod tests {
         let active: Vec<IpAddr> = active.split_whitespace().map(|ip| ip.parse().unwrap()).collect();
         let chosen = |has_peers| {
             let chosen = choose(&active, &active, any.parse().unwrap(), has_peers);
-            chosen.map_or_else(str::to_owned, |ip| ip.to_string())
+            chosen.map_or_else(|ambiguous| ambiguous.kind.to_owned(), |ip| ip.to_string())
         };
         assert_eq!([chosen(false), chosen(true)], [alone, with_peers]);
     }

@@ -24,6 +24,16 @@ use std::collections::BTreeMap;
 /// The most members that an error names; the others are counted.
 const NAMED_MAX: usize = 20;
 
+/// How far a request has come, which an error must tell the operator.
+#[derive(Clone, Copy)]
+enum Stage {
+    Listing,
+    /// No datacenter has made the change yet.
+    Unchanged,
+    /// The caller's datacenter has made the change.
+    PartlyChanged,
+}
+
 /// All methods.
 pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
     let action = match call.request.head.method {
@@ -68,10 +78,10 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
         if !remotes.is_empty() {
             reports.push((dc.clone(), here(None)?.await));
         }
-        reports
-            .iter()
-            .try_for_each(|(dc, report)| check(&refusals(report, action, &key), dc, false))?;
-        check(&own.await, dc, false)?;
+        reports.iter().try_for_each(|(dc, report)| {
+            check(&refusals(report, action, &key), dc, Stage::Unchanged)
+        })?;
+        check(&own.await, dc, Stage::Unchanged)?;
         of_remote_datacenters(
             &call,
             &remotes,
@@ -82,7 +92,7 @@ pub async fn keyring(mut call: Call) -> Result<Answer, Problem> {
         return Ok(Answer::empty());
     }
     reports.insert(0, (dc.clone(), own.await));
-    check(&reports[0].1, dc, true)?;
+    check(&reports[0].1, dc, Stage::Listing)?;
     let all = KeyReport {
         members: reports.iter().flat_map(|(_, it)| it.members.clone()).collect(),
         is_sent: false,
@@ -99,6 +109,8 @@ async fn of_remote_datacenters(
     change: Option<(KeyAction, Vec<u8>)>,
     outcome: &str,
 ) -> Result<Vec<(String, KeyReport)>, Problem> {
+    let stage = if change.is_some() { Stage::PartlyChanged } else { Stage::Listing };
+
     let mut reports = Vec::new();
     for remote in remotes {
         let failed = |error| {
@@ -108,7 +120,7 @@ async fn of_remote_datacenters(
             )]))
         };
         let report = remote.gossip.keys(call.credential(), change.clone()).await.map_err(failed)?;
-        check(&report, &remote.name, change.is_none())?;
+        check(&report, &remote.name, stage)?;
         reports.push((remote.name.clone(), report));
     }
     Ok(reports)
@@ -148,7 +160,7 @@ fn not_encrypted(call: &Call, lists: bool) -> Problem {
 }
 
 /// An error with the members that have failed, if there are any.
-fn check(report: &KeyReport, dc: &str, lists: bool) -> Result<(), Problem> {
+fn check(report: &KeyReport, dc: &str, stage: Stage) -> Result<(), Problem> {
     let failed = report.members.iter().filter_map(|(member, keys)| {
         keys.as_ref().err().map(|why| format!("{}: {why}", member.name))
     });
@@ -156,11 +168,16 @@ fn check(report: &KeyReport, dc: &str, lists: bool) -> Result<(), Problem> {
     if failed.is_empty() {
         return Ok(());
     }
-    let outcome = match (lists, report.is_sent) {
-        (true, _) => "",
-        (false, false) => "; nothing was changed",
-        (false, true) => "; the others have made the change, retry it for these",
+
+    let outcome = match stage {
+        Stage::Listing => "",
+        _ if report.is_sent => "; the others have made the change, retry it for these",
+        Stage::Unchanged => "; nothing was changed",
+        Stage::PartlyChanged => {
+            "; another datacenter has made the change, so retry it for this one"
+        }
     };
+
     let count = failed.len();
     let all = report.members.len();
     let first = format!("{dc} (LAN) error: {count}/{all} nodes reported failure{outcome}");

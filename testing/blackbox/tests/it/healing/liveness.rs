@@ -147,7 +147,7 @@ fn another_datacenter_cannot_lock_out_a_node_without_gossip() -> Result<()> {
             })?;
 
             let refused = far.run(&["keyring", "-use", NEW_KEY])?;
-            contains(&refused.err, &["dc1", "does not reach n2"])
+            contains(&refused.err, &["dc1", "does not reach n2", "another datacenter has made"])
         })
     })
 }

@@ -312,7 +312,11 @@ impl Protocol {
             if let Some((run, name)) = self.living(sender.id).zip(name)
                 && run.address != sender.address
             {
-                let reason = self.id_conflict(profile, name, run);
+                let reason = format!(
+                    "{}. If it has only moved to a new address, keep the directory: it is admitted as soon as its old \
+                     address counts as failed",
+                    self.id_conflict(profile, name, run)
+                );
                 return Err(Conflict { reason, holder: Some(run) });
             }
             self.admit_name(profile, sender)?;

@@ -28,7 +28,6 @@ use crate::sockets::{Sockets, add_dns_tls, local_addresses, reachable};
 use agent::Return;
 use anyhow::Context;
 use config::{Config, Loaded};
-use futures_util::FutureExt;
 pub use life::{Plan, run};
 use net::connections::Connections;
 use protection::Secrets;
@@ -307,7 +306,7 @@ fn start_dns(
 ) -> anyhow::Result<dns::Server> {
     let reader = Arc::clone(&cluster.access().reader);
     let wan = cluster.wan();
-    let others = wan.known().now_or_never().map(|()| datacenters::readers(&wan.remotes()));
+    let others = wan.is_known().then(|| datacenters::readers(&wan.remotes()));
     let dns = dns::start(sockets, &dns_settings(config, shares), table, reader, others, metrics)?;
 
     Task::reported("dns-datacenters").spawn(datacenters::follow(wan, dns.live()));

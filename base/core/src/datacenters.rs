@@ -5,7 +5,6 @@ use crate::{
     MembershipError,
 };
 use crate::{CatalogReader, Sessions, Writer};
-use futures_util::FutureExt;
 use model::{Coordinate, Index};
 use std::sync::Arc;
 use std::time::SystemTime;
@@ -69,10 +68,11 @@ pub trait Wan: Send + Sync {
     /// The other datacenters, the nearest first.
     fn remotes(&self) -> Arc<Vec<Arc<RemoteDatacenter>>>;
 
-    /// Waits until that list is known. A new client agent has an empty list until a server has responded.
-    fn known(&self) -> BoxFuture<'_, ()> {
-        Box::pin(std::future::ready(()))
-    }
+    /// Whether the list of datacenters is complete. A new client agent has an empty list until a server has responded.
+    fn is_known(&self) -> bool;
+
+    /// Waits until the list of datacenters is complete.
+    fn known(&self) -> BoxFuture<'_, ()>;
 
     /// Waits until that list is no longer this one.
     fn changed<'w>(&'w self, since: &'w Arc<Vec<Arc<RemoteDatacenter>>>) -> BoxFuture<'w, ()>;
@@ -132,9 +132,9 @@ impl Datacenters {
         self.wan().map(Wan::remotes).unwrap_or_default()
     }
 
-    /// Whether [`Datacenters::remotes`] is complete; see [`Wan::known`].
+    /// Whether [`Datacenters::remotes`] is complete; see [`Wan::is_known`].
     pub fn are_known(&self) -> bool {
-        self.wan().is_none_or(|wan| wan.known().now_or_never().is_some())
+        self.wan().is_none_or(Wan::is_known)
     }
 
     /// Another datacenter by name, ignoring case.

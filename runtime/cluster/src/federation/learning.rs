@@ -97,6 +97,10 @@ impl Wan for Learning {
         self.remotes.remotes()
     }
 
+    fn is_known(&self) -> bool {
+        *self.remotes.is_known.borrow()
+    }
+
     fn known(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.remotes.known())
     }

@@ -398,6 +398,10 @@ impl Wan for ServerWan {
         self.remotes.remotes()
     }
 
+    fn is_known(&self) -> bool {
+        *self.remotes.is_known.borrow()
+    }
+
     fn known(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.remotes.known())
     }

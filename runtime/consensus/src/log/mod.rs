@@ -53,8 +53,8 @@ const RECORD_BYTES: usize = 64;
 /// The effect of a record that has no payload.
 const SMALL_RECORD: Effect = Effect::Adds { bytes: RECORD_BYTES };
 
-/// An operation that blocks the log for this long hangs. It needs up to three syncs, and a disk on which each takes 2 s
-/// is only slow.
+/// An operation that blocks the log for this long hangs. The limit leaves room for three syncs on a disk that is only
+/// slow, and takes 2 s for each.
 const HANG_TIME: Duration = Duration::from_secs(7);
 
 /// Called once, with the result of syncing the write.

@@ -104,6 +104,13 @@ pub fn routes_on_machine(
 }
 
 impl Routed {
+    /// The route to a backend without its servers, which change without a reload.
+    pub fn route_to(&self, backend: &str) -> Option<Route> {
+        let route = self.routes.iter().find(|route| route.backend == backend)?;
+
+        Some(Route { servers: Vec::new(), ..route.clone() })
+    }
+
     /// The routes of an app, of which only the tasks have changed since, with the new servers. `None` if this can change
     /// more than servers.
     pub fn with_tasks(

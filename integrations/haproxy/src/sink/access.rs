@@ -6,6 +6,7 @@ use crate::apps::Apps;
 use crate::configuration::{Backend, Configuration, ServerLine};
 use crate::diagnostic::EdgeDiagnostic;
 use crate::process::Process;
+use crate::routes::Routed;
 use crate::runtime::Socket;
 use crate::settings::{Options, Runtime};
 use algorithms::sync::lock;
@@ -40,6 +41,9 @@ pub struct Snapshot {
     pub process: Process,
     pub options: Arc<Options>,
     pub configuration: Arc<Configuration>,
+    pub routes: Arc<Routed>,
+    /// The routes that HAProxy runs with; `None` while they are unknown after a start.
+    pub loaded_routes: Option<Arc<Routed>>,
     pub diagnostics: Vec<EdgeDiagnostic>,
     pub left_out: Vec<Text>,
     pub apps: Arc<Apps>,
@@ -126,6 +130,16 @@ impl SinkAccess for Access {
 }
 
 impl Snapshot {
+    /// Whether HAProxy has a backend, but still with an earlier route, for example without its new host name.
+    pub fn has_outdated_route(&self, backend: &str) -> bool {
+        if self.reload.is_none() {
+            return false;
+        }
+
+        let loaded = self.loaded_routes.as_ref().and_then(|routes| routes.route_to(backend));
+        loaded.is_some() && loaded != self.routes.route_to(backend)
+    }
+
     /// The connections to the servers of an instance, in all backends and also of old workers.
     async fn connections(
         self: Arc<Snapshot>,

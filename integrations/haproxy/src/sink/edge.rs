@@ -76,6 +76,7 @@ struct Loaded {
     configuration: Arc<Configuration>,
     /// Its [`Configuration::structure`].
     structure: String,
+    routed: Arc<Routed>,
 }
 
 /// A deploy in the background.
@@ -155,6 +156,8 @@ impl Edge {
             process: self.process.clone(),
             options: Arc::clone(&self.options),
             configuration: Arc::clone(&built.configuration),
+            routes: Arc::clone(&built.routed),
+            loaded_routes: self.loaded.as_ref().map(|loaded| Arc::clone(&loaded.routed)),
             diagnostics: diagnostics.clone(),
             left_out: built.left_out.clone(),
             apps: Arc::clone(&built.inputs.apps),
@@ -321,6 +324,7 @@ impl Edge {
         self.loaded = Some(Loaded {
             configuration: Arc::clone(&built.configuration),
             structure: built.structure.clone(),
+            routed: Arc::clone(&built.routed),
         });
         self.files.follow(&built.configuration, &self.memory);
     }
@@ -378,7 +382,8 @@ impl Edge {
                 self.deploy_diagnostics = deployed.diagnostics;
                 self.live.loaded(Arc::clone(&configuration));
                 let structure = configuration.structure();
-                self.loaded = Some(Loaded { configuration, structure });
+                let routed = Arc::clone(&selection.built.routed);
+                self.loaded = Some(Loaded { configuration, structure, routed });
                 self.last_build = None;
             }
             Err(diagnostic) => {

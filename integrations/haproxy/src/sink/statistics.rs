@@ -76,6 +76,8 @@ pub fn explain(
         for backend in backends {
             let rows = stat.as_ref().map(|stat| rows(stat, &backend.name));
             let by_address = snapshot.options.runtime == Runtime::Slots && !backend.is_static;
+            let has_outdated_route = snapshot.has_outdated_route(&backend.name);
+
             for server in backend.servers.iter().filter(|it| requested.contains_key(&it.instance)) {
                 let unknown = |state| AtEdge {
                     server: format!("{}/{}", backend.name, server.name),
@@ -91,6 +93,11 @@ pub fn explain(
                     Err(error) => unknown(format!("unknown, HAProxy does not respond: {error}")),
                 };
                 add(&server.instance, state);
+
+                // This is a second state, because the server keeps getting requests by the earlier route.
+                if has_outdated_route {
+                    add(&server.instance, unknown("new route not loaded".into()));
+                }
             }
         }
     }

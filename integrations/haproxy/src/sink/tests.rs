@@ -70,6 +70,16 @@ impl Router {
         serde_json::from_str::<serde_json::Value>(&text).unwrap()[key].take()
     }
 
+    /// The states because of which an instance does not count as served.
+    fn obstacles(&self, service: &str, origin: &Origin) -> Vec<String> {
+        let id = format!("{service}-{}", origin.port());
+        let node = catalog::NodeKey::new(model::Tenant::DEFAULT, &"n".into());
+        let states = self.sink.access().explain(&[node.instance(&id.as_str().into())].into(), None);
+        assert!(!states.is_empty(), "{id} is unknown");
+
+        states.into_iter().filter(|(_, edge)| !edge.is_served).map(|(_, edge)| edge.state).collect()
+    }
+
     fn kill(&self) {
         end(&self.place.path().join("haproxy.cfg"));
     }
@@ -103,8 +113,15 @@ fn block(place: &Path) -> Block {
 
 /// Services, each with its port at the router and its instances.
 fn view(services: &[(&str, u16, &[&Origin])]) -> Arc<View> {
+    view_with_labels(services, &[])
+}
+
+/// Services as in [`view`], of which `web` has further labels.
+fn view_with_labels(services: &[(&str, u16, &[&Origin])], labels: &[&str]) -> Arc<View> {
     let mut commands = vec![rows::node("n", "127.0.0.1")];
     for (service, port, origins) in services {
+        let labels = if *service == "web" { labels } else { &[] };
+
         for origin in *origins {
             let tags = [
                 "HAPROXY_GROUP=external",
@@ -116,7 +133,7 @@ fn view(services: &[(&str, u16, &[&Origin])]) -> Arc<View> {
                 id: format!("{service}-{}", origin.port()).as_str().into(),
                 service: (*service).into(),
                 port: origin.port().into(),
-                tags: tags.into_iter().map(Into::into).collect(),
+                tags: tags.iter().chain(labels).copied().map(Into::into).collect(),
                 ..Instance::default()
             })));
         }
@@ -171,6 +188,26 @@ async fn servers_change_while_the_structure_is_reloaded() {
     }
     let (_, failures) = load.end().await;
     assert!(failures.is_empty(), "{:?}", failures.first());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_changed_route_delays_only_its_own_instances_until_the_reload() {
+    let origin = Origin::start().await;
+    let added = Origin::start().await;
+    let mut router = Router::new();
+    let web = testkit::reserve_port();
+    let db = testkit::reserve_port();
+    router.apply(&view(&[("web", web, &[&origin]), ("db", db, &[&origin])])).await;
+
+    let services = [("web", web, &[&origin, &added][..]), ("db", db, &[&origin])];
+    let changed = view_with_labels(&services, &["HAPROXY_0_BALANCE=leastconn"]);
+    router.sink.apply(&changed).await;
+    assert_eq!(router.obstacles("web", &origin), ["new route not loaded"]);
+    assert!(router.obstacles("db", &origin).is_empty());
+
+    router.apply(&changed).await;
+    assert!(router.obstacles("web", &origin).is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]

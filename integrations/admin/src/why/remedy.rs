@@ -44,7 +44,11 @@ pub fn text(remedy: &Remedy) -> String {
             Some(symptom) => format!("{}; then {}", symptom.remedy(), run(check)),
             None => run(check),
         },
-        Remedy::Restart => "start the program again with `rutter run`".to_owned(),
+        Remedy::Restart => {
+            "read the output of `rutter run` on its node, which shows the program's errors and a \
+                            refused token; if it has ended, start it again"
+                .to_owned()
+        }
         Remedy::Source => "wait until its source reports it as running".to_owned(),
         Remedy::Tag { asked, meant: Some(meant) } => {
             format!("query the tag {meant:?}, or register it with the tag {asked:?}")

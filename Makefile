@@ -52,9 +52,10 @@ budgets: xtask
 	@$(XTASK) budgets
 
 # Measures every route and kind of DNS name in two catalogs, and fails if a cost grows faster than its response.
+# It shares the build of `test-scheduled`.
 growth: cargo
 	@.ci/need valgrind=valgrind
-	@cargo test --package=rutter-bundle --package=rutter --test=it growth:: -- --ignored
+	@cargo test --config=.config/full-tier.toml --package=rutter-bundle --package=rutter --test=it growth:: -- --ignored
 
 # `make package BINARY=FILE` packages a program that is built already.
 package: xtask

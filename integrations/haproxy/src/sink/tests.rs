@@ -73,7 +73,7 @@ impl Router {
     /// The states because of which an instance does not count as served.
     fn obstacles(&self, service: &str, origin: &Origin) -> Vec<String> {
         let id = format!("{service}-{}", origin.port());
-        let node = catalog::NodeKey::new(model::Tenant::DEFAULT, &"n".into());
+        let node = catalog::NodeKey::new(Tenant::DEFAULT, &"n".into());
         let states = self.sink.access().explain(&[node.instance(&id.as_str().into())].into(), None);
         assert!(!states.is_empty(), "{id} is unknown");
 

@@ -46,7 +46,7 @@ pub fn text(remedy: &Remedy) -> String {
         },
         Remedy::Restart => {
             "read the output of `rutter run` on its node, which shows the program's errors and a \
-                            refused token; if it has ended, start it again"
+             refused token; if it has ended, start it again"
                 .to_owned()
         }
         Remedy::Source => "wait until its source reports it as running".to_owned(),

@@ -98,7 +98,7 @@ impl Wan for Learning {
     }
 
     fn is_known(&self) -> bool {
-        *self.remotes.is_known.borrow()
+        self.remotes.is_known()
     }
 
     fn known(&self) -> BoxFuture<'_, ()> {

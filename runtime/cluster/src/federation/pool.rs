@@ -399,7 +399,7 @@ impl Wan for ServerWan {
     }
 
     fn is_known(&self) -> bool {
-        *self.remotes.is_known.borrow()
+        self.remotes.is_known()
     }
 
     fn known(&self) -> BoxFuture<'_, ()> {

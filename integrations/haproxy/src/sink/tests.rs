@@ -73,8 +73,7 @@ impl Router {
     /// The states because of which an instance does not count as served.
     fn obstacles(&self, service: &str, origin: &Origin) -> Vec<String> {
         let id = format!("{service}-{}", origin.port());
-        let node = catalog::NodeKey::new(Tenant::DEFAULT, &"n".into());
-        let states = self.sink.access().explain(&[node.instance(&id.as_str().into())].into(), None);
+        let states = self.sink.access().explain(&[rows::key("n", &id)].into(), None);
         assert!(!states.is_empty(), "{id} is unknown");
 
         states.into_iter().filter(|(_, edge)| !edge.is_served).map(|(_, edge)| edge.state).collect()
@@ -200,6 +199,7 @@ async fn a_changed_route_delays_only_its_own_instances_until_the_reload() {
     let db = testkit::reserve_port();
     router.apply(&view(&[("web", web, &[&origin]), ("db", db, &[&origin])])).await;
 
+    // The added instance also gives the view a new index, without which the sink would reuse its last build.
     let services = [("web", web, &[&origin, &added][..]), ("db", db, &[&origin])];
     let changed = view_with_labels(&services, &["HAPROXY_0_BALANCE=leastconn"]);
     router.sink.apply(&changed).await;

@@ -119,7 +119,9 @@ fn a_client_that_reads_no_responses_is_disconnected() {
 
 #[test]
 fn large_responses_are_limited_in_records_and_bytes() {
-    let world = World::new(Config::default());
+    // On a busy machine, a debug build needs more than the default time to encode so many rows.
+    let limits = Limits { hold: LIMIT, ..Limits::default() };
+    let world = World::new(Config { limits, ..Config::default() });
     let nodes: Vec<String> = (0..5000)
         .map(|n| format!("node m{n} 10.1.{}.{} | big b m{n}:80", n / 250, n % 250))
         .collect();

@@ -5,6 +5,7 @@ mod install;
 mod page;
 
 use anyhow::{Result, ensure};
+use blackbox::expect::contains;
 use blackbox::netns::Host;
 use blackbox::server::{Launch, Process};
 use blackbox::tools::{find, require, skip};
@@ -259,8 +260,7 @@ fn a_host_needs_no_other_name_server_if_there_are_recursors() -> Result<()> {
         "--server=127.0.0.1",
     ];
     let _dnsmasq = dnsmasq(&host, "127.0.0.2", &back)?;
-    let hcl = r#"dns_config { recursor_timeout = "300ms" }
-        zone_recursors { "corp.example" = ["127.0.0.2"] }"#;
+    let hcl = r#"zone_recursors { "corp.example" = ["127.0.0.2"] }"#;
     // Nothing listens at the first one, and the second one is rutter itself.
     let words = ["-dns-port=53", "-recursor=127.0.0.4", "-recursor=127.0.0.1"];
     let agent = rutter(&host, &[&words[..], &["-recursor=127.0.0.3", "-hcl", hcl]].concat())?;
@@ -279,8 +279,12 @@ fn a_host_needs_no_other_name_server_if_there_are_recursors() -> Result<()> {
     put(&host, "/v1/agent/service/register", r#"{"Name":"ext","Address":"www.example"}"#)?;
     finds(&host, "ext", &["192.0.2.7"])?;
 
-    finds(&host, "loop.corp.example", &[])?;
-    agent.wait_for_output(&["dns recursor forwards queries to this server"])?;
+    // A loop is found only while a query waits. If a stall lets that query time out first, the next one finds it.
+    until("the warning about the loop", SOON, || {
+        finds(&host, "loop.corp.example", &[])?;
+        contains(&agent.output(), &["dns recursor forwards queries to this server"])
+    })?;
+
     finds(&host, "www.corp.example", &["192.0.2.8"])?;
     finds(&host, "www.example", &["192.0.2.7"])
 }

@@ -91,11 +91,27 @@ impl Watcher {
             status if status.is_success() => self.plan.read(response, &self.position)?,
             _ => return Err(response.status_error()),
         };
-        let is_same = |last: &Value| self.position.is_at(&next) || *last == result;
-        let is_new = !self.last.as_ref().is_some_and(is_same);
+
+        let is_new = self.is_new(&next, &result);
         let index = next.label();
         self.position.move_to(next, &self.plan);
-        Ok(is_new.then(|| (index, &*self.last.insert(result))))
+
+        if !is_new {
+            return Ok(None);
+        }
+        Ok(Some((index, self.last.insert(result))))
+    }
+
+    fn is_new(&self, next: &Position, result: &Value) -> bool {
+        let Some(last) = &self.last else { return true };
+
+        match self.plan.shape {
+            // Consul's watches skip a response whose index is unchanged. But the index belongs to the rows, and a change
+            // of the token's permissions changes the result without changing any of them.
+            Shape::Whole | Shape::Single => last != result,
+            // Without a further event the result is empty, which is no change.
+            Shape::Events => !self.position.is_at(next) && last != result,
+        }
     }
 
     /// The agent may have restarted, so the next request does not wait.

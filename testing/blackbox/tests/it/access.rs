@@ -18,6 +18,7 @@ mod stricter_agent;
 mod templates;
 mod untrusted;
 mod upgrade;
+mod watches;
 mod wrapped;
 mod writes;
 

@@ -3,7 +3,7 @@
 //! Every route that can be read and every kind of DNS name is measured in a small catalog and in one that is ten times as
 //! large: once as a read, and once as a waiter during changes that do not concern it. The routes come from the server's own
 //! table, so a new route is measured without being named here. Callgrind counts the instructions, so they do not depend
-//! on the speed of the machine. The server's timeouts still run in real time, so each test needs about a core to itself.
+//! on the speed of the machine.
 //!
 //! The same requests are also made at a client agent, and `agents` measures what they cost its server.
 

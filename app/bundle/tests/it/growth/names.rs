@@ -2,8 +2,8 @@
 
 use super::callgrind::Counter;
 use super::catalog::{changing_instances, others, subjects, unrelated_changes};
-use dns::{Config, Lookup};
-use harness::dns::server::{Running, own, serve};
+use dns::{Config, Limits, Lookup};
+use harness::dns::server::{LIMIT, Running, own, serve};
 use harness::dns::world::World;
 use testkit::dns::query;
 
@@ -58,7 +58,10 @@ pub fn ask(running: &Running, name: &str) {
 /// A catalog with the rows that the names are about.
 pub fn world() -> World {
     let schemes = [vec![crate::names::mesos("true")], crate::names::cloud_map()].concat();
-    let world = World::new(Config { schemes, ..Config::default() });
+    // Under callgrind, encoding a large service can take longer than the default allows. The next query would then do it again.
+    let limits = Limits { hold: LIMIT, ..Limits::default() };
+
+    let world = World::new(Config { schemes, limits, ..Config::default() });
     world.write(subjects());
     world.lines("task redis.1 10.2.0.1 discovery=redis port=http:1/tcp");
     world.lines(

@@ -62,13 +62,19 @@ impl Bench<'_> {
 
     /// Makes unrelated changes, and counts what follows them.
     async fn measure_changes(&mut self) -> Span {
+        // A waiter for the list of services returns a second after it began if only its index has moved. With a running
+        // clock, the speed of the machine would decide whether that happens during the measurement.
+        tokio::time::pause();
         self.turn += 1;
         self.server.catalog.write(unrelated_changes(self.turn));
 
         // There is one thread, so nothing has run since the write. A woken waiter is done before this response is.
         self.counter.mark();
         self.get("/v1/status/leader").await;
-        self.counter.mark()
+        let span = self.counter.mark();
+
+        tokio::time::resume();
+        span
     }
 
     async fn measure_waiter(&mut self, path: &str, baseline: Span) {
@@ -93,6 +99,10 @@ impl Bench<'_> {
 pub fn measure(size: usize, counter: &mut Counter) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     runtime.block_on(async {
+        // While a blocking task runs, tokio does not advance a paused clock to the next timer.
+        let (_keeps_running, ended) = std::sync::mpsc::channel::<()>();
+        tokio::task::spawn_blocking(move || ended.recv());
+
         // Without a cache, each request costs what the first one after a change does.
         let server = start_with(Acl::DENY, |context| context.settings.cache_bytes = 0);
         server.catalog.write(subjects());

@@ -17,6 +17,7 @@ pub fn store(data_dir: &Path, address: IpAddr) -> io::Result<()> {
     os::files::replace(&data_dir.join(FILE), format!("{address}\n"))
 }
 
-pub(crate) fn load(data_dir: &Path) -> Option<IpAddr> {
+/// The address of the last start; `None` if the file is missing or damaged.
+pub fn load(data_dir: &Path) -> Option<IpAddr> {
     fs::read_to_string(data_dir.join(FILE)).ok()?.trim().parse().ok()
 }

@@ -1,4 +1,4 @@
-//! What identifies this node across restarts, and is therefore kept in the data directory: its id and its address.
+//! What identifies this node across restarts, and is therefore kept in the data directory: its id.
 
 use anyhow::Context;
 use config::Config;
@@ -34,16 +34,6 @@ pub fn node_id(config: &Config) -> anyhow::Result<Uuid> {
     let text = fs::read_to_string(&file).with_context(|| format!("cannot read {shown}"))?;
     Uuid::parse_str(text.trim())
         .with_context(|| format!("{shown} holds no UUID; remove it to get a new id"))
-}
-
-/// Stores the advertised address for the next start. A failure is only logged, because a client agent also starts on a
-/// full or read-only disk.
-pub fn remember_address(config: &Config) {
-    let Some(data) = config.data.as_deref() else { return };
-
-    if let Err(error) = config::last_address::store(data, config.advertise) {
-        tracing::warn!(%error, "cannot store the advertised address; the next start chooses it again");
-    }
 }
 
 /// Refuses another id for the log of a server. With it, a copy of a data directory would pass for a new server, and

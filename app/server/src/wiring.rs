@@ -5,6 +5,7 @@
 //! a complete catalog. A client agent, or a server that has yet to join a cluster, serves HTTP at once, because it is configured and
 //! observed through it; its reads, sources and sinks wait for the catalog.
 
+mod address;
 mod config_entries;
 mod datacenters;
 mod ending;
@@ -142,6 +143,7 @@ async fn start(
     config_entries::start(config, cluster.access()).await;
     initial_tokens::start(config, cluster.access());
     register_at_start(&agent, loaded, adoption).await?;
+    address::follow(config, &agent).await;
     agent.resume(comeback).await;
 
     let core =

@@ -3,7 +3,7 @@
 use crate::checks::MAX_PROBES;
 use crate::counters::{AgentCollector, Metrics};
 use crate::event_loop::{EventLoop, Outputs, Request};
-use crate::local::{Local, Operation};
+use crate::local::{AddressChange, Local, Operation};
 use crate::store::{Done, StartError, Store};
 use crate::time::WallTime;
 use algorithms::sync::lock;
@@ -244,6 +244,26 @@ impl Agent {
         Box::pin(rutter_core::first_failure(self.fatal.clone()))
     }
 
+    /// Directs the checks that follow the node to its new address, and returns their number once they are stored.
+    pub async fn follow_address(&self, change: AddressChange) -> Result<usize, RegisterError> {
+        let operations = self.registrar.published.borrow().operations_after(change);
+        let count = operations.len();
+
+        // Each result can wait seconds for the catalog, so all changes are sent first.
+        let mut results = Vec::with_capacity(count);
+        for operation in operations {
+            let (reply, result) = oneshot::channel();
+            let request = Request::Change { operation, author: None, reply: Some(reply) };
+            self.registrar.requests.send(request).await.map_err(|_| stopped())?;
+            results.push(result);
+        }
+
+        for result in results {
+            result.await.map_err(|_| stopped())??;
+        }
+        Ok(count)
+    }
+
     /// Runs the stored checks now instead of within their interval. Call it just before clients are served, because a check
     /// may need this node's own DNS or HTTP API.
     pub async fn resume(&self, kind: Return) {
@@ -297,7 +317,6 @@ impl Files {
     /// If the definitions are rejected, nothing changes. After an error of the store, a part may
     /// have changed.
     pub async fn follow(&self, files: Definitions) -> Result<(), RegisterError> {
-        let stopped = || RegisterError::Store("the agent is shutting down".to_owned());
         let (reply, results) = oneshot::channel();
         let request = Request::ApplyFiles { files: Box::new(files), reply };
         self.0.requests.send(request).await.map_err(|_| stopped())?;
@@ -306,6 +325,10 @@ impl Files {
         }
         Ok(())
     }
+}
+
+fn stopped() -> RegisterError {
+    RegisterError::Store("the agent is shutting down".to_owned())
 }
 
 struct Handle {
@@ -335,7 +358,6 @@ impl Handle {
         request: Request,
         answer: oneshot::Receiver<Result<(), RegisterError>>,
     ) -> Result<(), RegisterError> {
-        let stopped = || RegisterError::Store("the agent is shutting down".to_owned());
         queue.send(request).await.map_err(|_| stopped())?;
         answer.await.map_err(|_| stopped())?
     }

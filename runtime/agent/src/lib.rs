@@ -31,6 +31,7 @@ pub use checks::MAX_PROBES;
 pub use discoverable::{undiscoverable, undiscoverable_names};
 pub use guests::Guests;
 pub use handle::{Agent, Config, Definitions, FatalError, Files, Return, Scripts, start};
+pub use local::AddressChange;
 pub use probe::tls::use_for_checks;
 pub use probe::{is_script, unsupported};
 pub use prober::{Prober, start as start_prober};

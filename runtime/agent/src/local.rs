@@ -17,6 +17,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use address_change::AddressChange;
+
 /// How long after its TTL a report still counts when the agent starts again. A longer time keeps services
 /// healthy that ended with their machine; a shorter one turns healthy ones critical after an outage.
 const MAX_OUTAGE: Duration = Duration::from_secs(300);
@@ -531,6 +533,7 @@ fn require_supported(check: &Check) -> Result<(), RegisterError> {
         .map_or(Ok(()), |kind| Err(RegisterError::UnsupportedCheck(kind)))
 }
 
+mod address_change;
 mod defined;
 mod limits;
 

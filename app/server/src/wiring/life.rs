@@ -116,7 +116,6 @@ async fn run_until_stopped(
 
     config.node_id = identity::node_id(&config)?;
     config.node.id = Some(config.node_id);
-    identity::remember_address(&config);
     process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
     process.load_tokens(&mut config)?;
 

@@ -159,6 +159,49 @@ fn a_loopback_address_does_not_reach_another_machine() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
+fn checks_follow_their_node_to_a_new_address() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Cluster::with_hosts(2, |cluster| {
+            let [server, agent] = &mut cluster.nodes[..] else { unreachable!() };
+            server.start_with(&["-bootstrap"])?;
+            agent.use_client_agent();
+            agent.start_with(&[JOIN])?;
+
+            // The agent's own HTTP API stands in for an application that listens on all addresses.
+            let instance = ["services", "register", "-name=web", "-port=8500"];
+            let checks = ["-check-tcp", "-check-http=/v1/status/leader"];
+            agent.cli().output(&[&instance[..], &checks].concat())?;
+            both_checks_pass_at(server, "10.0.77.2:8500")?;
+
+            for address in ["10.0.77.12", "10.0.77.22"] {
+                let network = format!("{address}/24");
+
+                agent.take().stop()?;
+                agent.host.run(&["ip", "-4", "address", "flush", "dev", "eth0"])?;
+                agent.host.run(&["ip", "address", "add", &network, "dev", "eth0"])?;
+                agent.start()?;
+
+                both_checks_pass_at(server, &format!("{address}:8500"))?;
+            }
+            Ok(())
+        })
+    })
+}
+
+fn both_checks_pass_at(server: &Node, endpoint: &str) -> Result<()> {
+    eventually("the results of both checks", || {
+        let checks = server.http().get_json("/v1/health/checks/web")?;
+
+        for check in [&checks[0], &checks[1]] {
+            ensure!(check["Status"] == "passing", "{check}");
+            ensure!(check["Output"].to_string().contains(endpoint), "{check}");
+        }
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
 fn an_expired_certificate_is_named_and_no_recovery_is_advised() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {

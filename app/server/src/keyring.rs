@@ -65,8 +65,9 @@ fn version_file(file: &Path) -> PathBuf {
 }
 
 fn read(file: &Path) -> anyhow::Result<Keyring> {
-    let texts: Vec<String> = serde_json::from_slice(&fs::read(file)?)?;
-    ensure!(!texts.is_empty(), "it has no keys");
+    let texts: Vec<String> = serde_json::from_slice(&fs::read(file)?)
+        .context("it is damaged; copy it from another node")?;
+    ensure!(!texts.is_empty(), "it has no keys; copy it from another node");
     let keys = texts.iter().map(|text| decode_key(text)).collect::<Result<_, _>>()?;
     let version = fs::read_to_string(version_file(file)).ok().and_then(|it| it.trim().parse().ok());
     Ok(Keyring { keys, version: version.unwrap_or(0) })

@@ -127,7 +127,10 @@ impl Meeting<'_> {
                  data. After a recovery, reset only a server that has no leader",
                 self.caller.name
             ),
-            Mismatch::Node => format!("the address now belongs to another node, {name}"),
+            // Both nodes log this, each with the address of the other.
+            Mismatch::Node => {
+                format!("{} expected another node at the address of {name}", self.caller.name)
+            }
         }
     }
 }

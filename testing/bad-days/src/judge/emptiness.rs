@@ -54,10 +54,10 @@ pub(super) fn owed_instance<'h>(
 /// Whether the first result of Marathon's check may still be on its way.
 ///
 /// The source for Mesos knows nothing of that check. If it is the first to read a task, the task is served until Marathon's
-/// row arrives, and is then "critical until its health check has a result" (`sources.md`).
-fn may_await_first_result(instance: &Instance, empty: &Observation) -> bool {
+/// row arrives, and is then withheld until that check has a result (`source-marathon.md`).
+pub(super) fn may_await_first_result(instance: &Instance, absence: &Observation) -> bool {
     Service::OF_MARATHON.contains(&instance.service)
-        && instance.ready.is_some_and(|ready| empty.span.from <= ready + 3 * TRUTH_DELAY)
+        && instance.ready.is_some_and(|ready| absence.span.from <= ready + 3 * TRUTH_DELAY)
 }
 
 /// Whether a client may have an unusable instance from the backup in place of this one, which is newer than the backup.

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TRUTH_DELAY, orders};
+use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TRUTH_DELAY, emptiness, orders};
 use crate::chronicle::{Instance, Span, Trouble};
 
 /// One finding for each instance that came back.
@@ -31,7 +31,7 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
 
     let mut was_served = false;
     let mut last_absent = None;
-    let mut was_absent_while_registered = false;
+    let mut had_other_cause = false;
 
     for observation in &history.observations {
         if observation.answer.endpoints().is_none() {
@@ -42,12 +42,15 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
             if was_served && observation.span.from > ended {
                 last_absent = Some(observation.span.from);
             }
-            was_absent_while_registered |= was_served && observation.span.to < registered_until;
+
+            let is_registered = observation.span.to < registered_until;
+            let is_new = emptiness::may_await_first_result(instance, observation);
+            had_other_cause |= was_served && (is_registered || is_new);
             continue;
         }
 
         was_served = true;
-        let was_withheld = std::mem::take(&mut was_absent_while_registered);
+        let was_withheld = std::mem::take(&mut had_other_cause);
         let Some(absent) = last_absent.take() else { continue };
 
         // It was absent for another reason, such as the failure of its node, and the news of its end may be on its way.

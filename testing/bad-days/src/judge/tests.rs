@@ -308,6 +308,23 @@ fn a_withdrawn_instance_comes_back_only_after_a_restore() {
 
 #[test]
 #[ignore = "full tier: bad days"]
+fn the_first_result_of_a_task_may_arrive_just_before_the_news_of_its_end() {
+    let day = |service, ready, back| {
+        let mut day = Day::of(service).with_mishap(5..40);
+        day.0.instances[1].ready = Some(Duration::from_secs(ready));
+        day.0.instances[1].ended = Some(Duration::from_millis(ENDED * 1000 - 500));
+        day.serving(back..back + 1, &[STEADY, ENDING])
+    };
+
+    day(Service::Shop, ENDED - 1, ENDED + 1).breaks(&[]);
+
+    day(Service::Shop, ENDED - 1, ENDED + 2).breaks(&[Rule::NothingReturns]);
+    day(Service::Shop, ENDED - 4, ENDED + 1).breaks(&[Rule::NothingReturns]);
+    day(Service::Cart, ENDED - 1, ENDED + 1).breaks(&[Rule::NothingReturns]);
+}
+
+#[test]
+#[ignore = "full tier: bad days"]
 fn an_instance_is_withdrawn_only_when_its_agent_can_be_told() {
     let back_at = |second| {
         let mut day =

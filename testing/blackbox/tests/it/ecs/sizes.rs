@@ -62,25 +62,29 @@ fn t12_a_poll_of_5000_tasks_has_100_calls_and_writes_nothing_if_nothing_changed(
     let before = index()?;
     ensure!(!before.is_null());
 
-    // The second poll has ended without events. Those after the event need no descriptions.
-    wait("a second poll", || {
-        polls(&ecs, 50).get(1).cloned().ok_or_else(|| anyhow::anyhow!("none"))
+    // Tasks that wait for their definitions are described beside the polls, so only a poll that begins from now on counts.
+    let next = polls(&ecs, 50).len() + 1;
+    let plain = wait("a poll without events", || {
+        polls(&ecs, 50).get(next).cloned().ok_or_else(|| anyhow::anyhow!("none"))
     })?;
+
+    // The polls after an event need no descriptions.
     let event = ecs.account().event(&format!("{:032x}", 0)).to_string();
     ensure!(post(&server, "prod", SECRET, &event)?.1 == 200);
-    let polls = wait("a poll with events", || {
+    wait("a poll with events", || {
         let polls = polls(&ecs, 50);
         ensure!(
             polls.iter().any(|poll| poll.len() == 50),
             "{:?}",
             polls.iter().map(Vec::len).collect::<Vec<_>>()
         );
-        Ok(polls)
+        Ok(())
     })?;
+
     let calls = ecs.account().calls.clone();
     ensure!(count(&calls, &["ListServices", "DescribeServices"]) == 11, "{calls:?}");
     ensure!(count(&calls, &["DescribeTaskDefinition"]) == 100, "{calls:?}");
-    ensure!(polls[1].len() == 100 && count(&polls[1], &["DescribeTasks"]) == 50, "{:?}", polls[1]);
+    ensure!(plain.len() == 100 && count(&plain, &["DescribeTasks"]) == 50, "{plain:?}");
     ensure!(index()? == before, "unchanged polls wrote to the log");
     Ok(())
 }

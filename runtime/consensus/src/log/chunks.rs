@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use raft_log::api::raft_log_writer::RaftLogWriter;
 use raft_log::codeq::{Decode, Encode, OffsetSize};
-use raft_log::{Callback, Config, RaftLog};
+use raft_log::{Config, RaftLog};
 
 use super::memory::weigh;
+use super::writer::{AfterSync, Writer};
 use super::{Done, Mark, Wal, WalFigures, WalState};
 use crate::codec::{MEMBERSHIP, decode_payload, encode_payload, invalid};
 use crate::options::{Limits, MAX_ENTRY_BYTES};
@@ -45,27 +46,6 @@ pub(super) struct StoredVote {
 pub(super) struct Content {
     kind: u8,
     bytes: Bytes,
-}
-
-/// The callback after a sync.
-///
-/// When raft-log's thread fails, it drops queued callbacks. The caller must be notified then, too.
-pub(super) struct AfterSync(Option<Done>);
-
-impl Callback for AfterSync {
-    fn send(mut self, result: io::Result<()>) {
-        if let Some(done) = self.0.take() {
-            done(result);
-        }
-    }
-}
-
-impl Drop for AfterSync {
-    fn drop(&mut self) {
-        if let Some(done) = self.0.take() {
-            done(Err(io::Error::other("the thread that writes the log has ended")));
-        }
-    }
 }
 
 impl raft_log::Types for LogTypes {
@@ -165,8 +145,7 @@ pub(super) fn config(directory: &Path, limits: &Limits) -> Arc<Config> {
 
 /// A log in the files of raft-log.
 pub(crate) struct Chunks {
-    /// `None` after the log was closed.
-    log: Option<RaftLog<LogTypes>>,
+    writer: Arc<Writer>,
     /// Records how far the log is synced.
     mark: Arc<Mark>,
     /// The byte offset after the last record.
@@ -186,7 +165,7 @@ impl Chunks {
     /// tail.
     pub(crate) fn open(directory: &Path, limits: &Limits, mark: Arc<Mark>) -> io::Result<Chunks> {
         let mut chunks = Chunks {
-            log: Some(RaftLog::open(config(directory, limits))?),
+            writer: Writer::new(RaftLog::open(config(directory, limits))?),
             mark,
             end: 0,
             sent: 0,
@@ -205,19 +184,12 @@ impl Chunks {
     /// raft-log creates files with the default mode. Until this has run, only the directory's mode protects them.
     fn restrict_new_files(&mut self) -> io::Result<()> {
         if self.end >= self.next_chunk {
-            self.next_chunk = self.log()?.stat().open_chunk.global_start + self.chunk_bytes;
+            let start = self.writer.read(|log| log.stat().open_chunk.global_start)?;
+            self.next_chunk = start + self.chunk_bytes;
             // A file system without modes is reported once, at the start of the agent.
             let _ = os::files::restrict_all(&self.directory);
         }
         Ok(())
-    }
-
-    fn log(&self) -> io::Result<&RaftLog<LogTypes>> {
-        self.log.as_ref().ok_or_else(closed)
-    }
-
-    fn log_mut(&mut self) -> io::Result<&mut RaftLog<LogTypes>> {
-        self.log.as_mut().ok_or_else(closed)
     }
 
     /// Requests a sync of all records so far, after which the mark is advanced.
@@ -227,29 +199,50 @@ impl Chunks {
         self.sent = end;
         self.syncs += 1;
 
-        let after = AfterSync(Some(Box::new(move |result| {
+        let after = self.writer.after_sync(Box::new(move |result| {
             if result.is_ok() {
                 mark.advance(end);
             }
             done(result);
             // This comes last, so that no writer waits for it.
             mark.append_if_due(Instant::now());
-        })));
+        }));
 
         let sync = true;
-        self.log_mut()?.flush(sync, Some(after))?;
+        self.writer.write(|log| log.flush(sync, Some(after)))?;
         self.restrict_new_files()
     }
 }
 
-fn closed() -> io::Error {
-    io::Error::other("the log is closed")
+/// The first entries of a range: at least one, and about `max_bytes`.
+fn read_entries(
+    log: &RaftLog<LogTypes>,
+    range: Range<u64>,
+    max_bytes: usize,
+) -> io::Result<Vec<Entry>> {
+    let mut found = Vec::new();
+    let mut bytes = 0;
+
+    for record in log.read(range.start, range.end) {
+        let (position, content) = record?;
+        let payload = decode_payload(content.kind, content.bytes)?;
+        let entry = Entry { log_id: position.to_log_id(), payload };
+
+        bytes += weigh(&entry);
+        found.push(entry);
+        if bytes >= max_bytes {
+            break;
+        }
+    }
+
+    Ok(found)
 }
 
 impl Wal for Chunks {
     fn state(&self) -> WalState {
-        let Some(log) = &self.log else { return WalState::default() };
-        let state = log.log_state();
+        let Ok(state) = self.writer.read(|log| log.log_state().clone()) else {
+            return WalState::default();
+        };
 
         let position = |held: Option<&Position>| held.map(|position| position.to_log_id());
         let vote = state.vote().map(|vote| {
@@ -274,7 +267,7 @@ impl Wal for Chunks {
             (Position::from(&entry.log_id), Content { kind, bytes })
         });
 
-        self.end = self.log_mut()?.append(records)?.end().0;
+        self.end = self.writer.write(|log| log.append(records))?.end().0;
         self.flush(done)
     }
 
@@ -285,48 +278,34 @@ impl Wal for Chunks {
             node: vote.leader_id.voted_for,
         };
 
-        self.end = self.log_mut()?.save_vote(stored)?.end().0;
+        self.end = self.writer.write(|log| log.save_vote(stored))?.end().0;
         self.flush(done)
     }
 
     fn commit(&mut self, committed: &LogId) -> io::Result<()> {
-        self.end = self.log_mut()?.commit(Position::from(committed))?.end().0;
+        self.end = self.writer.write(|log| log.commit(Position::from(committed)))?.end().0;
         Ok(())
     }
 
     fn truncate(&mut self, last: Option<&LogId>, done: Done) -> io::Result<()> {
         let from = last.map_or(0, |id| id.index + 1);
-        self.end = self.log_mut()?.truncate(from)?.end().0;
+        self.end = self.writer.write(|log| log.truncate(from))?.end().0;
         self.flush(done)
     }
 
     fn purge(&mut self, upto: &LogId, done: Done) -> io::Result<()> {
-        self.end = self.log_mut()?.purge(Position::from(upto))?.end().0;
+        self.end = self.writer.write(|log| log.purge(Position::from(upto)))?.end().0;
         self.flush(done)
     }
 
     fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
-        let mut found = Vec::new();
-        let mut bytes = 0;
-
-        for record in self.log()?.read(range.start, range.end) {
-            let (position, content) = record?;
-            let payload = decode_payload(content.kind, content.bytes)?;
-            let entry = Entry { log_id: position.to_log_id(), payload };
-
-            bytes += weigh(&entry);
-            found.push(entry);
-            if bytes >= max_bytes {
-                break;
-            }
-        }
-
-        Ok(found)
+        self.writer.read(|log| read_entries(log, range, max_bytes))?
     }
 
     fn figures(&self) -> WalFigures {
-        let Some(log) = &self.log else { return WalFigures::default() };
-        WalFigures { bytes: log.on_disk_size(), syncs: self.syncs }
+        let figures =
+            self.writer.read(|log| WalFigures { bytes: log.on_disk_size(), syncs: self.syncs });
+        figures.unwrap_or_default()
     }
 
     fn may_start_file(&self, bytes: usize) -> bool {
@@ -335,29 +314,24 @@ impl Wal for Chunks {
     }
 
     fn write_out(&mut self) -> io::Result<()> {
-        if self.log.is_none() || self.sent == self.end {
+        if self.writer.is_closed() || self.sent == self.end {
             return Ok(());
         }
 
         self.sent = self.end;
         let sync = false;
-        self.log_mut()?.flush(sync, None)?;
+        self.writer.write(|log| log.flush(sync, None))?;
         self.restrict_new_files()
     }
 
     fn close(&mut self) -> io::Result<()> {
-        if self.log.is_none() {
+        if self.writer.is_closed() {
             return Ok(());
         }
 
         let flushed = self.flush(Box::new(|_| {}));
-        // Dropping the log stops its thread and releases the directory, even if the flush failed.
-        let log = self.log.take();
-        flushed?;
-
-        match log {
-            Some(log) => log.wait_worker_idle(),
-            None => Ok(()),
-        }
+        // The directory is released even if the flush has failed.
+        let closed = self.writer.close();
+        flushed.and(closed)
     }
 }

@@ -13,6 +13,7 @@ mod mark;
 mod memory;
 #[cfg(test)]
 mod tests;
+mod writer;
 
 use algorithms::sync::lock;
 use std::collections::VecDeque;

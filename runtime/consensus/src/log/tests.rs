@@ -13,7 +13,7 @@ use crate::error::StartError;
 use crate::options::Limits;
 use crate::types::{Payload, Proposal, log_id};
 
-const ENTRIES: u64 = 9;
+pub(super) const ENTRIES: u64 = 9;
 
 /// An entry of several disk blocks without any zero byte, to test torn tails.
 fn large(index: u64) -> Entry {
@@ -25,7 +25,7 @@ fn limits() -> Limits {
     Limits { chunk_bytes: 200, ..Limits::default() }
 }
 
-fn entry(index: u64) -> Entry {
+pub(super) fn entry(index: u64) -> Entry {
     let bytes = Bytes::from(format!("command {index}"));
     let payload = match index {
         0 => Payload::Blank,
@@ -41,7 +41,7 @@ fn synced(write: impl FnOnce(Done) -> io::Result<()>) {
 }
 
 /// Writes a log of several files, and syncs and closes it.
-fn written(root: &Path) {
+pub(super) fn written(root: &Path) {
     fs::create_dir(root.join("log")).unwrap();
     let (mut log, mark) = open(root).unwrap();
     synced(|done| log.save_vote(&Vote::new_committed(1, 7), done));
@@ -53,7 +53,7 @@ fn written(root: &Path) {
     mark.write(true).unwrap();
 }
 
-fn open(root: &Path) -> Result<(Chunks, Arc<Mark>), StartError> {
+pub(super) fn open(root: &Path) -> Result<(Chunks, Arc<Mark>), StartError> {
     let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(root.to_owned()));
     let mark = Arc::new(Mark::load(disk, Arc::default()).unwrap());
     let directory = root.join("log");
@@ -90,7 +90,7 @@ fn copy(from: &Path) -> tempfile::TempDir {
 }
 
 /// The files of the log in order, and then the mark's file.
-fn files(root: &Path) -> Vec<PathBuf> {
+pub(super) fn files(root: &Path) -> Vec<PathBuf> {
     let log = fs::read_dir(root.join("log")).unwrap();
     let names = log.map(|entry| Path::new("log").join(entry.unwrap().file_name()));
     let mut names: Vec<_> = names.filter(|name| name.extension().is_some()).collect();

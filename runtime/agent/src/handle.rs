@@ -2,7 +2,7 @@
 
 use crate::checks::MAX_PROBES;
 use crate::counters::{AgentCollector, Metrics};
-use crate::event_loop::{EventLoop, Outputs, Request};
+use crate::event_loop::{EventLoop, Outputs, PendingResults, Request};
 use crate::local::{AddressChange, Local, Operation};
 use crate::store::{Done, StartError, Store};
 use crate::time::WallTime;
@@ -258,9 +258,7 @@ impl Agent {
             results.push(result);
         }
 
-        for result in results {
-            result.await.map_err(|_| stopped())??;
-        }
+        wait_for_all(results).await?;
         Ok(count)
     }
 
@@ -320,11 +318,18 @@ impl Files {
         let (reply, results) = oneshot::channel();
         let request = Request::ApplyFiles { files: Box::new(files), reply };
         self.0.requests.send(request).await.map_err(|_| stopped())?;
-        for result in results.await.map_err(|_| stopped())?? {
-            result.await.map_err(|_| stopped())??;
-        }
-        Ok(())
+
+        let results = results.await.map_err(|_| stopped())??;
+        wait_for_all(results).await
     }
+}
+
+/// Waits for the results of several changes, and returns the first error.
+async fn wait_for_all(results: PendingResults) -> Result<(), RegisterError> {
+    for result in results {
+        result.await.map_err(|_| stopped())??;
+    }
+    Ok(())
 }
 
 fn stopped() -> RegisterError {

@@ -4,7 +4,8 @@
 //! revert changes by others. Between those, only the items that changed are compared (`changes`). A large set gets a
 //! `review` in place of most full passes, and one with recipes is written in `steps`.
 //!
-//! After the instances, each pass writes the source's `apps` and clears its `task_ends`.
+//! After the instances, each pass writes the source's `apps` and clears its `task_ends`. When a task goes to another
+//! node, `moves` keeps its rows of Marathon and Mesos together.
 
 mod apps;
 mod changes;
@@ -13,6 +14,7 @@ mod diagnostics;
 mod full;
 mod handover;
 mod ids;
+mod moves;
 mod review;
 mod steps;
 mod task_ends;
@@ -79,7 +81,9 @@ pub struct SetWriter {
     ids: ids::Counts,
     /// The nodes of hosts at the last full pass; `None` if no instance had a host.
     places: Option<Places>,
-    /// The instances that stay in the catalog although the source does not list them.
+    /// The same for a later view, so that it is not computed again for each change.
+    latest_places: Option<Places>,
+    /// The instances that stay in the catalog although the source does not list them, or lists them on another node.
     kept: BTreeSet<InstanceId>,
     last_comparison: Comparison,
     /// Whether the last full pass needed nothing that a pass of changes lacks, and left nothing undone; true before the first.
@@ -162,6 +166,7 @@ impl SetWriter {
             applied: None,
             ids: ids::Counts::default(),
             places: None,
+            latest_places: None,
             kept: BTreeSet::new(),
             last_comparison: Comparison { reads: 0, rest_until: Instant::now() },
             is_simple: true,

@@ -7,7 +7,7 @@
 //! | any other | one of its own: `ip-10-0-0-5`, `ip-fd00--5`, `db1-example-com` |
 
 use catalog::{IfCached, View};
-use model::{NodeName, Owner, Tenant, Text};
+use model::{Index, NodeName, Owner, Tenant, Text};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -25,6 +25,8 @@ pub struct ThisNode {
 pub struct Places {
     this: ThisNode,
     served: BTreeMap<String, NodeName>,
+    /// The last change of a node in the view that they were taken from.
+    index: Index,
 }
 
 /// The node and address of an instance.
@@ -48,12 +50,17 @@ impl Places {
                 served.insert(canonical(&node.address), node.name.clone());
             }
         }
-        Ok(Places { this: this.clone(), served })
+        Ok(Places { this: this.clone(), served, index: last_change_of_nodes(view) })
     }
 
     /// Those that suffice for instances without a host. A client agent need not hold the other nodes for them.
     pub fn local(this: &ThisNode) -> Places {
-        Places { this: this.clone(), served: BTreeMap::new() }
+        Places { this: this.clone(), served: BTreeMap::new(), index: Index::default() }
+    }
+
+    /// Whether no node of this view has changed since they were taken.
+    pub fn is_of(&self, view: &View) -> bool {
+        self.index == last_change_of_nodes(view)
     }
 
     /// Whether both have the same nodes.
@@ -84,6 +91,11 @@ impl Places {
             None => Place { node: own_node(&known), address: Text::new(&known), is_made: true },
         }
     }
+}
+
+fn last_change_of_nodes(view: &View) -> Index {
+    let tables = view.tables();
+    tables.nodes.max(tables.node_removed)
 }
 
 const LOCALHOST: &str = "localhost";

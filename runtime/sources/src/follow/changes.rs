@@ -6,7 +6,7 @@
 //! - Two items share an id, another owner has the row, or a write is refused. The order of all items decides, and the
 //!   full pass reports the diagnostics.
 //! - An instance has a token, or a check that this node runs. The full pass keeps the lists of both.
-//! - A node's address has changed, or its agent has left.
+//! - A node's address has changed, or its agent has left. Or the host of a task has got another node.
 
 use super::{Failure, HOLD_LIMIT, SetWriter, join_services, removed_id, removed_instances};
 use catalog::{Command, IfCached, NodeKey, View};
@@ -59,6 +59,13 @@ impl SetWriter {
         if old.is_empty() && new.is_empty() {
             return Ok(true);
         }
+
+        let view = self.access.reader.view();
+        let changed = old.iter().chain(&new).flat_map(|item| &item.instances);
+        if self.has_moved_task(&view, changed).unwrap_or(true) {
+            return Ok(false);
+        }
+        drop(view);
 
         let written = self.pass_items(set, &old, &new).await?;
         self.log_sync(written.commands, began);

@@ -6,7 +6,7 @@
 use super::diagnostics::{self, diagnostics, subject};
 use super::{
     Comparison, FULL_PASS, Failure, HOLD_LIMIT, Matched, Progress, SetWriter, ids, join_services,
-    removed_id, removed_instances,
+    moves, removed_id, removed_instances,
 };
 use crate::place::Places;
 use crate::tokens;
@@ -197,6 +197,11 @@ impl SetWriter {
         self.fill_in(view, &mut desired)?;
 
         let mut difference = reconcile(view, Tenant::DEFAULT, &self.owner, &desired)?;
+        let waiting = moves::wait_for_marathon(view, &difference.removals, &mut desired)?;
+        if !waiting.is_empty() {
+            difference = reconcile(view, Tenant::DEFAULT, &self.owner, &desired)?;
+        }
+
         let mut kept = removed_instances(&difference.removals);
         diagnostics.extend(self.keep_unread(view, &mut difference.removals, set));
 
@@ -211,10 +216,12 @@ impl SetWriter {
         kept.retain(|key| !removed.contains(key));
         self.kept =
             kept.iter().filter_map(|key| Some(view.instance(key).ok()??.id.clone())).collect();
+        self.kept.extend(waiting);
 
         let kept = self.checks_of(view, &kept);
         difference.writes.extend(self.changes(&kept));
         self.confirm_ends(view, set, &mut difference.removals);
+        self.clear_old_nodes(view, &desired, &mut difference.removals);
         self.probe(&desired, kept);
         Ok(Compared { desired, difference, held, diagnostics })
     }

@@ -211,6 +211,12 @@ fn recorded_events_lead_to_the_recorded_names_wherever_they_are_cut() -> Result<
         let mesos = Mesos::recorded(seed)?;
         let server = Launch::dev().hcl(&blocks(None, &[&mesos])).start()?;
         becomes(&server, "broker-0", &["192.168.59.2:9092"])?;
+
+        // The first read can end before the subscription, and events without a subscriber are lost.
+        until("the subscription", SOON, || {
+            ensure!(mesos.events().subscribers() > 0, "nobody has subscribed");
+            Ok(())
+        })?;
         mesos.play(1..19);
         // Its framework is removed last.
         becomes(&server, "broker-0", &[])?;

@@ -88,6 +88,12 @@ fn the_golden_vips_and_records_match_before_and_after_the_recorded_events() -> R
         let backend = json!([{ "ip": "192.168.59.3", "port": 31379 }]);
         let redis = json!({ "vip": "redis.marathon.l4lb.thisdcos.directory:6379", "protocol": "tcp", "backend": backend });
         ensure!(items(&server.client().get_json("/v1/vips")?).any(|vip| *vip == redis));
+
+        // Events without a subscriber are lost.
+        until("the subscription", SOON, || {
+            ensure!(mesos.events().subscribers() > 0, "nobody has subscribed");
+            Ok(())
+        })?;
         mesos.play(1..19);
         until("the last record", SOON, || has_vips(&server, &golden["after_stream"]))?;
         until("its names", SOON, || has_records(&server, &golden, "after_stream"))

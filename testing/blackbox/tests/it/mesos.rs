@@ -11,7 +11,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::server::{Launch, Server};
 use blackbox::tasks::{by_http, by_srv};
 use blackbox::tools::{printed, require};
-use blackbox::wait::{SOON, until};
+use blackbox::wait::{SOON, until, until_true};
 use fakes::{Marathon, Mesos, fixtures};
 use serde_json::{Value, json};
 
@@ -213,10 +213,7 @@ fn recorded_events_lead_to_the_recorded_names_wherever_they_are_cut() -> Result<
         becomes(&server, "broker-0", &["192.168.59.2:9092"])?;
 
         // The first read can end before the subscription, and events without a subscriber are lost.
-        until("the subscription", SOON, || {
-            ensure!(mesos.events().subscribers() > 0, "nobody has subscribed");
-            Ok(())
-        })?;
+        until_true("the event stream", SOON, || mesos.events().subscribers() > 0)?;
         mesos.play(1..19);
         // Its framework is removed last.
         becomes(&server, "broker-0", &[])?;

@@ -1,6 +1,7 @@
 //! The virtual IPs and the directory zones of the recorded cluster. No datapath runs, so nothing connects to it.
 
 use super::*;
+use blackbox::wait::until_true;
 use fakes::{Marathon, Mesos, fixtures};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -90,10 +91,7 @@ fn the_golden_vips_and_records_match_before_and_after_the_recorded_events() -> R
         ensure!(items(&server.client().get_json("/v1/vips")?).any(|vip| *vip == redis));
 
         // Events without a subscriber are lost.
-        until("the subscription", SOON, || {
-            ensure!(mesos.events().subscribers() > 0, "nobody has subscribed");
-            Ok(())
-        })?;
+        until_true("the event stream", SOON, || mesos.events().subscribers() > 0)?;
         mesos.play(1..19);
         until("the last record", SOON, || has_vips(&server, &golden["after_stream"]))?;
         until("its names", SOON, || has_records(&server, &golden, "after_stream"))

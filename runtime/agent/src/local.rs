@@ -23,6 +23,12 @@ pub use address_change::AddressChange;
 /// healthy that ended with their machine; a shorter one turns healthy ones critical after an outage.
 const MAX_OUTAGE: Duration = Duration::from_secs(300);
 
+/// How many changes of a failing probe's output reach the catalog immediately.
+///
+/// The first probe often runs before the program listens, so the real cause, such as a wrong path, comes later. Without
+/// a limit, an error page that contains the time would cause a write for each probe, in the middle of an outage.
+const MAX_NEW_CAUSES: u8 = 3;
+
 /// A change, as clients request it and the store keeps it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Operation {
@@ -87,6 +93,9 @@ pub struct LocalCheck {
     /// Whether it was restored after a restart and has not run since. The catalog keeps its last
     /// known status until then.
     pub unproven: bool,
+    /// How often the probe has failed with another output since it was registered or its status changed, up to
+    /// `MAX_NEW_CAUSES`. It is not stored.
+    pub new_causes: u8,
     /// Whether it comes from the agent's files, and is removed when they no longer contain it.
     pub defined: bool,
     /// The token with which it was registered or defined.
@@ -242,14 +251,23 @@ impl Local {
         // A check begins as critical, so its first failure changes only the output.
         let is_first_cause =
             status != Status::Passing && held.check.output.is_empty() && !output.is_empty();
-        let changes = if held.check.status != status || held.unproven || is_first_cause {
-            Observed::Status
-        } else if held.check.output != output {
-            Observed::Output
-        } else {
-            Observed::Nothing
-        };
+        let is_failing_probe = status != Status::Passing && matches!(held.kind(), Kind::Probe(_));
+
         let mut held = LocalCheck::clone(held);
+        let changes = if held.check.status != status || held.unproven {
+            held.new_causes = 0;
+            Observed::Status
+        } else if held.check.output == output {
+            Observed::Nothing
+        } else if is_first_cause {
+            Observed::Cause
+        } else if is_failing_probe && held.new_causes < MAX_NEW_CAUSES {
+            held.new_causes += 1;
+            Observed::Cause
+        } else {
+            Observed::Output
+        };
+
         held.check.status = status;
         held.check.output = output;
         held.expires = expires.or(held.expires);
@@ -428,7 +446,16 @@ impl Local {
         check.node = self.node.clone();
         let definition = check.definition.take().map(|definition| Arc::new(*definition));
         set_service(&mut check, instance);
-        LocalCheck { check, definition, expires: None, unproven: false, defined, token: None }
+
+        LocalCheck {
+            check,
+            definition,
+            expires: None,
+            unproven: false,
+            new_causes: 0,
+            defined,
+            token: None,
+        }
     }
 
     fn remove_check(&mut self, id: Folded, touched: &mut Touched) {
@@ -498,8 +525,10 @@ impl LocalCheck {
 /// What a new result changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Observed {
-    /// The status, or the first output of a failure: the catalog is updated immediately.
+    /// The status: the catalog is updated immediately.
     Status,
+    /// One of the first outputs of a failure, which tell an operator what to repair: the catalog is updated immediately.
+    Cause,
     /// Only the output: the catalog is updated later.
     Output,
     /// Nothing.

@@ -149,7 +149,7 @@ impl EventLoop {
                 self.syncer.output_changed(id, now, due);
                 None
             }
-            Observed::Output | Observed::Status => {
+            Observed::Output | Observed::Cause | Observed::Status => {
                 let touched = Touched { checks: vec![id.clone()], ..Touched::default() };
                 let now = self.now();
                 Some(self.syncer.changed(&touched, None, now))

@@ -98,8 +98,10 @@ impl Local {
             output: held.check.output.clone(),
             ..desired.check
         };
-        let LocalCheck { expires, unproven, .. } = **held;
-        **held == LocalCheck { check: known, expires, unproven, token: token.cloned(), ..desired }
+        let LocalCheck { expires, unproven, new_causes, .. } = **held;
+        let token = token.cloned();
+
+        **held == LocalCheck { check: known, expires, unproven, new_causes, token, ..desired }
     }
 }
 

@@ -201,13 +201,35 @@ fn a_new_result_returns_what_changed() {
     let id = Folded::new("h");
     let mut observe = |status, output: &str| local.observe(&id, status, output.into(), None);
     assert_eq!(observe(Status::Critical, ""), Observed::Nothing);
-    assert_eq!(observe(Status::Critical, "refused"), Observed::Status);
-    assert_eq!(observe(Status::Critical, "no route"), Observed::Output);
+    assert_eq!(observe(Status::Critical, "refused"), Observed::Cause);
+    assert_eq!(observe(Status::Critical, "refused"), Observed::Nothing);
     assert_eq!(observe(Status::Passing, ""), Observed::Status);
     assert_eq!(observe(Status::Passing, "ok"), Observed::Output);
     assert_eq!(observe(Status::Critical, "down"), Observed::Status);
     let gone = Folded::new("gone");
     assert_eq!(local.observe(&gone, Status::Passing, "".into(), None), Observed::Nothing);
+}
+
+#[test]
+fn only_the_first_new_causes_of_a_failing_probe_are_urgent() {
+    use Observed::{Cause, Output};
+
+    let mut local = local(vec![register("web", vec![http("h"), ttl("t")])]);
+    let fail = |local: &mut Local, id: &str| {
+        ["a", "b", "c", "d", "e"]
+            .map(|output| local.observe(&Folded::new(id), Status::Critical, output.into(), None))
+    };
+
+    assert_eq!(fail(&mut local, "t"), [Cause, Output, Output, Output, Output]);
+    assert_eq!(fail(&mut local, "h"), [Cause, Cause, Cause, Cause, Output]);
+    assert_eq!(fail(&mut local, "h"), [Output; 5]);
+
+    // A registration may have corrected the check, and keeps its old output.
+    local.apply(register("web", vec![http("h")])).unwrap();
+    assert_eq!(fail(&mut local, "h"), [Cause, Cause, Cause, Output, Output]);
+
+    local.observe(&Folded::new("h"), Status::Passing, "ok".into(), None);
+    assert_eq!(fail(&mut local, "h"), [Observed::Status, Cause, Cause, Cause, Output]);
 }
 
 #[test]

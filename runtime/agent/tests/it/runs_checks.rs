@@ -6,7 +6,7 @@ use model::{CheckDefinition, Nanos, Status};
 use rutter_core::CatalogReader;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpSocket};
 use tokio::time::Instant;
 
 #[tokio::test(start_paused = true)]
@@ -139,6 +139,35 @@ async fn a_deregistered_critical_service_does_not_return_and_an_unproven_one_is_
     let world = World::on(directory.path(), world.catalog).await;
     assert_eq!(instances(&world), "web", "it was removed from the store and from the catalog");
     assert!(world.rows().iter().all(|row| !row.contains("dead")), "{:?}", world.rows());
+}
+
+#[tokio::test]
+async fn another_cause_of_a_failure_does_not_wait_for_the_update_interval() {
+    // The socket keeps its port, but refuses connections until it listens, like a program that starts slowly.
+    let socket = TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let address = socket.local_addr().unwrap();
+    let url = format!("http://{address}/wrong");
+
+    let check_update_interval = Duration::from_secs(86_400);
+    let config = Config { check_update_interval, ..Config::new("n1".into()) };
+    let world = World::with(catalog(), config).await;
+    world.register("web", vec![http("h", &url, Nanos::seconds(1))]).await.unwrap();
+
+    let refused = format!("Get \"{url}\": dial tcp {address}: connect: connection refused");
+    world.becomes(&["agent/n1 web", &format!("agent/n1 h critical {refused}")]).await;
+
+    let listener = socket.listen(8).unwrap();
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let _ = stream.read(&mut [0; 1024]).await;
+            let _ =
+                stream.write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 2\r\n\r\nno").await;
+        }
+    });
+
+    let not_found = format!("HTTP GET {url}: 404 Not Found Output: no");
+    world.becomes(&["agent/n1 web", &format!("agent/n1 h critical {not_found}")]).await;
 }
 
 #[tokio::test]

@@ -31,7 +31,14 @@ pub fn node_id(config: &Config) -> anyhow::Result<Uuid> {
     if !file.exists() {
         create(&file, &line).with_context(|| format!("cannot write {shown}"))?;
     }
+
     let text = fs::read_to_string(&file).with_context(|| format!("cannot read {shown}"))?;
+    if text.trim().is_empty() {
+        // An empty file has no id to keep. A server whose log needs its old id was refused above.
+        files::replace(&file, line).with_context(|| format!("cannot write {shown}"))?;
+        return Ok(config.node_id);
+    }
+
     Uuid::parse_str(text.trim())
         .with_context(|| format!("{shown} holds no UUID; remove it to get a new id"))
 }
@@ -86,5 +93,13 @@ mod tests {
         assert_eq!(node_id(&config()).expect("is read"), given.node_id);
         fs::write(directory.path().join(FILE), "nonsense").expect("written");
         assert!(node_id(&config()).is_err());
+
+        for empty in ["", "\n"] {
+            fs::write(directory.path().join(FILE), empty).expect("written");
+            let new = node_id(&config()).expect("is replaced");
+
+            assert_ne!(new, given.node_id);
+            assert_eq!(node_id(&config()).expect("is read"), new);
+        }
     }
 }

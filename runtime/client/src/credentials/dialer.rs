@@ -66,6 +66,8 @@ enum Failure {
     #[error("{0}")]
     Unreachable(String),
     #[error("{0}")]
+    Handshake(String),
+    #[error("{0}")]
     Unverified(String),
 }
 
@@ -207,14 +209,16 @@ impl Dialer {
         endpoint: &Endpoint,
         config: Option<&tls::Config>,
     ) -> Result<Opened, String> {
+        let address = endpoint.transport.host_header();
         let cause = match self.open_verified(endpoint).await {
             Ok(verified) => return Ok(self.accept(endpoint, verified).await),
             Err(Failure::Unreachable(error)) => return Err(error),
+            // Most often the agent has just stopped, so this must not read as if an impostor had answered.
+            Err(Failure::Handshake(cause)) => {
+                format!("the TLS handshake with {address} did not complete ({cause})")
+            }
             Err(Failure::Unverified(cause)) => {
-                format!(
-                    "{} did not prove to be a node of your cluster ({cause})",
-                    endpoint.transport.host_header()
-                )
+                format!("{address} did not prove to be a node of your cluster ({cause})")
             }
         };
 
@@ -247,7 +251,7 @@ impl Dialer {
                 timeout(ATTEMPT_TIMEOUT, handshake).await.unwrap_or(Err(timed_out))
             }
         };
-        let stream = stream.map_err(Failure::Unverified)?;
+        let stream = stream.map_err(Failure::Handshake)?;
 
         self.recognise(endpoint, stream)
             .map_err(|rejection| Failure::Unverified(rejection.to_string()))

@@ -197,6 +197,18 @@ async fn each_cluster_gets_its_own_token() {
 }
 
 #[tokio::test]
+async fn a_node_that_hangs_up_is_not_called_a_stranger() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let servers = vec![listener.local_addr().unwrap().to_string()];
+    tokio::spawn(async move { while listener.accept().await.is_ok() {} });
+
+    let user = User::with(&Credentials { servers, ..Authority::new("own").credentials("secret") });
+    let error = user.sends(CLOSED, Address::Default).await;
+
+    assert!(error.contains("the TLS handshake with 127.0.0.1:"), "{error}");
+}
+
+#[tokio::test]
 async fn a_laptop_fails_over_between_servers_unless_it_runs_an_agent() {
     let own = Authority::new("own");
     let mut servers = vec![CLOSED.to_owned(), own.node(&["localhost"]).await];

@@ -23,6 +23,10 @@ const MAX_CLIENTS: usize = 10;
 /// The maximum length of a request body that is printed; JSON has all requests.
 const MAX_BODY_LENGTH: usize = 1_000;
 
+/// Follows the crashes, because an exit status seldom tells their cause and the cluster has nothing more.
+const WHERE_THE_OUTPUT_IS: &str = "For a program's output, read the log of `rutter run` on its node; \
+                                   under systemd: journalctl -u rutter-run@NAME";
+
 /// An explanation; its `Display` is the text.
 pub struct Explanation<'f> {
     /// The agent's response.
@@ -357,6 +361,10 @@ impl Explanation<'_> {
             } else {
                 writeln!(f, "  ended: {}", escaped(&text))?;
             }
+        }
+
+        if self.response.endings.iter().any(|ending| ending.is_crash) {
+            writeln!(f, "  {WHERE_THE_OUTPUT_IS}")?;
         }
         Ok(())
     }

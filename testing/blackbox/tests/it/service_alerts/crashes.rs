@@ -59,6 +59,8 @@ fn why_and_the_history_tell_how_each_program_has_ended() -> Result<()> {
         ensure!(lines.count() == 1, "{cause}: {why}");
         contains(&history, &[cause])?;
     }
+
+    ensure!(why.matches("journalctl -u rutter-run@").count() == 1, "{why}");
     Ok(())
 }
 

@@ -26,7 +26,7 @@ use algorithms::Backoff;
 use catalog::{Command, IfCached, InstanceKey, NodeKey, TableIndexes, View};
 use diagnostics::{diagnostics, unwritten};
 use handover::Handover;
-use model::{Author, Check, InstanceId, NodeName, Origin, Owner, Tenant};
+use model::{Author, Check, Instance, InstanceId, NodeName, Origin, Owner, Row, Tenant};
 use reconcile::Desired;
 use reconcile::guard::Guard;
 use rutter_core::{
@@ -451,6 +451,14 @@ fn removed_id(command: &Command) -> Option<&InstanceId> {
         Command::RemoveInstance(_, id) => Some(id),
         _ => None,
     }
+}
+
+/// The row that a command removes, if it is a plain removal of an instance.
+fn removed_row<'v>(view: &'v View, command: &Command) -> Option<&'v Row<Instance>> {
+    let Command::RemoveInstance(node, id) = command else { return None };
+    let key = NodeKey::new(Tenant::DEFAULT, node).instance(id);
+
+    view.instance(&key).ok()?.map(|row| &**row)
 }
 
 #[cfg(test)]

@@ -6,11 +6,11 @@
 use super::diagnostics::{self, diagnostics, subject};
 use super::{
     Comparison, FULL_PASS, Failure, HOLD_LIMIT, Matched, Progress, SetWriter, ids, join_services,
-    moves, removed_id, removed_instances,
+    moves, removed_id, removed_instances, removed_row,
 };
 use crate::place::Places;
 use crate::tokens;
-use catalog::{Command, IfCached, NodeKey, View};
+use catalog::{Command, IfCached, View};
 use model::Tenant;
 use reconcile::guard::Read;
 use reconcile::{Desired, Difference, reconcile};
@@ -229,11 +229,9 @@ impl SetWriter {
     /// Drops the removals that a partial set does not justify: the source may have failed to read these instances.
     /// Instances that an earlier set had, or that the source reports as ended, are removed.
     fn keep_unread(&self, view: &View, removals: &mut Vec<Command>, set: &Set) -> Option<Finding> {
-        let is_unread = |command: &mut Command| match command {
+        let is_unread = |command: &mut Command| match &*command {
             Command::RemoveInstance(node, id) => {
-                let row =
-                    view.instance(&NodeKey::new(Tenant::DEFAULT, node).instance(id)).ok().flatten();
-                row.map_or(set.is_partial(), |row| set.may_lack(row))
+                removed_row(view, command).map_or(set.is_partial(), |row| set.may_lack(row))
                     && !set.ended.contains(id)
                     && !self.listed.contains((node.fold(), id.fold()))
             }

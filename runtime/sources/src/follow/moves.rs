@@ -4,7 +4,7 @@
 //! moves its own rows in its own time. Alone, the row of Mesos would be served although Marathon knows that the task is
 //! unhealthy. Therefore Marathon goes first and removes both rows from the old node, and Mesos waits for that.
 
-use super::SetWriter;
+use super::{SetWriter, removed_row};
 use crate::place::Places;
 use catalog::{Command, IfCached, NodeKey, View};
 use model::{Instance, InstanceId, Row, Tenant};
@@ -107,14 +107,6 @@ fn beside(view: &View, row: &Instance, task: Instance) -> IfCached<DesiredNode> 
         instances: vec![task],
         checks: Vec::new(),
     })
-}
-
-/// The row that a command removes, if it is a plain removal of an instance.
-fn removed_row<'v>(view: &'v View, command: &Command) -> Option<&'v Row<Instance>> {
-    let Command::RemoveInstance(node, id) = command else { return None };
-    let key = NodeKey::new(Tenant::DEFAULT, node).instance(id);
-
-    view.instance(&key).ok()?.map(|row| &**row)
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 //!
 //! The catalog then keeps a marker in place of the other source's row (`catalog/tables/task_ends`).
 
-use super::SetWriter;
+use super::{SetWriter, removed_row};
 use catalog::{Command, IfCached, NodeKey, View};
 use model::{InstanceId, NodeName, Tenant};
 use reconcile::Desired;
@@ -16,13 +16,13 @@ impl SetWriter {
         }
 
         for command in removals {
-            let Command::RemoveInstance(node, id) = command else { continue };
-            if !set.ended.contains(id) || set.given_up.contains(id) {
-                continue;
-            }
+            let is_task = removed_row(view, command).is_some_and(|row| row.is_task());
 
-            let row = view.instance(&NodeKey::new(Tenant::DEFAULT, node).instance(id));
-            if row.is_ok_and(|row| row.is_some_and(|row| row.is_task())) {
+            if let Command::RemoveInstance(node, id) = command
+                && is_task
+                && set.ended.contains(id)
+                && !set.given_up.contains(id)
+            {
                 *command = Command::EndTask(node.clone(), id.clone());
             }
         }

@@ -28,6 +28,7 @@ use crate::engine::Host;
 use crate::handle::Server;
 use crate::log::LogStore;
 use crate::options::Timing;
+use crate::planted::{self, Bug};
 use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 use crate::types::{LogId, Snapshot, Types, Vote};
@@ -159,6 +160,9 @@ impl<H: Host> Peer<H> {
     }
 
     /// Sends the file of a snapshot in chunks. Returns the receiver's vote once it is installed.
+    ///
+    /// The last chunk is always empty, so that the long wait for the installation begins only when the receiver has just
+    /// responded. Otherwise a small snapshot that is lost in a partition would hold up the replication after its end.
     async fn send_snapshot(
         &self,
         vote: Vote,
@@ -179,7 +183,11 @@ impl<H: Host> Peer<H> {
             .await;
             file = read.map_err(unreadable)?;
             let length = chunk.len();
-            let is_last = chunk.len() < SNAPSHOT_CHUNK_BYTES;
+            let is_last = if planted::is(Bug::LongWaitForLostSnapshot) {
+                length < SNAPSHOT_CHUNK_BYTES
+            } else {
+                length == 0
+            };
             let chunk = SnapshotChunk { vote, meta: meta.clone(), offset, bytes: chunk, is_last };
             let request = Request::<H::Runtime>::Snapshot(chunk).encode(self.receiver());
             // After the last chunk, the receiver installs the whole snapshot. If the response is lost,

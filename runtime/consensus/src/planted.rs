@@ -37,11 +37,13 @@ pub enum Bug {
     UnnoticedClone,
     /// A server trusts its own wall clock.
     TrustedClock,
+    /// A leader waits for the installation of a snapshot before it knows that the receiver can be reached.
+    LongWaitForLostSnapshot,
 }
 
 impl Bug {
     /// All faults.
-    pub const ALL: [Bug; 15] = [
+    pub const ALL: [Bug; 16] = [
         Bug::EarlyAcknowledgement,
         Bug::EveryoneFounds,
         Bug::EarlyReadiness,
@@ -57,6 +59,7 @@ impl Bug {
         Bug::AddressAsIdentity,
         Bug::UnnoticedClone,
         Bug::TrustedClock,
+        Bug::LongWaitForLostSnapshot,
     ];
 
     /// The fault with this name.

@@ -30,6 +30,7 @@ fn recorded(bug: Bug) -> u64 {
         Bug::AddressAsIdentity => 5,
         Bug::UnnoticedClone => 2,
         Bug::TrustedClock => 2,
+        Bug::LongWaitForLostSnapshot => 8,
     }
 }
 

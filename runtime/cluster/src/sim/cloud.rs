@@ -22,6 +22,9 @@ const ELECTION_LIMIT: Duration = Duration::from_secs(5);
 /// How far the times of a server may be from the right one.
 const TIME_TOLERANCE_MS: u64 = 5_000;
 
+/// After so many writes, the small log of a simulated leader no longer has what a follower has missed.
+const WRITES_BEYOND_THE_LOG: usize = 150;
+
 const SECOND: Duration = Duration::from_secs(1);
 
 /// The events of one run.
@@ -84,14 +87,41 @@ impl Cloud<'_> {
         self.expect_commit("the end of all faults").await;
     }
 
-    async fn change_links(&mut self) {
-        let matrix = self.matrix();
+    /// The leader of three servers loses one follower until that needs a snapshot, and then the other one instead.
+    ///
+    /// Random matrices do this only once in hundreds of seeds.
+    pub async fn swap_the_unreachable_follower(&mut self) {
+        let Some(leader) = self.fleet.leading() else { return };
+        let size = self.fleet.size();
+
+        for follower in (0..size).filter(|nth| *nth != leader) {
+            let matrix = Matrix { size, cut: [(leader, follower), (follower, leader)].into() };
+
+            self.cut_links(&matrix);
+            for _ in 0..WRITES_BEYOND_THE_LOG {
+                self.expect_commit("the loss of a follower").await;
+            }
+
+            // The leader's last request with entries must time out before it sends the snapshot.
+            sleep(3 * SECOND).await;
+        }
+
+        self.fleet.heal();
+    }
+
+    fn cut_links(&self, matrix: &Matrix) {
         note(|| format!("cut links: {:?}", matrix.cut));
         self.fleet.network.heal();
-        matrix
-            .cut
-            .iter()
-            .for_each(|(from, to)| self.fleet.network.cut(&address(*from), &address(*to)));
+
+        for (from, to) in &matrix.cut {
+            self.fleet.network.cut(&address(*from), &address(*to));
+        }
+    }
+
+    async fn change_links(&mut self) {
+        let matrix = self.matrix();
+        self.cut_links(&matrix);
+
         if matrix.has_majority() {
             self.expect_commit(&format!("cutting {:?}", matrix.cut)).await;
         }

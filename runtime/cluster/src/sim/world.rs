@@ -99,6 +99,11 @@ async fn one_world(seed: u64, mut random: Random, violations: Violations) -> Cou
         let mut cloud =
             Cloud { fleet: &mut fleet, invariants: &invariants, random, wrong_clock: (0, 0) };
         cloud.start().await;
+
+        if seed % 24 == 8 {
+            cloud.swap_the_unreachable_follower().await;
+        }
+
         for _ in faults {
             cloud.disturb().await;
         }

@@ -135,6 +135,17 @@ fn is_only_a_note(verdict: &Verdict) -> bool {
     matches!(verdict.causes.as_slice(), [cause] if cause.name == "unseen")
 }
 
+/// What to do about a service below its minimum. If its instances fail their checks, further ones would probably fail too.
+fn remedy_for_too_few(instances: &[ExplainedInstance]) -> &'static str {
+    let mut checks = instances.iter().flat_map(|instance| &instance.checks);
+
+    if checks.any(|check| check.status == "critical") {
+        "begin with the withheld instances below, which do not count"
+    } else {
+        "start more, or change the minimum with `rutter services min-healthy`"
+    }
+}
+
 impl Explanation<'_> {
     /// Prints how many instances and services are not printed. `returned` is the number of instances in the response.
     fn omitted(&self, f: &mut Formatter<'_>, returned: usize) -> fmt::Result {
@@ -338,10 +349,7 @@ impl Explanation<'_> {
             let counts = format!("{healthy} healthy, minimum {needed}");
             if healthy < needed {
                 writeln!(f, "  {}", self.colours.bad(format!("too few instances: {counts}")))?;
-                writeln!(
-                    f,
-                    "        start more, or change the minimum with `rutter services min-healthy`"
-                )?;
+                writeln!(f, "        {}", remedy_for_too_few(&self.response.instances))?;
             } else {
                 writeln!(f, "  enough instances: {counts}")?;
             }

@@ -65,6 +65,17 @@ fn why_and_the_history_tell_how_each_program_has_ended() -> Result<()> {
 }
 
 #[test]
+fn more_instances_are_advised_only_if_none_is_withheld() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+
+    cli.output(&["services", "register", "-name=web", "-min-healthy=2"])?;
+    says(&server, &["why", "web"], &["1 healthy, minimum 2", "start more"])?;
+
+    cli.output(&["maint", "-enable", "-service=web"])?;
+    says(&server, &["why", "web"], &["0 healthy, minimum 2", "begin with the withheld instances"])
+}
+
+#[test]
 #[ignore = "full tier: slow"]
 fn a_minimum_outlives_its_instances_until_it_is_withdrawn() -> Result<()> {
     let (server, cli) = dev_agent()?;

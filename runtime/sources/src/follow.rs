@@ -31,7 +31,7 @@ use reconcile::Desired;
 use reconcile::guard::Guard;
 use rutter_core::{
     CatalogAccess, Consistency, Coverage, Finding, Item, JoinedService, LoggedDiagnostics, Prober,
-    Published, ReadError, Reconciler, Set, WriteError, evaluate,
+    Published, ReadError, Reconciler, Set, Subscription, WriteError, evaluate,
 };
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -57,7 +57,7 @@ pub struct Progress {
     pub is_written: bool,
     /// How many of its instances are kept by the loss guard.
     pub held: usize,
-    /// Whether other owners have rows that the source lists. They may be about to remove them.
+    /// Whether other owners have rows that the source lists or waits for. They may be about to remove them.
     pub is_contested: bool,
     /// What could not be written, and why.
     pub diagnostics: Vec<Finding>,
@@ -83,6 +83,10 @@ pub struct SetWriter {
     places: Option<Places>,
     /// The same for a later view, so that it is not computed again for each change.
     latest_places: Option<Places>,
+    /// Reports changes of nodes, once the source has listed a task.
+    nodes: Option<Subscription>,
+    /// Until then, a change of nodes causes no full pass, so that many joining agents cannot keep the writer busy.
+    earliest_move: Instant,
     /// The instances that stay in the catalog although the source does not list them, or lists them on another node.
     kept: BTreeSet<InstanceId>,
     last_comparison: Comparison,
@@ -167,6 +171,8 @@ impl SetWriter {
             ids: ids::Counts::default(),
             places: None,
             latest_places: None,
+            nodes: None,
+            earliest_move: Instant::now(),
             kept: BTreeSet::new(),
             last_comparison: Comparison { reads: 0, rest_until: Instant::now() },
             is_simple: true,
@@ -201,6 +207,8 @@ impl SetWriter {
                 AfterPass::Stop => return,
             }
 
+            self.plan_moves();
+
             // Forgetting the applied set makes the next pass a full one.
             let due = self.next_wake_up(&handover);
             tokio::select! {
@@ -213,6 +221,7 @@ impl SetWriter {
                     self.applied = None;
                 }
                 () = restores.next() => self.applied = None,
+                () = moves::next_change(self.nodes.as_ref()) => {}
                 () = tokio::time::sleep_until(due), if published.set.is_some() => {}
             }
         }
@@ -399,6 +408,8 @@ impl SetWriter {
         for instance in desired.nodes.iter().flat_map(|node| &node.instances) {
             self.listed.insert((instance.node.fold(), instance.id.fold()));
         }
+
+        self.watch_nodes_of_tasks(desired);
     }
 
     fn log_sync(&self, commands: usize, began: Instant) {

@@ -31,6 +31,8 @@ pub(super) struct Compared {
     pub difference: Difference,
     /// How many instances are held.
     held: usize,
+    /// Whether tasks stay on their old nodes until Marathon has moved them.
+    is_waiting: bool,
     /// Instances that cannot be added, and those that stay although the source does not list them.
     diagnostics: Vec<Finding>,
 }
@@ -80,7 +82,9 @@ impl SetWriter {
             }
         };
 
-        self.last_comparison = Comparison { reads, rest_until: began + began.elapsed() * REST };
+        let rest_until = began + began.elapsed() * REST;
+        self.last_comparison = Comparison { reads, rest_until };
+        self.earliest_move = rest_until;
         self.due = Instant::now() + if is_settled { FULL_PASS } else { self.retry.step() };
         if is_settled {
             self.retry.reset();
@@ -151,7 +155,7 @@ impl SetWriter {
                 self.compare(view, set, &services, reads)
             })
             .await?;
-            let Compared { desired, difference, held, diagnostics: wrong } = compared;
+            let Compared { desired, difference, held, is_waiting, diagnostics: wrong } = compared;
             let Difference { mut writes, removals, conflicts } = difference;
             writes.extend(removals);
             let has_nothing_to_do =
@@ -163,7 +167,7 @@ impl SetWriter {
             self.log_sync(reconciled.commands, began);
 
             progress.held = held;
-            progress.is_contested = !conflicts.is_empty();
+            progress.is_contested = is_waiting || !conflicts.is_empty();
             progress.diagnostics = diagnostics(&conflicts, &reconciled);
             progress.diagnostics.extend(self.not_run.iter().cloned());
             progress.diagnostics.extend(wrong.into_iter().chain(refused.iter().cloned()));
@@ -198,7 +202,8 @@ impl SetWriter {
 
         let mut difference = reconcile(view, Tenant::DEFAULT, &self.owner, &desired)?;
         let waiting = moves::wait_for_marathon(view, &difference.removals, &mut desired)?;
-        if !waiting.is_empty() {
+        let is_waiting = !waiting.is_empty();
+        if is_waiting {
             difference = reconcile(view, Tenant::DEFAULT, &self.owner, &desired)?;
         }
 
@@ -223,7 +228,7 @@ impl SetWriter {
         self.confirm_ends(view, set, &mut difference.removals);
         self.clear_old_nodes(view, &desired, &mut difference.removals);
         self.probe(&desired, kept);
-        Ok(Compared { desired, difference, held, diagnostics })
+        Ok(Compared { desired, difference, held, is_waiting, diagnostics })
     }
 
     /// Drops the removals that a partial set does not justify: the source may have failed to read these instances.

@@ -3,16 +3,59 @@
 //! The catalog counts the rows of Marathon and Mesos as one task only while they are on the same node, but each source
 //! moves its own rows in its own time. Alone, the row of Mesos would be served although Marathon knows that the task is
 //! unhealthy. Therefore Marathon goes first and removes both rows from the old node, and Mesos waits for that.
+//!
+//! Both sources move as soon as the agent has joined. If a task ended while only Marathon had a row, no marker would tell
+//! Mesos so, and the source of an unreachable Mesos would bring the task back.
 
 use super::{SetWriter, removed_row};
 use crate::place::Places;
-use catalog::{Command, IfCached, NodeKey, View};
+use catalog::{Command, IfCached, NodeKey, View, Watch};
 use model::{Instance, InstanceId, Row, Tenant};
 use reconcile::{Desired, DesiredNode};
-use rutter_core::Listed;
+use rutter_core::{Listed, Subscription};
 use std::collections::{BTreeMap, BTreeSet};
 
 impl SetWriter {
+    /// Subscribes to the nodes if these rows have a task. Other sources can move their rows in their regular full pass.
+    pub(super) fn watch_nodes_of_tasks(&mut self, desired: &Desired) {
+        let mut instances = desired.nodes.iter().flat_map(|node| &node.instances);
+
+        if self.nodes.is_none() && instances.any(Instance::is_task) {
+            self.nodes = Some(self.access.reader.subscribe(&[Watch::Nodes(Tenant::DEFAULT)]));
+        }
+    }
+
+    /// Brings the next full pass forward if an agent has joined or left since the last one.
+    pub(super) fn plan_moves(&mut self) {
+        let has_tasks = self.nodes.is_some();
+        let is_planned = self.due <= self.earliest_move;
+        // A failed pass is repeated after a backoff, which this must not shorten.
+        let has_failed = self.applied.is_none();
+        if !has_tasks || is_planned || has_failed {
+            return;
+        }
+
+        let view = self.access.reader.view();
+        if self.update_latest_places(&view).is_ok()
+            && let (Some(used), Some(latest)) = (&self.places, &self.latest_places)
+            && !used.serves_as(latest)
+        {
+            self.matched = None;
+            self.due = self.earliest_move;
+        }
+    }
+
+    /// Makes `latest_places` those of this view, or `None` if no node has changed since the last full pass.
+    fn update_latest_places(&mut self, view: &View) -> IfCached<()> {
+        if self.places.as_ref().is_none_or(|used| used.is_of(view)) {
+            self.latest_places = None;
+        } else if !self.latest_places.as_ref().is_some_and(|latest| latest.is_of(view)) {
+            self.latest_places = Some(Places::new(&self.this, view)?);
+        }
+
+        Ok(())
+    }
+
     /// Whether one of these instances is a task whose host has got another node since the last full pass.
     pub(super) fn has_moved_task<'l>(
         &mut self,
@@ -20,19 +63,16 @@ impl SetWriter {
         listed: impl Iterator<Item = &'l Listed>,
     ) -> IfCached<bool> {
         let mut tasks = listed.filter(|it| it.registration.instance.is_task()).peekable();
-        let Some(used) = &self.places else { return Ok(false) };
-        if tasks.peek().is_none() || used.is_of(view) {
+        if tasks.peek().is_none() {
             return Ok(false);
         }
 
-        let latest = match self.latest_places.take().filter(|latest| latest.is_of(view)) {
-            Some(latest) => latest,
-            None => Places::new(&self.this, view)?,
+        self.update_latest_places(view)?;
+        let (Some(used), Some(latest)) = (&self.places, &self.latest_places) else {
+            return Ok(false);
         };
-        let has_moved = tasks.any(|task| used.of(&task.host).node != latest.of(&task.host).node);
 
-        self.latest_places = Some(latest);
-        Ok(has_moved)
+        Ok(tasks.any(|task| used.of(&task.host).node != latest.of(&task.host).node))
     }
 
     /// Makes the removals of tasks that move also remove the row of Mesos, which would otherwise stay behind alone.
@@ -55,6 +95,14 @@ impl SetWriter {
                 *command = Command::EndTask(row.node.clone(), row.id.clone());
             }
         }
+    }
+}
+
+/// Waits for a change of these nodes, and for ever without a subscription.
+pub(super) async fn next_change(nodes: Option<&Subscription>) {
+    match nodes {
+        Some(nodes) => nodes.changed().await,
+        None => std::future::pending().await,
     }
 }
 

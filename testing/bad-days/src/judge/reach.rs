@@ -256,6 +256,24 @@ fn lacks_gossip_during(chronicle: &Chronicle, agent: Node, trouble: Trouble) -> 
     entries.any(|entry| lacks_gossip(chronicle, agent, entry.span))
 }
 
+/// Whether an agent has lacked gossip since a recovery, so that it finds the recovered cluster only within this period.
+pub(super) fn learns_of_recovery_late(chronicle: &Chronicle, agent: Node, span: Span) -> bool {
+    // A recovery leaves one server. The others join it by gossip too, so its closed port keeps them away as well.
+    let is_survivor = |node: Node, recovery: Span| {
+        let is_down = |other| chronicle.troubles_at(recovery.from).any(|it| it.stops(other));
+        node.is_server() && Node::SERVERS.into_iter().filter(|it| *it != node).all(is_down)
+    };
+    let delays = |entry: &TroubleSpan, recovery: Span| {
+        let Trouble::GossipClosed(node) = entry.trouble else { return false };
+        let has_lasted = entry.span.overlaps(recovery) && entry.span.overlaps(span);
+
+        has_lasted && (node == agent || is_survivor(node, recovery))
+    };
+
+    let mut recoveries = chronicle.troubles.iter().filter(|it| it.trouble == Trouble::Recovery);
+    recoveries.any(|recovery| chronicle.troubles.iter().any(|entry| delays(entry, recovery.span)))
+}
+
 /// Whether the servers have another cluster ID afterwards, so that the agents must find them again.
 fn makes_new_cluster(trouble: Trouble) -> bool {
     matches!(trouble, Trouble::Recovery | Trouble::Rebuilding(Datacenter::Primary))

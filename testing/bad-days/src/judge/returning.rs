@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TRUTH_DELAY, emptiness, orders};
+use super::{CALM_BOUND, Finding, History, RECOVERY, Rule, TRUTH_DELAY, emptiness, orders, reach};
 use crate::chronicle::{Instance, Span, Trouble};
 
 /// One finding for each instance that came back.
@@ -66,13 +66,22 @@ fn return_of(history: &History<'_>, instance: &Instance) -> Option<Finding> {
             continue;
         }
 
-        if !history.chronicle.troubles_during(recently).any(Trouble::is_rewind) {
+        if !is_rewound(history, recently) {
             let detail = format!("{} had ended at {ended:.1?}", instance.endpoint);
             return Some(history.finding(Rule::NothingReturns, returned, Some(instance), detail));
         }
     }
 
     None
+}
+
+/// Whether a restore or a recovery has reached the client's node within this period.
+fn is_rewound(history: &History<'_>, span: Span) -> bool {
+    let chronicle = history.chronicle;
+    let is_late = |node| reach::learns_of_recovery_late(chronicle, node, span);
+
+    chronicle.troubles_during(span).any(Trouble::is_rewind)
+        || history.observer.node.is_some_and(is_late)
 }
 
 /// Whether the agent on the machine of this instance was down or had left until shortly before this time.

@@ -308,6 +308,29 @@ fn a_withdrawn_instance_comes_back_only_after_a_restore() {
 
 #[test]
 #[ignore = "full tier: bad days"]
+fn a_recovery_reaches_an_agent_without_gossip_late() {
+    let day = |closed| {
+        let day = Day::of(Service::Shop).with_mishap(5..80).with(Trouble::Recovery, 13..14);
+        day.with(Trouble::GossipClosed(Node::Edge), closed).serving(60..61, &[STEADY, ENDING])
+    };
+    let returns = |day: Day| judge(&day.0).iter().any(|it| it.rule == Rule::NothingReturns);
+
+    assert!(!returns(day(12..58)));
+
+    // The agent had found the recovered cluster long before.
+    assert!(returns(day(12..20)));
+    assert!(returns(day(50..58)));
+
+    // The closed port of a server matters only if that server is the one that is left.
+    let at_a_server = || day(0..1).with(Trouble::GossipClosed(Node::S2), 12..58);
+    let others_down =
+        |day: Day| day.with(Trouble::Down(Node::S1), 12..59).with(Trouble::Down(Node::S3), 12..59);
+    assert!(returns(at_a_server()));
+    assert!(!returns(others_down(at_a_server())));
+}
+
+#[test]
+#[ignore = "full tier: bad days"]
 fn the_first_result_of_a_task_may_arrive_just_before_the_news_of_its_end() {
     let day = |service, ready, back| {
         let mut day = Day::of(service).with_mishap(5..40);

@@ -47,6 +47,22 @@ pub static ALL: &[KnownFailure] = &[
                 && case.is_seen_at_a_rolled_back_node()
         },
     },
+    // A server applies what the others have committed without waiting for its own disk, and may not answer late (`cluster.md`).
+    KnownFailure {
+        name: "unsynced-rows",
+        cause: "a server with a slow disk that is killed serves older rows if it cannot catch up within five seconds of its start",
+        explains: |case| {
+            case.breaks(Rule::NothingReturns)
+                && !case.is_seen_by(Way::Xds)
+                && case.is_seen_at_a_restarted_server_with_a_slow_disk()
+        },
+    },
+    // Only the holder of the lease knows that its source fails, and the next one must first find that out itself.
+    KnownFailure {
+        name: "forgotten-source-failure",
+        cause: "the report of a failing source is missing between the crash of the server that ran it and the first attempt of the next",
+        explains: |case| case.is_unreported_outage_just_after_a_crash(),
+    },
     // The marker of a task's end is a row like any other, and the source that set it no longer knows the task's node.
     KnownFailure {
         name: "forgotten-task-end",

@@ -2,7 +2,7 @@
 
 use crate::cast::Service;
 use crate::chronicle::{Chronicle, Observer, Span, Trouble, Way};
-use crate::judge::{Finding, RECOVERY, Rule, Subject};
+use crate::judge::{CALM_BOUND, Finding, RECOVERY, Rule, Subject};
 
 pub(super) struct Case<'c> {
     pub chronicle: &'c Chronicle,
@@ -28,6 +28,28 @@ impl Case<'_> {
     pub fn is_seen_at_a_rolled_back_node(&self) -> bool {
         let node = self.observer().and_then(|observer| observer.node);
         node.is_some_and(|node| self.follows(Trouble::RolledBack(node)))
+    }
+
+    pub fn is_seen_at_a_restarted_server_with_a_slow_disk(&self) -> bool {
+        let node = self.observer().and_then(|observer| observer.node);
+
+        node.is_some_and(|node| {
+            node.is_server()
+                && self.follows(Trouble::Down(node))
+                && self
+                    .chronicle
+                    .troubles_at(self.finding.at)
+                    .any(|it| it == Trouble::SlowDisk(node))
+        })
+    }
+
+    /// Whether a report lacks an unreachable orchestrator while the lease of a server that has just crashed may still last.
+    pub fn is_unreported_outage_just_after_a_crash(&self) -> bool {
+        let is_outage = matches!(self.finding.subject, Subject::Trouble(Trouble::Unreachable(_)));
+        let is_crash = |trouble| matches!(trouble, Trouble::Down(node) if node.is_server());
+
+        let recently = Span::before(self.finding.at, CALM_BOUND);
+        is_outage && self.chronicle.troubles_during(recently).any(is_crash)
     }
 
     pub fn is_registered_at_a_rolled_back_agent(&self) -> bool {

@@ -47,7 +47,8 @@ pub static ALL: &[KnownFailure] = &[
                 && case.is_seen_at_a_rolled_back_node()
         },
     },
-    // A server applies what the others have committed without waiting for its own disk, and may not answer late (`cluster.md`).
+    // A server applies what the others have committed without waiting for its own disk. After a restart, it serves what
+    // it has rather than keep its clients waiting (`cluster.md`).
     KnownFailure {
         name: "unsynced-rows",
         cause: "a server with a slow disk that is killed serves older rows if it cannot catch up within five seconds of its start",

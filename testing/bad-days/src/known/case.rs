@@ -1,7 +1,7 @@
 //! A finding together with its day, and the questions by which a known failure recognises it.
 
 use crate::cast::Service;
-use crate::chronicle::{Chronicle, Observer, Span, Trouble, Way};
+use crate::chronicle::{Chronicle, Observer, Span, Trouble, TroubleSpan, Way};
 use crate::judge::{CALM_BOUND, Finding, RECOVERY, Rule, Subject};
 
 pub(super) struct Case<'c> {
@@ -46,10 +46,15 @@ impl Case<'_> {
     /// Whether a report lacks an unreachable orchestrator while the lease of a server that has just crashed may still last.
     pub fn is_unreported_outage_just_after_a_crash(&self) -> bool {
         let is_outage = matches!(self.finding.subject, Subject::Trouble(Trouble::Unreachable(_)));
-        let is_crash = |trouble| matches!(trouble, Trouble::Down(node) if node.is_server());
-
         let recently = Span::before(self.finding.at, CALM_BOUND);
-        is_outage && self.chronicle.troubles_during(recently).any(is_crash)
+
+        // Only the start counts. A server that has been down for longer holds no lease any more.
+        let is_recent_crash = |entry: &TroubleSpan| {
+            matches!(entry.trouble, Trouble::Down(node) if node.is_server())
+                && recently.contains(entry.span.from)
+        };
+
+        is_outage && self.chronicle.troubles.iter().any(is_recent_crash)
     }
 
     pub fn is_registered_at_a_rolled_back_agent(&self) -> bool {

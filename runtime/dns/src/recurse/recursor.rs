@@ -235,14 +235,12 @@ impl Recursor {
         }
 
         let probe = Query::own(&name, query.qtype());
-        tokio::select! {
-            biased;
-            Ok(()) = came_back => true,
-            _ = self.send(&probe) => {
-                self.state().cleared = Some(Instant::now());
-                false
-            }
+        let is_loop = arrives_before(came_back, self.send(&probe)).await;
+
+        if !is_loop {
+            self.state().cleared = Some(Instant::now());
         }
+        is_loop
     }
 
     fn on_loop(&self, query: &Query) {
@@ -264,5 +262,35 @@ impl Recursor {
         // Its query may have ended meanwhile.
         let _ = probe.send(());
         true
+    }
+}
+
+/// Whether a probe arrives at this node before its response does.
+async fn arrives_before(mut came_back: oneshot::Receiver<()>, response: impl Future) -> bool {
+    tokio::select! {
+        biased;
+        Ok(()) = &mut came_back => true,
+        // On a busy machine, the probe can make its whole round between the polls of these two branches.
+        _ = response => came_back.try_recv().is_ok(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_probe_that_comes_back_just_before_its_response_is_noticed() {
+        let (sender, came_back) = oneshot::channel();
+        let response = async { sender.send(()) };
+
+        assert!(arrives_before(came_back, response).await);
+    }
+
+    #[tokio::test]
+    async fn a_probe_that_only_gets_a_response_has_not_come_back() {
+        let (_sender, came_back) = oneshot::channel();
+
+        assert!(!arrives_before(came_back, std::future::ready(())).await);
     }
 }

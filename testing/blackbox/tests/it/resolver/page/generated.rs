@@ -135,7 +135,10 @@ fn check(seed: u64, words: &[&str], configuration: &str) -> Result<()> {
 
         let with_records = direct.iter().filter(|(_, records)| !records.is_empty()).count();
         ensure!(with_records > 2 * SERVICES, "only {with_records} responses have records");
-        ensure!(direct.iter().all(|(code, _)| code != "SERVFAIL"), "{direct:?}");
+
+        let answered = queries.iter().zip(&direct);
+        let failed = Vec::from_iter(answered.filter(|(_, (code, _))| code == "SERVFAIL"));
+        ensure!(failed.is_empty(), "seed {seed}, round {round}: {failed:?}");
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 mod datacenters;
 mod deadlines;
 mod errors;
+mod known;
 mod store;
 
 use std::net::SocketAddr;

@@ -31,16 +31,13 @@ impl Case<'_> {
     }
 
     pub fn is_seen_at_a_restarted_server_with_a_slow_disk(&self) -> bool {
-        let node = self.observer().and_then(|observer| observer.node);
+        let Some(node) = self.observer().and_then(|observer| observer.node) else { return false };
 
-        node.is_some_and(|node| {
-            node.is_server()
-                && self.follows(Trouble::Down(node))
-                && self
-                    .chronicle
-                    .troubles_at(self.finding.at)
-                    .any(|it| it == Trouble::SlowDisk(node))
-        })
+        let has_restarted = self.follows(Trouble::Down(node));
+        let has_slow_disk =
+            self.chronicle.troubles_at(self.finding.at).any(|it| it == Trouble::SlowDisk(node));
+
+        node.is_server() && has_restarted && has_slow_disk
     }
 
     /// Whether a report lacks an unreachable orchestrator while the lease of a server that has just crashed may still last.

@@ -19,13 +19,13 @@ fn older_rows_are_known_only_at_a_restarted_server_with_a_slow_disk() {
     let slow_disk = Trouble::SlowDisk(Node::S2);
 
     let rows = [
-        (Way::ConsulDns, [restart, slow_disk], Some("unsynced-rows")),
-        (Way::ConsulDns, [Trouble::Down(Node::S3), slow_disk], None),
-        (Way::ConsulDns, [restart, Trouble::SlowDisk(Node::S3)], None),
-        (Way::Xds, [restart, slow_disk], None),
+        (Way::ConsulDns, restart, slow_disk, Some("unsynced-rows")),
+        (Way::ConsulDns, Trouble::Down(Node::S3), slow_disk, None),
+        (Way::ConsulDns, restart, Trouble::SlowDisk(Node::S3), None),
+        (Way::Xds, restart, slow_disk, None),
     ];
 
-    for (way, [down, slow], expected) in rows {
+    for (way, down, slow, expected) in rows {
         let day = Day::of(Service::Billing).at(Node::S2).by(way);
         let day = day.with(down, 40..45).with(slow, 5..80).serving(50..51, &[STEADY, ENDING]);
 
@@ -46,6 +46,8 @@ fn a_missing_report_of_a_source_is_known_only_just_after_the_crash_of_a_server()
         let mut day = Day::of(Service::Billing)
             .with(Trouble::Unreachable(Orchestrator::Mesos), 10..80)
             .with(Trouble::Down(node), crash..80);
+
+        // Only the report at second 60 lacks the source.
         day.0.health_reports[60].entries.retain(|entry| entry.kind != "failing");
 
         assert_eq!(day.explanations(Rule::TroubleIsReported), [expected], "{node} at {crash}");

@@ -3,9 +3,11 @@
 //! The names and meanings are Marathon-LB's. A bad value there stops the updates of all apps; here it costs only the
 //! app that has it.
 
+mod syntax;
 mod table;
 mod values;
 
+pub use syntax::without_syntax;
 pub use table::{LABELS, Label};
 pub use values::host_doubt;
 
@@ -81,6 +83,8 @@ pub enum Ignored {
     Pointless(String),
     /// The value was probably not meant so.
     Doubtful(String),
+    /// The label has HAProxy's syntax or a file's path, and the operator has not allowed that for its app.
+    Untrusted(Text),
 }
 
 impl Ignored {
@@ -157,6 +161,14 @@ impl fmt::Display for Ignored {
             Ignored::Pointless(why) | Ignored::Doubtful(why) => return f.write_str(why),
             Ignored::NoPort(name, index) => {
                 return write!(f, "label {}: the app has no port {index}", escaped(name));
+            }
+            Ignored::Untrusted(name) => {
+                return write!(
+                    f,
+                    "label {}: it is ignored, because it has HAProxy's syntax or the path of a file; to allow it, add \
+                     the service to the sink's `trusted_services`",
+                    escaped(name)
+                );
             }
             Ignored::Unknown(name) => name,
         };

@@ -35,6 +35,7 @@ mod settings;
 mod sink;
 mod standalone;
 mod templates;
+mod version;
 
 #[doc(hidden)] // For the tests of sources.
 pub use served::{ready_servers, ready_servers_of};

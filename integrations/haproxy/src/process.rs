@@ -23,7 +23,7 @@ mod file;
 mod listening;
 pub mod master;
 mod pace;
-mod ports;
+pub mod ports;
 pub(crate) mod program;
 pub mod reload;
 mod renewal;

@@ -5,6 +5,7 @@
 
 mod backend;
 mod checks;
+mod frontend;
 mod grouped;
 pub mod head;
 mod hosts;
@@ -90,6 +91,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
         push_binds(&mut binds, text, None);
     }
     for (text, app) in texts.into_iter().map(|text| (text, None)).chain(frontends) {
+        let text = frontend::completed(text, &options.traffic);
         push_binds(&mut binds, &text, app);
         sections.push(Section { text, backend: None });
     }

@@ -3,9 +3,11 @@
 mod check;
 pub mod manual;
 mod options;
+pub mod traffic;
 
 pub use check::check;
 pub use options::{Dialect, Options, Runtime, Shortage, Surroundings};
+pub use traffic::{Traffic, Trusted};
 
 use gocompat::settings::{Key, Settings};
 use std::time::Duration;
@@ -174,6 +176,20 @@ pub const KEYS: &[Key] = &[
     CHECKS,
     CHECK_HOST,
     AUTH_ON_ALL,
+    traffic::AUTH_ON_APPID,
+    traffic::TRUSTED_PROXIES,
+    traffic::TRUSTED_SERVICES,
+    traffic::REUSE_CONNECTIONS,
+    traffic::STREAM_RESPONSES,
+    traffic::LOG_REQUESTS,
+    traffic::TIMEOUT_CONNECT,
+    traffic::TIMEOUT_QUEUE,
+    traffic::TIMEOUT_CLIENT,
+    traffic::TIMEOUT_SERVER,
+    traffic::TIMEOUT_TUNNEL,
+    traffic::TIMEOUT_REQUEST,
+    traffic::TIMEOUT_KEEP_ALIVE,
+    traffic::DUAL_STACK,
     ADMIN_ALLOW,
     HTTP_BIND,
     HTTPS_BIND,

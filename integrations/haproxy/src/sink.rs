@@ -19,7 +19,7 @@ mod statistics;
 mod status;
 mod timers;
 
-use super::process::{Process, Setup};
+use super::process::{Process, Setup, ports};
 use super::settings::{self, Options, Surroundings};
 use super::templates;
 use access::Access;
@@ -33,7 +33,7 @@ use sinks::ports::PortWatch;
 use sinks::{Metrics, Tools};
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -162,6 +162,7 @@ impl Block {
             socket: process.socket(),
             open_files: Some(process.open_files()),
             has_own_user: process.has_own_user(),
+            has_ipv6: ports::is_free((Ipv6Addr::UNSPECIFIED, 0).into()),
         };
         (Options::new(&self.name, &self.settings, surroundings), unread)
     }

@@ -1,9 +1,9 @@
 //! A run of the HAProxy program that ends soon: to validate a file, or to start a HAProxy in the background.
 
 use nix::unistd::{AccessFlags, access};
-use std::io::Read;
+use std::io::{self, PipeReader, Read};
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 /// The most output that is kept; HAProxy writes a line for each error.
@@ -20,7 +20,7 @@ const SYSTEM_PATH: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
 pub struct Finished {
     /// The exit status; `None` if a signal ended it.
     pub code: Option<i32>,
-    /// What it wrote to its standard error.
+    /// What it wrote to its standard output and error.
     pub output: String,
 }
 
@@ -55,25 +55,16 @@ pub fn run_until(
     let found = if program.contains('/') { None } else { find_program(program) };
 
     let began = Instant::now();
-    let mut child = Command::new(found.unwrap_or_else(|| program.into()))
-        .args(arguments)
-        .current_dir(directory)
-        // With it, HAProxy would report to the service manager that the agent is ready, or ends.
-        .env_remove(os::child::NOTIFY_SOCKET)
-        .stdin(Stdio::null())
-        .stdout(Stdio::null())
-        .stderr(Stdio::piped())
-        .spawn()
+    let (mut child, pipe) = spawn(&found.unwrap_or_else(|| program.into()), directory, arguments)
         .map_err(|error| {
-            format!("{program:?} cannot be started: {error}; install HAProxy, or set `program`")
-        })?;
-    let pipe = child.stderr.take().expect("it was piped");
+        format!("{program:?} cannot be started: {error}; install HAProxy, or set `program`")
+    })?;
     let reader = std::thread::spawn(move || {
         let mut output = Vec::new();
         // What follows is read too, or the program would block.
         let mut pipe = pipe;
         let _ = pipe.by_ref().take(MAX_OUTPUT).read_to_end(&mut output);
-        let _ = std::io::copy(&mut pipe, &mut std::io::sink());
+        let _ = io::copy(&mut pipe, &mut io::sink());
         String::from_utf8_lossy(&output).into_owned()
     });
 
@@ -86,6 +77,22 @@ pub fn run_until(
     let _ = child.kill();
     let _ = child.wait();
     if is_overdue() { Err(format!("{program:?} did not end within {limit:?}")) } else { Ok(None) }
+}
+
+/// Starts the program, and returns it with the pipe that has all its output.
+fn spawn(program: &Path, directory: &Path, arguments: &[&str]) -> io::Result<(Child, PipeReader)> {
+    let (reader, writer) = io::pipe()?;
+
+    let child = Command::new(program)
+        .args(arguments)
+        .current_dir(directory)
+        // With it, HAProxy would report to the service manager that the agent is ready, or ends.
+        .env_remove(os::child::NOTIFY_SOCKET)
+        .stdin(Stdio::null())
+        .stdout(writer.try_clone()?)
+        .stderr(writer)
+        .spawn()?;
+    Ok((child, reader))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use super::port::Port;
 use crate::configuration::Section;
 use crate::route::is_host_name;
 use crate::settings::Runtime;
-use crate::templates::{Placeholder, Value, Values, Words, lines, quote};
+use crate::templates::{Placeholder, Value, Values, Words, lines};
 
 /// Renders the backend.
 pub fn section(port: &Port<'_>, values: &Values<'_>) -> Result<Section, String> {
@@ -33,14 +33,11 @@ fn http_rules(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result
         port.write("BACKEND_HSTS_OPTIONS", values, text)?;
     }
     port.write("BACKEND_HTTP_OPTIONS", values, text)?;
-    if port.options.auth_on_all
-        && let Some(auth) = &route.auth
-    {
-        text.push_str("  http-request auth realm ");
-        quote::push(text, &auth.realm, quote::Quotes::None);
-        text.push_str(" unless { http_auth(user_");
-        text.push_str(&route.backend);
-        text.push_str(") }\n");
+    if port.options.traffic.streams_responses {
+        text.push_str("  option http-no-delay\n");
+    }
+    if port.options.auth_on_all {
+        text.extend(port.password_rule(None));
     }
     if let Some(path) = &route.proxypass_path {
         let mut values = values.clone();

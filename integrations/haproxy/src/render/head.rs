@@ -1,10 +1,12 @@
 //! The beginning of the file: our own `global` section, the head, and the statistics of port 9090.
 
+use super::frontend::ipv6_bind;
 use super::shared::write;
 use crate::configuration::Section;
 use crate::process::user;
-use crate::settings::Options;
-use crate::templates::{Templates, Values, quote};
+use crate::settings::{Options, Traffic};
+use crate::templates::{Templates, Values, lines, quote};
+use std::time::Duration;
 
 /// At a reload HAProxy closes idle connections, possibly while their clients send the next request. With this option it
 /// still responds, and announces the end of the connection. It warns about the option in mode tcp.
@@ -12,6 +14,9 @@ const DEFAULTS_FOR_HTTP: &str = "
 defaults http from all
   option idle-close-on-response
 ";
+
+/// Without a log format, HAProxy logs each request when it begins, and so cannot tell whether it will fail.
+const LOG_ONLY_FAILURES: &str = "  option httplog\n  option dontlog-normal\n";
 
 /// The sections before those of apps. The first is `global`, to which the configuration adds its own description.
 pub fn sections(options: &Options, templates: &Templates) -> Vec<Section> {
@@ -22,11 +27,7 @@ pub fn sections(options: &Options, templates: &Templates) -> Vec<Section> {
     let has_user = head.is_some_and(defines_user);
     let mut text = match head {
         Some(head) => without_own_keys(head),
-        None => {
-            write(templates, "HEAD", &Values::default())
-                + &default_options(templates)
-                + DEFAULTS_FOR_HTTP
-        }
+        None => built_in_head(&options.traffic, templates),
     };
     let has_stats = text.lines().any(|line| line.split_whitespace().eq(["listen", "stats"]));
     if !has_stats {
@@ -35,6 +36,44 @@ pub fn sections(options: &Options, templates: &Templates) -> Vec<Section> {
     [global(options, options.has_own_user && !has_user), text]
         .map(|text| Section { text, backend: None })
         .into()
+}
+
+/// The built-in template `HEAD` with the values of the sink's keys, and the defaults that follow it.
+fn built_in_head(traffic: &Traffic, templates: &Templates) -> String {
+    let mut head = String::new();
+
+    for line in write(templates, "HEAD", &Values::default()).split_inclusive('\n') {
+        let (directive, arguments) = lines::first_word(line);
+        let (name, _) = lines::first_word(arguments);
+
+        match (directive, traffic.timeouts.named(name)) {
+            // Without this line, each port accepts as many connections as the key `maxconn` allows.
+            ("maxconn", _) => {}
+            ("timeout", Some(time)) => head += &format!("  timeout {name} {}\n", duration(time)),
+            _ => head += line,
+        }
+    }
+
+    let mut options = default_options(templates);
+    if traffic.reuses_connections && templates.replacement("GLOBAL_DEFAULT_OPTIONS").is_none() {
+        options = options.replace("  option http-server-close\n", "");
+    }
+    head += &options;
+
+    head += DEFAULTS_FOR_HTTP;
+    if traffic.logs_only_failures {
+        head += LOG_ONLY_FAILURES;
+    }
+    head
+}
+
+/// A duration in HAProxy's notation, with the largest unit that keeps it exact.
+fn duration(time: Duration) -> String {
+    match time.as_millis() {
+        millis if millis % 3_600_000 == 0 => format!("{}h", millis / 3_600_000),
+        millis if millis % 1000 == 0 => format!("{}s", millis / 1000),
+        millis => format!("{millis}ms"),
+    }
 }
 
 /// Makes a frontend in mode tcp use the defaults without options for HTTP.
@@ -102,7 +141,11 @@ pub fn default_options(templates: &Templates) -> String {
 
 /// HAProxy answers for itself on port 9090; only the paths of Marathon-LB's own functions go to the agent.
 fn statistics(options: &Options) -> String {
-    let bind = quote::join([options.admin_bind.as_str()]);
+    let mut binds = format!("  bind {}\n", quote::join([options.admin_bind.as_str()]));
+    if options.traffic.is_dual_stack {
+        binds += &ipv6_bind(&binds).unwrap_or_default();
+    }
+
     let name: String = options.name.bytes().map(url_encoded).collect();
     let allowed = quote::join(options.admin_allow.iter().map(String::as_str));
     let denied = if allowed.is_empty() { String::new() } else { format!(" !{{ src {allowed} }}") };
@@ -111,8 +154,7 @@ fn statistics(options: &Options) -> String {
     format!(
         "
 listen stats
-  bind {bind}
-  mode http
+{binds}  mode http
   stats enable
   stats uri /haproxy?stats
   monitor-uri /_haproxy_health_check

@@ -198,6 +198,26 @@ impl<'a> Port<'a> {
         if self.options.auth_on_all { None } else { self.route.auth.as_ref() }
     }
 
+    /// The rule that asks for the port's password, if it has one. `condition` limits the rule to some requests.
+    pub fn password_rule(&self, condition: Option<&str>) -> Option<String> {
+        let realm = quote::join([self.route.auth.as_ref()?.realm.as_str()]);
+        let is_known = format!("{{ http_auth(user_{}) }}", self.route.backend);
+
+        Some(match condition {
+            Some(condition) => {
+                format!("  http-request auth realm {realm} if {condition} !{is_known}\n")
+            }
+            None => format!("  http-request auth realm {realm} unless {is_known}\n"),
+        })
+    }
+
+    /// The condition that a request names this app in the header for port 9091.
+    pub fn app_id_condition(&self) -> String {
+        let words = self.app_id.flags.iter().chain(&self.app_id.values);
+
+        format!("{{ hdr(x-marathon-app-id) -i {} }}", quote::join(words.map(String::as_str)))
+    }
+
     /// The values of all placeholders that are the same in all templates.
     pub fn values(&self) -> Values<'_> {
         use Placeholder::*;

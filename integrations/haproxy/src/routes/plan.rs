@@ -1,7 +1,7 @@
 //! The ports of an app as its labels publish them, before it is known whether it gets them.
 
 use super::super::app::{App, Definition, Kind};
-use super::super::labels::{self, Ignored, PortLabels};
+use super::super::labels::{self, AppLabels, Ignored, PortLabels};
 use super::super::route::Route;
 use super::super::settings::{Dialect, Options};
 use super::checks;
@@ -43,8 +43,7 @@ pub fn plan<'a>(
     options: &Options,
     assigned: &BTreeMap<usize, u16>,
 ) -> Result<Plan<'a>, Vec<String>> {
-    let count = definition.service_ports.len();
-    let mut labels = labels::read(&definition.labels, count);
+    let mut labels = read_labels(app, definition, options);
     let mut plan =
         Plan { app, definition: Arc::clone(definition), ports: Vec::new(), ignored: Vec::new() };
     let mut errors = Vec::new();
@@ -85,6 +84,19 @@ pub fn plan<'a>(
     let others = plan.ignored.iter().chain(&labels.ignored).take(MAX_OTHERS);
     errors.extend(others.map(Ignored::to_string));
     Err(errors)
+}
+
+/// The labels of a definition, as far as the operator trusts its app.
+fn read_labels(app: &App, definition: &Definition, options: &Options) -> AppLabels {
+    let ports = definition.service_ports.len();
+    if options.traffic.trusted_services.includes(&app.id) {
+        return labels::read(&definition.labels, ports);
+    }
+
+    let mut untrusted = Vec::new();
+    let mut read = labels::read(&labels::without_syntax(&definition.labels, &mut untrusted), ports);
+    read.ignored.append(&mut untrusted);
+    read
 }
 
 /// Whether a router publishes what has these groups.

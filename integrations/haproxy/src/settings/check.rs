@@ -29,6 +29,12 @@ pub fn check(settings: &Settings) -> Vec<String> {
     for network in settings.texts(&ADMIN_ALLOW).iter().filter(|network| !is_network(network)) {
         refuse(&ADMIN_ALLOW, network, "is no network; use one such as \"10.0.0.0/8\"");
     }
+    for network in settings.texts(&traffic::TRUSTED_PROXIES) {
+        if network != traffic::EVERYONE && !is_network(network) {
+            let what = "is no network; use one such as \"10.0.0.0/8\", or \"*\"";
+            refuse(&traffic::TRUSTED_PROXIES, network, what);
+        }
+    }
     let binds = [&HTTP_BIND, &HTTPS_BIND, &APPID_BIND, &ADMIN_BIND];
     for key in binds {
         let text = settings.text(key);
@@ -121,6 +127,11 @@ mod tests {
         check(
             r#"admin_allow = ["10.0.0.0/33"]"#,
             &["admin_allow: \"10.0.0.0/33\" is no network; use one such as \"10.0.0.0/8\""],
+        );
+        check(r#"trusted_proxies = ["*", "10.0.0.0/8"] trusted_services = []"#, &[]);
+        check(
+            r#"trusted_proxies = ["cdn"]"#,
+            &["trusted_proxies: \"cdn\" is no network; use one such as \"10.0.0.0/8\", or \"*\""],
         );
         check(
             r#"http_bind = "web:80""#,

@@ -62,6 +62,7 @@ pub struct Options {
     pub checks: bool,
     pub check_host: bool,
     pub auth_on_all: bool,
+    pub traffic: Traffic,
     pub admin_allow: Vec<String>,
     pub http_bind: String,
     pub https_bind: String,
@@ -105,6 +106,8 @@ pub struct Surroundings {
     pub open_files: Option<usize>,
     /// Whether HAProxy's workers can have its own user instead of root.
     pub has_own_user: bool,
+    /// Whether the kernel can open IPv6 sockets.
+    pub has_ipv6: bool,
 }
 
 impl Options {
@@ -113,8 +116,15 @@ impl Options {
         let text = |key| settings.text(key).to_owned();
         let texts = |key| settings.texts(key).to_vec();
         let port = |key| u16::try_from(settings.whole(key)).unwrap_or_default();
-        let Surroundings { http, environment, template_files, socket, open_files, has_own_user } =
-            surroundings;
+        let Surroundings {
+            http,
+            environment,
+            template_files,
+            socket,
+            open_files,
+            has_own_user,
+            has_ipv6,
+        } = surroundings;
         Options {
             dialect: Dialect::Sink,
             name: name.to_owned(),
@@ -134,6 +144,7 @@ impl Options {
             checks: settings.truth(&CHECKS),
             check_host: settings.truth(&CHECK_HOST),
             auth_on_all: settings.truth(&AUTH_ON_ALL),
+            traffic: Traffic::new(settings, has_ipv6),
             admin_allow: texts(&ADMIN_ALLOW),
             http_bind: text(&HTTP_BIND),
             https_bind: text(&HTTPS_BIND),

@@ -1,0 +1,202 @@
+//! The keys for how HAProxy passes requests on, and whom it trusts.
+//!
+//! Each default is Marathon-LB's behaviour, so that existing sinks keep it. `rutter join` writes better values for a new
+//! load balancer (decision 0084).
+
+use gocompat::settings::{Key, Settings};
+use std::time::Duration;
+
+/// The entry of a list that stands for everyone.
+pub const EVERYONE: &str = "*";
+
+const SECOND: Duration = Duration::from_secs(1);
+const WEEK: Duration = Duration::from_secs(7 * 86_400);
+
+pub const REUSE_CONNECTIONS: Key = Key::truth(
+    "reuse_connections",
+    "whether HAProxy keeps its HTTP connections to tasks open for further requests",
+    false,
+);
+pub const STREAM_RESPONSES: Key = Key::truth(
+    "stream_responses",
+    "whether each part of a response is passed on at once, instead of up to 200 ms later",
+    false,
+);
+pub const LOG_REQUESTS: Key = Key::truth(
+    "log_requests",
+    "whether each HTTP request is logged to `/dev/log`, instead of only the failed requests",
+    true,
+);
+pub const DUAL_STACK: Key =
+    Key::truth("dual_stack", "whether the address `*` stands for IPv6 as well as IPv4", false);
+pub const AUTH_ON_APPID: Key =
+    Key::truth("auth_on_appid", "whether `HAPROXY_{n}_AUTH` also protects port 9091", false);
+pub const TRUSTED_PROXIES: Key = Key::texts_or(
+    "trusted_proxies",
+    "the networks from which `Forwarded`, `X-Forwarded-…` and `X-Real-IP` headers are passed on; `*` trusts every client",
+    &[EVERYONE],
+);
+pub const TRUSTED_SERVICES: Key = Key::texts_or(
+    "trusted_services",
+    "the services and apps whose labels may contain HAProxy's syntax or file paths; `*` trusts all",
+    &[EVERYONE],
+);
+
+// A server is deleted two minutes after its last use, when no request may wait for it any more (`runtime/removals.rs`).
+// The limits of the next two keys keep the queue and four attempts to connect within that time.
+pub const TIMEOUT_CONNECT: Key = Key::duration(
+    "timeout_connect",
+    "how long HAProxy waits for a task to accept a connection",
+    Timeouts::DEFAULT.connect,
+    Duration::from_millis(100),
+    Duration::from_secs(10),
+);
+pub const TIMEOUT_QUEUE: Key = Key::duration(
+    "timeout_queue",
+    "how long a request waits for a task that has a free connection",
+    Timeouts::DEFAULT.queue,
+    SECOND,
+    Duration::from_secs(60),
+);
+pub const TIMEOUT_CLIENT: Key = Key::duration(
+    "timeout_client",
+    "how long a client may be silent while HAProxy expects it to send or read",
+    Timeouts::DEFAULT.client,
+    SECOND,
+    WEEK,
+);
+pub const TIMEOUT_SERVER: Key = Key::duration(
+    "timeout_server",
+    "how long a task may be silent before or during its response",
+    Timeouts::DEFAULT.server,
+    SECOND,
+    WEEK,
+);
+pub const TIMEOUT_TUNNEL: Key = Key::duration(
+    "timeout_tunnel",
+    "how long a WebSocket or a connection in mode `tcp` may be idle",
+    Timeouts::DEFAULT.tunnel,
+    SECOND,
+    WEEK,
+);
+pub const TIMEOUT_REQUEST: Key = Key::duration(
+    "timeout_request",
+    "how long a client may take to send the headers of a request",
+    Timeouts::DEFAULT.request,
+    SECOND,
+    WEEK,
+);
+pub const TIMEOUT_KEEP_ALIVE: Key = Key::duration(
+    "timeout_keep_alive",
+    "how long a client's connection stays open between two requests",
+    Timeouts::DEFAULT.keep_alive,
+    SECOND,
+    WEEK,
+);
+
+/// The values of the keys in this file.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Traffic {
+    pub reuses_connections: bool,
+    pub streams_responses: bool,
+    pub logs_only_failures: bool,
+    /// False on a machine without IPv6, whatever the key says.
+    pub is_dual_stack: bool,
+    pub auth_on_appid: bool,
+    pub trusted_proxies: Trusted,
+    pub trusted_services: Trusted,
+    pub timeouts: Timeouts,
+}
+
+/// Who is trusted with something.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub enum Trusted {
+    #[default]
+    Everyone,
+    Only(Vec<String>),
+}
+
+/// The timeouts of the built-in head.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Timeouts {
+    pub connect: Duration,
+    pub queue: Duration,
+    pub client: Duration,
+    pub server: Duration,
+    pub tunnel: Duration,
+    pub request: Duration,
+    pub keep_alive: Duration,
+}
+
+impl Traffic {
+    pub fn new(settings: &Settings, has_ipv6: bool) -> Traffic {
+        Traffic {
+            reuses_connections: settings.truth(&REUSE_CONNECTIONS),
+            streams_responses: settings.truth(&STREAM_RESPONSES),
+            logs_only_failures: !settings.truth(&LOG_REQUESTS),
+            is_dual_stack: has_ipv6 && settings.truth(&DUAL_STACK),
+            auth_on_appid: settings.truth(&AUTH_ON_APPID),
+            trusted_proxies: Trusted::new(settings.texts(&TRUSTED_PROXIES)),
+            trusted_services: Trusted::new(settings.texts(&TRUSTED_SERVICES)),
+            timeouts: Timeouts {
+                connect: settings.duration(&TIMEOUT_CONNECT),
+                queue: settings.duration(&TIMEOUT_QUEUE),
+                client: settings.duration(&TIMEOUT_CLIENT),
+                server: settings.duration(&TIMEOUT_SERVER),
+                tunnel: settings.duration(&TIMEOUT_TUNNEL),
+                request: settings.duration(&TIMEOUT_REQUEST),
+                keep_alive: settings.duration(&TIMEOUT_KEEP_ALIVE),
+            },
+        }
+    }
+}
+
+impl Trusted {
+    fn new(list: &[String]) -> Trusted {
+        if list.iter().any(|entry| entry == EVERYONE) {
+            Trusted::Everyone
+        } else {
+            Trusted::Only(list.to_vec())
+        }
+    }
+
+    /// Whether the list has this name. Case does not count, as in the names of services.
+    pub fn includes(&self, name: &str) -> bool {
+        match self {
+            Trusted::Everyone => true,
+            Trusted::Only(names) => names.iter().any(|listed| listed.eq_ignore_ascii_case(name)),
+        }
+    }
+}
+
+impl Timeouts {
+    const DEFAULT: Timeouts = Timeouts {
+        connect: Duration::from_secs(3),
+        queue: Duration::from_secs(30),
+        client: Duration::from_secs(30),
+        server: Duration::from_secs(30),
+        tunnel: Duration::from_secs(3600),
+        request: Duration::from_secs(15),
+        keep_alive: Duration::from_secs(10),
+    };
+
+    /// The value for HAProxy's directive `timeout NAME`; `None` if no key sets it.
+    pub fn named(&self, name: &str) -> Option<Duration> {
+        match name {
+            "connect" => Some(self.connect),
+            "queue" => Some(self.queue),
+            "client" => Some(self.client),
+            "server" => Some(self.server),
+            "tunnel" => Some(self.tunnel),
+            "http-request" => Some(self.request),
+            "http-keep-alive" => Some(self.keep_alive),
+            _ => None,
+        }
+    }
+}
+
+impl Default for Timeouts {
+    fn default() -> Timeouts {
+        Timeouts::DEFAULT
+    }
+}

@@ -26,6 +26,32 @@ pub struct App {
     pub is_suspended: bool,
     /// Its tasks, in the order of their rows.
     pub tasks: Vec<Task>,
+    /// The other labels that tasks which get traffic declare, the oldest first.
+    pub variants: Vec<Variant>,
+    /// Set if this app only stands for a variant of the app with that id.
+    pub variant_of: Option<Text>,
+}
+
+/// A definition that only some tasks of an app have.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Variant {
+    pub definition: Arc<Definition>,
+    /// The rows of those tasks.
+    pub instances: Vec<InstanceKey>,
+}
+
+impl App {
+    /// The id by which users know the app.
+    pub fn name(&self) -> &Text {
+        self.variant_of.as_ref().unwrap_or(&self.id)
+    }
+
+    /// The definition that the task with this row declares.
+    pub fn definition_of(&self, instance: &InstanceKey) -> &Arc<Definition> {
+        let variant = self.variants.iter().find(|variant| variant.instances.contains(instance));
+
+        variant.map_or(&self.definition, |variant| &variant.definition)
+    }
 }
 
 /// What the tasks of an app have in common.

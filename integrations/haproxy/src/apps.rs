@@ -9,6 +9,7 @@
 //!
 //! The tasks of an app can have different definitions, for example during a deployment. Among those with a task that
 //! gets traffic, the present one counts for all, or else the newest. An app without tasks has its present definition.
+//! If the labels of those tasks differ, `variants` keeps every set of them.
 
 pub mod datacenters;
 mod endpoints;
@@ -19,6 +20,7 @@ pub mod namesakes;
 mod pods;
 mod standing;
 mod unlisted;
+mod variants;
 
 use super::app::{App, Condition, Definition, Kind, Task};
 use super::labels;
@@ -320,17 +322,25 @@ impl<'v> Draft<'v> {
             self.tasks.iter_mut().for_each(|task| task.weight = None);
         }
 
+        let newest = self.defining_row(present);
+
+        // The containers of a pod have different labels by design.
+        let disagreement = match pod {
+            Some(_) => None,
+            None => variants::compare(&id, newest, &self.candidates, &self.tasks),
+        };
+        let row = disagreement.as_ref().map_or(newest, |found| found.defining);
+        let variants = disagreement.map(|found| found.variants).unwrap_or_default();
+
         if let Some(present) = present {
             self.tasks.retain(|task| !endpoints::are_unidentified(&task.endpoints, present));
         }
 
-        let row = self.defining_row(present);
         let marathon = marathon_app(row);
-        let definition = pod.unwrap_or_else(|| definition_of(&id, row, diagnostics));
+        let definition = Arc::new(pod.unwrap_or_else(|| definition_of(&id, row, diagnostics)));
 
         let Draft { since, tasks, .. } = self;
-        let app =
-            App { id, definition: Arc::new(definition), since, source, tasks, ..App::default() };
+        let app = App { id, definition, since, source, tasks, variants, ..App::default() };
         groups::Member { app, marathon: marathon.map(|app| &**app), unhealthy: 0 }
     }
 }

@@ -1,10 +1,12 @@
 //! The rendered configuration: its text, and the parts of it that can change without a reload.
 
 use super::app::Condition;
+use super::settings::Runtime;
 use catalog::InstanceKey;
 use model::Text;
 use sha1::{Digest, Sha1};
 use std::borrow::Cow;
+use std::collections::HashSet;
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -24,6 +26,22 @@ pub struct Configuration {
     pub maps: Arc<Vec<Map>>,
     /// The ports that HAProxy opens.
     pub binds: Arc<Vec<Bind>>,
+    /// The frontends that belong to one route.
+    pub frontends: Arc<Vec<Frontend>>,
+    /// The lines of vacant routes in the frontends for ports 80 and 443, which are switched off at run time.
+    pub vacant_rules: Arc<HashSet<String>>,
+}
+
+/// A frontend that belongs to one route.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Frontend {
+    /// The name as its template writes it.
+    pub name: String,
+    /// The name of the route's backend.
+    pub backend: String,
+    /// Whether its ports accept connections. The file cannot say so, because HAProxy can never enable a frontend that its
+    /// file has disabled.
+    pub is_open: bool,
 }
 
 /// A section, or several that always change together.
@@ -87,8 +105,10 @@ pub struct Map {
 pub struct Bind {
     /// The address as in the configuration, such as `*:10000`.
     pub address: String,
-    /// The app that it is opened for; `None` for a shared port.
+    /// The name of the app that it is opened for; `None` for a shared port.
     pub app: Option<Text>,
+    /// Whether that app's route is vacant.
+    pub is_vacant: bool,
 }
 
 impl Configuration {
@@ -119,8 +139,7 @@ impl Configuration {
 
     /// A copy without the backends that `other` lacks; `None` if it lacks none.
     pub fn limited_to_backends_of(&self, other: &Configuration) -> Option<Configuration> {
-        let names: std::collections::HashSet<&str> =
-            other.backends().map(|backend| backend.name.as_str()).collect();
+        let names: HashSet<&str> = other.backends().map(|backend| backend.name.as_str()).collect();
         let is_in_both = |backend: &Backend| names.contains(backend.name.as_str());
         if self.backends().all(is_in_both) {
             return None;
@@ -183,6 +202,14 @@ impl Backend {
             "" => Cow::Borrowed(&server.words),
             default => Cow::Owned(format!("{default} {}", server.words)),
         }
+    }
+
+    /// Whether a server of the running HAProxy may stand for another instance than its name says.
+    pub fn reuses_servers(&self, runtime: Runtime) -> bool {
+        let has_spares =
+            runtime == Runtime::Slots || (runtime == Runtime::Dynamic && !self.accepts_servers);
+
+        has_spares && !self.is_static
     }
 
     fn write(&self, out: &mut String) {

@@ -3,7 +3,7 @@
 use crate::settings::Shortage;
 use model::Text;
 use rutter_core::Finding;
-use std::fmt::{Display, Write};
+use std::fmt::Display;
 use std::ops::Deref;
 
 /// A [`Finding`] that may be about one app. It sorts by cause and detail first, as a `Finding` does.
@@ -26,33 +26,16 @@ struct About {
 impl EdgeDiagnostic {
     /// A diagnostic with the detail `app ID: MESSAGE`. Special characters in the id are escaped.
     pub fn of_app(app: &Text, cause: &'static str, message: impl Display) -> EdgeDiagnostic {
-        EdgeDiagnostic::with_prefix(format!("app {}: ", app.escape_debug()), app, cause, message)
+        EdgeDiagnostic::about(app, Finding::bad_input(cause, message.to_string()))
     }
 
-    /// Like [`EdgeDiagnostic::of_app`], but shows the id as it is.
-    pub fn of_app_unescaped(
-        app: &Text,
-        cause: &'static str,
-        message: impl Display,
-    ) -> EdgeDiagnostic {
-        EdgeDiagnostic::with_prefix(format!("app {app}: "), app, cause, message)
-    }
-
-    fn with_prefix(
-        prefix: String,
-        app: &Text,
-        cause: &'static str,
-        message: impl Display,
-    ) -> EdgeDiagnostic {
+    /// The finding with `app ID: ` before its detail.
+    pub fn about(app: &Text, mut finding: Finding) -> EdgeDiagnostic {
+        let prefix = format!("app {}: ", app.escape_debug());
         let about = About { app: app.clone(), message_start: prefix.len() };
 
-        let mut detail = prefix;
-        let _ = write!(detail, "{message}");
-        EdgeDiagnostic {
-            finding: Finding::bad_input(cause, detail),
-            about: Some(about),
-            shortage: None,
-        }
+        finding.detail.insert_str(0, &prefix);
+        EdgeDiagnostic { finding, about: Some(about), shortage: None }
     }
 
     /// Names the service of the app, under which `rutter why` shows the diagnostic. An app's path names none.

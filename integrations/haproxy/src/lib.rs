@@ -24,6 +24,7 @@ mod fixtures;
 mod labels;
 mod process;
 mod refusals;
+mod renaming;
 mod render;
 mod route;
 mod routes;

@@ -7,7 +7,7 @@
 //! | the file and its maps on disk | `file` |
 //! | validation, and the apps at fault | `attempts`, with `validate` and `trial`; `culprits` |
 //! | ports in use, missing certificates | `ports` and `listening`, `certificates`, `bind_lines` |
-//! | renewed certificates | `renewal` |
+//! | renewed and expiring certificates | `renewal`, `expiry` |
 //! | when the next reload may begin | `pace` |
 //!
 //! HAProxy lives on when this process ends, in whatever way, and is found again afterwards. At every moment the file on
@@ -19,6 +19,7 @@ pub mod candidate;
 pub mod certificates;
 pub mod culprits;
 mod deploy;
+pub mod expiry;
 mod file;
 mod listening;
 pub mod master;
@@ -38,17 +39,22 @@ pub mod validate;
 
 use super::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
+use crate::renaming::Naming;
+use crate::templates::faults::TemplateFault;
+use crate::version;
 use algorithms::sync::lock;
 use bind_lines::Unusable;
 use certificates::Copies;
 use culprits::Subject;
 use file::{Target, Version};
+use model::Text;
 use nix::sys::resource::{Resource, getrlimit};
 use pace::Pace;
 use reload::Launch;
 use renewal::Loaded;
 use rutter_core::Finding;
 use status::LastReload;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -75,11 +81,50 @@ pub struct Setup {
 pub struct Deployed {
     /// As it was built.
     pub configuration: Configuration,
-
-    /// What else is wrong, such as ports that another process uses.
-    pub diagnostics: Vec<EdgeDiagnostic>,
+    pub omissions: Omissions,
     /// How long it took, without the time until the reload was allowed.
     pub took: Duration,
+}
+
+/// What the running HAProxy lacks of its configuration.
+#[derive(Debug, Clone, Default)]
+pub struct Omissions {
+    /// The addresses that are not open, as the configuration writes them.
+    pub closed: BTreeSet<String>,
+    /// Why, and what else is wrong with the process.
+    pub diagnostics: Vec<EdgeDiagnostic>,
+}
+
+/// Why a deploy has left the last good configuration in use.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum DeployError {
+    /// New templates are at fault, and the earlier ones would work.
+    Template(TemplateFault),
+    /// HAProxy rejects an app that it serves with the same definition. The finding does not name the app.
+    Established {
+        app: Text,
+        finding: Finding,
+    },
+    Other(Finding),
+}
+
+impl DeployError {
+    /// The error as an operator sees it.
+    pub fn finding(&self) -> Finding {
+        match self {
+            DeployError::Template(fault) => fault.finding("HAProxy is not reloaded"),
+            DeployError::Established { app, finding } => {
+                EdgeDiagnostic::about(app, finding.clone()).into()
+            }
+            DeployError::Other(finding) => finding.clone(),
+        }
+    }
+}
+
+impl From<Finding> for DeployError {
+    fn from(finding: Finding) -> DeployError {
+        DeployError::Other(finding)
+    }
 }
 
 /// The HAProxy that runs with one configuration file. Clones are the same one.
@@ -94,6 +139,7 @@ struct Inner {
     replaces_others: bool,
     start: bool,
     copies: Copies,
+    ends: Mutex<expiry::Ends>,
     pace: Mutex<Pace>,
     /// Held while files or the process change.
     changing: Mutex<()>,
@@ -111,6 +157,10 @@ struct State {
     unusable: Option<Unusable>,
     /// The certificates that HAProxy has.
     certificates: Option<Loaded>,
+    /// The version of the program when it was last read, and that of the program's file then.
+    version: Option<version::Version>,
+    program_file: Option<Version>,
+    naming: Naming,
     /// The version of the file that we wrote.
     written: Option<Version>,
     /// Whether HAProxy could not be reloaded, because it hung or had too many old workers.
@@ -127,6 +177,7 @@ impl Process {
             .map_err(|detail| Finding::failure("HAProxy's directory cannot be used", detail))?;
         Ok(Process(Arc::new(Inner {
             copies: Copies::new(run_directory.join("certificates")),
+            ends: Mutex::default(),
             launch: Launch { program: setup.program, config: setup.config, run_directory },
             run_dir: setup.run_dir,
             replaces_others: setup.replaces_others,
@@ -140,6 +191,11 @@ impl Process {
     /// The directory for sockets and other files of this HAProxy; nobody else can read it.
     pub fn run_directory(&self) -> &Path {
         &self.0.launch.run_directory
+    }
+
+    /// The path of the configuration file with a further extension, for what must outlive a reboot.
+    pub fn beside_config(&self, extension: &str) -> PathBuf {
+        self.0.launch.config.with_added_extension(extension)
     }
 
     /// The path of the runtime socket that the configuration must open.
@@ -174,7 +230,7 @@ impl Process {
         &self,
         mut subject: S,
         reason: String,
-    ) -> Result<(Deployed, S), Finding> {
+    ) -> Result<(Deployed, S), DeployError> {
         loop {
             let wait = lock(&self.0.pace).wait(Instant::now());
             if wait.is_zero() {
@@ -186,10 +242,28 @@ impl Process {
         self.in_background(move || Ok((process.0.deploy(&mut subject, reason)?, subject))).await?
     }
 
+    /// Takes over a HAProxy that an earlier agent has loaded with this configuration, without a reload.
+    ///
+    /// Returns what a deploy would have reported, or `None` if a deploy is needed, for example to open a port.
+    pub async fn adopt(&self, configuration: Arc<Configuration>) -> Option<Omissions> {
+        let process = self.clone();
+
+        self.in_background(move || process.0.adopt(&configuration)).await.ok().flatten()
+    }
+
+    /// Why the program is not supported, if it is not. Blocks for some milliseconds if its file has changed.
+    pub fn version_finding(&self) -> Option<Finding> {
+        let is_known = lock(&self.0.state).program_file == self.0.program_file();
+        let version = if is_known { lock(&self.0.state).version } else { self.0.read_version() };
+
+        version?.support().finding()
+    }
+
     /// Whether HAProxy would load a configuration. Changes nothing, and blocks.
     pub fn accepts(&self, configuration: Configuration) -> bool {
         let _changing = lock(&self.0.changing);
         let Ok(target) = self.0.target() else { return false };
+        self.0.read_version();
         let mut attempts = attempts::Attempts::new(
             &self.0,
             &target,
@@ -247,7 +321,7 @@ impl Process {
         let written = state.written;
         drop(state);
         let has_deployed = unusable.is_some();
-        let Unusable { ports, certificates } = unusable.unwrap_or_default();
+        let Unusable { ports, certificates, .. } = unusable.unwrap_or_default();
         let present = file::version(&inner.launch.config);
         let is_other_file = present.is_none() || written.is_some() && present != written;
         let has_other_certificate = || {
@@ -282,6 +356,25 @@ impl Process {
 impl Inner {
     fn socket(&self) -> PathBuf {
         self.launch.run_directory.join("haproxy.sock")
+    }
+
+    /// Runs the program to read its version, and remembers the result for the next files.
+    fn read_version(&self) -> Option<version::Version> {
+        let program_file = self.program_file();
+        let version = version::Version::of_program(&self.launch.program);
+
+        let mut state = lock(&self.state);
+        // What a rejection has shown about the names holds for as long as the program is the same.
+        if state.program_file != program_file || state.version != version {
+            state.naming = Naming::of(version);
+        }
+        state.program_file = program_file;
+        state.version = version;
+        version
+    }
+
+    fn program_file(&self) -> Option<Version> {
+        file::version(&program::find_program(&self.launch.program)?)
     }
 
     /// Creates the directory for sockets again if it was removed: without it, HAProxy ends at a reload.

@@ -1,11 +1,13 @@
 //! The definitions of apps that HAProxy refuses: how they are left out, and when they get another chance.
 
 use super::configuration::Configuration;
-use super::process::culprits::{Apps, Subject};
+use super::process::culprits::{Apps, Attempt, Subject};
 use super::render::render;
 use super::route::Route;
 use super::routes::{Memory, Routed};
+use super::settings::Options;
 use super::sink::build::{Built, Inputs};
+use super::templates::faults::TemplateFault;
 use algorithms::sync::lock;
 use model::Text;
 use std::sync::{Arc, Mutex};
@@ -50,12 +52,20 @@ pub struct Selection {
     pub built: Built,
     /// The refused apps, each with the routes that had its definition, and the reason.
     refused: Vec<(Arc<Routed>, Text, String)>,
+    /// The apps whose vacant routes this deploy removes.
+    pub expired: Apps,
 }
 
 impl Selection {
     /// Without newer inputs, those of `built` are used; its routes must have their servers then.
     pub fn new(built: Built, newest: Newest) -> Selection {
-        Selection { loading: Loading::default(), newest, built, refused: Vec::new() }
+        Selection {
+            loading: Loading::default(),
+            newest,
+            built,
+            refused: Vec::new(),
+            expired: Apps::new(),
+        }
     }
 
     /// Whether an app was refused.
@@ -85,6 +95,9 @@ impl Subject for Selection {
             newer.or_else(|| self.has_refused().then(|| self.built.inputs.clone()))
         {
             self.remember(&mut inputs.memory);
+            for app in &self.expired {
+                Arc::make_mut(&mut inputs.memory).forget_vacancies(app);
+            }
             self.built = inputs.build();
         }
 
@@ -102,6 +115,55 @@ impl Subject for Selection {
 
     fn is_established(&self, app: &Text) -> bool {
         self.built.inputs.memory.is_good(&self.built.routed, app)
+    }
+
+    fn template_at_fault(
+        &self,
+        suspect: Option<&Text>,
+        without: &Apps,
+        attempt: &mut Attempt<'_>,
+    ) -> Option<TemplateFault> {
+        let Inputs { options, fallback, .. } = &self.built.inputs;
+        let fallback = fallback.as_ref()?;
+        let routes = self.routes(without);
+
+        let fault = attempt(render(&routes, options).configuration).ok()?.err()?;
+        let mut works = |routes: &[Route], options: &Options| {
+            attempt(render(routes, options).configuration) == Ok(Ok(()))
+        };
+        if !works(&routes, fallback) {
+            return None;
+        }
+
+        // A new app whose own lines clash with the templates must not make them look bad.
+        if let Some(app) = suspect.filter(|app| !self.is_established(app)) {
+            let mut plain = routes.clone();
+            for route in plain.iter_mut().filter(|route| route.app == *app) {
+                route.templates.clear();
+                route.bind_options = None;
+            }
+            if plain != routes && works(&plain, options) {
+                return None;
+            }
+        }
+
+        // If several templates have changed, one may be the cause by itself.
+        let mut suspects = self.built.inputs.changed_templates();
+        if suspects.len() > 1 {
+            let helps = |name: &&str| works(&routes, &with_template_of(fallback, name, options));
+            if let Some(name) = suspects.iter().copied().find(helps) {
+                suspects = vec![name];
+            }
+        }
+
+        let evidence = format!("{}\n{}", fault.text, fault.lines);
+        Some(TemplateFault::rejected(
+            options,
+            &suspects,
+            &fallback.templates,
+            &fault.text,
+            &evidence,
+        ))
     }
 
     /// Templates are first, because other labels decide whether they are used. They can depend on each other.
@@ -138,6 +200,22 @@ impl Subject for Selection {
     }
 }
 
+/// The options with one template as `source` has it.
+fn with_template_of(source: &Options, name: &str, options: &Options) -> Options {
+    let mut options = options.clone();
+
+    match source.templates.get(name) {
+        Some(text) => options.templates.insert(name.to_owned(), text.clone()),
+        None => options.templates.remove(name),
+    };
+    options
+}
+
+/// When the next review is due after one that began then and has just ended.
+pub fn next_review(began: Instant) -> Instant {
+    Instant::now() + (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1)
+}
+
 /// Tries the refused definitions again, without a change of HAProxy. Returns the apps whose refusals no longer hold, and
 /// when the next review is due.
 pub fn review(built: &Built, works: &mut dyn FnMut(Configuration) -> bool) -> (Apps, Instant) {
@@ -155,5 +233,5 @@ pub fn review(built: &Built, works: &mut dyn FnMut(Configuration) -> bool) -> (A
         true => refused,
         false => refused.into_iter().filter(|app| is_cleared(&[app.clone()].into())).collect(),
     };
-    (cleared, Instant::now() + (began.elapsed() * PAUSE_FACTOR).clamp(PAUSE.0, PAUSE.1))
+    (cleared, next_review(began))
 }

@@ -16,13 +16,13 @@ mod servers;
 mod shared;
 mod unused;
 
-use super::configuration::{Bind, Configuration, Section};
+use super::configuration::{Bind, Configuration, Frontend, Section};
 use super::route::Route;
 use super::settings::Options;
-use super::templates::Templates;
+use super::templates::{Templates, lines};
 use crate::diagnostic::EdgeDiagnostic;
 use model::Text;
-use port::Port;
+use port::{Port, PortText};
 use shared::SharedFrontends;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -71,13 +71,17 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let mut users = String::new();
     let mut frontends = Vec::with_capacity(2 * routes.len());
     let mut backends = Vec::with_capacity(routes.len());
+    let mut own_frontends = Vec::with_capacity(routes.len());
     for route in routes {
         let port = Port::new(route, options, &templates).and_then(|port| port.render(&mut shared));
         match port {
             Ok(port) => {
                 users.push_str(&port.users);
-                unused.extend(port.unused.into_iter().take(MAX_UNUSED - unused.len()));
-                frontends.extend(port.frontend.map(|text| (text, Some(&route.app))));
+                if !route.is_vacant {
+                    unused.extend(port.unused.iter().take(MAX_UNUSED - unused.len()).cloned());
+                }
+                own_frontends.extend(frontends_of(route, &port));
+                frontends.extend(port.frontend.map(|text| (text, Some(route))));
                 backends.push(port.backend);
             }
             Err(reason) => refused.push(RefusedApp { app: route.app.clone(), reason }),
@@ -85,14 +89,15 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     }
     let mut sections = head::sections(options, &templates);
     sections.push(Section { text: users, backend: None });
+    let vacant_rules = std::mem::take(&mut shared.vacant_rules);
     let (texts, maps) = shared.finish();
     let mut binds = Vec::new();
     for Section { text, .. } in &sections {
         push_binds(&mut binds, text, None);
     }
-    for (text, app) in texts.into_iter().map(|text| (text, None)).chain(frontends) {
+    for (text, route) in texts.into_iter().map(|text| (text, None)).chain(frontends) {
         let text = frontend::completed(text, &options.traffic);
-        push_binds(&mut binds, &text, app);
+        push_binds(&mut binds, &text, route);
         sections.push(Section { text, backend: None });
     }
     sections.extend(backends);
@@ -100,11 +105,16 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let sections: Vec<Arc<Section>> = sections.into_iter().map(Arc::new).collect();
     let (maxconn, too_low) = limits::maxconn(options, binds.len(), &sections);
     let diagnostics = of_templates.into_iter().map(EdgeDiagnostic::from).chain(too_low).collect();
-    let maps = Arc::new(maps);
-    let binds = Arc::new(binds);
-    let name = options.name.clone();
-    let has_whole_head = options.is_standalone();
-    let configuration = Configuration { name, maxconn, has_whole_head, sections, maps, binds };
+    let configuration = Configuration {
+        name: options.name.clone(),
+        maxconn,
+        has_whole_head: options.is_standalone(),
+        sections,
+        maps: Arc::new(maps),
+        binds: Arc::new(binds),
+        frontends: Arc::new(own_frontends),
+        vacant_rules: Arc::new(vacant_rules),
+    };
     Rendered { configuration, refused, unused, diagnostics }
 }
 
@@ -134,13 +144,33 @@ pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Op
     new.is_empty().then_some(Rendered { configuration, diagnostics, ..Rendered::default() })
 }
 
+/// The frontends that the templates of a route write. That of its backend can have further sections.
+fn frontends_of(route: &Route, port: &PortText) -> Vec<Frontend> {
+    let Some(backend) = &port.backend.backend else { return Vec::new() };
+    let texts = port.frontend.iter().chain([&port.backend.text]);
+    let directives = texts.flat_map(|text| lines::directives(text));
+
+    directives
+        .filter(|(directive, _)| matches!(*directive, "frontend" | "listen"))
+        .map(|(_, arguments)| Frontend {
+            name: lines::unquoted(lines::first_word(arguments).0),
+            backend: backend.name.clone(),
+            is_open: !route.is_vacant,
+        })
+        .collect()
+}
+
 /// Adds the ports that a section opens. Those without a number are HAProxy's own sockets.
-fn push_binds(binds: &mut Vec<Bind>, text: &str, app: Option<&Text>) {
+fn push_binds(binds: &mut Vec<Bind>, text: &str, route: Option<&Route>) {
     for line in text.lines() {
         let Some(addresses) = line.trim_start().strip_prefix("bind ") else { continue };
         let addresses = addresses.split_ascii_whitespace().next().unwrap_or_default();
         let ports = addresses.split(',').filter(|address| !address.contains(['@', '/']));
-        binds.extend(ports.map(|address| Bind { address: address.to_owned(), app: app.cloned() }));
+        binds.extend(ports.map(|address| Bind {
+            address: address.to_owned(),
+            app: route.map(Route::app_name).cloned(),
+            is_vacant: route.is_some_and(|route| route.is_vacant),
+        }));
     }
 }
 

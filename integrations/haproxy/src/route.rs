@@ -11,10 +11,16 @@ use std::net::SocketAddr;
 pub struct Route {
     /// The id of the app.
     pub app: Text,
+    /// See [`App::variant_of`](crate::app::App::variant_of).
+    pub variant_of: Option<Text>,
+    /// Whether it has no task, and only stays in the configuration to save two reloads.
+    pub is_vacant: bool,
     /// The index of the port, `{n}` in the names of labels.
     pub index: usize,
     /// The port that is opened for it; 0 if it is reached only by host, path or app id.
     pub port: u16,
+    /// Whether it has no port because this machine cannot give it the one that it asks for.
+    pub is_port_denied: bool,
     /// The name of its backend, and of its own frontend: `shop_web_10110`.
     pub backend: String,
     /// Whether the requests are HTTP.
@@ -96,6 +102,11 @@ pub fn cleaned(text: &str) -> String {
 }
 
 impl Route {
+    /// The id by which users know its app.
+    pub fn app_name(&self) -> &Text {
+        self.variant_of.as_ref().unwrap_or(&self.app)
+    }
+
     /// The words of all hosts, without those of entries whose flags make them patterns.
     pub fn host_names(&self) -> impl Iterator<Item = &str> {
         let entries =

@@ -7,6 +7,8 @@
 //!
 //! An app that does not get everything is published with its last good definition, or not at all if it has none. The
 //! same happens if its labels are wrong, or if HAProxy refuses them.
+//!
+//! `variants` adds what only some tasks of an app declare, and `vacancies` keeps the routes that have lost their tasks.
 
 mod assigned;
 mod checks;
@@ -14,6 +16,8 @@ mod claims;
 mod memory;
 mod plan;
 mod servers;
+mod vacancies;
+pub mod variants;
 
 pub use memory::Memory;
 
@@ -50,6 +54,10 @@ pub struct Routed {
     used: Vec<Used>,
     /// The apps that are not published because something is wrong with them.
     pub left_out: BTreeSet<Text>,
+    /// The ids that stand for variants of apps.
+    pub variants: BTreeSet<Text>,
+    /// The apps with a vacant route.
+    pub vacant: BTreeSet<Text>,
     /// Whether an app lacks something that it claims.
     has_conflicts: bool,
 }
@@ -58,6 +66,7 @@ pub struct Routed {
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Used {
     app: Text,
+    variant_of: Option<Text>,
     source: Option<Owner>,
     is_defined: bool,
     definition: Arc<Definition>,
@@ -81,6 +90,26 @@ pub fn routes_on_machine(
     memory: &Memory,
     owners: &Owners,
 ) -> Routed {
+    let absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
+    let disagreeing = apps.iter().filter(|app| !app.variants.is_empty());
+    let split: Vec<App> = disagreeing.flat_map(|app| variants::split(app, options)).collect();
+
+    let all = apps.iter().filter(|app| app.variants.is_empty()).chain(&split).chain(&absent);
+    let mut listed: Vec<&App> = all.filter(|app| !is_router(app.name(), options)).collect();
+    listed.sort_by(|one, other| one.id.cmp(&other.id));
+
+    let mut routed = settle(&listed, options, memory, owners);
+    routed.variants =
+        split.iter().filter(|app| app.variant_of.is_some()).map(|app| app.id.clone()).collect();
+
+    if options.keeps_vacant_routes() {
+        vacancies::add(&mut routed, &listed, options, memory, owners);
+    }
+    routed
+}
+
+/// Distributes ports and hosts until no app loses what it had without getting what it wants.
+fn settle(apps: &[&App], options: &Options, memory: &Memory, owners: &Owners) -> Routed {
     let mut memory = Cow::Borrowed(memory);
     let mut staying = BTreeSet::new();
     let mut rounds = 0;
@@ -108,7 +137,7 @@ impl Routed {
     pub fn route_to(&self, backend: &str) -> Option<Route> {
         let route = self.routes.iter().find(|route| route.backend == backend)?;
 
-        Some(Route { servers: Vec::new(), ..route.clone() })
+        Some(Route { servers: Vec::new(), is_vacant: false, ..route.clone() })
     }
 
     /// The routes of an app, of which only the tasks have changed since, with the new servers. `None` if this can change
@@ -120,6 +149,10 @@ impl Routed {
         options: &Options,
         memory: &Memory,
     ) -> Option<Vec<Route>> {
+        if self.vacant.contains(&now.id) || !now.variants.is_empty() {
+            return None;
+        }
+
         let has_same_rank = before.since == now.since;
         let Some(used) = self.used_by(&now.id) else {
             let is_unaffected = has_same_rank || !self.left_out.contains(&now.id);
@@ -133,8 +166,7 @@ impl Routed {
         if !keeps_rank || may_choose || used.lacks_routes {
             return None;
         }
-        let first = self.routes.partition_point(|route| route.app < now.id);
-        let routes = self.routes[first..].iter().take_while(|route| route.app == now.id);
+        let routes = self.routes_of(&now.id).iter();
         let with_servers = |route: &Route| {
             let servers = servers::servers(now, &used.definition, route, options);
             let route = Route { servers, ..route.clone() };
@@ -146,10 +178,25 @@ impl Routed {
     /// Whether these new owners of ports may change the routes. Most changes concern ports that no app wants.
     pub fn depends_on(&self, owners: &Owners) -> bool {
         let loses_a_port = |used: &Used| {
-            used.held.claims.iter().any(|claim| claim.denial(&used.app, owners).is_some())
+            let name = used.variant_of.as_ref().unwrap_or(&used.app);
+            used.held.claims.iter().any(|claim| claim.denial(name, owners).is_some())
+        };
+        let gives_way = |route: &Route| {
+            let port = Claim::Port(route.port, route.bind_address.clone());
+            route.is_vacant && port.denial(route.app_name(), owners).is_some()
         };
 
-        self.has_conflicts || self.used.iter().any(loses_a_port)
+        self.has_conflicts
+            || self.used.iter().any(loses_a_port)
+            || self.routes.iter().any(gives_way)
+    }
+
+    /// The routes of an app.
+    pub fn routes_of(&self, app: &str) -> &[Route] {
+        let first = self.routes.partition_point(|route| route.app.as_str() < app);
+        let end = self.routes.partition_point(|route| route.app.as_str() <= app);
+
+        &self.routes[first..end]
     }
 
     /// What an app is published with.
@@ -161,13 +208,12 @@ impl Routed {
 
 /// The apps in `staying` also keep what only their last good definition claims.
 fn distribute(
-    apps: &[App],
+    apps: &[&App],
     options: &Options,
     memory: &Memory,
     owners: &Owners,
     staying: &BTreeSet<Text>,
 ) -> Routed {
-    let absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
     let mut router = Router {
         options,
         memory,
@@ -176,10 +222,7 @@ fn distribute(
         left_out: BTreeSet::new(),
         has_conflicts: false,
     };
-    let is_own = |app: &&App| is_router(&app.id, options);
-    let mut listed: Vec<&App> = apps.iter().chain(&absent).filter(|app| !is_own(app)).collect();
-    listed.sort_by(|one, other| one.id.cmp(&other.id));
-    let plans: Vec<Plan<'_>> = listed.into_iter().filter_map(|app| router.plan(app)).collect();
+    let plans: Vec<Plan<'_>> = apps.iter().filter_map(|app| router.plan(app)).collect();
     let mut given = router.distribute(plans, staying);
     given.sort_unstable_by(|(one, _), (other, _)| one.app.id.cmp(&other.app.id));
     router.finish(given)
@@ -187,7 +230,9 @@ fn distribute(
 
 /// Whether an app asks this router to publish it, whether or not its labels can be used.
 pub fn is_for_router(app: &App, options: &Options) -> bool {
-    !plan(app, &app.definition, options, &BTreeMap::new()).is_ok_and(|plan| plan.is_empty())
+    let plan = plan(app, &app.definition, options, &BTreeMap::new());
+
+    !is_router(app.name(), options) && !plan.is_ok_and(|plan| plan.is_empty())
 }
 
 /// Whether an app is this router itself, run by Marathon.
@@ -253,9 +298,10 @@ impl Router<'_> {
 
     /// Reports why the newest definition of an app is not used.
     fn diagnose(&mut self, app: &App, why: Finding, is_published: bool) {
-        let result = match is_published {
-            true => "until this is fixed, its last good definition is used",
-            false => "until this is fixed, it is not published",
+        let result = match (is_published, &app.variant_of) {
+            (true, _) => "until this is fixed, its last good definition is used",
+            (false, None) => "until this is fixed, it is not published",
+            (false, Some(_)) => "until this is fixed, only the labels of its other tasks are used",
         };
         let message = format_args!("{}; {result}", why.detail);
         self.report(app, why.cause, message);
@@ -265,21 +311,28 @@ impl Router<'_> {
     }
 
     fn report(&mut self, app: &App, cause: &'static str, message: impl std::fmt::Display) {
-        let service = self.owners.service_of(&app.id);
+        let service = self.owners.service_of(app.name());
 
         self.diagnostics
-            .push(EdgeDiagnostic::of_app(&app.id, cause, message).about_service(service));
+            .push(EdgeDiagnostic::of_app(app.name(), cause, message).about_service(service));
     }
 
     /// Closes the ports that no app can have on this machine. The app keeps its other ports and its hosts, because its
     /// definition may be right for all other routers.
+    ///
+    /// What another variant of the app has is dropped too, and is no mistake.
     fn close_unavailable(&mut self, (plan, claims): &mut Given<'_>, holders: &Holders) {
+        if variants::yield_to_siblings(plan, holders, self.options) {
+            *claims = claims_of(plan, self.options);
+        }
+
         let mut has_closed = false;
 
         for route in plan.ports.iter_mut().map(|port| &mut port.route) {
             if let Some(Finding { cause, detail, .. }) = holders.unavailable(route) {
                 self.report(plan.app, cause, detail);
                 route.close_port();
+                route.is_port_denied = true;
                 has_closed = true;
             }
         }
@@ -293,6 +346,8 @@ impl Router<'_> {
     /// Gives apps what they claim; returns those that get all of it.
     fn distribute<'a>(&mut self, plans: Vec<Plan<'a>>, staying: &BTreeSet<Text>) -> Vec<Given<'a>> {
         let mut holders = Holders::new(self.options, self.owners, plans.len());
+        plans.iter().for_each(|plan| holders.add_variant(plan.app));
+
         let mut pairs: Vec<Given<'a>> = Vec::with_capacity(plans.len());
         for plan in plans {
             let claims = claims_of(&plan, self.options);
@@ -316,8 +371,9 @@ impl Router<'_> {
         pairs.sort_by_cached_key(|(plan, _)| {
             let app = &plan.app;
             let is_new = self.memory.good(&app.id).is_none();
-            // Ports are chosen last, so that they are not those of other apps.
+            // A variant gets what is left. Ports are chosen after the others, so that they are not those of other apps.
             (
+                app.variant_of.is_some(),
                 plan.needs_port(),
                 is_new,
                 app.is_suspended,
@@ -383,7 +439,7 @@ impl Router<'_> {
             for label in &plan.ignored {
                 ignored += 1;
                 if ignored <= MAX_IGNORED {
-                    diagnostics.push(EdgeDiagnostic::of_app(&plan.app.id, label.cause(), label));
+                    diagnostics.push(EdgeDiagnostic::of_app(plan.app.name(), label.cause(), label));
                 }
             }
             let held = Arc::new(Held::new(&plan, claims));
@@ -398,6 +454,7 @@ impl Router<'_> {
             routed.routes[before..].sort_by_key(|route| (route.port, route.index));
             routed.used.push(Used {
                 app: app.id.clone(),
+                variant_of: app.variant_of.clone(),
                 source: app.source.clone(),
                 is_defined: app.is_defined,
                 definition: plan.definition,
@@ -407,6 +464,8 @@ impl Router<'_> {
             });
         }
         diagnostics.sort();
+        // The variants of an app have most of their labels in common.
+        diagnostics.dedup();
         routed.diagnostics = diagnostics;
         routed
     }

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | what HAProxy has loaded | `state` | yes |
 //! | what to change next | `plan`, `command` | yes |
+//! | the rules of vacant routes | `rules` | yes |
 //! | the runtime socket | `socket` | no |
 //! | new servers: whether they accept a connection | `arrivals` | no |
 //! | old servers: when they can be deleted | `removals` | yes |
@@ -14,6 +15,7 @@ mod command;
 mod live;
 mod plan;
 mod removals;
+mod rules;
 mod socket;
 mod state;
 #[cfg(test)]

@@ -4,24 +4,30 @@
 //! |---|---|
 //! | view → configuration | `build` |
 //! | one HAProxy: what to do next | `edge` |
+//! | the last good templates | `templates` |
+//! | when vacant routes are removed | `vacancies` |
+//! | findings that the clock or the machine causes | `standing` |
 //! | the file follows changes made at run time | `file` |
 //! | why a reload is needed | `reason` |
 //! | when something is tried again | `timers`, `reviews` |
-//! | pages, connections and servers, for others | `access`, `status`, `statistics` |
+//! | pages, connections and servers, for others | `access`, `status`, `explanation`, `statistics` |
 
 mod access;
 pub mod build;
 mod edge;
+mod explanation;
 mod file;
 mod reason;
 mod reviews;
+mod standing;
 mod statistics;
 mod status;
+pub mod templates;
 mod timers;
+mod vacancies;
 
 use super::process::{Process, Setup, ports};
 use super::settings::{self, Options, Surroundings};
-use super::templates;
 use access::Access;
 use catalog::{View, Watch};
 use edge::Edge;
@@ -32,17 +38,13 @@ use sinks::outside::Outside;
 use sinks::ports::PortWatch;
 use sinks::{Metrics, Tools};
 use std::collections::BTreeMap;
-use std::io;
 use std::net::{Ipv6Addr, SocketAddr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// The time until HAProxy's directory is tried again.
 const OPEN_AGAIN: Duration = Duration::from_secs(5);
-
-/// The longest template that is read.
-const MAX_TEMPLATE: u64 = 1 << 20;
 
 /// `sink "haproxy"`.
 pub struct HaproxySink {
@@ -145,12 +147,8 @@ impl Block {
         })
     }
 
-    /// The options, with the environment and the templates as they are now, and the templates that cannot be read.
-    fn options(&self, process: &Process) -> (Options, Vec<Finding>) {
-        let (template_files, unread) = match self.settings.text(&settings::TEMPLATES) {
-            "" => Default::default(),
-            directory => template_files(Path::new(directory)),
-        };
+    /// The options with these files of templates, and with the environment and the machine as they are now.
+    fn options(&self, process: &Process, template_files: BTreeMap<String, String>) -> Options {
         let environment = std::env::vars_os();
         let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
             Some((name.into_string().ok()?, value.into_string().ok()?))
@@ -164,39 +162,8 @@ impl Block {
             has_own_user: process.has_own_user(),
             has_ipv6: ports::is_free((Ipv6Addr::UNSPECIFIED, 0).into()),
         };
-        (Options::new(&self.name, &self.settings, surroundings), unread)
+        Options::new(&self.name, &self.settings, surroundings)
     }
-}
-
-/// The files of a directory whose names begin with `HAPROXY_`, and what cannot be read of it.
-pub fn template_files(directory: &Path) -> (BTreeMap<String, String>, Vec<Finding>) {
-    let mut files = BTreeMap::new();
-    let mut diagnostics = Vec::new();
-    let mut diagnose = |path: &Path, error: io::Error| {
-        let detail = format!(
-            "{}: {error}; it is ignored until it is corrected and /_mlb_signal/hup is requested",
-            path.display()
-        );
-        diagnostics.push(Finding::failure(templates::CAUSE, detail));
-    };
-    let entries = std::fs::read_dir(directory).map_err(|error| diagnose(directory, error));
-    for entry in entries.into_iter().flatten().flatten() {
-        let Ok(name) = entry.file_name().into_string() else { continue };
-        if name.starts_with("HAPROXY_") {
-            match read_template(&entry.path()) {
-                Ok(text) => drop(files.insert(name, text)),
-                Err(error) => diagnose(&entry.path(), error),
-            }
-        }
-    }
-    (files, diagnostics)
-}
-
-fn read_template(path: &Path) -> io::Result<String> {
-    if std::fs::metadata(path)?.len() > MAX_TEMPLATE {
-        return Err(io::Error::other(format!("it is longer than {MAX_TEMPLATE} bytes")));
-    }
-    std::fs::read_to_string(path)
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //! The first that exists is used: the app's label `HAPROXY_{n}_NAME`, the environment variable `HAPROXY_NAME`, the file
 //! `HAPROXY_NAME` in the directory `templates`, the built-in text.
 
+pub mod faults;
 pub mod lines;
 mod pattern;
 pub mod quote;
@@ -19,10 +20,14 @@ use super::settings::Options;
 use algorithms::spelling;
 use rutter_core::Finding;
 use std::collections::BTreeMap;
+use std::path::Path;
 
 const PREFIX: &str = "HAPROXY_";
 /// The cause of diagnostics about templates.
 pub const CAUSE: &str = "a template cannot be used";
+
+/// The texts that replace built-in templates, by name without `HAPROXY_`.
+pub type Texts = BTreeMap<String, String>;
 
 /// The name of the template that the label `HAPROXY_{n}_NAME` replaces; `None` if labels cannot replace it.
 pub fn of_label(name: &str) -> Option<&'static str> {
@@ -46,6 +51,25 @@ pub fn replacements(
         Some((template.name.to_owned(), text.replace("\\n", "\n").replace("\r\n", "\n")))
     });
     of_file.chain(of_variable).collect()
+}
+
+/// Where each of these templates is from, for messages. A later directory overrides the others.
+pub fn origins(
+    texts: &Texts,
+    environment: &BTreeMap<String, String>,
+    directories: &[impl AsRef<Path>],
+) -> BTreeMap<String, String> {
+    let origin = |name: &String| {
+        let name = format!("{PREFIX}{name}");
+        let mut files = directories.iter().map(|directory| directory.as_ref().join(&name));
+
+        match files.rfind(|file| file.exists()) {
+            Some(file) if !environment.contains_key(&name) => file.display().to_string(),
+            _ => format!("the variable {name}"),
+        }
+    };
+
+    texts.keys().map(|name| (name.clone(), origin(name))).collect()
 }
 
 /// The templates that all apps use unless their labels replace them.
@@ -77,14 +101,7 @@ impl Templates {
         });
         let mut templates = Templates { patterns: built_in.collect(), texts: BTreeMap::new() };
         for (name, text) in replacements {
-            let parsed = match find(name) {
-                Some(_) if accepts_any_head && name == "HEAD" => {
-                    Pattern::parse(text, &[]).map(|pattern| ("HEAD", pattern))
-                }
-                Some(template) => parse(template, text).map(|pattern| (template.name, pattern)),
-                None => Err(unknown(name)),
-            };
-            match parsed {
+            match parse_replacement(name, text, accepts_any_head) {
                 Ok((name, pattern)) => {
                     templates.patterns.insert(name, pattern);
                     templates.texts.insert(name, with_line_end(text));
@@ -110,6 +127,21 @@ impl Templates {
     pub fn replacement(&self, name: &str) -> Option<&str> {
         self.texts.get(name).map(String::as_str)
     }
+}
+
+/// Parses a template of the operator, and returns it with its name.
+fn parse_replacement(
+    name: &str,
+    text: &str,
+    accepts_any_head: bool,
+) -> Result<(&'static str, Pattern), String> {
+    let template = find(name).ok_or_else(|| unknown(name))?;
+    let pattern = match name {
+        "HEAD" if accepts_any_head => Pattern::parse(text, &[])?,
+        _ => parse(template, text)?,
+    };
+
+    Ok((template.name, pattern))
 }
 
 /// Parses the text of a label that replaces a template.

@@ -3,6 +3,7 @@
 //! An operator can replace the program at any time, so callers read the version again before each start and reload.
 
 use crate::process::program;
+use rutter_core::Finding;
 use std::fmt;
 use std::path::Path;
 use std::time::Duration;
@@ -68,6 +69,17 @@ impl Version {
         } else {
             Support::Supported
         }
+    }
+}
+
+impl Support {
+    /// The finding about a version that is not supported.
+    pub fn finding(self) -> Option<Finding> {
+        let (Support::TooOld(detail) | Support::Untested(detail)) = self else { return None };
+        let remedy =
+            format!("install a version of HAProxy from {} to {}", Version::OLDEST, Version::NEWEST);
+
+        Some(Finding::failure("unsupported version of HAProxy", detail).with_remedy(remedy))
     }
 }
 

@@ -79,9 +79,7 @@ pub fn apps(places: &[Place], options: &Options) -> IfCached<Apps> {
     for (distance, (name, view)) in places.iter().enumerate() {
         let Apps { mut apps, diagnostics } = super::apps(view, options)?;
         if let Some(name) = name {
-            apps.iter_mut()
-                .flat_map(|app| &mut app.tasks)
-                .for_each(|task| task.instance.node = distant(&task.instance.node, name));
+            apps.iter_mut().for_each(|app| move_away(app, name));
         }
         all.apps.extend(apps.into_iter().map(|app| App { distance, ..app }));
         all.diagnostics.extend(diagnostics);
@@ -100,4 +98,14 @@ pub fn apps(places: &[Place], options: &Options) -> IfCached<Apps> {
     });
 
     Ok(all)
+}
+
+/// Gives the rows of an app the names that they have as rows of another datacenter.
+fn move_away(app: &mut App, datacenter: &str) {
+    let of_tasks = app.tasks.iter_mut().map(|task| &mut task.instance);
+    let of_variants = app.variants.iter_mut().flat_map(|variant| &mut variant.instances);
+
+    for instance in of_tasks.chain(of_variants) {
+        instance.node = distant(&instance.node, datacenter);
+    }
 }

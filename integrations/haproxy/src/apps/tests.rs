@@ -293,18 +293,30 @@ fn instances_with_labels_are_an_app() {
 }
 
 #[test]
-fn the_newest_registration_of_a_service_defines_its_labels() {
+fn the_oldest_served_labels_define_a_service_and_the_others_are_variants() {
     let port = |id: &str, port: &str| {
         let tag = Text::from(format!("HAPROXY_0_PORT={port}"));
         instance(id, |row| row.tags = [tag].into())
     };
-    let label = |commands| {
+    let critical = |id| check("n1", id, id, Status::Critical);
+
+    for (commands, expected) in [
+        (vec![port("a", "1"), port("b", "2")], "1 2"),
+        (vec![port("b", "2"), port("a", "1")], "2 1"),
+        (vec![port("a", "1"), port("b", "2"), port("a", "3")], "2 3"),
+        (vec![port("a", "1"), port("b", "2"), port("c", "1"), port("d", "3")], "1 2 3"),
+        (vec![port("a", "1"), port("b", "1")], "1"),
+        (vec![port("a", "1"), port("b", "2"), critical("a")], "2"),
+        (vec![port("a", "1"), port("b", "2"), critical("b")], "1"),
+    ] {
         let found = found(commands, &options());
-        found.apps[0].definition.labels.get("HAPROXY_0_PORT").cloned().expect("it is set")
-    };
-    assert_eq!(label(vec![port("a", "1"), port("b", "2")]), "2");
-    assert_eq!(label(vec![port("b", "2"), port("a", "1")]), "1");
-    assert_eq!(label(vec![port("a", "1"), port("b", "2"), port("a", "3")]), "3");
+        let [app] = &found.apps[..] else { panic!("{found:?}") };
+
+        let variants = app.variants.iter().map(|variant| &variant.definition);
+        let definitions = [&app.definition].into_iter().chain(variants);
+        let ports = definitions.map(|it| it.labels.get("HAPROXY_0_PORT").unwrap().as_str());
+        assert_eq!(Vec::from_iter(ports).join(" "), expected);
+    }
 }
 
 /// An HTTP check in the definition would switch the service's port from mode `tcp` to `http`.

@@ -1,15 +1,16 @@
 //! Tries configurations beside the file that is in use.
 
-use super::bind_lines::{BindLine, Unusable};
+use super::bind_lines::{BindLine, Unusable, bind_lines};
 use super::candidate::Candidate;
-use super::culprits::{IsolationFailure, Subject, Verdict};
+use super::culprits::{IsolationFailure, Sites, Subject, Verdict};
 use super::file::Target;
 use super::renewal::Loaded;
 use super::running::Running;
 use super::trial::Trials;
 use super::validate::validate;
-use super::{Inner, ports};
+use super::{DeployError, Inner, ports};
 use crate::configuration::Configuration;
+use crate::renaming::Naming;
 use algorithms::sync::lock;
 use rutter_core::Finding;
 use std::collections::BTreeMap;
@@ -21,6 +22,8 @@ pub(super) struct Attempts<'a> {
     /// The processes of the HAProxy that runs, and its text.
     ours: Vec<i32>,
     loaded: String,
+    loaded_binds: Vec<BindLine>,
+    sites: Sites,
     new_socket: Option<(String, String)>,
     /// The certificates that HAProxy has rejected, with its messages.
     rejected: BTreeMap<String, String>,
@@ -34,33 +37,61 @@ pub(super) struct Attempts<'a> {
 impl<'a> Attempts<'a> {
     pub fn new(inner: &'a Inner, target: &'a Target, running: Option<&Running>) -> Attempts<'a> {
         let loaded = running.and_then(|_| target.read()).unwrap_or_default().text;
+        let trials = lock(&inner.state).trials.beside(running, inner.start);
+
         Attempts {
             inner,
             target,
             ours: running.map(Running::processes).unwrap_or_default(),
             new_socket: running.and_then(|_| inner.new_socket(&loaded)),
+            loaded_binds: bind_lines(&loaded),
             loaded,
-            rejected: BTreeMap::new(),
+            sites: if running.is_some() { Sites::Served } else { Sites::Down },
+            rejected: inner.expired_replacements(),
             cause: "configuration not validated",
-            trials: lock(&inner.state).trials.beside(running, inner.start),
+            trials,
             last: Candidate::default(),
         }
     }
 
     /// Prepares the newest configuration that HAProxy accepts.
-    pub fn isolate(mut self, subject: &mut dyn Subject) -> Result<Candidate, Finding> {
-        let diagnostic = match self.trials.isolate(subject, &mut |it, trials| {
+    pub fn isolate(mut self, subject: &mut dyn Subject) -> Result<Candidate, DeployError> {
+        let isolated = self.trials.isolate(subject, self.sites, &mut |configuration, trials| {
             self.trials = trials;
-            self.run(it)
-        }) {
-            Ok(()) => return Ok(self.last),
-            Err(IsolationFailure::Shared(detail)) => {
-                Finding::failure("HAProxy rejects the configuration", detail).quoting_output()
-            }
-            Err(IsolationFailure::Other(detail)) => Finding::failure(self.cause, detail),
-        };
+            self.run(configuration)
+        });
+        let Err(failure) = isolated else { return Ok(self.last) };
         self.target.discard(&self.last.files);
-        Err(diagnostic)
+
+        let cause = "HAProxy rejects the configuration";
+        Err(match failure {
+            IsolationFailure::Template(fault) => DeployError::Template(fault),
+            IsolationFailure::Shared(detail) => {
+                Finding::failure(cause, detail).quoting_output().into()
+            }
+            IsolationFailure::Established { app, reason } => {
+                let detail = format!(
+                    "{reason}; its definition has not changed, so HAProxy keeps serving it, and only instances are \
+                     updated until this is fixed"
+                );
+                DeployError::Established { app, finding: Finding::failure(cause, detail) }
+            }
+            IsolationFailure::Other(detail) => Finding::failure(self.cause, detail).into(),
+        })
+    }
+
+    /// What HAProxy cannot use of these lines.
+    fn unusable(&self, binds: &[BindLine]) -> Unusable {
+        let copies = &self.inner.copies;
+        let addresses = binds.iter().flat_map(|bind| bind.opens.iter().copied()).collect();
+        let certificates =
+            copies.bad(binds.iter().flat_map(BindLine::certificates), &self.rejected);
+
+        Unusable {
+            ports: ports::unusable(&addresses, &self.ours),
+            stand_ins: copies.stand_ins(binds, &self.loaded_binds, &certificates),
+            certificates,
+        }
     }
 
     /// Tries one, without the ports and certificates that cannot be used.
@@ -69,15 +100,13 @@ impl<'a> Attempts<'a> {
         let program = launch.program.as_str();
         let directory = launch.directory();
         loop {
-            self.last = Candidate::new(configuration.clone(), |binds| Unusable {
-                ports: ports::unusable(
-                    &binds.iter().flat_map(|bind| bind.opens.iter().copied()).collect(),
-                    &self.ours,
-                ),
-                certificates: copies
-                    .bad(binds.iter().flat_map(BindLine::certificates), &self.rejected),
-            });
+            let naming = lock(&self.inner.state).naming;
+            self.last = Candidate::new(configuration.clone(), naming, |binds| self.unusable(binds));
             let last = &mut self.last;
+            if let Some(fault) = last.harm(&self.loaded_binds) {
+                return Ok(Err(fault));
+            }
+
             if let Some((old, new)) = &self.new_socket {
                 last.files.text = last.files.text.replacen(old, new, 1);
             }
@@ -96,8 +125,14 @@ impl<'a> Attempts<'a> {
                 )?;
                 return Ok(started.map_err(|rejection| last.fault(&rejection)));
             };
-            let known = self.rejected.len();
+
             let scratch = launch.run_directory.join("certificate.cfg");
+            if naming == Naming::Shared && rejection.demands_unique_names(program, &scratch) {
+                lock(&self.inner.state).naming = Naming::Unique;
+                continue;
+            }
+
+            let known = self.rejected.len();
             let good =
                 last.certificates.iter().filter(|it| !last.unusable.certificates.contains_key(*it));
             self.rejected.extend(good.filter_map(|it| {

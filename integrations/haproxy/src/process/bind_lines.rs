@@ -4,16 +4,21 @@
 //! line becomes a comment, which keeps the numbers of the other lines.
 
 use super::certificates::BadCertificate;
+use crate::renaming;
+use crate::templates::lines::first_word;
 use crate::templates::quote::{join, words};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::PathBuf;
 
 /// A `bind` line.
 #[derive(Debug, PartialEq, Eq)]
 pub struct BindLine {
     /// The index of the line.
     line: usize,
+    /// The name of its section, as the templates write it.
+    pub section: String,
     words: Vec<String>,
     /// The addresses with ports that it opens; none for sockets in the file system.
     pub opens: Vec<SocketAddr>,
@@ -23,6 +28,16 @@ impl BindLine {
     /// Its words, with `bind`.
     pub fn words(&self) -> &[String] {
         &self.words
+    }
+
+    /// Its addresses as they are written, such as `*:80`.
+    pub fn address(&self) -> &str {
+        &self.words[1]
+    }
+
+    /// Whether both open the same addresses for the same section.
+    pub fn has_place_of(&self, other: &BindLine) -> bool {
+        self.section == other.section && self.address() == other.address()
     }
 
     /// The paths of its certificates.
@@ -38,11 +53,15 @@ pub struct Unusable {
     pub ports: BTreeMap<SocketAddr, String>,
     /// Certificates that are missing or invalid.
     pub certificates: BTreeMap<String, BadCertificate>,
+    /// The copies that stand in for new certificates which cannot be used, by the section and address of their line.
+    pub stand_ins: BTreeMap<(String, String), Vec<PathBuf>>,
 }
 
 /// A line that was left out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Omitted {
+    /// See [`BindLine::section`].
+    pub section: String,
     /// Its address as in the configuration, such as `*:80`.
     pub address: String,
     /// Why.
@@ -62,7 +81,16 @@ pub enum Obstacle {
 
 /// The `bind` lines of a configuration.
 pub fn bind_lines(text: &str) -> Vec<BindLine> {
-    text.lines().enumerate().filter_map(|(line, text)| read(line, text)).collect()
+    let mut binds = Vec::new();
+    let mut current = "";
+
+    for (index, line) in text.lines().enumerate() {
+        if let ("frontend" | "listen", arguments) = first_word(line) {
+            current = renaming::original(first_word(arguments).0);
+        }
+        binds.extend(read(index, current, line));
+    }
+    binds
 }
 
 /// The text without what HAProxy cannot use, and the lines that were left out.
@@ -83,7 +111,7 @@ pub fn without(text: &str, binds: Vec<BindLine>, unusable: &Unusable) -> (String
                     reason.to_string().escape_debug()
                 )
                 .into();
-                omitted.push(Omitted { address, reason });
+                omitted.push(Omitted { section: bind.section, address, reason });
             }
         }
     }
@@ -114,13 +142,19 @@ fn change(bind: &BindLine, unusable: &Unusable) -> Result<Option<Vec<String>>, O
             Some(None) => {}
         }
     }
+
+    let place = (bind.section.clone(), bind.address().to_owned());
+    for copy in unusable.stand_ins.get(&place).into_iter().flatten() {
+        changed.extend(["crt".to_owned(), copy.display().to_string()]);
+    }
+
     if !changed.iter().any(|word| word == "crt") {
         return Err(Obstacle::Certificates(bind.certificates().map(str::to_owned).collect()));
     }
     Ok(Some(changed))
 }
 
-fn read(line: usize, text: &str) -> Option<BindLine> {
+fn read(line: usize, section: &str, text: &str) -> Option<BindLine> {
     if !text.trim_start().starts_with("bind") {
         return None;
     }
@@ -133,7 +167,7 @@ fn read(line: usize, text: &str) -> Option<BindLine> {
     } else {
         address.split(',').filter_map(socket_address).collect()
     };
-    (keyword == "bind").then_some(BindLine { line, words, opens })
+    (keyword == "bind").then_some(BindLine { line, section: section.to_owned(), words, opens })
 }
 
 /// Reads `*:80`, `:80`, `10.0.0.1:80`, `:::80` and `[::]:80`.
@@ -190,7 +224,7 @@ mod tests {
         let mut certificates = copies.bad(["/a b", "/c"].into_iter(), &BTreeMap::new());
         certificates.get_mut("/c").unwrap().copy = Some("/run/c.pem".into());
         let ports = BTreeMap::from([("0.0.0.0:80".parse().unwrap(), "nginx\n uses it".into())]);
-        let unusable = Unusable { ports, certificates };
+        let unusable = Unusable { ports, certificates, ..Unusable::default() };
         check("  bind *:81", &unusable, "  bind *:81");
         check("  bind *:80 ssl crt /d", &unusable, "  # *:80: not opened, nginx\\n uses it");
         check("  bind *:1 ssl crt /c crt /d", &unusable, "  bind *:1 ssl crt /run/c.pem crt /d");

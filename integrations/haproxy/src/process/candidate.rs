@@ -1,11 +1,13 @@
 //! A configuration as it would be written, and the apps that its lines belong to.
 
+use super::Omissions;
 use super::bind_lines::{BindLine, Obstacle, Omitted, Unusable, bind_lines, without};
 use super::culprits::Fault;
 use super::renewal::Loaded;
 use super::validate::Rejection;
 use crate::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
+use crate::renaming::{self, Naming};
 use crate::settings::{DEFAULT_CERTIFICATE, Shortage};
 use crate::templates::section;
 use model::Text;
@@ -37,16 +39,18 @@ pub struct Candidate {
     pub certificates: BTreeSet<String>,
     /// Their versions before HAProxy read them.
     pub versions: Loaded,
+    /// The lines that are left out.
     omitted: Vec<Omitted>,
 }
 
 impl Candidate {
-    /// Leaves out what HAProxy cannot use.
+    /// Writes the configuration with the names that HAProxy accepts, and leaves out what it cannot use.
     pub fn new(
         configuration: Configuration,
+        naming: Naming,
         find: impl FnOnce(&[BindLine]) -> Unusable,
     ) -> Candidate {
-        let text = configuration.text();
+        let text = renaming::apply(configuration.text(), naming);
         let binds = bind_lines(&text);
         let unusable = find(&binds);
         let certificates =
@@ -74,6 +78,12 @@ impl Candidate {
             .eq(bind_lines(text).iter().map(BindLine::words))
     }
 
+    pub fn omissions(&self) -> Omissions {
+        let closed = self.omitted.iter().map(|omitted| omitted.address.clone()).collect();
+
+        Omissions { closed, diagnostics: self.diagnostics() }
+    }
+
     /// What is missing in the files, and why.
     pub fn diagnostics(&self) -> Vec<EdgeDiagnostic> {
         let apps: BTreeMap<&str, &Text> = self
@@ -83,12 +93,12 @@ impl Candidate {
             .filter_map(|bind| Some((bind.address.as_str(), bind.app.as_ref()?)))
             .collect();
 
-        let omitted = self.omitted.iter().map(|Omitted { address, reason }| {
+        let omitted = self.omitted.iter().map(|Omitted { address, reason, .. }| {
             let app = apps.get(address.as_str());
             let cause = "port not opened";
             let message = format_args!("port {address}: {reason}");
             let diagnostic = match app {
-                Some(app) => EdgeDiagnostic::of_app_unescaped(app, cause, message),
+                Some(app) => EdgeDiagnostic::of_app(app, cause, message),
                 None => Finding::failure(cause, format!("shared {message}")).into(),
             };
 
@@ -105,7 +115,8 @@ impl Candidate {
         let certificates = self.unusable.certificates.iter().map(|(path, bad)| {
             let result = match bad.copy {
                 Some(_) => "a copy of its last good version is in use",
-                None => "it is left out",
+                None if self.unusable.stand_ins.is_empty() => "it is left out",
+                None => "it is left out, and each port keeps the certificates that it had",
             };
             let detail = format!("{path}: {}; {result}", bad.reason);
 
@@ -143,7 +154,47 @@ impl Candidate {
         for (app, message) in of_lines.chain(of_others) {
             apps.entry(app.clone()).or_insert(message);
         }
-        Fault { apps, text: rejection.text() }
+
+        let named = rejection.lines.keys().filter_map(|number| lines.get(number.checked_sub(1)?));
+        Fault { apps, text: rejection.text(), lines: Vec::from_iter(named.copied()).join("\n") }
+    }
+
+    /// Why the files must not be loaded although HAProxy would accept them. `loaded` are the lines that it runs with.
+    ///
+    /// A port that is left out costs only itself, unless it was to take the place of a port that works. And a vacant route
+    /// is not worth a finding, so it is given up with the first trouble.
+    pub fn harm(&self, loaded: &[BindLine]) -> Option<Fault> {
+        let open = if self.omitted.is_empty() { Vec::new() } else { bind_lines(&self.files.text) };
+        let closes_working_port = |omitted: &Omitted| {
+            let before = loaded.iter().filter(|line| line.section == omitted.section);
+            let mut lost = before.filter(|line| !open.iter().any(|new| new.has_place_of(line)));
+
+            // A port that another process has taken meanwhile is closed already.
+            let is_port = matches!(omitted.reason, Obstacle::Port(_));
+            lost.any(|line| !is_port || line.address() != omitted.address)
+        };
+        let is_vacant = |address: &str| {
+            self.configuration.binds.iter().any(|bind| bind.is_vacant && bind.address == address)
+        };
+
+        let harmful = |it: &&Omitted| closes_working_port(it) || is_vacant(&it.address);
+        if let Some(Omitted { address, reason, .. }) = self.omitted.iter().find(harmful) {
+            let text = format!("port {address}: {reason}");
+            return Some(Fault { text, lines: format!("bind {address}"), ..Fault::default() });
+        }
+
+        let lacks_certificate = |line: &BindLine| {
+            line.certificates().any(|path| self.unusable.certificates.contains_key(path))
+        };
+        let has_trouble = !self.unusable.certificates.is_empty()
+            && self.configuration.binds.iter().any(|bind| bind.is_vacant)
+            && bind_lines(&self.configuration.text())
+                .iter()
+                .any(|line| lacks_certificate(line) && is_vacant(line.address()));
+        has_trouble.then(|| Fault {
+            text: "a vacant route lacks its certificate".to_owned(),
+            ..Fault::default()
+        })
     }
 }
 
@@ -165,7 +216,7 @@ fn app_of_line<'a>(
 ) -> Option<&'a Text> {
     let name = lines.get(..=at)?.iter().rev().find_map(|line| section_name(line))?;
     let name = name.strip_prefix("user_").unwrap_or(name);
-    if let Some(app) = backends.get(name) {
+    if let Some(app) = backends.get(name).or(backends.get(renaming::original(name))) {
         return Some(app);
     }
     let rest = lines[at + 1..].iter().take_while(|line| section_name(line).is_none());
@@ -193,7 +244,8 @@ mod tests {
             (without("/a.pem"), None),
             (Obstacle::Port("it is in use".to_owned()), None),
         ] {
-            let omitted = vec![Omitted { address: "*:443".to_owned(), reason }];
+            let omitted =
+                vec![Omitted { section: String::new(), address: "*:443".to_owned(), reason }];
             let candidate = Candidate { omitted, ..Candidate::default() };
             assert_eq!(candidate.diagnostics()[0].shortage, expected, "{candidate:?}");
         }

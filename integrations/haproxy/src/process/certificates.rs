@@ -3,12 +3,14 @@
 //! A reload reads them all again, so without a copy one that has disappeared or is only half written would stop all
 //! reloads.
 
+use super::bind_lines::{BindLine, Unusable};
 use super::run_directory::short_hash;
+use crate::settings::DEFAULT_CERTIFICATE;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::time::SystemTime;
 
 /// A certificate that HAProxy cannot use.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,31 +19,61 @@ pub struct BadCertificate {
     pub reason: String,
     /// A copy of its last good version.
     pub copy: Option<PathBuf>,
-    /// When it was changed last; `None` if it is missing.
-    modified: Option<SystemTime>,
+    /// Its files as they were when it was judged; empty if it was missing.
+    stamps: Vec<Stamp>,
 }
 
 impl BadCertificate {
     /// One without a copy, which HAProxy has rejected with this message.
     pub fn new(path: &str, message: &str) -> BadCertificate {
-        let modified = modified(path);
-        let reason = if modified.is_some() { message } else { "it does not exist" };
-        BadCertificate { reason: reason.to_owned(), copy: None, modified }
+        let reason = match fs::File::open(path) {
+            Ok(_) => message.to_owned(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => "it does not exist".to_owned(),
+            Err(error) => format!("it cannot be read: {error}"),
+        };
+
+        BadCertificate { reason, copy: None, stamps: stamps(path) }
     }
 
     /// Whether its file did not exist.
     pub fn is_missing(&self) -> bool {
-        self.modified.is_none()
+        self.stamps.is_empty()
     }
 
-    /// Whether it is another one now, which may be good.
+    /// Whether something has happened to it that may have made it good.
     pub fn has_changed(&self, path: &str) -> bool {
-        modified(path) != self.modified
+        stamps(path) != self.stamps
     }
 }
 
-fn modified(path: &str) -> Option<SystemTime> {
-    fs::metadata(path).and_then(|metadata| metadata.modified()).ok()
+/// What changes when a file is written or replaced, or gets another owner or other permissions.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+struct Stamp {
+    inode: u64,
+    changed_seconds: i64,
+    changed_nanoseconds: i64,
+    length: u64,
+}
+
+/// The stamps of everything that HAProxy reads for a certificate: the file and its separate key, or a directory's files.
+fn stamps(path: &str) -> Vec<Stamp> {
+    let stamp = |path: PathBuf| {
+        let found = fs::metadata(path).ok()?;
+        Some(Stamp {
+            inode: found.ino(),
+            changed_seconds: found.ctime(),
+            changed_nanoseconds: found.ctime_nsec(),
+            length: found.len(),
+        })
+    };
+    let Some(own) = stamp(path.into()) else { return Vec::new() };
+
+    let entries = fs::read_dir(path).into_iter().flatten().flatten().take(MAX_FILES);
+    let others = entries.map(|entry| entry.path()).chain([format!("{path}.key").into()]);
+
+    let mut stamps: Vec<Stamp> = others.filter_map(stamp).chain([own]).collect();
+    stamps.sort();
+    stamps
 }
 
 /// The largest file that is copied, in bytes.
@@ -69,33 +101,58 @@ impl Copies {
         rejected: &BTreeMap<String, String>,
     ) -> BTreeMap<String, BadCertificate> {
         let bad = certificates.filter_map(|path| {
-            let modified = modified(path);
             // Relative paths begin in a directory that the configuration defines.
-            let is_missing = modified.is_none() && path.starts_with('/');
-            let reason = match rejected.get(path) {
-                Some(message) => message.clone(),
-                None => is_missing.then(|| "it does not exist".to_owned())?,
-            };
+            let is_missing = path.starts_with('/') && fs::metadata(path).is_err();
+            let message = rejected.get(path).map(String::as_str).or(is_missing.then_some(""))?;
+
             let copy = Some(self.place(path)).filter(|copy| copy.exists());
-            Some((path.to_owned(), BadCertificate { reason, copy, modified }))
+            Some((path.to_owned(), BadCertificate { copy, ..BadCertificate::new(path, message) }))
         });
         bad.collect()
     }
 
-    /// Copies the certificates that HAProxy has loaded, and removes the copies of those that are not used.
-    pub fn keep(
+    /// For each line with a new certificate that cannot be used: copies of the certificates that the line has lost since it
+    /// was `loaded`. So a mistyped path takes no site away.
+    pub fn stand_ins(
         &self,
-        used: &BTreeSet<String>,
+        binds: &[BindLine],
+        loaded: &[BindLine],
         bad: &BTreeMap<String, BadCertificate>,
-    ) -> io::Result<()> {
+    ) -> BTreeMap<(String, String), Vec<PathBuf>> {
+        // Going back to the default is how an operator takes the certificates away.
+        let is_lost = |path: &str| {
+            path != DEFAULT_CERTIFICATE && bad.get(path).is_some_and(|it| it.copy.is_none())
+        };
+        let mut stand_ins = BTreeMap::new();
+
+        for bind in binds.iter().filter(|bind| bind.certificates().any(is_lost)) {
+            let Some(before) = loaded.iter().find(|line| line.has_place_of(bind)) else { continue };
+
+            let named: Vec<PathBuf> = bind.certificates().map(|path| self.place(path)).collect();
+            let copies = before.certificates().map(|path| self.place(path));
+            let copies: Vec<PathBuf> =
+                copies.filter(|copy| copy.exists() && !named.contains(copy)).collect();
+
+            if !copies.is_empty() {
+                stand_ins.insert((bind.section.clone(), bind.address().to_owned()), copies);
+            }
+        }
+        stand_ins
+    }
+
+    /// Copies the certificates that HAProxy has loaded, and removes the copies of those that are not used.
+    pub fn keep(&self, used: &BTreeSet<String>, unusable: &Unusable) -> io::Result<()> {
         os::files::create_directory(&self.directory)?;
-        let places: BTreeSet<PathBuf> = used.iter().map(|path| self.place(path)).collect();
+
+        let mut places: BTreeSet<PathBuf> = used.iter().map(|path| self.place(path)).collect();
+        places.extend(unusable.stand_ins.values().flatten().cloned());
         for copy in fs::read_dir(&self.directory)?.flatten().map(|entry| entry.path()) {
             if !places.contains(&copy) {
                 let _ = fs::remove_file(&copy).or_else(|_| fs::remove_dir_all(&copy));
             }
         }
-        let good = used.iter().filter(|path| !bad.contains_key(*path));
+
+        let good = used.iter().filter(|path| !unusable.certificates.contains_key(*path));
         good.flat_map(|path| self.files(path)).try_for_each(|file| file.keep())
     }
 
@@ -131,7 +188,27 @@ impl Copies {
         files.filter(|file| file.path.is_file()).collect()
     }
 
+    /// The files of a certificate as HAProxy has loaded them, of which only the copies may be left.
+    pub fn loaded_files(&self, certificate: &str) -> Vec<CertificateFile> {
+        let path = PathBuf::from(certificate);
+        let copy = self.place(certificate);
+        let Ok(entries) = fs::read_dir(&copy) else { return vec![CertificateFile { path, copy }] };
+
+        // The copy of a directory also has files that were removed from it since.
+        let names = entries.flatten().map(|entry| entry.file_name());
+        let files =
+            names.map(|name| CertificateFile { path: path.join(&name), copy: copy.join(name) });
+        let mut files: Vec<_> = files.filter(|file| file.path.exists() || !path.exists()).collect();
+        files.sort_by(|one, other| one.path.cmp(&other.path));
+        files
+    }
+
+    /// Where the copy of a certificate is. A copy is its own.
     fn place(&self, certificate: &str) -> PathBuf {
+        if Path::new(certificate).starts_with(&self.directory) {
+            return certificate.into();
+        }
+
         self.directory.join(format!("{}.pem", short_hash(certificate.as_bytes())))
     }
 }
@@ -141,7 +218,8 @@ impl Copies {
 pub struct CertificateFile {
     /// Where it is. HAProxy has it under this name.
     pub path: PathBuf,
-    copy: PathBuf,
+    /// Where the version is that HAProxy has loaded.
+    pub copy: PathBuf,
 }
 
 impl CertificateFile {
@@ -174,6 +252,33 @@ mod tests {
     use super::*;
     use std::os::unix::fs::PermissionsExt;
 
+    fn unusable(certificates: &BTreeMap<String, BadCertificate>) -> Unusable {
+        Unusable { certificates: certificates.clone(), ..Unusable::default() }
+    }
+
+    #[test]
+    fn other_permissions_or_a_new_key_give_a_certificate_another_chance() {
+        let place = tempfile::tempdir().unwrap();
+        let directory = place.path().to_str().unwrap();
+        let file = format!("{directory}/a.pem");
+        fs::write(&file, "a").unwrap();
+
+        for path in [&*file, directory] {
+            let bad = BadCertificate::new(path, "no");
+            assert!(!bad.has_changed(path));
+
+            // The kernel's clock for files ticks only every few milliseconds.
+            crate::process::tests::edge::wait("the change is noticed", || {
+                fs::set_permissions(&file, fs::Permissions::from_mode(0o640)).unwrap();
+                bad.has_changed(path)
+            });
+        }
+
+        let bad = BadCertificate::new(&file, "it has no key");
+        fs::write(format!("{file}.key"), "key").unwrap();
+        assert!(bad.has_changed(&file));
+    }
+
     #[test]
     fn a_certificate_that_cannot_be_used_has_a_private_copy_of_its_last_good_version() {
         let place = tempfile::tempdir().unwrap();
@@ -193,12 +298,12 @@ mod tests {
         let found = bad(&BTreeMap::new());
         assert_eq!(found.keys().collect::<Vec<_>>(), [&never]);
         assert!(found[&never].copy.is_none() && !found[&never].has_changed(&never));
-        copies.keep(&used, &found).unwrap();
+        copies.keep(&used, &unusable(&found)).unwrap();
 
         fs::write(&file, "half").unwrap();
         fs::remove_dir_all(&directory).unwrap();
         let found = bad(&BTreeMap::from([(file.clone(), "no".into())]));
-        copies.keep(&used, &found).unwrap();
+        copies.keep(&used, &unusable(&found)).unwrap();
         assert_eq!((found.len(), found[&file].reason.as_str()), (3, "no"));
         let copy = found[&file].copy.as_ref().unwrap();
         assert_eq!(fs::read_to_string(copy).unwrap(), "a");
@@ -208,7 +313,7 @@ mod tests {
 
         fs::write(&never, "new").unwrap();
         assert!(found[&never].has_changed(&never) && !found[&file].has_changed(&file));
-        copies.keep(&BTreeSet::new(), &BTreeMap::new()).unwrap();
+        copies.keep(&BTreeSet::new(), &Unusable::default()).unwrap();
         assert_eq!(fs::read_dir(place.path().join("copies")).unwrap().count(), 0);
     }
 
@@ -224,7 +329,7 @@ mod tests {
             copies.keep_new(&used, &none).unwrap();
         }
         fs::remove_file(&file).unwrap();
-        copies.keep(&used, &none).unwrap();
+        copies.keep(&used, &Unusable::default()).unwrap();
         let found = copies.bad([file.as_str()].into_iter(), &BTreeMap::new());
         assert_eq!(fs::read_to_string(found[&file].copy.as_ref().unwrap()).unwrap(), "first");
     }

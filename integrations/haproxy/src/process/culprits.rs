@@ -1,9 +1,11 @@
 //! Which apps make a configuration fail. Pure (decision 0040).
 //!
 //! An app is blamed only if the configuration works without it and fails with it. HAProxy's messages only say where to
-//! look first.
+//! look first. An app that HAProxy serves with the same definition is never left out, and neither is an app that only
+//! fails with new templates.
 
 use crate::configuration::Configuration;
+use crate::templates::faults::TemplateFault;
 use model::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -32,6 +34,17 @@ pub trait Subject: Send {
         false
     }
 
+    /// The mistake in new templates, if they are why the configuration fails that lacks the apps `without`. `suspect` is
+    /// the app whose fault it would otherwise be.
+    fn template_at_fault(
+        &self,
+        _suspect: Option<&Text>,
+        _without: &Apps,
+        _attempt: &mut Attempt<'_>,
+    ) -> Option<TemplateFault> {
+        None
+    }
+
     /// The labels of an app without which a configuration `works` that lacks the apps `without`.
     fn labels_at_fault(
         &self,
@@ -50,16 +63,33 @@ pub struct Fault {
     pub apps: BTreeMap<Text, String>,
     /// All messages.
     pub text: String,
+    /// The lines that the messages name. They can have passwords.
+    pub lines: String,
 }
 
 /// Whether a configuration works.
 pub type Verdict = Result<(), Fault>;
+
+/// Tries a configuration. The error is that HAProxy could not be used.
+pub type Attempt<'a> = dyn FnMut(Configuration) -> Result<Verdict, String> + 'a;
+
+/// Whether a HAProxy runs, whose sites a new configuration must not take away.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Sites {
+    Served,
+    /// Then a configuration without some apps is better than none.
+    Down,
+}
 
 /// Why no configuration was found that works.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum IsolationFailure {
     /// It fails without any app.
     Shared(String),
+    /// It works with the earlier templates.
+    Template(TemplateFault),
+    /// It fails with this app, which HAProxy serves with the same definition.
+    Established { app: Text, reason: String },
     /// HAProxy could not be used.
     Other(String),
 }
@@ -67,46 +97,104 @@ pub enum IsolationFailure {
 /// Refuses apps until the newest configuration works, which is then the last one that was tried.
 pub fn isolate(
     subject: &mut dyn Subject,
-    attempt: &mut dyn FnMut(Configuration) -> Result<Verdict, String>,
+    sites: Sites,
+    attempt: &mut Attempt<'_>,
 ) -> Result<(), IsolationFailure> {
     for _ in 0..MAX_ROUNDS {
         let newest = subject.newest();
         let all: Apps = newest.backends().map(|backend| backend.app.clone()).collect();
         let Err(fault) = attempt(newest).map_err(IsolationFailure::Other)? else { return Ok(()) };
-        let (old, new): (Vec<_>, Vec<_>) =
-            all.iter().cloned().partition(|app| subject.is_established(app));
-        let mut search = Search {
-            established: old.len(),
-            order: [old, new].concat(),
-            known: [(Apps::new(), Err(fault))].into(),
-            attempt: &mut |without| attempt(subject.without(without)),
-        };
-        let mut found = search.run()?;
-        let culprits = Apps::from_iter(found.keys().cloned());
-        // An established app may only lack a changed one, which is back with its last good definition in the next round.
-        if !culprits.iter().all(|app| subject.is_established(app)) {
-            found.retain(|app, _| !subject.is_established(app));
+
+        // A bad template mostly fails all apps, and the search would take an attempt for each.
+        for suspect in [None].into_iter().chain(fault.apps.keys().next().map(Some)) {
+            let others = all.iter().filter(|app| Some(*app) != suspect).cloned().collect();
+            acquit(subject, suspect, &others, attempt)?;
         }
-        let mut works = |configuration| attempt(configuration) == Ok(Ok(()));
+
+        let found = search(subject, &all, fault, attempt)?;
+        let culprits = Apps::from_iter(found.keys().cloned());
+        for app in &culprits {
+            acquit(subject, Some(app), &except(&culprits, app), attempt)?;
+        }
+
+        // An established app may only lack a changed one, which is back with its last good definition in the next round.
+        let has_changed_app = !culprits.iter().all(|app| subject.is_established(app));
         for (app, cause) in found {
-            // By itself, an app is tried much faster.
-            let own = Apps::from([app.clone()]);
-            let mut places =
-                [&all, &culprits].into_iter().map(|others| others - &own).filter_map(|without| {
-                    let labels = (!works(subject.without(&without)))
-                        .then(|| subject.labels_at_fault(&app, &without, &mut works));
-                    labels.filter(|labels| !labels.is_empty())
-                });
-            let labels = places.next().map(|labels| format!("label {}: ", labels.join(" or ")));
-            subject.refuse(
-                &app,
-                &format!("HAProxy refuses it: {}{cause}", labels.unwrap_or_default()),
-            );
+            let is_established = subject.is_established(&app);
+            if is_established && has_changed_app {
+                continue;
+            }
+
+            let reason = reason(subject, &app, &cause, [&all, &culprits], attempt);
+            if is_established && sites == Sites::Served {
+                return Err(IsolationFailure::Established { app, reason });
+            }
+            subject.refuse(&app, &reason);
         }
     }
     Err(IsolationFailure::Other(format!(
         "other apps are at fault after each of {MAX_ROUNDS} searches"
     )))
+}
+
+/// Ends the isolation if new templates are at fault, and not the suspect.
+fn acquit(
+    subject: &dyn Subject,
+    suspect: Option<&Text>,
+    without: &Apps,
+    attempt: &mut Attempt<'_>,
+) -> Result<(), IsolationFailure> {
+    match subject.template_at_fault(suspect, without, attempt) {
+        Some(fault) => Err(IsolationFailure::Template(fault)),
+        None => Ok(()),
+    }
+}
+
+/// The apps that make the newest configuration fail, each with HAProxy's message.
+fn search(
+    subject: &dyn Subject,
+    all: &Apps,
+    fault: Fault,
+    attempt: &mut Attempt<'_>,
+) -> Result<BTreeMap<Text, String>, IsolationFailure> {
+    let (old, new): (Vec<_>, Vec<_>) =
+        all.iter().cloned().partition(|app| subject.is_established(app));
+
+    let mut search = Search {
+        established: old.len(),
+        order: [old, new].concat(),
+        known: [(Apps::new(), Err(fault))].into(),
+        attempt: &mut |without| attempt(subject.without(without)),
+    };
+    search.run()
+}
+
+/// Why an app is refused, with the label at fault if one is found. The label is sought without each of the sets of
+/// `others` in turn: an app is tried much faster by itself, but may fail only beside another.
+fn reason(
+    subject: &dyn Subject,
+    app: &Text,
+    cause: &str,
+    others: [&Apps; 2],
+    attempt: &mut Attempt<'_>,
+) -> String {
+    let mut works = |configuration| attempt(configuration) == Ok(Ok(()));
+
+    for without in others.map(|others| except(others, app)) {
+        if works(subject.without(&without)) {
+            continue;
+        }
+
+        let labels = subject.labels_at_fault(app, &without, &mut works);
+        if !labels.is_empty() {
+            return format!("HAProxy refuses it: label {}: {cause}", labels.join(" or "));
+        }
+    }
+    format!("HAProxy refuses it: {cause}")
+}
+
+fn except(apps: &Apps, app: &Text) -> Apps {
+    apps - &Apps::from([app.clone()])
 }
 
 /// The search in one configuration that fails.
@@ -134,7 +222,7 @@ impl Search<'_> {
             let mut causes = BTreeMap::new();
             for app in out.clone() {
                 out.remove(&app);
-                if let Err(Fault { mut apps, text }) = self.verdict(&out)? {
+                if let Err(Fault { mut apps, text, .. }) = self.verdict(&out)? {
                     causes.insert(app.clone(), apps.remove(&app).unwrap_or(text));
                     out.insert(app);
                 }
@@ -220,6 +308,7 @@ mod tests {
             let fault = |named: Vec<usize>| Fault {
                 apps: named.into_iter().map(|it| (name(it), "named".into())).collect(),
                 text: "no".into(),
+                ..Fault::default()
             };
             Ok(named.map(fault).map_or(Ok(()), Err))
         };

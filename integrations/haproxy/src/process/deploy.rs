@@ -1,7 +1,7 @@
 //! The steps from a new configuration to a HAProxy that has loaded it.
 
 use super::attempts::Attempts;
-use super::bind_lines::{BindLine, Unusable};
+use super::bind_lines::{BindLine, Unusable, bind_lines};
 use super::candidate::{Candidate, Files};
 use super::culprits::Subject;
 use super::file::{self, Target};
@@ -13,9 +13,11 @@ use super::renewal::Loaded;
 use super::running::{self, Running};
 use super::status::LastReload;
 use super::trial::Trials;
-use super::{Deployed, Inner, SOCKET_LIMIT, ports};
+use super::{DeployError, Deployed, Inner, Omissions, SOCKET_LIMIT, ports};
 use crate::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
+use crate::renaming;
+use crate::version::Support;
 use algorithms::sync::lock;
 use rutter_core::Finding;
 use std::collections::BTreeMap;
@@ -25,23 +27,29 @@ use tracing::{info, warn};
 
 impl Inner {
     /// Blocks until HAProxy has loaded the newest configuration.
-    pub fn deploy(&self, subject: &mut dyn Subject, reason: String) -> Result<Deployed, Finding> {
+    pub fn deploy(
+        &self,
+        subject: &mut dyn Subject,
+        reason: String,
+    ) -> Result<Deployed, DeployError> {
         let _changing = lock(&self.changing);
         let began = Instant::now();
         lock(&self.pace).begin(began);
         let running = reload::find_started(&self.launch.config);
-        let result = self.load(subject, running.as_ref()).map_err(|mut diagnostic| {
-            match self.start_last(running.is_some()) {
-                None => {}
-                Some(Ok(())) => {
-                    diagnostic.detail += "; HAProxy was started with the last configuration";
-                }
-                Some(Err(why)) => diagnostic.detail += &format!("; HAProxy does not run: {why}"),
+        let mut result = self.load(subject, running.as_ref());
+        if let Err(error) = &mut result {
+            let started = self.start_last(running.is_some());
+
+            if let (DeployError::Other(finding), Some(started)) = (error, started) {
+                finding.detail += &match started {
+                    Ok(()) => "; HAProxy was started with the last configuration".to_owned(),
+                    Err(why) => format!("; HAProxy does not run: {why}"),
+                };
             }
-            diagnostic
-        });
+        }
+
         let took = began.elapsed();
-        let outcome = result.as_ref().map(|_| ()).map_err(|diagnostic| diagnostic.detail.clone());
+        let outcome = result.as_ref().map(|_| ()).map_err(|error| error.finding().detail);
         lock(&self.state).last = Some(LastReload { reason, at: SystemTime::now(), took, outcome });
         result.map(|deployed| Deployed { took, ..deployed })
     }
@@ -53,11 +61,54 @@ impl Inner {
         let is_needed = self.start && (had_it || file::is_ours(&text));
         (is_needed && running::find(&self.launch.config).is_none()).then(|| {
             self.restore_run_directory().map_err(|diagnostic| diagnostic.detail)?;
+            self.convert_for_program(&text)?;
 
             let file = self.launch.config.display();
             info!(%file, "HAProxy does not run, and is started with its last file");
             self.launch.start(None)
         })
+    }
+
+    /// Rewrites the present file if HAProxy was upgraded to a version that would refuse it. There may be no catalog yet from
+    /// which to build a new one.
+    fn convert_for_program(&self, text: &str) -> Result<(), String> {
+        let version = self.read_version();
+        if let Some(Support::TooOld(detail)) = version.map(|version| version.support()) {
+            return Err(detail);
+        }
+
+        let naming = lock(&self.state).naming;
+        let converted = renaming::apply(text.to_owned(), naming);
+        if converted != text {
+            let target = Target::open(&self.launch.config)?;
+            target.prepare(&Files { text: converted, ..target.read().unwrap_or_default() })?;
+            target.install(true)?;
+        }
+        Ok(())
+    }
+
+    /// See [`Process::adopt`](super::Process::adopt).
+    pub fn adopt(&self, configuration: &Configuration) -> Option<Omissions> {
+        let _changing = lock(&self.changing);
+        let target = self.target().ok()?;
+        let running = running::find(&self.launch.config);
+        self.read_version();
+
+        // The earlier agent's copies tell which certificates HAProxy has, and so which must not be replaced.
+        let named = certificates(&bind_lines(&configuration.text())).map(str::to_owned).collect();
+        lock(&self.state).certificates = Some(Loaded::earlier(&named, &self.copies));
+
+        let mut attempts = Attempts::new(self, &target, running.as_ref());
+        let verdict = attempts.run(configuration.clone());
+        let candidate = attempts.last;
+        target.discard(&candidate.files);
+
+        if verdict != Ok(Ok(())) || !candidate.has_binds_of(&target.read()?.text) {
+            return None;
+        }
+
+        lock(&self.state).unusable = Some(candidate.unusable.clone());
+        Some(candidate.omissions())
     }
 
     /// Blocks until the files have the servers and maps of the configuration.
@@ -73,26 +124,17 @@ impl Inner {
         if written.is_some() && written != file::version(&self.launch.config) {
             return Ok(false);
         }
-        let known = lock(&self.state).unusable.clone();
-        let is_first = known.is_none();
-        let known = known.unwrap_or_default();
-        let candidate = Candidate::new(configuration.clone(), |binds| {
+
+        // Without a deploy or an adoption, it is unknown which ports the file must leave out.
+        let Some(known) = lock(&self.state).unusable.clone() else { return Ok(false) };
+        let naming = lock(&self.state).naming;
+        let candidate = Candidate::new(configuration.clone(), naming, |binds| {
             let missing = self.copies.bad(certificates(binds), &BTreeMap::new());
             // One that is there again was not validated yet.
-            Unusable {
-                certificates: missing.into_iter().chain(known.certificates).collect(),
-                ports: known.ports,
-            }
+            let certificates = missing.into_iter().chain(known.certificates).collect();
+            Unusable { certificates, ..known }
         });
-        // The agent before us may have left out ports that could be opened now.
-        if is_first && !candidate.has_binds_of(&present.text) {
-            return Ok(false);
-        }
-        if is_first {
-            let mut state = lock(&self.state);
-            state.unusable = Some(candidate.unusable.clone());
-            state.certificates = Some(Loaded::earlier(&candidate.certificates, &self.copies));
-        }
+
         if candidate.files != present {
             target
                 .prepare(&candidate.files)
@@ -112,7 +154,12 @@ impl Inner {
         &self,
         subject: &mut dyn Subject,
         running: Option<&Running>,
-    ) -> Result<Deployed, Finding> {
+    ) -> Result<Deployed, DeployError> {
+        let support = self.read_version().map(|version| version.support());
+        if let Some(too_old @ Support::TooOld(_)) = support {
+            return Err(too_old.finding().expect("it is not supported").into());
+        }
+
         self.restore_run_directory()?;
         let target = self.target()?;
         if !self.replaces_others
@@ -123,7 +170,7 @@ impl Inner {
             let detail = format!(
                 "{config}: it has `{section}`, which rutter did not write; move that file, or set `config` to another one"
             );
-            return Err(Finding::failure("configuration file has other sections", detail));
+            return Err(Finding::failure("configuration file has other sections", detail).into());
         }
         if let Some(running) = running {
             let ready = is_ready(running);
@@ -140,7 +187,7 @@ impl Inner {
             let kept = kept.display();
             warn!(%file, %kept, "a configuration file that rutter did not write was replaced");
         }
-        let mut diagnostics = candidate.diagnostics();
+        let Omissions { closed, mut diagnostics } = candidate.omissions();
         diagnostics.extend(
             running.and_then(|running| self.superfluous(running)).map(EdgeDiagnostic::from),
         );
@@ -156,12 +203,10 @@ impl Inner {
                 self.has_written();
                 // The next deploy finds out whether an app is the cause.
                 lock(&self.state).trials = Trials::All;
-                return Err(diagnostic);
+                return Err(diagnostic.into());
             }
         }
-        if let Err(error) =
-            self.copies.keep(&candidate.certificates, &candidate.unusable.certificates)
-        {
+        if let Err(error) = self.copies.keep(&candidate.certificates, &candidate.unusable) {
             let detail = format!("{}: {error}", self.launch.run_directory.display());
             diagnostics
                 .push(Finding::failure("certificates not copied", detail).into_note().into());
@@ -171,7 +216,9 @@ impl Inner {
         state.unusable = Some(candidate.unusable);
         state.certificates = Some(candidate.versions);
         drop(state);
-        Ok(Deployed { configuration: candidate.configuration, diagnostics, took: Duration::ZERO })
+
+        let omissions = Omissions { closed, diagnostics };
+        Ok(Deployed { configuration: candidate.configuration, omissions, took: Duration::ZERO })
     }
 
     /// The path of the runtime socket and another notation of it, if its file is gone.

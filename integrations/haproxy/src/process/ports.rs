@@ -23,6 +23,14 @@ pub fn unusable(addresses: &BTreeSet<SocketAddr>, ours: &[i32]) -> BTreeMap<Sock
     let mut found = BTreeMap::new();
     for address in addresses.difference(&own) {
         let Err(error) = probe(*address) else { continue };
+        // HAProxy can open a port at one address while it has the port at another that overlaps.
+        let mut users = listening.iter().filter(|(at, _)| at.port() == address.port()).peekable();
+        let is_own =
+            users.peek().is_some() && users.all(|(_, socket)| own_sockets.contains(socket));
+        if error == Errno::EADDRINUSE && is_own {
+            continue;
+        }
+
         let user = if error == Errno::EADDRINUSE { user(*address, &listening) } else { None };
         if !is_hidden || user.is_some() {
             found.insert(*address, user.unwrap_or_else(|| reason(error)));

@@ -2,7 +2,7 @@
 
 use super::certificates::{CertificateFile, Copies};
 use super::file::{Version, version};
-use super::{Inner, master};
+use super::{Inner, expiry, master};
 use algorithms::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -52,6 +52,13 @@ impl Loaded {
 }
 
 impl Inner {
+    /// The certificates that HAProxy's configuration names.
+    pub(super) fn certificates(&self) -> BTreeSet<String> {
+        let state = lock(&self.state);
+
+        state.certificates.as_ref().map(|loaded| loaded.certificates.clone()).unwrap_or_default()
+    }
+
     /// Whether HAProxy has other versions of certificates than there are now.
     pub fn has_old_certificates(&self) -> bool {
         let loaded = lock(&self.state).certificates.clone();
@@ -65,7 +72,7 @@ impl Inner {
         let loaded = lock(&self.state).certificates.clone().unwrap_or_default();
         let mut renewed = Vec::new();
         for (file, version) in loaded.changed(&self.copies) {
-            if replace(&self.socket(), &file.path).is_none() {
+            if expiry::replaces_valid(&file) || replace(&self.socket(), &file.path).is_none() {
                 continue;
             }
             // Without a copy, a later version that is invalid stops the port only at the next reload.

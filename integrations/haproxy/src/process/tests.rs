@@ -17,7 +17,7 @@ async fn haproxy_is_started_reloaded_and_written() {
     let edge = Edge::new();
     edge.set(vec![App::new("/shop/web")]);
     let deployed = edge.deploy().await.unwrap();
-    assert!(edge.refused().is_empty() && deployed.diagnostics.is_empty(), "{deployed:?}");
+    assert!(edge.refused().is_empty() && deployed.omissions.diagnostics.is_empty(), "{deployed:?}");
     assert_eq!(get(edge.port("/shop/web")), "/shop/web");
 
     edge.set(vec![App::new("/shop/web"), App::new("/b")]);

@@ -4,7 +4,7 @@
 //! The trial opens none of the ports that clients use.
 
 use super::bind_lines::{BindLine, bind_lines};
-use super::culprits::{self, IsolationFailure, Subject, Verdict};
+use super::culprits::{self, IsolationFailure, Sites, Subject, Verdict};
 use super::running::Running;
 use super::validate::{LIMIT, Rejection, read};
 use super::{master, ports, program};
@@ -46,10 +46,15 @@ impl Trials {
     pub fn isolate(
         self,
         subject: &mut dyn Subject,
+        sites: Sites,
         attempt: &mut dyn FnMut(Configuration, Trials) -> Result<Verdict, String>,
     ) -> Result<(), IsolationFailure> {
-        match culprits::isolate(subject, &mut |it| attempt(it, self)) {
-            Err(_) if self != Trials::None => Trials::None.isolate(subject, attempt),
+        match culprits::isolate(subject, sites, &mut |it| attempt(it, self)) {
+            Err(IsolationFailure::Shared(_) | IsolationFailure::Other(_))
+                if self != Trials::None =>
+            {
+                Trials::None.isolate(subject, sites, attempt)
+            }
             done => done,
         }
     }
@@ -126,8 +131,9 @@ fn split(address: &str) -> (&str, &str) {
 /// A new line with other ports in place of those that HAProxy can have; `None` if there is nothing to try.
 fn moved(line: &str, bind: &BindLine, open: &BTreeSet<&str>) -> Option<String> {
     let [_, addresses, options @ ..] = bind.words() else { return None };
-    let is_usual =
-        options.iter().all(|word| word == "ssl" || word == "crt" || word.starts_with('/'));
+    let is_usual = options
+        .iter()
+        .all(|word| matches!(word.as_str(), "ssl" | "crt" | "v6only") || word.starts_with('/'));
     let is_free = bind.opens.len() == addresses.split(',').count()
         && bind.opens.iter().all(|it| ports::is_free(*it));
     if is_usual && is_free {

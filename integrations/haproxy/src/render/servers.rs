@@ -99,7 +99,7 @@ impl Servers<'_> {
     fn common(&self) -> Result<Option<(String, String, bool)>, String> {
         let route = self.port.route;
         let example = |number: u8| {
-            let other = route.servers.iter().find_map(|server| server.check_port);
+            let other = self.other_check_port();
             self.line(&BackendServer {
                 name: format!("slot{number}"),
                 address: SocketAddr::from(([127, 0, 0, number], number.into())),
@@ -121,6 +121,21 @@ impl Servers<'_> {
         let are_alike = one.words == other.words;
         Ok((lines == other_lines && one.address != other.address)
             .then_some((lines, one.words, are_alike)))
+    }
+
+    /// A port at which a task is checked instead of its own, if there is one.
+    fn other_check_port(&self) -> Option<u16> {
+        let route = self.port.route;
+        if !route.is_vacant {
+            return route.servers.iter().find_map(|server| server.check_port);
+        }
+
+        // The backend must stay as it was with its tasks. The number of a port by index does not matter here.
+        let check = route.check.as_ref()?;
+        match route.check_index {
+            Some(other) => (other != route.index).then_some(1),
+            None => check.port,
+        }
     }
 
     /// The servers of all tasks.

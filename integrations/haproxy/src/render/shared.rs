@@ -8,6 +8,7 @@ use crate::route::Route;
 use crate::settings::Options;
 use crate::templates::{Placeholder, Templates, Value, Values, modernised, quote};
 use model::Text;
+use std::collections::HashSet;
 
 /// The rules of all ports.
 pub struct SharedFrontends<'a> {
@@ -18,6 +19,8 @@ pub struct SharedFrontends<'a> {
     /// Each with its weight, and whether a host has a port: that is more specific than the same host without one.
     ports: Vec<((i64, bool), PortRules)>,
     groups: Groups,
+    /// See [`Configuration::vacant_rules`](crate::configuration::Configuration::vacant_rules).
+    pub vacant_rules: HashSet<String>,
     hosts: Vec<(String, String)>,
     apps: Vec<(String, String)>,
 }
@@ -40,6 +43,7 @@ impl<'a> SharedFrontends<'a> {
             last_app: None,
             ports: Vec::new(),
             groups: Groups::default(),
+            vacant_rules: HashSet::new(),
             hosts: Vec::new(),
             apps: Vec::new(),
         }
@@ -47,7 +51,7 @@ impl<'a> SharedFrontends<'a> {
 
     /// Whether no other HTTP port of the app was added: requests with the app's id go to the first.
     pub fn is_first_http_port(&self, route: &Route) -> bool {
-        self.last_app.as_ref() != Some(&route.app)
+        route.variant_of.is_none() && self.last_app.as_ref() != Some(&route.app)
     }
 
     /// Adds the rules of a port.
@@ -56,7 +60,12 @@ impl<'a> SharedFrontends<'a> {
         if route.is_http {
             self.last_app = Some(route.app.clone());
         }
-        if rules.maps_http || rules.maps_https {
+
+        if route.is_vacant {
+            let all = [&rules.http].into_iter().chain(&rules.https);
+            let texts = all.flat_map(|rules| [&rules.requests, &rules.redirects, &rules.routes]);
+            self.vacant_rules.extend(texts.flat_map(|text| text.lines()).map(str::to_owned));
+        } else if rules.maps_http || rules.maps_https {
             self.hosts.extend(route.hosts.iter().map(|host| (host.clone(), route.backend.clone())));
         }
         if rules.maps_app {

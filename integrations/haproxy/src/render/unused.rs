@@ -46,7 +46,7 @@ pub fn labels(port: &Port<'_>) -> Vec<EdgeDiagnostic> {
     let diagnostic = |(name, why)| {
         let label = route.label(name);
         let message = format_args!("label {label}: {why}");
-        EdgeDiagnostic::of_app(&route.app, "label has no effect", message)
+        EdgeDiagnostic::of_app(route.app_name(), "label has no effect", message)
     };
     values.chain(templates).map(diagnostic).collect()
 }

@@ -1,5 +1,6 @@
 //! Which app has a port, a host or a name that several apps want.
 
+use super::super::app::App;
 use super::super::route::Route;
 use super::super::settings::Options;
 use super::plan::Plan;
@@ -9,7 +10,7 @@ use model::Text;
 use rutter_core::Finding;
 use serde::{Deserialize, Serialize};
 use sinks::ports::{Denial, Owners};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::net::{Ipv4Addr, SocketAddr};
 
 /// What only one app can have.
@@ -115,6 +116,10 @@ pub struct Holders<'o> {
     others: HashMap<Claim, Text>,
     /// Whether several apps may have a port or host, as in Marathon-LB.
     may_share: bool,
+    /// The name of the app for each id that stands for one of its variants.
+    variants: HashMap<Text, Text>,
+    /// The values of `variants`.
+    apps_with_variants: HashSet<Text>,
 }
 
 impl<'o> Holders<'o> {
@@ -125,6 +130,8 @@ impl<'o> Holders<'o> {
             ports: HashMap::with_capacity(apps),
             others: HashMap::with_capacity(2 * apps),
             may_share: options.is_standalone(),
+            variants: HashMap::new(),
+            apps_with_variants: HashSet::new(),
         };
         let shared = [&options.http_bind, &options.https_bind];
         let shared = if options.bind_http_https { &shared[..] } else { &[] };
@@ -146,10 +153,40 @@ impl<'o> Holders<'o> {
         holders
     }
 
+    /// Notes which app this one is a variant of, if any.
+    pub fn add_variant(&mut self, app: &App) {
+        if let Some(name) = &app.variant_of {
+            self.variants.insert(app.id.clone(), name.clone());
+            self.apps_with_variants.insert(name.clone());
+        }
+    }
+
+    pub fn has_variants(&self, name: &Text) -> bool {
+        self.apps_with_variants.contains(name)
+    }
+
+    /// Whether the claim belongs to another variant of the same app.
+    pub fn sibling_has(&self, app: &App, claim: &Claim) -> bool {
+        match self.other_holder(&app.id, claim) {
+            Some(Holder::App(holder)) => self.name_of(&holder) == app.name().as_str(),
+            _ => false,
+        }
+    }
+
+    /// The id by which users know the app with this id.
+    fn name_of<'n>(&'n self, app: &'n str) -> &'n str {
+        self.variants.get(app).map_or(app, Text::as_str)
+    }
+
+    /// Why the owners of the machine's ports do not let an app have a claim.
+    fn denial(&self, app: &str, claim: &Claim) -> Option<Denial> {
+        claim.denial(self.name_of(app), self.owners)
+    }
+
     /// Whether an app may have this port, and nobody has it at an address that overlaps.
     pub fn is_free(&self, app: &str, port: u16, address: &str) -> bool {
         self.holders_of_port(port, address).next().is_none()
-            && Claim::Port(port, address.to_owned()).denial(app, self.owners).is_none()
+            && self.denial(app, &Claim::Port(port, address.to_owned())).is_none()
     }
 
     /// Why this machine has no room for the route's own port. A clash with a reservation or with the router's settings
@@ -160,7 +197,7 @@ impl<'o> Holders<'o> {
             .filter(|claim| matches!(claim, Claim::Port(port, _) if *port == route.port));
         let mut uncontested = own.filter(|claim| self.other_holder(&route.app, claim).is_none());
 
-        match uncontested.find_map(|claim| claim.denial(&route.app, self.owners))? {
+        match uncontested.find_map(|claim| self.denial(&route.app, &claim))? {
             Denial::Reserved(_) => None,
             denial => Some(denial.finding(route.port)),
         }
@@ -173,7 +210,7 @@ impl<'o> Holders<'o> {
 
     /// Gives an app what it claims, unless someone else has it.
     pub fn give(&mut self, app: &Text, claim: &Claim) {
-        if self.other_holder(app, claim).is_some() || claim.denial(app, self.owners).is_some() {
+        if self.other_holder(app, claim).is_some() || self.denial(app, claim).is_some() {
             return;
         }
         match claim {
@@ -196,10 +233,11 @@ impl<'o> Holders<'o> {
         claims.iter().find_map(|(claim, index)| {
             let Some(holder) = self.other_holder(app, claim) else {
                 let Claim::Port(port, _) = claim else { return None };
-                return Some((claim, claim.denial(app, self.owners)?.finding(*port)));
+                return Some((claim, self.denial(app, claim)?.finding(*port)));
             };
 
-            (!self.is_shared(claim, &holder)).then(|| (claim, diagnostic(claim, *index, &holder)))
+            (!self.is_shared(claim, &holder))
+                .then(|| (claim, self.diagnostic(claim, *index, &holder)))
         })
     }
 
@@ -211,7 +249,7 @@ impl<'o> Holders<'o> {
 
         claims.iter().find_map(|(claim, index)| {
             let Finding { cause, detail, .. } =
-                diagnostic(claim, *index, &self.other_holder(app, claim)?);
+                self.diagnostic(claim, *index, &self.other_holder(app, claim)?);
             let result = match claim {
                 Claim::Port(..) => "each connection goes to one of them at random",
                 _ => "the one with the higher weight gets all requests, else the first by id",
@@ -230,6 +268,15 @@ impl<'o> Holders<'o> {
         }
     }
 
+    fn diagnostic(&self, claim: &Claim, index: usize, holder: &Holder) -> Finding {
+        let holder = match holder {
+            Holder::App(app) => format!("app {}", self.name_of(app).escape_debug()),
+            Holder::Reserved(what) => (*what).to_owned(),
+        };
+
+        taken(claim, index, &holder)
+    }
+
     fn is_shared(&self, claim: &Claim, holder: &Holder) -> bool {
         self.may_share && matches!(holder, Holder::App(_)) && !matches!(claim, Claim::Name(_))
     }
@@ -242,11 +289,8 @@ fn overlaps(one: &str, other: &str) -> bool {
     one == other || is_any(one) || is_any(other)
 }
 
-fn diagnostic(claim: &Claim, index: usize, holder: &Holder) -> Finding {
-    let holder = match holder {
-        Holder::App(app) => format!("app {}", app.escape_debug()),
-        Holder::Reserved(what) => (*what).to_owned(),
-    };
+/// The finding that the port with this index claims what `holder` has.
+fn taken(claim: &Claim, index: usize, holder: &str) -> Finding {
     let (cause, detail) = match claim {
         Claim::Port(port, _) => (
             "port belongs to another",

@@ -34,12 +34,17 @@ struct Remembered {
     /// The source of an app of Marathon.
     #[serde(skip_serializing_if = "Option::is_none")]
     source: Option<Text>,
+    /// See [`App::variant_of`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    variant_of: Option<Text>,
     /// Whether the catalog has it with or without tasks. It is forgotten as soon as the catalog no longer has it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_defined: bool,
     /// The last definition that HAProxy has run with.
     #[serde(with = "saved::definition")]
     good: Option<Arc<Definition>>,
+    /// The indexes of its ports that HAProxy has loaded, with or without tasks.
+    loaded: BTreeSet<usize>,
     /// What it has.
     held: Arc<Held>,
     /// The refused definitions, the newest last.
@@ -97,13 +102,25 @@ impl Memory {
             if used.is_shown {
                 app.good = Some(Arc::clone(&used.definition));
             }
+            app.variant_of.clone_from(&used.variant_of);
             app.held = Arc::clone(&used.held);
             self.apps.insert(used.app.clone(), app);
         }
-        for id in &routed.left_out {
-            if let Some(app) = before.remove(id) {
-                self.apps.insert(id.clone(), Remembered { held: Arc::default(), ..app });
+
+        for id in routed.left_out.union(&routed.vacant) {
+            let Some(mut app) = before.remove(id) else { continue };
+
+            // A vacant route needs the ports that were chosen for it, but has no right to them.
+            let mut held = Held::default();
+            if routed.vacant.contains(id) {
+                held.assigned.clone_from(&app.held.assigned);
             }
+            app.held = Arc::new(held);
+            self.apps.insert(id.clone(), app);
+        }
+
+        for (id, app) in &mut self.apps {
+            app.loaded = routed.routes_of(id).iter().map(|route| route.index).collect();
         }
     }
 
@@ -115,7 +132,11 @@ impl Memory {
                 .get(&used.app)
                 .is_some_and(|app| app.held == used.held && app.is_defined == used.is_defined)
         };
-        let others = self.apps.keys().filter(|id| routed.left_out.contains(*id)).count();
+        let only_waits = |id: &Text| {
+            let is_vacant = routed.vacant.contains(id) && !self.has_claims(id);
+            routed.used_by(id).is_none() && (is_vacant || routed.left_out.contains(id))
+        };
+        let others = self.apps.keys().filter(|id| only_waits(id)).count();
 
         routed.used.iter().all(is_remembered) && self.apps.len() == routed.used.len() + others
     }
@@ -133,6 +154,11 @@ impl Memory {
     /// HAProxy or the renderer refuses the definition that these routes have for an app. Until it changes, the last
     /// good one is used, or the app is left out. Determine the routes again after this.
     pub fn refuse(&mut self, routed: &Routed, app: &str, reason: &str) {
+        // A vacant route is nobody's loss. If the app's other routes are at fault, the next search finds them.
+        if routed.vacant.contains(app) {
+            return self.forget_vacancies(app);
+        }
+
         let Some(used) = routed.used_by(app) else { return };
         let definition = &used.definition;
         let app = self.apps.entry(used.app.clone()).or_default();
@@ -144,6 +170,13 @@ impl Memory {
             .push(Refused { definition: Some(Arc::clone(definition)), reason: reason.to_owned() });
         if app.refused.len() > MAX_REFUSED {
             app.refused.remove(0);
+        }
+    }
+
+    /// Leaves the vacant routes of an app out of the next configuration.
+    pub fn forget_vacancies(&mut self, app: &str) {
+        if let Some(app) = self.apps.get_mut(app) {
+            app.loaded.clear();
         }
     }
 
@@ -169,9 +202,11 @@ impl Memory {
             .collect()
     }
 
-    /// Whether HAProxy has run with the definition that these routes have for an app.
+    /// Whether HAProxy serves an app with the definition that these routes have for it.
     pub fn is_good(&self, routed: &Routed, app: &Text) -> bool {
-        routed.used_by(app).is_some_and(|used| self.good(app) == Some(&used.definition))
+        let is_same = |used: &Used| self.good(app) == Some(&used.definition);
+
+        routed.used_by(app).is_some_and(is_same) && !routed.vacant.contains(app)
     }
 
     /// The memory in which apps have what they have in the routes; `None` if that is no change for those in `staying`.
@@ -217,15 +252,31 @@ impl Memory {
         &self.held(app).assigned
     }
 
-    /// The apps that are known, but not among these, and may only lack tasks.
+    /// The apps that HAProxy has loaded, each with the indexes of those ports.
+    pub(super) fn loaded(&self) -> impl Iterator<Item = (&Text, &BTreeSet<usize>)> {
+        self.apps.iter().map(|(id, app)| (id, &app.loaded))
+    }
+
+    /// An app that the catalog no longer has, with its last good definition. `None` if its absence means its deletion.
+    pub(super) fn as_absent(&self, id: &Text) -> Option<App> {
+        let app = self.apps.get(id).filter(|app| !app.is_defined)?;
+        let definition = Arc::clone(app.good.as_ref()?);
+
+        Some(App {
+            id: id.clone(),
+            definition,
+            variant_of: app.variant_of.clone(),
+            ..App::default()
+        })
+    }
+
+    /// The apps that are known, but not among these, and may only lack tasks. A variant ends with its tasks.
     pub(super) fn absent(&self, apps: &[App]) -> Vec<App> {
         let listed: BTreeSet<&Text> = apps.iter().map(|app| &app.id).collect();
-        let absent = self.apps.iter().filter(|(id, app)| !listed.contains(id) && !app.is_defined);
-        let absent = absent.filter_map(|(id, app)| {
-            let definition = Arc::clone(app.good.as_ref()?);
-            Some(App { id: id.clone(), definition, ..App::default() })
-        });
-        let mut absent: Vec<App> = absent.collect();
+        let absent = self.apps.keys().filter(|id| !listed.contains(id));
+        let absent = absent.filter_map(|id| self.as_absent(id));
+
+        let mut absent: Vec<App> = absent.filter(|app| app.variant_of.is_none()).collect();
         absent.sort_by(|one, other| other.definition.version.cmp(&one.definition.version));
         absent.truncate(MAX_ABSENT);
         absent

@@ -68,9 +68,11 @@ pub fn plan<'a>(
         errors.append(&mut port.errors);
         let number = port.port.unwrap_or(*service_port);
         let chosen = assigned.get(&index).copied().filter(|port| is_in_range(*port, options));
-        let is_assigned = number == 0 && definition.kind == Kind::App && has_range(options);
+        let may_choose = definition.kind == Kind::App && app.variant_of.is_none();
+        let is_assigned = number == 0 && may_choose && has_range(options);
         port.route.port = if is_assigned { chosen.unwrap_or(0) } else { number };
         port.route.app = app.id.clone();
+        port.route.variant_of = app.variant_of.clone();
         port.route.index = index;
         plan.add(port, is_assigned, options);
     }
@@ -89,7 +91,7 @@ pub fn plan<'a>(
 /// The labels of a definition, as far as the operator trusts its app.
 fn read_labels(app: &App, definition: &Definition, options: &Options) -> AppLabels {
     let ports = definition.service_ports.len();
-    if options.traffic.trusted_services.includes(&app.id) {
+    if options.traffic.trusted_services.includes(app.name()) {
         return labels::read(&definition.labels, ports);
     }
 

@@ -2,6 +2,8 @@
 
 mod laws;
 mod ports;
+mod vacancies;
+mod variants;
 
 use super::super::app::{Condition, Endpoint, Kind, Task};
 use super::*;
@@ -49,6 +51,8 @@ fn app(id: &str, version: &str, service_ports: &[u16], labels: &[(&str, &str)]) 
         source: None,
         is_defined: false,
         is_suspended: false,
+        variants: Vec::new(),
+        variant_of: None,
         id: id.into(),
         definition: Arc::new(Definition {
             kind,
@@ -317,7 +321,9 @@ fn an_app_without_tasks_has_no_port_unless_it_is_kept() {
     let empty = [App { tasks: Vec::new(), ..present.clone() }];
     let keep = Options { keep_empty: true, ..options() };
     let known = memory(&[present]);
-    let shown = |apps: &[App], options: &Options| routes(apps, options, &known).routes.len();
+    let shown = |apps: &[App], options: &Options| {
+        routes(apps, options, &known).routes.iter().filter(|route| !route.is_vacant).count()
+    };
     assert_eq!(shown(&empty, &options()), 0);
     assert_eq!(shown(&empty, &keep), 1);
     assert_eq!(shown(&[], &keep), 1);
@@ -327,7 +333,7 @@ fn an_app_without_tasks_has_no_port_unless_it_is_kept() {
     known.accept(&routes(&empty, &options(), &known));
     let other = app("/b", "0", &[10000], NONE);
     let [empty] = empty;
-    assert_eq!(routes(&[empty, other], &options(), &known).routes, []);
+    assert_eq!(routes(&[empty, other], &options(), &known).left_out, ["/b".into()].into());
 }
 
 #[test]

@@ -18,6 +18,12 @@ pub enum Command {
     Delete { backend: String, server: String },
     /// Closes the connections to a server.
     Cut { backend: String, server: String },
+    /// Makes the ports of a frontend accept or refuse new connections.
+    SetFrontend { frontend: String, is_open: bool },
+    /// Makes an ACL match nothing.
+    ClearAcl { id: u32 },
+    /// Makes an ACL match a further value.
+    AddPattern { id: u32, pattern: String },
     /// Adds or changes an entry of a map.
     SetEntry { map: String, key: String, value: String, is_new: bool },
     /// Deletes an entry of a map.
@@ -51,6 +57,12 @@ impl Command {
             Command::Cut { backend, server } => {
                 format!("shutdown sessions server {backend}/{server}")
             }
+            Command::SetFrontend { frontend, is_open } => {
+                let verb = if *is_open { "enable" } else { "disable" };
+                format!("{verb} frontend {frontend}")
+            }
+            Command::ClearAcl { id } => format!("clear acl #{id}"),
+            Command::AddPattern { id, pattern } => format!("add acl #{id} {pattern}"),
             Command::SetEntry { map, key, value, is_new: true } => {
                 format!("add map {map} {key} {value}")
             }
@@ -70,8 +82,17 @@ impl Command {
             | Command::Move { backend, .. }
             | Command::Delete { backend, .. }
             | Command::Cut { backend, .. } => Some(backend),
-            Command::SetEntry { .. } | Command::DeleteEntry { .. } => None,
+            Command::SetFrontend { .. }
+            | Command::ClearAcl { .. }
+            | Command::AddPattern { .. }
+            | Command::SetEntry { .. }
+            | Command::DeleteEntry { .. } => None,
         }
+    }
+
+    /// Whether it names something by a number that means something else in the next worker.
+    pub fn is_for_one_worker(&self) -> bool {
+        matches!(self, Command::ClearAcl { .. } | Command::AddPattern { .. })
     }
 
     /// Whether HAProxy would read the line as it is meant. In the configuration file such words are quoted, but its
@@ -89,6 +110,10 @@ impl Command {
                 ["IP changed from ", "port changed from ", "no need to change "]
                     .iter()
                     .any(|start| reply.starts_with(start))
+            }
+            // A frontend whose port could not be opened has no socket at all.
+            Command::SetFrontend { .. } => {
+                reply.is_empty() || reply.starts_with("All sockets are already")
             }
             _ => reply.is_empty(),
         }

@@ -4,6 +4,7 @@ use super::arrivals::Arrivals;
 use super::command::Command;
 use super::plan::{Arrival, Plan, plan};
 use super::removals::{MAX_WAITING, Removals};
+use super::rules;
 use super::socket::Socket;
 use super::state::{self, Identity, Mode, Running};
 use crate::configuration::Configuration;
@@ -33,6 +34,10 @@ const MAX_REPLY_CHARS: usize = 200;
 /// How often HAProxy may reject a command before a reload is the way out.
 const MAX_REJECTIONS: u32 = 2;
 
+/// How long a server with its predecessor's cookie must last before HAProxy is reloaded to correct that. A program that
+/// keeps crashing causes no reload meanwhile.
+const PROVISIONAL: Duration = Duration::from_secs(60);
+
 /// Our model of the running HAProxy: the state that was last read from it, with our later changes applied.
 pub struct Live {
     socket: Socket,
@@ -49,6 +54,8 @@ pub struct Live {
     arrivals: Arrivals,
     /// The old servers that are deleted as soon as their connections have ended.
     removals: Removals,
+    /// When each backend of [`Plan::provisional`] needs its reload.
+    provisional: BTreeMap<String, Instant>,
     rejected: BTreeMap<Command, Rejections>,
     /// Whether [`Live::follow`] stopped before it ran out of commands, and must be called again at once.
     has_more_steps: bool,
@@ -93,6 +100,7 @@ impl Live {
             added: BTreeMap::new(),
             arrivals: Arrivals::default(),
             removals: Removals::new(drain_timeout),
+            provisional: BTreeMap::new(),
             rejected: BTreeMap::new(),
             has_more_steps: false,
             next_identity_check: now + IDENTITY_INTERVAL,
@@ -120,6 +128,7 @@ impl Live {
         self.loaded = Some(configuration);
         self.running = None;
         self.rejected.clear();
+        self.provisional.clear();
         self.added.clear();
     }
 
@@ -143,9 +152,14 @@ impl Live {
             }
 
             let Some(running) = &self.running else { break };
-            let Plan { commands, arrivals, reload } =
+            let Plan { mut commands, arrivals, reload, provisional } =
                 plan(running, desired, self.runtime, backends.as_ref());
-            followed.reload = followed.reload.or(reload);
+            if let (None, Some(loaded)) = (&backends, &self.loaded) {
+                commands.extend(rules::plan(running, loaded, desired));
+            }
+
+            let overdue = self.note_provisional(provisional, backends.as_ref());
+            followed.reload = followed.reload.or(reload).or(overdue);
             self.arrivals.expect(arrivals, backends.as_ref());
             self.removals.retain(&commands, backends.as_ref());
 
@@ -179,13 +193,36 @@ impl Live {
         followed
     }
 
+    /// Notes which of the planned backends are provisional now. Returns the reason for a reload if one has lasted.
+    fn note_provisional(
+        &mut self,
+        found: BTreeSet<String>,
+        planned: Option<&BTreeSet<String>>,
+    ) -> Option<String> {
+        let now = Instant::now();
+        let is_unplanned =
+            |backend: &String| planned.is_some_and(|planned| !planned.contains(backend));
+        self.provisional.retain(|backend, _| found.contains(backend) || is_unplanned(backend));
+
+        for backend in found {
+            self.provisional.entry(backend).or_insert(now + PROVISIONAL);
+        }
+
+        let (backend, _) = self.provisional.iter().find(|(_, due)| **due <= now)?;
+        Some(format!("the server of backend {backend} needs a cookie of its own"))
+    }
+
     /// The backends that have changed or have servers waiting for a step. `None` means that everything must be planned.
     fn changed_backends(
         &self,
         before: &Configuration,
         desired: &Configuration,
     ) -> Option<BTreeSet<String>> {
-        if before.maps != desired.maps || before.sections.len() != desired.sections.len() {
+        if before.maps != desired.maps
+            || before.frontends != desired.frontends
+            || before.vacant_rules != desired.vacant_rules
+            || before.sections.len() != desired.sections.len()
+        {
             return None;
         }
 
@@ -234,7 +271,13 @@ impl Live {
     /// Sends the commands, and records their results. If HAProxy's state is then in doubt, it is read again later.
     async fn execute(&mut self, commands: Vec<Command>, followed: &mut Followed) {
         let texts: Vec<String> = commands.iter().map(Command::text).collect();
-        let Ok(replies) = self.socket.execute(&texts).await else {
+        let replies = match &self.running {
+            Some(running) if commands.iter().any(Command::is_for_one_worker) => {
+                self.socket.execute_in(running.identity.pid, &texts).await
+            }
+            _ => self.socket.execute(&texts).await,
+        };
+        let Ok(replies) = replies else {
             // Some may have been executed.
             self.running = None;
             return;
@@ -295,7 +338,14 @@ impl Live {
     }
 
     async fn fetch(&self) -> io::Result<Running> {
-        let queries = ["show info", "show backend", "show servers state", "show map"];
+        let queries = [
+            "show info",
+            "show backend",
+            "show servers state",
+            "show map",
+            state::SHOW_FRONTENDS,
+            "show acl",
+        ];
         let replies = self.socket.execute(&queries.map(str::to_owned)).await?;
 
         let unexpected = || io::Error::new(io::ErrorKind::InvalidData, "unexpected response");
@@ -306,16 +356,22 @@ impl Live {
         let queries: Vec<String> = paths.iter().map(|path| format!("show map {path}")).collect();
         let entries = self.socket.execute(&queries).await?;
         let entries = entries.iter().map(|reply| state::map_entries(reply));
-        Ok(Running { identity, backends, maps: paths.into_iter().zip(entries).collect() })
+        let maps = paths.into_iter().zip(entries).collect();
+
+        let frontends = state::frontends(&replies[4]);
+        Ok(Running { identity, backends, frontends, acls: rules::acls(&replies[5]), maps })
     }
 
     /// Resolves when [`Live::follow`] has something to do, or HAProxy is not as it was. Can be dropped at any time.
     pub async fn changed(&mut self) {
         while !self.has_more_steps {
-            let removal = self.removals.next();
+            // A reload that is overdue was requested already.
+            let reloads = self.provisional.values().copied().filter(|due| *due > Instant::now());
+            let due = reloads.chain(self.removals.next()).min();
+
             tokio::select! {
                 () = self.arrivals.changed() => return,
-                () = sleep_until(removal.unwrap_or_else(Instant::now)), if removal.is_some() => return,
+                () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => return,
                 () = sleep_until(self.next_identity_check) => {}
             }
 

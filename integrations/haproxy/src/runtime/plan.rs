@@ -14,11 +14,17 @@
 //! | leaving, withdrawn | maintenance, draining | nothing |
 //! | not desired | in use, draining | maintenance, once another server is in use or if none is desired |
 //! | not desired | maintenance | delete it |
+//!
+//! A backend with cookies or a static algorithm accepts no new server. It keeps its last one as a spare, which the next
+//! instance takes over, so that a crash costs no reload there either.
+//!
+//! The frontend of a vacant route is disabled at once, and enabled again when a server is in use.
 
 use super::command::Command;
 use super::state::{Mode, Running, Server, Servers};
 use crate::app::Condition;
-use crate::configuration::{Backend, Configuration, Map, ServerLine};
+use crate::configuration::{Backend, Configuration, Frontend, Map, ServerLine};
+use crate::renaming;
 use crate::settings::Runtime;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
@@ -33,6 +39,8 @@ pub struct Plan {
     pub arrivals: Vec<Arrival>,
     /// Why the rest needs a reload.
     pub reload: Option<String>,
+    /// The backends whose only server works, but still has the cookie of its predecessor. Their reload can wait.
+    pub provisional: BTreeSet<String>,
 }
 
 /// A server that is in maintenance until it accepts a connection.
@@ -60,6 +68,12 @@ pub fn plan(
         let is_selected = only.is_none_or(|only| only.contains(&backend.name));
         if is_selected && let Some(servers) = running.backends.get(&backend.name) {
             plan.sync_backend(servers, backend, runtime);
+        }
+    }
+
+    for frontend in desired.frontends.iter() {
+        if only.is_none_or(|only| only.contains(&frontend.backend)) {
+            plan.sync_frontend(running, desired, frontend);
         }
     }
 
@@ -102,6 +116,17 @@ impl Plan {
                 if servers_differ(servers, desired) {
                     self.needs_reload(format!("other servers in backend {}", desired.name));
                 }
+            }
+            Runtime::Dynamic if !desired.accepts_servers => {
+                // A server that was taken over keeps its name.
+                let names = by_address(servers);
+                let find = |line: &ServerLine| {
+                    let namesake = servers.get_key_value(&line.name);
+                    let unmoved =
+                        namesake.filter(|(_, it)| it.address.is_none_or(|at| at == line.address));
+                    unmoved.or_else(|| servers.get_key_value(*names.get(&line.address)?))
+                };
+                self.sync_servers(servers, desired, &pairs(desired, find), runtime);
             }
             Runtime::Dynamic => {
                 let find = |line: &ServerLine| servers.get_key_value(&line.name);
@@ -156,6 +181,8 @@ impl Plan {
         }
 
         // The remaining servers are obsolete. HAProxy deletes a server only in maintenance; a slot stays there as a spare.
+        let keeps_spares =
+            runtime != Runtime::Dynamic || !(desired.accepts_servers || has_successor);
         for (name, server) in servers.iter().filter(|(name, _)| !known.contains(name)) {
             let backend = desired.name.clone();
             let server_name = name.clone();
@@ -164,7 +191,7 @@ impl Plan {
                     let mode = Mode::Maintenance;
                     self.commands.push(Command::Set { backend, server: server_name, mode });
                 }
-            } else if runtime == Runtime::Dynamic {
+            } else if !keeps_spares {
                 self.commands.push(Command::Delete { backend, server: server_name });
             }
         }
@@ -185,8 +212,18 @@ impl Plan {
             self.commands.push(Command::StartChecks { backend, server });
         }
         if !running.is_like(line.address, &desired.words_of(line)) {
-            let what = format!("server {} of backend {} has other options", name, desired.name);
-            self.needs_reload(what);
+            let is_taken_over = name != line.name && !desired.accepts_servers;
+            if is_taken_over
+                && desired.servers.len() == 1
+                && differ_only_in_identity(running, &desired.words_of(line))
+            {
+                self.provisional.insert(desired.name.clone());
+            } else {
+                self.needs_reload(format!(
+                    "server {name} of backend {} has other options",
+                    desired.name
+                ));
+            }
         }
 
         let backend = desired.name.clone();
@@ -210,6 +247,25 @@ impl Plan {
             let what = format!("server {} has options that cannot be set at run time", line.name);
             return self.needs_reload(what);
         }
+        self.commands.push(command);
+    }
+
+    /// Makes the ports of a frontend accept or refuse connections.
+    fn sync_frontend(&mut self, running: &Running, desired: &Configuration, frontend: &Frontend) {
+        let found = running.frontends.get_key_value(&frontend.name);
+        let found =
+            found.or_else(|| running.frontends.get_key_value(&renaming::of(&frontend.name)));
+        let Some((name, is_open)) = found else { return };
+        if *is_open == frontend.is_open {
+            return;
+        }
+
+        // A client can try another load balancer after a refused connection, but not after a 503.
+        if frontend.is_open && awaits_first_server(running, desired, &frontend.backend) {
+            return;
+        }
+
+        let command = Command::SetFrontend { frontend: name.clone(), is_open: frontend.is_open };
         self.commands.push(command);
     }
 
@@ -260,6 +316,34 @@ impl Plan {
     }
 }
 
+/// Whether a server has these words apart from its cookie and its id, which do not matter while it is the only one.
+fn differ_only_in_identity(server: &Server, words: &str) -> bool {
+    fn others(words: &str) -> Vec<&str> {
+        let mut kept = Vec::new();
+        let mut words = words.split(' ');
+
+        while let Some(word) = words.next() {
+            if matches!(word, "cookie" | "id") {
+                words.next();
+            } else {
+                kept.push(word);
+            }
+        }
+        kept
+    }
+
+    server.words.as_deref().is_some_and(|own| others(own) == others(words))
+}
+
+/// Whether a backend should have a server in use, and has none yet.
+fn awaits_first_server(running: &Running, desired: &Configuration, backend: &str) -> bool {
+    let lines = desired.backends().filter(|it| it.name == backend).flat_map(|it| &it.servers);
+    let expects_one = lines.into_iter().any(|line| line.condition == Condition::Ready);
+
+    let servers = running.backends.get(backend).into_iter().flat_map(Servers::values);
+    expects_one && servers.into_iter().all(|server| server.mode != Mode::Ready)
+}
+
 fn pairs<'a>(
     desired: &'a Backend,
     find: impl Fn(&ServerLine) -> Option<(&'a String, &'a Server)>,
@@ -285,6 +369,8 @@ fn by_address(servers: &Servers) -> BTreeMap<SocketAddr, &String> {
 enum Vacancies<'a> {
     /// New servers are added at run time, each with an id that is not in `used`.
     Added { desired: &'a Backend, used: BTreeSet<u32> },
+    /// The only server takes over one that is out of use, whatever its options are.
+    Predecessor { desired: &'a Backend, name: &'a String },
     /// New servers take over a slot: a spare server that waits in maintenance.
     Slots { desired: &'a Backend, spare: Vec<(&'a String, &'a Server)> },
 }
@@ -296,13 +382,24 @@ impl<'a> Vacancies<'a> {
         desired: &'a Backend,
         runtime: Runtime,
     ) -> Vacancies<'a> {
+        let is_spare = |(name, server): &(&'a String, &Server)| {
+            server.mode == Mode::Maintenance && !known.contains(name)
+        };
+        let mut spare = servers.iter().filter(is_spare);
         if runtime == Runtime::Slots {
-            let is_spare = |(name, server): &(&'a String, &Server)| {
-                server.mode == Mode::Maintenance && !known.contains(name)
-            };
-            Vacancies::Slots { desired, spare: servers.iter().filter(is_spare).collect() }
-        } else {
-            Vacancies::Added { desired, used: servers.values().map(|server| server.id).collect() }
+            return Vacancies::Slots { desired, spare: spare.collect() };
+        }
+
+        // Among several servers, the cookie or the position of each decides which clients it gets.
+        let is_alone = desired.servers.len() == 1 && desired.own_servers.is_empty();
+        match spare.next() {
+            Some((name, _)) if is_alone && !desired.accepts_servers => {
+                Vacancies::Predecessor { desired, name }
+            }
+            _ => Vacancies::Added {
+                desired,
+                used: servers.values().map(|server| server.id).collect(),
+            },
         }
     }
 
@@ -325,6 +422,10 @@ impl<'a> Vacancies<'a> {
                     address: line.address,
                     words: desired.words_of(line).into_owned(),
                 })
+            }
+            Vacancies::Predecessor { desired, name } => {
+                let backend = desired.name.clone();
+                Ok(Command::Move { backend, server: (*name).clone(), address: line.address })
             }
             Vacancies::Slots { desired, spare } => {
                 // A slot's address can be changed, but its options (`words`) cannot, so they must already match.

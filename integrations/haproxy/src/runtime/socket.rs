@@ -4,10 +4,11 @@
 //! interactive mode each reply is followed by a prompt, so replies can be matched with their commands; without it, some
 //! replies end with an empty line and others do not.
 
+use super::state::Identity;
 use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::net::UnixStream;
 
 /// How long HAProxy may take for a batch.
@@ -35,11 +36,21 @@ impl Socket {
     ///
     /// After an error any number of them may have been executed.
     pub async fn execute(&self, commands: &[String]) -> io::Result<Vec<String>> {
+        self.run(None, commands).await
+    }
+
+    /// Like [`Socket::execute`], but fails without executing anything if another worker has taken over the socket.
+    pub async fn execute_in(&self, worker: u32, commands: &[String]) -> io::Result<Vec<String>> {
+        self.run(Some(worker), commands).await
+    }
+
+    async fn run(&self, worker: Option<u32>, commands: &[String]) -> io::Result<Vec<String>> {
         if commands.is_empty() {
             return Ok(Vec::new());
         }
-        let response =
-            tokio::time::timeout(LIMIT, self.exchange(commands)).await.map_err(|_| {
+        let response = tokio::time::timeout(LIMIT, self.exchange(worker, commands))
+            .await
+            .map_err(|_| {
                 let detail = format!("no response within {} seconds", LIMIT.as_secs());
                 io::Error::new(io::ErrorKind::TimedOut, detail)
             })??;
@@ -48,17 +59,44 @@ impl Socket {
         })
     }
 
-    async fn exchange(&self, commands: &[String]) -> io::Result<String> {
+    async fn exchange(&self, worker: Option<u32>, commands: &[String]) -> io::Result<String> {
         let (reader, mut writer) = UnixStream::connect(&self.path).await?.into_split();
-        let request = format!("prompt\n{}\nquit\n", commands.join("\n"));
-        let mut response = Vec::new();
         let mut reader = reader.take(MAX_RESPONSE);
+        let mut request = format!("{}\nquit\n", commands.join("\n"));
+        let mut response = Vec::new();
+
+        match worker {
+            None => request.insert_str(0, "prompt\n"),
+            Some(worker) => {
+                writer.write_all(b"prompt\nshow info\n").await?;
+                expect_worker(&mut reader, worker).await?;
+                response.extend_from_slice(PROMPT.as_bytes());
+            }
+        }
+
         // Reads meanwhile, because HAProxy stops reading when nobody takes its replies.
         let (_, _) = tokio::try_join!(
             async { writer.write_all(request.as_bytes()).await },
             reader.read_to_end(&mut response)
         )?;
         Ok(String::from_utf8_lossy(&response).into_owned())
+    }
+}
+
+/// Reads the reply to `show info`, and requires that it comes from this worker.
+async fn expect_worker(reader: &mut (impl AsyncRead + Unpin), worker: u32) -> io::Result<()> {
+    let mut reply = Vec::new();
+
+    // The first prompt precedes the reply.
+    while reply.len() <= PROMPT.len() || !reply.ends_with(PROMPT.as_bytes()) {
+        if reader.read_buf(&mut reply).await? == 0 {
+            return Err(io::ErrorKind::UnexpectedEof.into());
+        }
+    }
+
+    match Identity::parse(&String::from_utf8_lossy(&reply)) {
+        Some(identity) if identity.pid == worker => Ok(()),
+        _ => Err(io::Error::other("another worker has taken over")),
     }
 }
 

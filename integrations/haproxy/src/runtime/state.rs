@@ -1,6 +1,8 @@
-//! What a running HAProxy has loaded: its responses to `show info`, `show backend`, `show servers state` and `show map`.
+//! What a running HAProxy has loaded: its responses to `show info`, `show backend`, `show servers state`, `show stat`,
+//! `show acl` and `show map`.
 
 use super::command::Command;
+use super::rules::Acl;
 use crate::configuration::Configuration;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -12,6 +14,10 @@ pub struct Running {
     pub identity: Identity,
     /// The servers by backend.
     pub backends: BTreeMap<String, Servers>,
+    /// Whether each frontend accepts connections, by its name.
+    pub frontends: BTreeMap<String, bool>,
+    /// The ACLs that select hosts and paths.
+    pub acls: Vec<Acl>,
     /// The entries of the maps by the name of the file. Only those that a rule uses are loaded.
     pub maps: BTreeMap<String, BTreeMap<String, String>>,
 }
@@ -134,6 +140,23 @@ fn mode(admin_state: u32) -> Mode {
     }
 }
 
+/// The command whose response [`frontends`] reads.
+pub const SHOW_FRONTENDS: &str = "show stat -1 1 -1";
+
+/// Reads whether each frontend accepts connections.
+pub fn frontends(stat: &str) -> BTreeMap<String, bool> {
+    /// The position of the field `status`. The fields before it have no quotes.
+    const STATUS: usize = 17;
+
+    let rows = stat.lines().filter(|line| !line.starts_with('#'));
+    rows.filter_map(|row| {
+        let name = row.split(',').next()?;
+        let status = row.split(',').nth(STATUS)?;
+        Some((name.to_owned(), status != "PAUSED"))
+    })
+    .collect()
+}
+
 /// Reads the response to `show map`: the path of each map that is loaded.
 pub fn map_paths(list: &str) -> Vec<String> {
     let inside = |line: &str| Some(line.split_once('(')?.1.split_once(')')?.0.to_owned());
@@ -198,6 +221,14 @@ impl Running {
             Command::Delete { backend, server } => {
                 if let Some(servers) = self.backends.get_mut(backend) {
                     servers.remove(server);
+                }
+            }
+            Command::SetFrontend { frontend, is_open } => {
+                self.frontends.insert(frontend.clone(), *is_open);
+            }
+            Command::ClearAcl { id } | Command::AddPattern { id, .. } => {
+                if let Some(acl) = self.acls.iter_mut().find(|acl| acl.id == *id) {
+                    acl.is_empty = matches!(command, Command::ClearAcl { .. });
                 }
             }
             Command::SetEntry { map, key, value, .. } => {

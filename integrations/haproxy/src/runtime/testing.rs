@@ -16,10 +16,18 @@ const LIMIT: Duration = Duration::from_secs(20);
 /// A server behind HAProxy. It ends when it is dropped, as a container that is stopped.
 pub struct Origin {
     address: SocketAddr,
-    requests: Arc<AtomicUsize>,
+    seen: Arc<Seen>,
     /// Reserves the port until it listens.
     reserved: Option<TcpSocket>,
     _tasks: JoinSet<()>,
+}
+
+/// What an origin has received.
+#[derive(Default)]
+struct Seen {
+    requests: AtomicUsize,
+    connections: AtomicUsize,
+    last: Mutex<Vec<u8>>,
 }
 
 impl Origin {
@@ -32,13 +40,12 @@ impl Origin {
         let socket = TcpSocket::new_v4().unwrap();
         socket.bind("127.0.0.1:0".parse().unwrap()).unwrap();
         let address = socket.local_addr().unwrap();
-        Origin { address, requests: Arc::default(), reserved: Some(socket), _tasks: JoinSet::new() }
+        Origin { address, seen: Arc::default(), reserved: Some(socket), _tasks: JoinSet::new() }
     }
 
     pub async fn listen(mut self) -> Origin {
         let listener = self.reserved.take().unwrap().listen(1024).unwrap();
-        let requests = Arc::clone(&self.requests);
-        self._tasks.spawn(serve(listener, requests));
+        self._tasks.spawn(serve(listener, Arc::clone(&self.seen)));
         self
     }
 
@@ -56,17 +63,34 @@ impl Origin {
     }
 
     pub fn requests(&self) -> usize {
-        self.requests.load(Relaxed)
+        self.seen.requests.load(Relaxed)
+    }
+
+    /// How many connections have carried a request.
+    pub fn connections(&self) -> usize {
+        self.seen.connections.load(Relaxed)
+    }
+
+    /// The request line and the headers of the last request, in lower case.
+    pub fn last_request(&self) -> String {
+        String::from_utf8_lossy(&self.seen.last.lock().unwrap()).to_lowercase()
     }
 }
 
-async fn serve(listener: TcpListener, requests: Arc<AtomicUsize>) {
+async fn serve(listener: TcpListener, seen: Arc<Seen>) {
     let mut connections = JoinSet::new();
     while let Ok((mut connection, _)) = listener.accept().await {
-        let requests = Arc::clone(&requests);
+        let seen = Arc::clone(&seen);
         connections.spawn(async move {
-            while read_head(&mut connection).await.is_ok_and(|head| !head.is_empty()) {
-                requests.fetch_add(1, Relaxed);
+            let mut is_first = true;
+            while let Some(head) = read_head(&mut connection).await.ok().filter(|it| !it.is_empty())
+            {
+                if std::mem::take(&mut is_first) {
+                    seen.connections.fetch_add(1, Relaxed);
+                }
+                *seen.last.lock().unwrap() = head;
+                seen.requests.fetch_add(1, Relaxed);
+
                 let response = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
                 if connection.write_all(response).await.is_err() {
                     break;

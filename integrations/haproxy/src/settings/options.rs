@@ -1,7 +1,7 @@
 //! The options of the configuration: the keys of the block, with what the machine provides.
 
 use super::*;
-use crate::templates;
+use crate::templates::{self, Texts};
 use gocompat::settings::Settings;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -79,7 +79,9 @@ pub struct Options {
     /// The first and the last service port of apps without one; none if the first is 0.
     pub ip_per_task_ports: (u16, u16),
     /// The templates that replace built-in ones, by name without `HAPROXY_`.
-    pub templates: BTreeMap<String, String>,
+    pub templates: Texts,
+    /// The file or variable of each of those templates, for messages.
+    pub template_origins: BTreeMap<String, String>,
     /// The path of HAProxy's runtime socket.
     pub socket: PathBuf,
     pub hard_stop_after: Duration,
@@ -125,6 +127,10 @@ impl Options {
             has_own_user,
             has_ipv6,
         } = surroundings;
+
+        let texts_of_templates = templates::replacements(&environment, &template_files);
+        let directories = [settings.text(&TEMPLATES)];
+
         Options {
             dialect: Dialect::Sink,
             name: name.to_owned(),
@@ -157,7 +163,8 @@ impl Options {
             open_files,
             has_own_user,
             ip_per_task_ports: (port(&MIN_SERV_PORT_IP_PER_TASK), port(&MAX_SERV_PORT_IP_PER_TASK)),
-            templates: templates::replacements(&environment, &template_files),
+            template_origins: templates::origins(&texts_of_templates, &environment, &directories),
+            templates: texts_of_templates,
             socket,
             hard_stop_after: settings.duration(&HARD_STOP_AFTER),
             http,
@@ -170,6 +177,11 @@ impl Options {
     /// Whether a command writes the file, and something else runs HAProxy.
     pub fn is_standalone(&self) -> bool {
         self.dialect != Dialect::Sink
+    }
+
+    /// Whether a route stays in the configuration when it loses its last task, and is closed at run time instead.
+    pub fn keeps_vacant_routes(&self) -> bool {
+        !self.is_standalone() && !self.keep_empty && self.runtime != Runtime::None
     }
 
     /// Whether the operator's template has port 443 in mode tcp, so that apps in that mode can have hosts.

@@ -1,14 +1,14 @@
 //! What others can request of the sink while it runs: the connections to an instance, and the pages that Marathon-LB has
 //! on port 9090.
 
-use super::{statistics, status};
+use super::{explanation, statistics, status};
 use crate::apps::Apps;
 use crate::configuration::{Backend, Configuration, ServerLine};
 use crate::diagnostic::EdgeDiagnostic;
 use crate::process::Process;
 use crate::routes::Routed;
 use crate::runtime::Socket;
-use crate::settings::{Options, Runtime};
+use crate::settings::Options;
 use algorithms::sync::lock;
 use catalog::InstanceKey;
 use model::Text;
@@ -46,6 +46,8 @@ pub struct Snapshot {
     pub loaded_routes: Option<Arc<Routed>>,
     pub diagnostics: Vec<EdgeDiagnostic>,
     pub left_out: Vec<Text>,
+    /// See [`Omissions::closed`](crate::process::Omissions::closed).
+    pub closed: BTreeSet<String>,
     pub apps: Arc<Apps>,
     pub servers: Vec<ServerState>,
     /// How many servers are out of use but still have connections.
@@ -99,7 +101,7 @@ impl SinkAccess for Access {
         datacenter: Option<&str>,
     ) -> Vec<(InstanceKey, AtEdge)> {
         self.snapshot()
-            .map(|it| statistics::explain(&it, instances, datacenter))
+            .map(|it| explanation::explain(&it, instances, datacenter))
             .unwrap_or_default()
     }
 
@@ -175,7 +177,7 @@ impl Snapshot {
             let old = old.await.unwrap_or_default().into_iter().map(|reply| {
                 reply.ok_or_else(|| failed("an old worker of HAProxy does not respond".to_owned()))
             });
-            let by_address = self.options.runtime == Runtime::Slots && !backend.is_static;
+            let by_address = backend.reuses_servers(self.options.runtime);
             for reply in replies.into_iter().map(Ok).chain(old) {
                 total += count(&reply?, &backend.name, server, by_address);
             }
@@ -232,16 +234,24 @@ fn backend_id<'s>(states: &'s str, backend: &str) -> Option<&'s str> {
     })
 }
 
-/// The connections of a server in the response to `show stat`: those in use, and idle ones that are kept open.
+/// The connections of a server in the response to `show stat`.
+///
+/// Idle connections count while the server can still be chosen. Afterwards no request will use them, and a rollout would
+/// only wait for HAProxy to purge them.
 fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u64 {
-    let rows = statistics::rows(stat, backend)
-        .into_iter()
-        .filter(|row| statistics::is_of(row, server, by_address));
-    rows.flat_map(|row| {
-        ["scur", "qcur", "idle_conn_cur"].map(|name| row.get(name)?.parse::<u64>().ok())
-    })
-    .flatten()
-    .sum()
+    let rows = statistics::rows(stat, backend).into_iter();
+    let mut total = 0;
+
+    for row in rows.filter(|row| statistics::is_of(row, server, by_address)) {
+        let number = |name| row.get(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
+        total += number("scur") + number("qcur");
+
+        let status = row.get("status").copied().unwrap_or_default();
+        if !status.starts_with("DRAIN") && !status.starts_with("MAINT") {
+            total += number("idle_conn_cur");
+        }
+    }
+    total
 }
 
 fn failed(detail: String) -> Finding {
@@ -272,5 +282,8 @@ mod tests {
         };
         assert_eq!(count(stat, "web_10000", &server, false), 7);
         assert_eq!(count(stat, "web_10000", &server, true), 7);
+
+        let drained = "# pxname,svname,qcur,scur,idle_conn_cur,status\nweb_10000,a,1,2,4,DRAIN\n";
+        assert_eq!(count(drained, "web_10000", &server, false), 3);
     }
 }

@@ -9,9 +9,11 @@ use crate::diagnostic::EdgeDiagnostic;
 use crate::render::{RefusedApp, Rendered, render, update};
 use crate::routes::{Memory, Routed, routes_on_machine};
 use crate::settings::Options;
+use crate::templates::faults::TemplateFault;
 use catalog::IfCached;
 use model::Text;
 use sinks::ports::Owners;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How often the routes are determined again because an app cannot be rendered. The last good definition of an app may
@@ -23,6 +25,9 @@ const MAX_ROUNDS: usize = 3;
 pub struct Inputs {
     pub apps: Arc<Apps>,
     pub options: Arc<Options>,
+    /// The options with the last good templates, or the built-in ones, while HAProxy has not run with those of `options`.
+    /// An app that works only with these is not at fault.
+    pub fallback: Option<Arc<Options>>,
     pub memory: Arc<Memory>,
     pub owners: Arc<Owners>,
 }
@@ -43,6 +48,8 @@ pub struct Built {
     pub diagnostics: Vec<EdgeDiagnostic>,
     /// The apps that are left out because something is wrong with them.
     pub left_out: Vec<Text>,
+    /// Set if apps are missing because new templates cannot render them. Such a configuration must not be used.
+    pub template_fault: Option<TemplateFault>,
 }
 
 impl Inputs {
@@ -56,13 +63,13 @@ impl Inputs {
         let mut apps = datacenters::apps(views, &options)?;
         namesakes::rename(&mut apps.apps, &options, &memory);
 
-        Ok(Inputs { apps: Arc::new(apps), options, memory, owners })
+        Ok(Inputs { apps: Arc::new(apps), options, fallback: None, memory, owners })
     }
 
     /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since `before` was built. `None`
     /// if more has changed, or HAProxy would need a reload.
     pub fn update(&self, before: &Built) -> Option<Built> {
-        let Inputs { apps, options, memory, owners } = &before.inputs;
+        let Inputs { apps, options, memory, owners, .. } = &before.inputs;
         let has_same_settings =
             Arc::ptr_eq(options, &self.options) && Arc::ptr_eq(memory, &self.memory);
         let old = &apps.apps;
@@ -79,8 +86,11 @@ impl Inputs {
         for (old, new) in old.iter().zip(new) {
             let is_same_app =
                 old.id == new.id && old.source == new.source && old.is_defined == new.is_defined;
-            let has_same_definition =
-                || old.definition == new.definition && old.is_suspended == new.is_suspended;
+            let has_same_definition = || {
+                old.definition == new.definition
+                    && old.variants == new.variants
+                    && old.is_suspended == new.is_suspended
+            };
             if !is_same_app || !has_same_definition() {
                 return None;
             }
@@ -106,9 +116,11 @@ impl Inputs {
             let routed =
                 routes_on_machine(&self.apps.apps, &self.options, &self.memory, &self.owners);
             let rendered = render(&routed.routes, &self.options);
-            if rendered.refused.is_empty() || round == MAX_ROUNDS {
+            let template_fault = self.template_fault(&routed, &rendered);
+            if rendered.refused.is_empty() || round == MAX_ROUNDS || template_fault.is_some() {
                 let structure = rendered.configuration.structure();
-                return Built::new(self, Arc::new(routed), rendered, structure);
+                let built = Built::new(self, Arc::new(routed), rendered, structure);
+                return Built { template_fault, ..built };
             }
 
             // In the next round, these apps fall back to their last good definition, if they have one.
@@ -119,6 +131,28 @@ impl Inputs {
             round += 1;
         }
     }
+
+    /// The mistake of new templates that cannot render an app which the earlier ones can.
+    fn template_fault(&self, routed: &Routed, rendered: &Rendered) -> Option<TemplateFault> {
+        let fallback = self.fallback.as_ref()?;
+        let works_otherwise = |app| render(routed.routes_of(app), fallback).refused.is_empty();
+        let RefusedApp { reason, .. } =
+            rendered.refused.iter().find(|it| works_otherwise(&it.app))?;
+
+        let suspects = self.changed_templates();
+        Some(TemplateFault::rejected(&self.options, &suspects, &fallback.templates, reason, reason))
+    }
+
+    /// The names of the templates that differ from those of the fallback.
+    pub fn changed_templates(&self) -> Vec<&str> {
+        let Some(fallback) = &self.fallback else { return Vec::new() };
+        let now = &self.options.templates;
+        let before = &fallback.templates;
+
+        let names: BTreeSet<&String> = now.keys().chain(before.keys()).collect();
+        let changed = names.into_iter().filter(|name| now.get(*name) != before.get(*name));
+        changed.map(String::as_str).collect()
+    }
 }
 
 impl Built {
@@ -126,7 +160,7 @@ impl Built {
         let mut left_out: Vec<_> =
             rendered.refused.iter().map(|refused| refused.app.clone()).collect();
         let has_refused = !left_out.is_empty();
-        left_out.extend(routed.left_out.iter().cloned());
+        left_out.extend(routed.left_out.difference(&routed.variants).cloned());
 
         let mut diagnostics = inputs.apps.diagnostics.clone();
         diagnostics.extend_from_slice(&routed.diagnostics);
@@ -142,6 +176,7 @@ impl Built {
             structure,
             diagnostics,
             left_out,
+            template_fault: None,
             routed,
         }
     }

@@ -9,13 +9,16 @@ use super::build::{Built, Inputs};
 use super::file::{self, Files};
 use super::reason;
 use super::reviews::Reviews;
+use super::standing::{Disagreements, Inspection};
+use super::templates::Keeper;
 use super::timers::{Check, Retry};
+use super::vacancies::Vacancies;
 use crate::apps::datacenters::Datacenters;
 use crate::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
-use crate::process::{Deployed, Process};
+use crate::process::{DeployError, Deployed, Omissions, Process};
 use crate::refusals::{Loading, Newest, Selection};
-use crate::routes::{Memory, Routed};
+use crate::routes::{Memory, Routed, is_for_router};
 use crate::runtime::{Followed, Live, Mode, Server, Socket};
 use crate::settings::Options;
 use algorithms::sync::lock;
@@ -31,17 +34,15 @@ use tracing::info;
 
 /// How long a reload waits if it would remove a backend and add none.
 ///
-/// An app often lacks tasks only for a moment, for example when Mesos reports the end of the old ones before Marathon
-/// reports the new ones. While the backend exists they are served at once; otherwise they must wait for a second reload.
+/// A backend is often missing only for a moment, for example while an app is deleted and created again. While the backend
+/// exists, its new tasks are served at once; otherwise they must wait for a second reload.
 const REMOVAL_DELAY: Duration = Duration::from_millis(500);
 
 /// A HAProxy and the configuration that it should have.
 pub struct Edge {
     block: Block,
     process: Process,
-    options: Arc<Options>,
-    /// The templates that could not be read with the options.
-    unread_templates: Vec<Finding>,
+    templates: Keeper,
     memory: Arc<Memory>,
     /// The routes that were last compared with the memory. Most views change only tasks, and leave them as they are.
     compared: Weak<Routed>,
@@ -56,8 +57,13 @@ pub struct Edge {
     /// What HAProxy has loaded, as far as it is known.
     loaded: Option<Loaded>,
     deploying: Option<Deploying>,
-    /// What the last deploy had to leave out, or why it has failed.
-    deploy_diagnostics: Vec<EdgeDiagnostic>,
+    /// What HAProxy lacks of what it has loaded; `None` until this agent has loaded or adopted it.
+    omissions: Option<Omissions>,
+    /// Why the last deploy has failed, while another is still needed.
+    failure: Option<Failure>,
+    inspection: Inspection,
+    disagreements: Disagreements,
+    vacancies: Vacancies,
     retry: Retry,
     check: Check,
     /// Why a reload is needed although nothing has changed.
@@ -79,19 +85,30 @@ struct Loaded {
     routed: Arc<Routed>,
 }
 
+/// A deploy that has failed.
+struct Failure {
+    /// The [`Configuration::structure`] with which it began.
+    structure: String,
+    diagnostic: EdgeDiagnostic,
+}
+
 /// A deploy in the background.
 struct Deploying {
     reason: String,
+    /// The options and the structure with which it began.
+    options: Arc<Options>,
+    structure: String,
     loading: Loading,
-    task: AbortOnDropHandle<Result<(Deployed, Selection), Finding>>,
+    task: AbortOnDropHandle<Result<(Deployed, Selection), DeployError>>,
     /// Set when the task has ended, and handled by the next [`Edge::apply`].
-    result: Option<Result<(Deployed, Selection), Finding>>,
+    result: Option<Result<(Deployed, Selection), DeployError>>,
 }
 
 impl Edge {
     /// Does nothing outside before the first view.
     pub fn new(block: Block, process: Process, access: Arc<Access>) -> Edge {
-        let (options, unread_templates) = block.options(&process);
+        let templates = Keeper::new(block.clone(), process.clone());
+        let options = templates.options();
         let socket = Socket::new(process.socket());
         Edge {
             memory: Arc::new(file::load(&process)),
@@ -104,14 +121,17 @@ impl Edge {
             last_build: None,
             loaded: None,
             deploying: None,
-            deploy_diagnostics: Vec::new(),
+            omissions: None,
+            failure: None,
+            inspection: Inspection::new(),
+            disagreements: Disagreements::default(),
+            vacancies: Vacancies::default(),
             retry: Retry::new(),
             check: Check::new(),
             forced: None,
             block,
             process,
-            options: Arc::new(options),
-            unread_templates,
+            templates,
             access,
         }
     }
@@ -127,7 +147,7 @@ impl Edge {
         self.handle_requests();
         self.finish_deploy();
 
-        let built = match self.build(view).await {
+        let built = match self.build_with_good_templates(view).await {
             Ok(built) => built,
             Err(diagnostic) => {
                 return Applied { is_complete: false, diagnostics: vec![diagnostic] };
@@ -138,12 +158,15 @@ impl Edge {
         let servers = self.servers(&built.configuration);
         self.update_metrics(&followed, began, &servers);
 
+        self.vacancies.update(&built.routed.vacant, began);
         let reason = self.reload_reason(&built, &followed);
         if reason.is_none() {
+            self.adopt(&built).await;
             self.note_loaded(&built);
         }
         if let Some(reason) = reason.clone().or_else(|| self.forced.clone())
             && self.deploying.is_none()
+            && built.template_fault.is_none()
             && (self.forced.is_some() || self.retry.is_due())
         {
             self.forced = None;
@@ -154,7 +177,8 @@ impl Edge {
         let is_complete = reason.is_none() && followed.is_done;
         self.access.publish(Snapshot {
             process: self.process.clone(),
-            options: Arc::clone(&self.options),
+            options: Arc::clone(&built.inputs.options),
+            closed: self.omissions.as_ref().map(|it| it.closed.clone()).unwrap_or_default(),
             configuration: Arc::clone(&built.configuration),
             routes: Arc::clone(&built.routed),
             loaded_routes: self.loaded.as_ref().map(|loaded| Arc::clone(&loaded.routed)),
@@ -169,23 +193,42 @@ impl Edge {
         });
 
         // The snapshot keeps all diagnostics, but the result has only those on which an operator must act.
-        let redirects = built.routed.routes.iter().any(|route| route.redirects_to_https);
+        let mut routes = built.routed.routes.iter();
+        let redirects = routes.any(|route| route.redirects_to_https && !route.is_vacant);
         diagnostics.retain(|diagnostic| !self.is_expected(diagnostic, redirects));
         Applied { is_complete, diagnostics: diagnostics.into_iter().map(Finding::from).collect() }
     }
 
     /// Whether a diagnostic only says that this machine lacks what a default needs.
     fn is_expected(&self, diagnostic: &EdgeDiagnostic, redirects_to_https: bool) -> bool {
-        diagnostic
-            .shortage
-            .is_some_and(|shortage| self.options.has_expected(shortage, redirects_to_https))
+        diagnostic.shortage.is_some_and(|shortage| {
+            self.templates.options().has_expected(shortage, redirects_to_https)
+        })
     }
 
     /// Everything that is wrong with the apps, the files and HAProxy.
-    fn diagnostics(&self, built: &Built, followed: &Followed) -> Vec<EdgeDiagnostic> {
+    fn diagnostics(&mut self, built: &Built, followed: &Followed) -> Vec<EdgeDiagnostic> {
+        let Inputs { apps, options, .. } = &built.inputs;
         let mut diagnostics = built.diagnostics.clone();
-        diagnostics.extend(self.unread_templates.iter().cloned().map(EdgeDiagnostic::from));
-        diagnostics.extend(self.deploy_diagnostics.iter().cloned());
+
+        let disagreeing = apps.apps.iter().filter(|app| !app.variants.is_empty());
+        let published = disagreeing.filter(|app| {
+            is_for_router(app, options)
+                || built.routed.routes.iter().any(|it| *it.app_name() == app.id)
+        });
+        diagnostics.extend(self.disagreements.update(published, Instant::now()));
+
+        diagnostics.extend(self.templates.findings().into_iter().map(EdgeDiagnostic::from));
+        diagnostics.extend(self.omissions.iter().flat_map(|it| it.diagnostics.iter().cloned()));
+        diagnostics.extend(self.inspection.diagnostics(&built.routed, options));
+
+        // A deploy fails for a version that is too old, which the inspection reports too.
+        if let Some(Failure { diagnostic, .. }) = &self.failure
+            && !diagnostics.contains(diagnostic)
+        {
+            diagnostics.push(diagnostic.clone());
+        }
+
         diagnostics.extend(followed.diagnostics.iter().cloned().map(EdgeDiagnostic::from));
 
         // Before its first configuration, HAProxy is not expected to run.
@@ -221,9 +264,7 @@ impl Edge {
     fn handle_requests(&mut self) {
         let Requests { read_again, reload } = self.access.take_requests();
         if read_again || reload {
-            let (options, unread) = self.block.options(&self.process);
-            self.options = Arc::new(options);
-            self.unread_templates = unread;
+            self.templates.read_again();
             self.try_refused_again();
         }
         if reload {
@@ -248,23 +289,35 @@ impl Edge {
     fn try_refused_again(&mut self) {
         Arc::make_mut(&mut self.memory).forget_refusals();
         self.last_build = None;
+        self.retry = Retry::new();
+    }
+
+    /// The configuration for a view, with the last good templates if the newest cannot render it.
+    async fn build_with_good_templates(&mut self, view: &Arc<View>) -> Result<Built, Finding> {
+        let built = self.build(view).await?;
+        let Some(fault) = built.template_fault.clone() else { return Ok(built) };
+
+        self.templates.reject(&built.inputs.options, fault);
+        self.build(view).await
     }
 
     /// The configuration for a view. It reuses as much of the last build as it can.
     async fn build(&mut self, view: &Arc<View>) -> Result<Built, Finding> {
         if let Some(LastBuild { index, built }) = &self.last_build
             && *index == view.index()
+            && Arc::ptr_eq(&built.inputs.options, self.templates.options())
         {
             return Ok(built.clone());
         }
 
-        let options = Arc::clone(&self.options);
+        let options = Arc::clone(self.templates.options());
+        let fallback = self.templates.fallback();
         let memory = Arc::clone(&self.memory);
         let owners = Arc::new(self.block.ports.owners(view));
         let views = self.datacenters.views(view).await?;
         let before = self.last_build.as_ref().map(|last| last.built.clone());
         let build = move || {
-            let mut inputs = Inputs::read(&views, options, memory, owners)?;
+            let mut inputs = Inputs { fallback, ..Inputs::read(&views, options, memory, owners)? };
             let updated = before.and_then(|before| inputs.update(&before));
             let built = updated.unwrap_or_else(|| inputs.build());
             Ok((inputs, built))
@@ -278,7 +331,9 @@ impl Edge {
             })?;
 
         self.memory = Arc::clone(&inputs.memory);
-        *lock(&self.newest) = Some(inputs);
+        if built.template_fault.is_none() {
+            *lock(&self.newest) = Some(inputs);
+        }
 
         if let Some(LastBuild { built: before, .. }) = &self.last_build {
             if before.structure != built.structure {
@@ -312,6 +367,21 @@ impl Edge {
         followed.reload.clone()
     }
 
+    /// After the agent's start, finds out what the running HAProxy lacks, as the last deploy of the earlier agent did.
+    async fn adopt(&mut self, built: &Built) {
+        if self.omissions.is_some() || self.deploying.is_some() {
+            return;
+        }
+
+        let adopted = self.process.adopt(Arc::clone(&built.configuration)).await;
+        if adopted.is_none() {
+            self.forced = Some("a port or certificate has changed while no agent ran".to_owned());
+        }
+
+        self.omissions = Some(adopted.unwrap_or_default());
+        self.inspection.repeat();
+    }
+
     /// Notes that HAProxy has this structure, and the same servers as far as possible.
     fn note_loaded(&mut self, built: &Built) {
         let is_new = self.loaded.as_ref().is_none_or(|loaded| loaded.structure != built.structure);
@@ -319,6 +389,12 @@ impl Edge {
         if is_new || (is_routed_anew && !self.memory.has_holders_of(&built.routed)) {
             Arc::make_mut(&mut self.memory).accept(&built.routed);
         }
+
+        // A change that has failed and was taken back leaves nothing to report. A forced reload is still owed.
+        if self.failure.as_ref().is_some_and(|failure| failure.structure != built.structure) {
+            self.failure = None;
+        }
+        self.templates.prove(&built.inputs.options);
 
         self.compared = Arc::downgrade(&built.routed);
         self.loaded = Some(Loaded {
@@ -330,7 +406,8 @@ impl Edge {
     }
 
     fn start_deploy(&mut self, built: &Built, reason: String) {
-        let selection = Selection::new(built.clone(), Arc::clone(&self.newest));
+        let mut selection = Selection::new(built.clone(), Arc::clone(&self.newest));
+        selection.expired = self.vacancies.take_expired(Instant::now());
         let loading = Arc::clone(&selection.loading);
 
         let process = self.process.clone();
@@ -343,55 +420,77 @@ impl Edge {
             }
             process.deploy(selection, why).await
         });
-        let task = AbortOnDropHandle::new(task);
-        self.deploying = Some(Deploying { reason, loading, task, result: None });
+
+        self.deploying = Some(Deploying {
+            reason,
+            options: Arc::clone(&built.inputs.options),
+            structure: built.structure.clone(),
+            loading,
+            task: AbortOnDropHandle::new(task),
+            result: None,
+        });
     }
 
     /// Takes over the result of the deploy, if it has ended.
     fn finish_deploy(&mut self) {
         let is_done = |deploying: &mut Deploying| deploying.result.is_some();
-        let Some(Deploying { reason, result: Some(result), .. }) = self.deploying.take_if(is_done)
+        let Some(Deploying { reason, options, structure, result: Some(result), .. }) =
+            self.deploying.take_if(is_done)
         else {
             return;
         };
 
+        let error = match result {
+            Ok((deployed, selection)) => return self.note_deployed(deployed, &selection, &reason),
+            Err(error) => error,
+        };
+        self.block.metrics.reloaded(Reload::Failed);
+        self.retry.postpone();
+
+        let diagnostic = match error {
+            DeployError::Template(fault) => {
+                self.failure = None;
+                return self.templates.reject(&options, fault);
+            }
+            DeployError::Established { app, finding } => EdgeDiagnostic::about(&app, finding),
+            DeployError::Other(finding) => finding.into(),
+        };
+        self.failure = Some(Failure { structure, diagnostic });
+    }
+
+    fn note_deployed(&mut self, deployed: Deployed, selection: &Selection, reason: &str) {
+        let elapsed_s = deployed.took.as_secs_f64();
+        info!(sink = self.block.name, reason, elapsed_s, "HAProxy has loaded its file");
+
         let metrics = &self.block.metrics;
-        match result {
-            Ok((deployed, selection)) => {
-                let elapsed_s = deployed.took.as_secs_f64();
-                info!(sink = self.options.name, reason, elapsed_s, "HAProxy has loaded its file");
-                metrics.reloaded(Reload::Done);
-                metrics.applied(Way::Reload, deployed.took);
-                if selection.has_refused() {
-                    metrics.rejected();
-                }
-
-                selection.remember(&mut self.memory);
-                Arc::make_mut(&mut self.memory).accept(&selection.built.routed);
-                self.reviews = Reviews::default();
-
-                let configuration = Arc::new(deployed.configuration);
-                // A reload that changes nothing must not be repeated at once.
-                if self.loaded.as_ref().is_some_and(|loaded| loaded.configuration == configuration)
-                {
-                    self.retry.postpone();
-                } else {
-                    self.retry = Retry::new();
-                }
-
-                self.deploy_diagnostics = deployed.diagnostics;
-                self.live.loaded(Arc::clone(&configuration));
-                let structure = configuration.structure();
-                let routed = Arc::clone(&selection.built.routed);
-                self.loaded = Some(Loaded { configuration, structure, routed });
-                self.last_build = None;
-            }
-            Err(diagnostic) => {
-                metrics.reloaded(Reload::Failed);
-                self.deploy_diagnostics = vec![diagnostic.into()];
-                self.retry.postpone();
-            }
+        metrics.reloaded(Reload::Done);
+        metrics.applied(Way::Reload, deployed.took);
+        if selection.has_refused() {
+            metrics.rejected();
         }
+
+        selection.remember(&mut self.memory);
+        Arc::make_mut(&mut self.memory).accept(&selection.built.routed);
+        self.templates.prove(&selection.built.inputs.options);
+        self.reviews = Reviews::default();
+
+        let configuration = Arc::new(deployed.configuration);
+        // A reload that changes nothing must not be repeated at once.
+        if self.loaded.as_ref().is_some_and(|loaded| loaded.configuration == configuration) {
+            self.retry.postpone();
+        } else {
+            self.retry = Retry::new();
+        }
+
+        self.omissions = Some(deployed.omissions);
+        self.failure = None;
+        self.inspection.repeat();
+
+        self.live.loaded(Arc::clone(&configuration));
+        let structure = configuration.structure();
+        let routed = Arc::clone(&selection.built.routed);
+        self.loaded = Some(Loaded { configuration, structure, routed });
+        self.last_build = None;
     }
 
     fn update_metrics(&self, followed: &Followed, began: Instant, servers: &[ServerState]) {
@@ -436,7 +535,13 @@ impl Edge {
             () = deployed(&mut self.deploying) => {}
             () = self.access.requested() => {}
             () = self.datacenters.changed() => self.forget_index(),
-            () = released(self.block.ports.next_release()) => self.forget_index(),
+            () = at(self.block.ports.next_release().map(Instant::from)) => self.forget_index(),
+            () = at(self.disagreements.next()) => {}
+            () = self.inspection.changed(&self.process) => {}
+            () = self.templates.corrected(idle.map(|built| &built.inputs)) => {
+                self.templates.read_again();
+                self.try_refused_again();
+            }
             apps = self.reviews.cleared(idle, &self.process) => {
                 Arc::make_mut(&mut self.memory).forget_refusals_of(&apps);
                 self.forget_index();
@@ -461,10 +566,10 @@ fn only_loses_backends(loaded: &Configuration, desired: &Configuration) -> bool 
     loses_any && !gains_any
 }
 
-/// Resolves when a stopped instance loses its port, if any is retained.
-async fn released(at: Option<std::time::Instant>) {
-    match at {
-        Some(at) => sleep_until(at.into()).await,
+/// Resolves at this time, or never.
+async fn at(time: Option<Instant>) {
+    match time {
+        Some(time) => sleep_until(time).await,
         None => std::future::pending().await,
     }
 }
@@ -475,7 +580,7 @@ async fn deployed(deploying: &mut Option<Deploying>) {
     if deploying.result.is_none() {
         let result = (&mut deploying.task).await;
         deploying.result = Some(result.unwrap_or_else(|error| {
-            Err(Finding::failure("HAProxy not updated", error.to_string()))
+            Err(Finding::failure("HAProxy not updated", error.to_string()).into())
         }));
     }
 }

@@ -146,8 +146,9 @@ async fn write(process: &Process, new: &Contents, before: &Contents) -> Result<b
     }
 }
 
-fn path(process: &Process) -> PathBuf {
-    process.run_directory().join("routes.json")
+/// The memory is beside the configuration file, so that a site keeps its last good definition after a reboot too.
+pub fn path(process: &Process) -> PathBuf {
+    process.beside_config("routes")
 }
 
 fn save(path: &Path, memory: &Memory) -> io::Result<()> {
@@ -156,7 +157,12 @@ fn save(path: &Path, memory: &Memory) -> io::Result<()> {
 
 /// The memory of an earlier process; an empty one if there is none.
 pub fn load(process: &Process) -> Memory {
-    let path = path(process);
+    // Version 0.2 kept it in the directory for sockets.
+    let mut path = path(process);
+    if !path.exists() {
+        path = process.run_directory().join("routes.json");
+    }
+
     if !std::fs::metadata(&path).is_ok_and(|file| file.len() <= MAX_MEMORY) {
         return Memory::default();
     }

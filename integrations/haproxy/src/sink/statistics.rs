@@ -2,19 +2,18 @@
 //!
 //! Source: HAProxy management guide, "CSV format".
 
-use super::access::Snapshot;
-use crate::apps::datacenters::distant;
 use crate::configuration::{Backend, ServerLine};
-use crate::settings::Runtime;
-use catalog::InstanceKey;
 use rutter_core::AtEdge;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The command for all servers.
 pub const SERVERS: &str = "show stat -1 4 -1";
 
+/// The command for all servers and frontends.
+pub const SERVERS_AND_FRONTENDS: &str = "show stat -1 5 -1";
+
 /// The fields of a server by their names.
-type Row<'t> = BTreeMap<&'t str, &'t str>;
+pub type Row<'t> = BTreeMap<&'t str, &'t str>;
 
 /// The servers of a backend in a response.
 pub fn rows<'t>(stat: &'t str, backend: &str) -> Vec<Row<'t>> {
@@ -39,72 +38,17 @@ pub fn is_of(row: &Row<'_>, server: &ServerLine, by_address: bool) -> bool {
     }
 }
 
-/// See [`rutter_core::SinkAccess::explain`].
-pub fn explain(
-    snapshot: &Snapshot,
-    instances: &BTreeSet<InstanceKey>,
-    datacenter: Option<&str>,
-) -> Vec<(InstanceKey, AtEdge)> {
-    let as_here = |key: &InstanceKey| InstanceKey {
-        node: datacenter.map_or(key.node.clone(), |it| distant(&key.node, it)),
-        ..key.clone()
+/// Whether the frontend of this name refuses connections because it was disabled.
+pub fn is_paused(stat: &str, frontend: &str) -> bool {
+    let is_paused = |row: &Row<'_>| {
+        row.get("svname") == Some(&"FRONTEND") && row.get("status") == Some(&"PAUSED")
     };
-    let requested = BTreeMap::from_iter(instances.iter().map(|key| (as_here(key), key)));
-    let stat = std::cell::LazyCell::new(|| snapshot.process.query(SERVERS));
-    let mut found = Vec::new();
-    for app in snapshot
-        .apps
-        .apps
-        .iter()
-        .filter(|app| app.tasks.iter().any(|it| requested.contains_key(&it.instance)))
-    {
-        let messages = snapshot.diagnostics.iter().filter_map(|it| it.message_for(&app.id));
-        let diagnostics = Vec::from_iter(messages.map(str::to_owned));
-        let mut add =
-            |key: &InstanceKey, state: AtEdge| {
-                found.extend(requested.get(key).map(|key| {
-                    ((*key).clone(), AtEdge { diagnostics: diagnostics.clone(), ..state })
-                }));
-            };
-        let backends =
-            Vec::from_iter(snapshot.configuration.backends().filter(|it| it.app == app.id));
-        if backends.is_empty() && !diagnostics.is_empty() {
-            for task in &app.tasks {
-                add(&task.instance, AtEdge { state: "not published".into(), ..AtEdge::default() });
-            }
-        }
-        for backend in backends {
-            let rows = stat.as_ref().map(|stat| rows(stat, &backend.name));
-            let by_address = snapshot.options.runtime == Runtime::Slots && !backend.is_static;
-            let has_outdated_route = snapshot.has_outdated_route(&backend.name);
 
-            for server in backend.servers.iter().filter(|it| requested.contains_key(&it.instance)) {
-                let unknown = |state| AtEdge {
-                    server: format!("{}/{}", backend.name, server.name),
-                    state,
-                    ..AtEdge::default()
-                };
-                let state = match rows
-                    .as_ref()
-                    .map(|rows| rows.iter().find(|row| is_of(row, server, by_address)))
-                {
-                    Ok(Some(row)) => state(backend, row),
-                    Ok(None) => unknown("not loaded".into()),
-                    Err(error) => unknown(format!("unknown, HAProxy does not respond: {error}")),
-                };
-                add(&server.instance, state);
-
-                // This is a second state, because the server keeps getting requests by the earlier route.
-                if has_outdated_route {
-                    add(&server.instance, unknown("new route not loaded".into()));
-                }
-            }
-        }
-    }
-    found
+    rows(stat, frontend).iter().any(is_paused)
 }
 
-fn state(backend: &Backend, row: &Row<'_>) -> AtEdge {
+/// The state of the server in a row.
+pub fn state(backend: &Backend, row: &Row<'_>) -> AtEdge {
     let field = |name| row.get(name).copied().unwrap_or_default();
     let parts = ["check_status", "check_code", "check_desc", "last_chk"]
         .map(|name| field(name).trim_start_matches("* "));

@@ -1,5 +1,9 @@
 //! With the real HAProxy: the sink is ended, HAProxy is killed, the structure changes under load.
 
+mod mistakes;
+mod traffic;
+mod vacancies;
+
 use super::*;
 use crate::process::tests::edge::end;
 use crate::rows;
@@ -10,6 +14,8 @@ use model::Instance;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use rutter_core::Page;
+use std::path::Path;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 use tempfile::TempDir;
 
@@ -26,8 +32,15 @@ struct Router {
 
 impl Router {
     fn new() -> Router {
+        Router::with("bind_http_https = false")
+    }
+
+    /// With further keys, in which `PLACE` stands for its directory.
+    fn with(keys: &str) -> Router {
         let place = tempfile::tempdir().unwrap();
-        let block = block(place.path());
+        std::fs::create_dir(place.path().join("files")).unwrap();
+
+        let block = block(place.path(), keys);
         let sink = open("edge", &block.settings, &Tools::default());
         Router { sink, process: block.open().unwrap(), block, place }
     }
@@ -35,6 +48,50 @@ impl Router {
     /// Another process of the agent, after the first was killed.
     fn restart(&mut self) {
         self.sink = open("edge", &self.block.settings, &Tools::default());
+    }
+
+    /// The same with other keys. Port 9091 and the admin port change too.
+    fn reconfigure(&mut self, keys: &str) {
+        self.block = block(self.place.path(), keys);
+        self.restart();
+    }
+
+    /// The path of a file that belongs to the operator.
+    fn file(&self, name: &str) -> PathBuf {
+        self.place.path().join("files").join(name)
+    }
+
+    /// Applies the view until the sink's result satisfies the condition.
+    async fn apply_while(
+        &mut self,
+        view: &Arc<View>,
+        is_pending: impl Fn(&Applied) -> bool,
+    ) -> Applied {
+        let until = tokio::time::Instant::now() + LIMIT;
+        loop {
+            let applied = self.sink.apply(view).await;
+            if !is_pending(&applied) {
+                return applied;
+            }
+            let changed = tokio::time::timeout_at(until, self.sink.changed()).await;
+            assert!(changed.is_ok(), "{applied:?}");
+        }
+    }
+
+    /// Applies the view until the memory on disk has this text. It is saved a moment after each change.
+    async fn saves(&mut self, view: &Arc<View>, text: &str) {
+        let file = file::path(&self.process);
+        let has_text = || std::fs::read_to_string(&file).is_ok_and(|saved| saved.contains(text));
+
+        self.apply_until(view, |_| has_text()).await;
+    }
+
+    /// Applies the view until a diagnostic has this text, and returns that diagnostic.
+    async fn reports(&mut self, view: &Arc<View>, text: &str) -> Finding {
+        let has_text = |finding: &Finding| finding.detail.contains(text);
+        let applied = self.apply_while(view, |it| !it.diagnostics.iter().any(has_text)).await;
+
+        applied.diagnostics.into_iter().find(has_text).unwrap()
     }
 
     /// Applies the view until HAProxy matches it and its start has ended. Before that, its process id can be that of the
@@ -90,9 +147,10 @@ impl Drop for Router {
     }
 }
 
-fn block(place: &Path) -> Block {
+fn block(place: &Path, keys: &str) -> Block {
+    let keys = keys.replace("PLACE", place.to_str().unwrap());
     let text = format!(
-        r#"groups = ["external"] config = "{0}/haproxy.cfg" run_dir = "{0}/run" bind_http_https = false maxconn = 500
+        r#"groups = ["external"] config = "{0}/haproxy.cfg" run_dir = "{0}/run" maxconn = 500 {keys}
            appid_bind = "127.0.0.1:{1}" admin_bind = "127.0.0.1:{2}" reload_interval = "100ms""#,
         place.display(),
         testkit::reserve_port(),
@@ -108,6 +166,66 @@ fn block(place: &Path) -> Block {
         metrics: Metrics::default(),
         outside: Outside::default(),
     }
+}
+
+/// An instance of the group `external`, with further labels.
+struct Member<'o> {
+    service: &'static str,
+    origin: &'o Origin,
+    labels: Vec<String>,
+}
+
+/// An instance that asks for a port in mode http. The labels lack the prefix `HAPROXY_0_`.
+fn member<'o>(service: &'static str, origin: &'o Origin, port: u16, labels: &[&str]) -> Member<'o> {
+    let own = [format!("PORT={port}"), "MODE=http".to_owned()];
+    let labels = own.iter().map(String::as_str).chain(labels.iter().copied());
+
+    Member { service, origin, labels: labels.map(|label| format!("HAPROXY_0_{label}")).collect() }
+}
+
+/// A view in which these instances have registered in this order. Each call gives a higher index.
+fn view_of(members: &[&Member<'_>]) -> Arc<View> {
+    static CALLS: AtomicUsize = AtomicUsize::new(0);
+    let padding = 10 * CALLS.fetch_add(1, Ordering::Relaxed);
+
+    let mut commands = vec![rows::node("n", "127.0.0.1")];
+    commands.extend((0..padding).map(|number| rows::node("padding", &format!("host{number}"))));
+
+    for Member { service, origin, labels } in members {
+        let tags = labels.iter().map(String::as_str).chain(["HAPROXY_GROUP=external"]);
+        commands.push(Command::PutInstance(Box::new(Instance {
+            node: "n".into(),
+            id: format!("{service}-{}", origin.port()).as_str().into(),
+            service: (*service).into(),
+            port: origin.port().into(),
+            tags: tags.map(Into::into).collect(),
+            ..Instance::default()
+        })));
+    }
+    Arc::new(rows::view(commands))
+}
+
+/// The status with which a URL answers curl; 0 if the connection fails.
+async fn status_of(url: &str, arguments: &[&str]) -> u16 {
+    let mut curl = std::process::Command::new("curl");
+    curl.args([
+        "--silent",
+        "--insecure",
+        "--noproxy",
+        "*",
+        "--max-time",
+        "30",
+        "--output",
+        "/dev/null",
+    ]);
+    curl.args(["--write-out", "%{http_code}", url]).args(arguments);
+
+    let output = tokio::task::spawn_blocking(move || curl.output()).await.unwrap().unwrap();
+    String::from_utf8_lossy(&output.stdout).parse().unwrap()
+}
+
+fn url(port: u16) -> String {
+    format!("http://127.0.0.1:{port}/")
 }
 
 /// Services, each with its port at the router and its instances.
@@ -238,7 +356,8 @@ async fn templates_that_cannot_be_read_are_reported_and_haproxy_runs() {
     let mut reported = async || {
         router.sink.access().page("hup").await;
         let diagnostics = router.apply(&view(&[])).await.diagnostics.into_iter();
-        let of_templates = diagnostics.filter(|diagnostic| diagnostic.cause == templates::CAUSE);
+        let of_templates =
+            diagnostics.filter(|diagnostic| diagnostic.cause == crate::templates::CAUSE);
         of_templates.map(|diagnostic| diagnostic.detail).collect::<String>()
     };
     assert!(reported().await.contains("/templates: No such file"));

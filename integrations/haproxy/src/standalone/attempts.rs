@@ -7,10 +7,12 @@ use crate::configuration::Configuration;
 use crate::process::bind_lines::{BindLine, Unusable, bind_lines};
 use crate::process::candidate::Candidate;
 use crate::process::certificates::BadCertificate;
-use crate::process::culprits::{IsolationFailure, Subject, Verdict};
+use crate::process::culprits::{IsolationFailure, Sites, Subject, Verdict};
 use crate::process::running;
 use crate::process::trial::Trials;
+use crate::renaming::Naming;
 use crate::templates::quote;
+use crate::version::Version;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -19,13 +21,21 @@ pub struct Attempts<'d> {
     destination: &'d mut Destination,
     /// Whether the head is the built-in one, whose `maxconn` must fit the limit of open files.
     has_default_head: bool,
+    naming: Naming,
     /// The last configuration that was tried. The certificates that HAProxy has rejected stay out of later ones.
     pub last: Candidate,
 }
 
 impl<'d> Attempts<'d> {
     pub fn new(destination: &'d mut Destination, has_default_head: bool) -> Attempts<'d> {
-        Attempts { destination, has_default_head, last: Candidate::default() }
+        let version = destination::program().ok().and_then(|program| Version::of_program(&program));
+
+        Attempts {
+            destination,
+            has_default_head,
+            naming: Naming::of(version),
+            last: Candidate::default(),
+        }
     }
 
     /// Installs the newest configuration that works.
@@ -61,7 +71,7 @@ impl<'d> Attempts<'d> {
 
     fn isolate(&mut self, subject: &mut dyn Subject, trials: Trials) -> Result<(), UpdateError> {
         let mut is_first = true;
-        let done = trials.isolate(subject, &mut |configuration, trials| {
+        let done = trials.isolate(subject, Sites::Served, &mut |configuration, trials| {
             let verdict = self.run(configuration, trials)?;
             if std::mem::take(&mut is_first) && verdict.is_err() {
                 self.destination.keep_rejected(&self.last.files);
@@ -71,6 +81,10 @@ impl<'d> Attempts<'d> {
         done.map_err(|failure| match failure {
             IsolationFailure::Shared(why) => {
                 UpdateError::Invalid(format!("HAProxy rejects it: {why}"))
+            }
+            IsolationFailure::Template(fault) => UpdateError::Template(fault.to_string()),
+            IsolationFailure::Established { app, reason } => {
+                UpdateError::Invalid(format!("app {}: {reason}", app.escape_debug()))
             }
             IsolationFailure::Other(why) => UpdateError::Invalid(why),
         })
@@ -90,7 +104,7 @@ impl<'d> Attempts<'d> {
         }
 
         let unusable: Unusable = self.last.unusable.clone();
-        self.last = Candidate::new(configuration, |_| unusable);
+        self.last = Candidate::new(configuration, self.naming, |_| unusable);
     }
 
     fn run(&mut self, configuration: Configuration, trials: Trials) -> Result<Verdict, String> {
@@ -104,6 +118,11 @@ impl<'d> Attempts<'d> {
             let used: BTreeSet<&str> = present.iter().flat_map(BindLine::certificates).collect();
             let program = destination::program()?;
             let scratch = destination::temporary_path("certificate.cfg");
+            if self.naming == Naming::Shared && rejection.demands_unique_names(&program, &scratch) {
+                self.naming = Naming::Unique;
+                continue;
+            }
+
             let bad = &mut self.last.unusable.certificates;
             let known = bad.len();
             for path in self.last.certificates.iter().filter(|it| !used.contains(it.as_str())) {

@@ -5,7 +5,7 @@ use crate::process::bind_lines::bind_lines;
 use crate::process::running;
 use crate::render::head::default_options;
 use crate::settings::{Dialect, Options, Runtime};
-use crate::sink::template_files;
+use crate::sink::templates::Directory;
 use crate::templates::{self, Templates};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::unistd::{AccessFlags, access};
@@ -77,6 +77,9 @@ impl Setup {
     /// The options for this file, with the templates as they are now, and whether the head is Marathon-LB's default.
     pub(super) fn options(&self, config: &Path) -> (Options, bool) {
         let mut templates = self.templates();
+        let template_origins =
+            templates::origins(&templates, &self.variables(), &self.template_directories);
+
         let has_default_head =
             self.program == Program::MarathonLb && !templates.contains_key("HEAD");
         let (dialect, head, appid_bind) = match self.program {
@@ -121,18 +124,32 @@ impl Setup {
             ip_per_task_ports: self.ip_per_task_ports,
             own_app: self.environment.get("FRAMEWORK_NAME").cloned(),
             templates,
+            template_origins,
             ..Options::default()
         };
         (options, has_default_head)
     }
 
+    /// The options as they would be if the operator had no templates.
+    pub(super) fn built_in_options(&self, config: &Path) -> Options {
+        let mut environment = self.environment.clone();
+        environment.retain(|name, _| !name.starts_with(model::HAPROXY_PREFIX));
+
+        Setup { environment, template_directories: Vec::new(), ..self.clone() }.options(config).0
+    }
+
+    /// The variables of the environment. As in Marathon-LB, an empty one counts as missing.
+    fn variables(&self) -> BTreeMap<String, String> {
+        let mut environment = self.environment.clone();
+        environment.retain(|_, value| !value.is_empty());
+        environment
+    }
+
     /// The operator's templates. Other files are ignored, and the last line end may be missing.
     fn templates(&self) -> BTreeMap<String, String> {
         let directories = self.template_directories.iter();
-        let files = directories.flat_map(|path| template_files(path).0).collect();
-        let mut environment = self.environment.clone();
-        environment.retain(|_, value| !value.is_empty());
-        let mut templates = templates::replacements(&environment, &files);
+        let files = directories.flat_map(|path| Directory::read(path).files).collect();
+        let mut templates = templates::replacements(&self.variables(), &files);
         templates.retain(|name, _| templates::find(name).is_some());
         for text in templates.values_mut() {
             *text = templates::with_line_end(text);

@@ -11,9 +11,9 @@ use crate::process::bind_lines::Unusable;
 use crate::process::candidate::Candidate;
 use crate::refusals::{self, Selection};
 use crate::routes::Memory;
-use crate::settings::Shortage;
+use crate::settings::{Options, Shortage};
 use crate::sink::build::{Built, Inputs};
-use crate::templates::Templates;
+use crate::templates::faults::{self, TemplateFault};
 use rutter_core::{BalancedApp, Finding};
 use std::sync::Arc;
 use std::time::Instant;
@@ -28,6 +28,8 @@ pub struct Router {
     /// What is wrong with the apps of the last update.
     diagnostics: Vec<Finding>,
     last: Option<Installed>,
+    /// The options of the last update that has succeeded.
+    proven: Option<Arc<Options>>,
     /// Whether the running worker gets new servers before each reload.
     hands_over: bool,
     /// The configuration whose servers the running worker has.
@@ -52,6 +54,7 @@ impl Router {
             memory: Arc::default(),
             diagnostics: Vec::new(),
             last: None,
+            proven: None,
             hands_over: false,
             running: None,
         }
@@ -86,6 +89,7 @@ impl Router {
         let outcome = outcome?;
 
         self.running = Some(Arc::clone(&built.configuration));
+        self.proven = Some(Arc::clone(&built.inputs.options));
         self.memory = Arc::clone(&built.inputs.memory);
         Arc::make_mut(&mut self.memory).accept(&built.routed);
         let review = unchanged.map_or_else(Instant::now, |last| last.review);
@@ -164,18 +168,27 @@ impl Router {
 
     fn build(&self, apps: &[BalancedApp]) -> Result<(Built, bool), UpdateError> {
         let (options, has_default_head) = self.setup.options(&self.destination.config);
-        let (_, wrong) = Templates::of(&options);
+        let wrong = faults::unparsable(&options);
         if !wrong.is_empty() {
-            let details: Vec<String> = wrong.into_iter().map(|wrong| wrong.detail).collect();
+            let details: Vec<String> = wrong.values().map(TemplateFault::to_string).collect();
             return Err(UpdateError::Template(details.join("; ")));
         }
+
+        let built_in = || Arc::new(self.setup.built_in_options(&self.destination.config));
+        let fallback = self.proven.clone().unwrap_or_else(built_in);
         let mut inputs = Inputs {
             owners: Arc::default(),
             apps: Arc::new(listed::apps(apps, self.setup.health_check)),
+            fallback: (fallback.templates != options.templates).then_some(fallback),
             options: Arc::new(options),
             memory: Arc::clone(&self.memory),
         };
-        Ok((inputs.build(), has_default_head))
+
+        let built = inputs.build();
+        match &built.template_fault {
+            Some(fault) => Err(UpdateError::Template(fault.to_string())),
+            None => Ok((built, has_default_head)),
+        }
     }
 }
 

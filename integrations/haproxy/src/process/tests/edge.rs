@@ -164,8 +164,10 @@ impl Edge {
     pub async fn deploy_with(&self, process: &Process) -> Result<Deployed, Finding> {
         let state = Arc::clone(&self.state);
         let socket = process.socket();
-        let (deployed, apps) =
-            process.deploy(Apps { state, socket, refused: BTreeMap::new() }, "test".into()).await?;
+        let (deployed, apps) = process
+            .deploy(Apps { state, socket, refused: BTreeMap::new() }, "test".into())
+            .await
+            .map_err(|error| error.finding())?;
         self.state.lock().unwrap().refused = apps.refused;
         Ok(deployed)
     }
@@ -230,7 +232,7 @@ pub fn build(state: &State, socket: &Path, without: &BTreeSet<Text>) -> Configur
         maxconn: 100,
         sections: vec![section(head), section(defaults.into())],
         maps: state.maps.clone().into(),
-        binds: Arc::default(),
+        ..Configuration::default()
     };
     let mut binds = Vec::new();
     for app in state.apps.iter().filter(|app| !without.contains(&app.id)) {
@@ -247,7 +249,7 @@ pub fn build(state: &State, socket: &Path, without: &BTreeSet<Text>) -> Configur
         configuration.sections.push(section(frontend));
         let of_app = Backend { name, app: app.id.clone(), ..Backend::default() };
         configuration.sections.push(Section { text: backend, backend: Some(of_app) }.into());
-        binds.push(Bind { address, app: Some(app.id.clone()) });
+        binds.push(Bind { address, app: Some(app.id.clone()), is_vacant: false });
     }
     configuration.binds = binds.into();
     configuration

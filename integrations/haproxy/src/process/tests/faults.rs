@@ -90,7 +90,7 @@ async fn a_port_in_use_is_opened_when_it_is_free() {
     edge.set(vec![App::new("/a"), App::new("/b")]);
     let other = TcpListener::bind(("127.0.0.1", edge.port("/b"))).unwrap();
     let deployed = edge.deploy().await.unwrap();
-    let diagnostic = &deployed.diagnostics[0];
+    let diagnostic = &deployed.omissions.diagnostics[0];
     assert_eq!(diagnostic.cause, "port not opened");
     let own_id = format!("(process {})", std::process::id());
     assert!(diagnostic.detail.starts_with("app /b: port 127.0.0.1:"), "{diagnostic:?}");
@@ -99,7 +99,7 @@ async fn a_port_in_use_is_opened_when_it_is_free() {
     assert!(edge.process.outdated().is_none());
     drop(other);
     assert!(edge.process.outdated().is_some());
-    assert_eq!(edge.deploy().await.unwrap().diagnostics, []);
+    assert_eq!(edge.deploy().await.unwrap().omissions.diagnostics, []);
     assert_eq!(get(edge.port("/b")), "/b");
 }
 
@@ -114,26 +114,33 @@ async fn a_certificate_that_is_missing_costs_only_its_port() {
 
     // It never existed.
     let deployed = edge.deploy().await.unwrap();
-    assert!(deployed.diagnostics[0].detail.contains("it has no certificate"), "{deployed:?}");
+    assert!(
+        deployed.omissions.diagnostics[0].detail.contains("it has no certificate"),
+        "{deployed:?}"
+    );
     assert_eq!((get(edge.port("/a")).as_str(), opened(&edge)), ("/a", false));
     assert!(edge.process.outdated().is_none());
 
     fs::write(&certificate, edge::certificate(&["server", "server_key"])).unwrap();
     assert!(edge.process.outdated().is_some());
-    assert_eq!(edge.deploy().await.unwrap().diagnostics, []);
+    assert_eq!(edge.deploy().await.unwrap().omissions.diagnostics, []);
     assert!(opened(&edge));
 
     // It disappears.
     fs::remove_file(&certificate).unwrap();
     let deployed = edge.deploy().await.unwrap();
-    assert_eq!(deployed.diagnostics[0].cause, "certificate cannot be used");
+    assert_eq!(deployed.omissions.diagnostics[0].cause, "certificate cannot be used");
     assert!(opened(&edge));
 
     // It is only half written.
     fs::write(&certificate, edge::certificate(&["server"])).unwrap();
     assert!(edge.process.outdated().is_some());
     let deployed = edge.deploy().await.unwrap();
-    assert!(deployed.diagnostics[0].detail.ends_with("a copy of its last good version is in use"));
+    assert!(
+        deployed.omissions.diagnostics[0]
+            .detail
+            .ends_with("a copy of its last good version is in use")
+    );
     assert!(edge.refused().is_empty() && opened(&edge) && edge.process.outdated().is_none());
 }
 
@@ -304,7 +311,7 @@ async fn a_file_of_somebody_else_is_kept_and_three_older_versions() {
         edge.set(vec![App { rule: rule.clone(), ..app }]);
         // The second time nothing changes, so no version is added.
         for _ in 0..2 {
-            assert_eq!(edge.deploy().await.unwrap().diagnostics, []);
+            assert_eq!(edge.deploy().await.unwrap().omissions.diagnostics, []);
         }
     }
     assert_eq!(fs::read_to_string(kept).unwrap(), "# mine\n");

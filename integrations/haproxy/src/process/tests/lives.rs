@@ -34,8 +34,8 @@ async fn haproxy_lives_on_without_us_and_is_found_again() {
     let successor = open(edge.place.path(), true).unwrap();
     assert!(successor.outdated().is_none());
     assert!(successor.status().is_started_by_us);
-    let configuration = edge.build();
-    assert_eq!(successor.write(configuration.into()).await, Ok(true));
+    assert!(successor.adopt(edge.build().into()).await.is_some());
+    assert_eq!(successor.write(edge.build().into()).await, Ok(true));
     assert_eq!(workers(&edge), before);
     edge.set(vec![App::new("/b")]);
     let other_structure = edge.build();
@@ -51,7 +51,7 @@ async fn connections_live_on_when_a_person_replaces_haproxy_and_when_we_take_it_
     edge.state.lock().unwrap().head = "  daemon\n".into();
     edge.set(vec![App::echo("/echo")]);
     let deployed = edge.deploy().await.unwrap();
-    assert_eq!(deployed.diagnostics[0].cause, "HAProxy does not run");
+    assert_eq!(deployed.omissions.diagnostics[0].cause, "HAProxy does not run");
     let port = edge.port("/echo");
 
     // The command of a tutorial, as cron repeats it.
@@ -68,7 +68,7 @@ async fn connections_live_on_when_a_person_replaces_haproxy_and_when_we_take_it_
     apps.push(App::new("/b"));
     edge.set(apps);
     let deployed = edge.deploy().await.unwrap();
-    assert_eq!(deployed.diagnostics, []);
+    assert_eq!(deployed.omissions.diagnostics, []);
     assert_eq!(get(edge.port("/b")), "/b");
     assert!(edge.process.status().is_started_by_us);
     connections.push(connect(port).unwrap());
@@ -109,8 +109,8 @@ async fn of_several_haproxys_the_newest_is_used_and_the_others_are_reported() {
     wait("the newer HAProxy runs", || edge.running().pid == newer.id().cast_signed());
     wait("the newer HAProxy has a worker", || !workers(&edge).is_empty());
     let deployed = edge.deploy().await.unwrap();
-    assert_eq!(deployed.diagnostics[0].cause, "several HAProxys have the same file");
-    assert!(deployed.diagnostics[0].detail.ends_with(&format!("end the others: {old}")));
+    assert_eq!(deployed.omissions.diagnostics[0].cause, "several HAProxys have the same file");
+    assert!(deployed.omissions.diagnostics[0].detail.ends_with(&format!("end the others: {old}")));
     edge.signal(Signal::SIGTERM);
     newer.wait().unwrap();
 }
@@ -171,7 +171,7 @@ async fn no_request_fails_while_haproxy_is_reloaded() {
     let other = TcpListener::bind(("127.0.0.1", in_use.port)).unwrap();
     for number in 0..RELOADS {
         edge.set(vec![stable.clone(), in_use.clone(), App::new(&format!("/{number}"))]);
-        assert_eq!(edge.deploy().await.unwrap().diagnostics.len(), 1);
+        assert_eq!(edge.deploy().await.unwrap().omissions.diagnostics.len(), 1);
     }
     is_over.store(true, SeqCst);
     let responses: usize = clients.into_iter().map(|client| client.join().unwrap()).sum();

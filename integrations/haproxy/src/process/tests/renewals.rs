@@ -45,14 +45,14 @@ async fn a_renewed_certificate_is_used_without_a_reload() {
     fs::write(&file, old.clone() + &"# comment\n".repeat(2000)).unwrap();
     assert_eq!(edge.process.renew_certificates(), Vec::<std::path::PathBuf>::new());
     assert!(edge.process.outdated().is_some());
-    assert_eq!(edge.deploy().await.unwrap().diagnostics, []);
+    assert_eq!(edge.deploy().await.unwrap().omissions.diagnostics, []);
     assert!(!has_authority(&edge, &file) && edge.process.outdated().is_none());
 
     // So does one that is invalid: its last good version is kept.
     fs::write(&file, "nonsense").unwrap();
     assert_eq!(edge.process.renew_certificates(), Vec::<std::path::PathBuf>::new());
     assert!(edge.process.outdated().is_some());
-    let diagnostic = edge.deploy().await.unwrap().diagnostics.remove(0);
+    let diagnostic = edge.deploy().await.unwrap().omissions.diagnostics.remove(0);
     assert!(diagnostic.detail.ends_with("a copy of its last good version is in use"));
 }
 
@@ -66,7 +66,7 @@ async fn a_certificate_that_was_renewed_while_no_agent_ran_is_used() {
     edge.deploy().await.unwrap();
     fs::write(&file, certificate(&["server", "authority", "server_key"])).unwrap();
     let successor = super::edge::open(edge.place.path(), true).unwrap();
-    assert!(successor.write(edge.build().into()).await.unwrap());
+    assert!(successor.adopt(edge.build().into()).await.is_some());
     assert_eq!(successor.renew_certificates(), std::slice::from_ref(&file));
     assert!(has_authority(&edge, &file));
 }

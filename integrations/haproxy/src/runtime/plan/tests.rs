@@ -228,3 +228,28 @@ fn maps_get_only_the_changed_entries() {
     Arc::make_mut(&mut desired.maps)[0].name = "not_loaded.map";
     assert_eq!(plan(&running, &desired, Runtime::Dynamic, None), Plan::default());
 }
+
+#[test]
+fn a_backend_that_accepts_no_server_gives_its_last_one_to_the_next_instance() {
+    let plan_for = |present: &[(&str, u8, Mode)], words: &str, desired: &[(u8, Condition)]| {
+        let mut running = running(present);
+        let servers = running.backends.values_mut().flat_map(|servers| servers.values_mut());
+        servers.for_each(|server| server.words = Some(words.to_owned()));
+
+        plan(&running, &configuration(false, desired), Runtime::Dynamic, None)
+    };
+    let words = "cookie old check inter 2s";
+    let only = [(2, Condition::Ready)];
+
+    assert_eq!(plan_for(&[("s1", 1, Maintenance)], words, &[]), Plan::default());
+    let moved = plan_for(&[("s1", 1, Maintenance)], words, &only);
+    assert_eq!(text(&moved), ["set server b/s1 addr 10.0.0.2 port 80"]);
+
+    let in_use = plan_for(&[("s1", 2, Ready)], words, &only);
+    assert_eq!(in_use, Plan { provisional: ["b".to_owned()].into(), ..Plan::default() });
+
+    // Another port for checks, or a second server, cannot wait.
+    assert!(plan_for(&[("s1", 2, Ready)], "check port 1", &only).reload.is_some());
+    let both = [(2, Condition::Ready), (3, Condition::Ready)];
+    assert!(plan_for(&[("s1", 1, Maintenance)], words, &both).reload.is_some());
+}

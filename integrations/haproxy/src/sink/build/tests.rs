@@ -132,7 +132,8 @@ proptest! {
             }
             let now = Apps { apps: apps.values().cloned().collect(), diagnostics: Vec::new() };
             let mut inputs = Inputs {
-owners: Arc::default(),
+                owners: Arc::default(),
+                fallback: None,
                 apps: Arc::new(now),
                 options: Arc::clone(&options),
                 memory: Arc::clone(&memory),

@@ -76,7 +76,9 @@ impl Edge {
                 Section { text, backend: Some(backend) }.into(),
             ],
             maps: Arc::default(),
-            binds: vec![Bind { address, app: None }].into(),
+            binds: vec![Bind { address, ..Bind::default() }].into(),
+            frontends: Default::default(),
+            vacant_rules: Default::default(),
         }
     }
 

@@ -1,0 +1,92 @@
+//! Publishes the hosts and ports that only some tasks of an app declare (decision 0085).
+//!
+//! Each further set of labels becomes an app of its own, with the id `web.labels-HASH`. So it is refused, remembered and
+//! kept without tasks like any other app, and a mistake in it never touches what the other tasks declare. It gets only
+//! the hosts and ports that no other variant of its app has.
+
+use super::claims::{Claim, Holders};
+use super::is_for_router;
+use super::plan::Plan;
+use crate::app::{App, Definition};
+use crate::configuration::hex;
+use crate::route::Route;
+use crate::settings::Options;
+use model::Text;
+use sha1::{Digest, Sha1};
+use std::sync::Arc;
+
+/// An app whose tasks disagree, as one app for each set of labels that is meant for this router.
+pub fn split(app: &App, options: &Options) -> Vec<App> {
+    let whole = App { variants: Vec::new(), ..app.clone() };
+
+    let others = app.variants.iter().map(|variant| &variant.definition);
+    let mut published = [&app.definition].into_iter().chain(others).filter_map(|definition| {
+        let app = App { definition: Arc::clone(definition), ..whole.clone() };
+        is_for_router(&app, options).then_some(app)
+    });
+
+    // All tasks serve the first set, so that a rollout can stop the old tasks before HAProxy has the new labels.
+    let Some(first) = published.next() else { return vec![whole] };
+
+    // The further sets share their tasks: a host that two of them declare must survive the loss of either.
+    let mut tasks = app.tasks.clone();
+    tasks.retain(|task| app.definition_of(&task.instance) != &first.definition);
+
+    let further = published.map(|variant| App {
+        id: id(&app.id, &variant.definition),
+        variant_of: Some(app.id.clone()),
+        is_defined: false,
+        tasks: tasks.clone(),
+        ..variant
+    });
+    let mut apps: Vec<App> = further.collect();
+    apps.push(first);
+    apps
+}
+
+/// The id of a variant, which is the same on every load balancer and after a restart.
+pub fn id(app: &Text, definition: &Definition) -> Text {
+    let mut hash = Sha1::new();
+    for (name, value) in &definition.labels {
+        hash.update(format!("{name}={value}\0"));
+    }
+    hash.update(format!("{:?}", definition.service_ports));
+
+    format!("{app}.labels-{}", hex(&hash.finalize()[..4])).into()
+}
+
+/// Removes from a plan what another variant of its app has. Returns whether the plan has changed.
+pub fn yield_to_siblings(plan: &mut Plan<'_>, holders: &Holders, options: &Options) -> bool {
+    let app = plan.app;
+    if !holders.has_variants(app.name()) {
+        return false;
+    }
+
+    for route in plan.ports.iter_mut().map(|port| &mut port.route) {
+        if holders.sibling_has(app, &Claim::Port(route.port, route.bind_address.clone())) {
+            route.close_port();
+        }
+
+        let hosts = std::mem::take(&mut route.hosts);
+        route.hosts =
+            hosts.into_iter().filter(|host| !is_taken(host, route, app, holders)).collect();
+    }
+
+    // Only the app itself is reached by its id.
+    if app.variant_of.is_some() {
+        let has_host = |route: &Route| options.bind_http_https && !route.hosts.is_empty();
+        plan.ports.retain(|port| port.route.port > 0 || has_host(&port.route));
+    }
+    true
+}
+
+/// Whether a sibling gets the requests for an entry of the route's hosts. A path must not take a part of a host either.
+fn is_taken(entry: &str, route: &Route, app: &App, holders: &Holders) -> bool {
+    let is_whole_host_taken =
+        |host| app.variant_of.is_some() && holders.sibling_has(app, &Claim::host(host, None));
+
+    entry.split(' ').any(|host| {
+        holders.sibling_has(app, &Claim::host(host, route.path.as_deref()))
+            || is_whole_host_taken(host)
+    })
+}

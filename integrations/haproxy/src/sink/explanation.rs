@@ -1,0 +1,163 @@
+//! Whether HAProxy really sends requests to an instance, and why not.
+
+use super::access::Snapshot;
+use super::statistics::{self, Row};
+use crate::app::{App, Task};
+use crate::apps::datacenters::distant;
+use crate::configuration::{Backend, ServerLine};
+use crate::renaming;
+use crate::route::Route;
+use crate::routes::is_for_router;
+use catalog::InstanceKey;
+use rutter_core::AtEdge;
+use std::cell::LazyCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+
+/// See [`rutter_core::SinkAccess::explain`].
+pub fn explain(
+    snapshot: &Snapshot,
+    instances: &BTreeSet<InstanceKey>,
+    datacenter: Option<&str>,
+) -> Vec<(InstanceKey, AtEdge)> {
+    let as_here = |key: &InstanceKey| InstanceKey {
+        node: datacenter.map_or(key.node.clone(), |it| distant(&key.node, it)),
+        ..key.clone()
+    };
+    let requested = BTreeMap::from_iter(instances.iter().map(|key| (as_here(key), key)));
+    let stat = LazyCell::new(|| snapshot.process.query(statistics::SERVERS_AND_FRONTENDS));
+
+    let mut found = Vec::new();
+    for app in &snapshot.apps.apps {
+        let mut tasks =
+            app.tasks.iter().filter(|task| requested.contains_key(&task.instance)).peekable();
+        if tasks.peek().is_none() {
+            continue;
+        }
+
+        let messages = snapshot.diagnostics.iter().filter_map(|it| it.message_for(&app.id));
+        let diagnostics = Vec::from_iter(messages.map(str::to_owned));
+        let published = published(snapshot, app, || &*stat);
+
+        for task in tasks {
+            for state in states(snapshot, app, task, &published) {
+                let state = AtEdge { diagnostics: diagnostics.clone(), ..state };
+                found.push((requested[&task.instance].clone(), state));
+            }
+        }
+    }
+    found
+}
+
+/// A route, with what HAProxy says of it.
+struct Published<'s> {
+    route: &'s Route,
+    backend: &'s Backend,
+    /// The rows of the backend; the error is that HAProxy does not respond.
+    rows: Result<Vec<Row<'s>>, &'s io::Error>,
+    /// Whether its own frontend still refuses connections after a vacancy.
+    is_paused: bool,
+}
+
+/// The routes of an app and of its variants.
+fn published<'s>(
+    snapshot: &'s Snapshot,
+    app: &App,
+    stat: impl Fn() -> &'s io::Result<String>,
+) -> Vec<Published<'s>> {
+    let configuration = &snapshot.configuration;
+    let routes = snapshot.routes.routes.iter().filter(|route| *route.app_name() == app.id);
+
+    let with_state = |route: &'s Route| {
+        // Routes and backends have the same order. Their names can differ, because a template may rename a backend.
+        let position =
+            snapshot.routes.routes_of(&route.app).iter().position(|it| it.index == route.index)?;
+        let backend = configuration.backends().filter(|it| it.app == route.app).nth(position)?;
+
+        let stat = stat().as_ref();
+        let frontends = configuration.frontends.iter().filter(|it| it.backend == backend.name);
+        let mut names = frontends.flat_map(|it| [it.name.clone(), renaming::of(&it.name)]);
+        let is_paused = stat.is_ok_and(|stat| names.any(|name| statistics::is_paused(stat, &name)));
+
+        let rows = stat.map(|stat| statistics::rows(stat, &backend.name));
+        Some(Published { route, backend, rows, is_paused })
+    };
+    routes.filter_map(with_state).collect()
+}
+
+/// The states of a task: one for each of its servers, and a further one for each obstacle in front of them.
+fn states(snapshot: &Snapshot, app: &App, task: &Task, published: &[Published<'_>]) -> Vec<AtEdge> {
+    let mut states = Vec::new();
+    let mut is_reachable = false;
+
+    for published in published {
+        let servers = published.backend.servers.iter();
+        for server in servers.filter(|server| server.instance == task.instance) {
+            states.extend(states_of_server(snapshot, published, server));
+            is_reachable |= !is_closed(snapshot, published.route);
+        }
+    }
+
+    let obstacle = if !states.is_empty() {
+        (!is_reachable).then_some("port not opened")
+    } else {
+        let definition = Arc::clone(app.definition_of(&task.instance));
+        let declared = App { id: app.id.clone(), definition, ..App::default() };
+        (task.condition.is_listed() && is_for_router(&declared, &snapshot.options))
+            .then_some("not published")
+    };
+
+    states.extend(obstacle.map(|state| AtEdge { state: state.to_owned(), ..AtEdge::default() }));
+    states
+}
+
+fn states_of_server(
+    snapshot: &Snapshot,
+    published: &Published<'_>,
+    server: &ServerLine,
+) -> Vec<AtEdge> {
+    let Published { backend, rows, is_paused, .. } = published;
+    let by_address = backend.reuses_servers(snapshot.options.runtime);
+    let withheld = |state: String| AtEdge {
+        server: format!("{}/{}", backend.name, server.name),
+        state,
+        ..AtEdge::default()
+    };
+
+    let row = rows
+        .as_ref()
+        .map(|rows| rows.iter().find(|row| statistics::is_of(row, server, by_address)));
+    let own = match row {
+        Ok(Some(row)) => statistics::state(backend, row),
+        Ok(None) => withheld("not loaded".into()),
+        Err(error) => withheld(format!("unknown, HAProxy does not respond: {error}")),
+    };
+
+    // These are further states, because the server gets some requests meanwhile.
+    let mut further = Vec::new();
+    if snapshot.has_outdated_route(&backend.name) {
+        further.push(withheld("new route not loaded".into()));
+    }
+    if *is_paused && own.is_served {
+        further.push(withheld("port not enabled yet".into()));
+    }
+
+    [own].into_iter().chain(further).collect()
+}
+
+/// Whether a route asks for a port or for hosts, and none of them can be reached.
+fn is_closed(snapshot: &Snapshot, route: &Route) -> bool {
+    let options = &snapshot.options;
+    let is_open = |address: &str| !snapshot.closed.contains(address);
+
+    let has_hosts = options.bind_http_https && !route.hosts.is_empty();
+    if !has_hosts && route.port == 0 && !route.is_port_denied {
+        return false;
+    }
+
+    let by_port = route.port > 0 && is_open(&format!("{}:{}", route.bind_address, route.port));
+    let by_http = is_open(&options.http_bind) && !route.redirects_to_https;
+    let by_host = has_hosts && (by_http || is_open(&options.https_bind));
+    !by_port && !by_host
+}

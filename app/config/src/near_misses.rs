@@ -6,7 +6,7 @@
 use crate::keys::{self, Key, Type, own};
 use crate::values::{OwnSetting, Setting, is_off, is_off_or_empty, members_of, scalar};
 use algorithms::spelling::nearest;
-use gocompat::tree::{Member, Tree};
+use gocompat::tree::{Member, Tree, Value};
 use std::collections::BTreeMap;
 
 /// The top-level keys that protect something, besides the older names of the keys within them.
@@ -143,6 +143,44 @@ pub(super) fn in_replaced_blocks(blocks: &[OwnSetting]) -> Vec<String> {
                     place.line, block.key, last.file, last.member.place.line
                 ));
             }
+        }
+    }
+    warnings
+}
+
+/// Finds the keys of a sink that a later line of the same block sets to another value.
+///
+/// `join` writes many keys into the block of a load balancer, so a line that a user adds above them would be lost silently.
+pub(super) fn in_repeated_sink_keys(blocks: &[OwnSetting]) -> Vec<String> {
+    let mut warnings = Vec::new();
+
+    for OwnSetting { file, member } in blocks.iter().filter(|it| it.member.key == own::SINK) {
+        let kinds = members_of(&member.tree).unwrap_or_default();
+        let sinks = kinds.iter().flat_map(|kind| members_of(&kind.tree).unwrap_or_default());
+
+        for sink in sinks {
+            warnings.extend(overridden_keys(file, &members_of(&sink.tree).unwrap_or_default()));
+        }
+    }
+    warnings
+}
+
+fn overridden_keys(file: &str, settings: &[&Member]) -> Vec<String> {
+    let mut last_by_name = BTreeMap::new();
+    // `null` sets nothing.
+    for setting in settings.iter().filter(|it| it.tree.value != Value::Null) {
+        last_by_name.insert(setting.key.to_ascii_lowercase(), setting);
+    }
+
+    let mut warnings = Vec::new();
+    for Member { key, place, tree } in settings {
+        let Some(last) = last_by_name.get(&key.to_ascii_lowercase()) else { continue };
+
+        if tree.value != Value::Null && tree.clone().json() != last.tree.clone().json() {
+            warnings.push(format!(
+                "{file}:{}: {key} has no effect here, because line {} sets it again; keep only one of the two lines",
+                place.line, last.place.line
+            ));
         }
     }
     warnings

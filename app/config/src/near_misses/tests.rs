@@ -248,3 +248,20 @@ fn no_slip_of_one_character_makes_a_message_quote_a_secret() {
         }
     }
 }
+
+#[test]
+fn a_key_of_a_sink_that_a_later_line_overrides_is_named_with_both_lines() {
+    let sink = |keys: &str| {
+        messages(&[&format!("sink \"haproxy\" \"edge\" {{\n{keys}\ngroups = [\"a\"] }}")])
+    };
+
+    let warning = sink(r#"Groups = ["b"]"#);
+    assert!(
+        warning.contains(":2: Groups has no effect here, because line 3 sets it again"),
+        "{warning}"
+    );
+
+    for harmless in [r#"groups = ["a"]"#, "strict = true"] {
+        assert!(!sink(harmless).contains("sets it again"), "{harmless}");
+    }
+}

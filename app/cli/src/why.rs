@@ -12,12 +12,14 @@ use super::output::{self, Format};
 use super::progress::{self, Observation};
 use super::status;
 use anstream::{AutoStream, ColorChoice};
-use api::{Explanation, NameKind};
+use api::{Explanation, NameKind, ProxyFindings};
 use clap::{Args, ValueEnum};
-use client::{Client, Query, path};
+use client::{Client, Query, Typed, path};
 use goal::Goal;
+use serde_json::json;
 use std::fmt;
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// Explains why the instances of a service are returned or withheld.
 #[derive(Args)]
@@ -122,14 +124,14 @@ impl Why {
             local_time::sentence(&format!("Error querying the explanation: {error}"))
         })?;
 
+        let is_here_and_now = self.at.is_none() && !found.body.agent.is_empty();
+        if found.body.claims_port && is_here_and_now {
+            add_remote_warnings(&client, &mut found).await;
+        }
+
         match self.format {
             Format::Json => output::print_json(&found.json, "    ")?,
             Format::Pretty => {
-                let is_here_and_now = self.at.is_none() && !found.body.agent.is_empty();
-                if found.body.claims_port && is_here_and_now {
-                    add_findings_of_other_nodes(&client, &mut found.body).await;
-                }
-
                 let now = jiff::Timestamp::now();
                 let colours = Colours::of_stdout();
                 let url = client.url();
@@ -153,18 +155,57 @@ impl Why {
     }
 }
 
-/// Adds what other nodes report about the service, because the proxy that denies it a port usually runs elsewhere.
+/// Adds what other nodes report about the service, because the proxy that refuses it usually runs elsewhere.
 ///
-/// That needs `operator:read` and servers that respond. The explanation is useful without it, so a failure is ignored.
-async fn add_findings_of_other_nodes(client: &Client, explanation: &mut Explanation) {
+/// The explanation is useful without that, so failures are ignored.
+async fn add_remote_warnings(client: &Client, found: &mut Typed<Explanation>) {
+    let explanation = &mut found.body;
+    let (listed, of_proxies) = tokio::join!(
+        listed_by_other_nodes(client, explanation),
+        proxy_findings(client, &explanation.name)
+    );
+    explanation.warnings.extend(listed);
+
+    let known = explanation.warnings.join("\n");
+    for finding in of_proxies.findings {
+        // This agent's own sinks and the cluster's list have the same details in other words.
+        if finding.detail.is_empty() || !known.contains(&finding.detail) {
+            explanation.warnings.push(finding.text);
+        }
+    }
+    for node in of_proxies.unanswered {
+        explanation
+            .warnings
+            .push(format!("the proxies on {node} do not respond, so their findings are missing"));
+    }
+
+    if !explanation.warnings.is_empty() {
+        found.json["Warnings"] = json!(explanation.warnings);
+    }
+}
+
+/// The causes in the cluster's list of findings, which needs `operator:read` and servers that respond.
+async fn listed_by_other_nodes(client: &Client, explanation: &Explanation) -> Vec<String> {
     let query = Query::new().with("service", explanation.name.as_str());
     let request = client.get_typed::<api::Health>("/v1/rutter/health", &query);
-    let Ok(Ok(health)) = tokio::time::timeout(FINDINGS_LIMIT, request).await else { return };
+    let Ok(Ok(health)) = timeout(FINDINGS_LIMIT, request).await else { return Vec::new() };
 
+    let mut causes = Vec::new();
     for finding in health.body.findings {
         if finding.nodes.iter().flatten().any(|node| *node != explanation.agent) {
-            explanation.warnings.extend(finding.cause);
+            causes.extend(finding.cause);
         }
+    }
+    causes
+}
+
+/// What the proxies tell the service's own token. An older agent cannot ask them.
+async fn proxy_findings(client: &Client, service: &str) -> ProxyFindings {
+    let path = path("/v1/rutter/proxy-findings/", service);
+
+    match timeout(FINDINGS_LIMIT, client.get_typed(&path, &Query::new())).await {
+        Ok(Ok(found)) => found.body,
+        Ok(Err(_)) | Err(_) => ProxyFindings::default(),
     }
 }
 
@@ -220,7 +261,6 @@ impl Colours {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     #[test]
     fn a_service_is_served_if_any_protocol_returns_it() {

@@ -1,4 +1,4 @@
-//! `/v1/rutter/drains` and `served`: the drains that are in effect, and whether an instance gets traffic.
+//! `/v1/rutter/drains`, `served` and `proxy-findings`: the drains that are in effect, and whether an instance gets traffic.
 
 use serde::{Deserialize, Serialize};
 
@@ -52,4 +52,32 @@ pub struct Serving {
     pub unknown: Vec<UnknownProxy>,
     /// Whether it is certain that no running agent has a proxy that opens service ports.
     pub lacks_port_proxy: bool,
+    /// What delays no wait, but may keep clients away: the proxies' findings about the service, or that none publishes it.
+    pub warnings: Vec<String>,
+}
+
+/// What the proxies of the datacenter report about one service.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct ProxyFindings {
+    /// At most 20 findings.
+    pub findings: Vec<ProxyFinding>,
+    /// The nodes with proxies that have not responded in time.
+    pub unanswered: Vec<String>,
+}
+
+/// A finding of one proxy about a service.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct ProxyFinding {
+    /// The sink, as `KIND/NAME`.
+    pub sink: String,
+    /// The cause in a few words.
+    pub cause: String,
+    /// What the proxy has seen. It is empty unless the token has `service:write`, or `agent:read` for the proxy's node.
+    pub detail: String,
+    /// A description for people, with the proxy's node and the remedy.
+    pub text: String,
 }

@@ -42,6 +42,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<SecuringProgress>();
     generator.subschema_for::<ServicePort>();
     generator.subschema_for::<Serving>();
+    generator.subschema_for::<ProxyFindings>();
     generator.subschema_for::<Sink>();
     generator.subschema_for::<Source>();
     generator.subschema_for::<SourceRemoval>();

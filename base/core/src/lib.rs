@@ -84,7 +84,8 @@ pub use pool::{GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolSta
 pub use prober::Prober;
 pub use projection::Projection;
 pub use proxies::{
-    DelayCause, Proxies, ProxyDelay, ProxyGoal, ProxyHost, ProxyQuestion, ProxyReach,
+    DelayCause, Proxies, ProxyAnswer, ProxyDelay, ProxyFinding, ProxyGoal, ProxyHost,
+    ProxyQuestion, ProxyReach, Routing,
 };
 pub use reader::Following;
 pub use reader::{

@@ -1,6 +1,6 @@
 //! The proxies of all hosts, which a rollout asks whether they still use an instance, or already serve it.
 
-use crate::{BoxFuture, MemberError};
+use crate::{BoxFuture, Finding, MemberError};
 use catalog::InstanceKey;
 use model::Index;
 
@@ -33,7 +33,7 @@ pub enum ProxyReach {
 pub enum ProxyGoal {
     /// No proxy has a connection to them, or opens one.
     Unused,
-    /// Every proxy that routes to them sends them new connections.
+    /// Every proxy that is meant to route to them sends them new connections.
     Served,
 }
 
@@ -46,6 +46,49 @@ pub struct ProxyQuestion {
     pub index: Index,
     /// The instances.
     pub instances: Vec<InstanceKey>,
+    /// The services whose findings the caller wants. With the goal `Served`, it is the service of the instances.
+    pub services: Vec<String>,
+}
+
+impl ProxyQuestion {
+    /// Asks only for the findings about these services. The question names no instance, so nothing delays it.
+    pub fn for_findings(services: Vec<String>) -> ProxyQuestion {
+        ProxyQuestion { goal: ProxyGoal::Unused, index: Index(0), instances: Vec::new(), services }
+    }
+}
+
+/// What the proxies of one host say.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct ProxyAnswer {
+    /// The proxies that have not reached the goal.
+    pub delays: Vec<ProxyDelay>,
+    /// With the goal `Served`: the best that one of them does for the instances. Older agents do not say.
+    pub routing: Option<Routing>,
+    /// Their findings about the services of the question.
+    pub findings: Vec<ProxyFinding>,
+}
+
+/// What a proxy does for some instances, the least first.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Routing {
+    /// They are not meant for it, or it has not seen them yet.
+    #[default]
+    Absent,
+    /// Its token may not read them, so it cannot tell whether they are meant for it.
+    Unreadable,
+    /// They are meant for it, but it sends them no connections. A [`ProxyDelay`] has the cause.
+    Intended,
+    /// It sends them connections.
+    Served,
+}
+
+/// A proxy's finding about a service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProxyFinding {
+    /// The finding's cause, which is no constant once it has crossed the network. Unlike the detail, it names nothing.
+    pub cause: String,
+    /// The finding, with the sink and the service as its subject.
+    pub finding: Finding,
 }
 
 /// Why one proxy has not reached the goal.
@@ -66,6 +109,8 @@ pub enum DelayCause {
     Connections(u64),
     /// It withholds an instance, for which it has this state.
     Withheld(String),
+    /// An instance asks to be published, and the proxy refuses for these reasons. They can name other services.
+    Refused(Vec<String>),
     /// It cannot be queried, for this reason.
     Unknown(String),
 }
@@ -75,10 +120,10 @@ pub trait Proxies: Send + Sync {
     /// The hosts, as gossip knows them. This sends no message.
     fn hosts(&self) -> Vec<ProxyHost>;
 
-    /// Asks one host, for a few seconds at most. An empty list means that all its proxies have reached the goal.
+    /// Asks one host, for a few seconds at most.
     fn ask<'a>(
         &'a self,
         host: &'a ProxyHost,
         question: &'a ProxyQuestion,
-    ) -> BoxFuture<'a, Result<Vec<ProxyDelay>, MemberError>>;
+    ) -> BoxFuture<'a, Result<ProxyAnswer, MemberError>>;
 }

@@ -96,6 +96,9 @@ pub trait SinkAccess: Any + Send + Sync {
     }
 
     /// What the outside itself says of these instances of the own datacenter, or of the named one. Blocks for a second at most.
+    ///
+    /// An instance that asks to be published and is refused gets a state for which [`AtEdge::is_refusal`] holds. An
+    /// instance that is not meant for this sink gets no state.
     fn explain(
         &self,
         _instances: &BTreeSet<InstanceKey>,
@@ -126,6 +129,13 @@ pub struct AtEdge {
     pub last_check: String,
     /// What the sink reports about its app.
     pub diagnostics: Vec<String>,
+}
+
+impl AtEdge {
+    /// Whether the proxy refuses to publish the instance, or has closed all its ports. The diagnostics say why.
+    pub fn is_refusal(&self) -> bool {
+        self.server.is_empty() && !self.is_served
+    }
 }
 
 /// The answer of a sink to a request.

@@ -5,6 +5,7 @@
 
 mod components;
 mod gauge;
+pub(super) mod own;
 mod servers;
 mod visibility;
 

@@ -51,7 +51,7 @@ pub(crate) fn summary(report: &Report) -> api::Health {
 }
 
 /// Groups sorted findings, so that a fault of a thousand agents is one entry.
-fn entries(findings: &[Finding]) -> Vec<api::HealthFinding> {
+pub(crate) fn entries(findings: &[Finding]) -> Vec<api::HealthFinding> {
     let mut entries = Vec::new();
 
     for alike in

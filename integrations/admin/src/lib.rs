@@ -23,6 +23,7 @@ mod leases;
 mod min_healthy;
 mod overview;
 mod overviews;
+mod proxies;
 mod ready;
 mod reference;
 mod removal;
@@ -120,6 +121,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),
     Route::new("/v1/rutter/secure/step/", Write, &[(Put, act!(secure::run_step))]),
+    Route::new("/v1/rutter/proxy-findings/", Read, &[(Get, wait!(proxies::findings))]).showing(&[Services, Nodes]),
     Route::new("/v1/rutter/served/", Read, &[(Get, wait!(drain::served))]).showing(&[Services, Nodes]),
     Route::new("/v1/rutter/service-metrics", Bulk, &[(Get, wait!(service_metrics::service_metrics))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/service-ports/", Bulk, &[(Get, act!(service_ports::list)), (Put, wait!(service_ports::reserve)), (Delete, act!(service_ports::release))]).showing(&[Services]),

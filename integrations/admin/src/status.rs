@@ -3,6 +3,7 @@
 //! It needs neither a leader nor a permission. Each part shows what the token could read at other endpoints, and a part
 //! that fails or is hidden is listed as unseen instead of failing the request.
 
+mod own_findings;
 mod security;
 mod services;
 
@@ -16,14 +17,19 @@ use catalog::Authorizer;
 use catalog::acl::{Access, Resource};
 use consul_api::members::{self, is_server};
 use jiff::Timestamp;
+use own_findings::ForwardedStatus;
 use rutter_core::{Member, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::blocked::Data;
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Unverified};
+use std::time::Duration;
 
 const LACKS_OPERATOR_READ: &str = "the token lacks operator:read";
 const BLOCKED: &str = "http_config.block_endpoints hides them at this agent";
+
+/// How long a client agent waits for its server's part of the summary.
+const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The most zones that the summary lists. systemd-resolved accepts 256 domains for an interface.
 const MAX_ZONES: usize = 250;
@@ -41,9 +47,9 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     }
 
     services::add(&mut status, &mut call).await;
-    // A client agent asks its server only for the services.
+    // A client agent asks its server only for the services and the silences.
     if call.is_forwarded() {
-        return Ok(Answer::json(&status));
+        return Ok(Answer::json(&ForwardedStatus::new(status, &call).await));
     }
 
     let permissions = call.authorizer();
@@ -55,7 +61,7 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     }
 
     status.leader = leader(&call, &permissions);
-    add_findings(&mut status, &call, &permissions, &members).await;
+    add_findings(&mut status, &mut call, &permissions, &members).await;
     add_members(&mut status, &call, &permissions, &members);
     security::add(&mut status, &call, &permissions);
     add_backup(&mut status, &call, &permissions, &members);
@@ -109,15 +115,20 @@ fn count_older(call: &Call, members: &[Member]) -> usize {
 
 async fn add_findings(
     status: &mut ClusterStatus,
-    call: &Call,
+    call: &mut Call,
     permissions: &Authorizer,
     members: &[Member],
 ) {
     let part = StatusPart::Findings;
+    let is_blocked = call.context.settings.blocks(b"/v1/rutter/health");
+
     if !permissions.operator_read() {
+        if !is_blocked {
+            status.findings = own_findings::list(call).await;
+        }
         return status.add_unseen(part, UnseenReason::Permission, LACKS_OPERATOR_READ);
     }
-    if call.context.settings.blocks(b"/v1/rutter/health") {
+    if is_blocked {
         return status.add_unseen(part, UnseenReason::Unavailable, BLOCKED);
     }
 

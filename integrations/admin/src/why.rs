@@ -18,6 +18,8 @@ mod subject;
 mod types;
 mod warnings;
 
+pub(super) use policies::has_haproxy_label;
+
 use super::response::of_view;
 use api::{Cause, Elsewhere, ExplainedInstance, Gone, NameKind};
 use catalog::why::{Causes, Judge, Terms, nearest};

@@ -205,6 +205,19 @@ paths:
           description: There is no such instance.
           content: { text/plain: {} }
 
+  /v1/rutter/proxy-findings/{service}:
+    get:
+      operationId: readProxyFindings
+      tags: [deployments]
+      summary: List what the proxies of all hosts report about a service
+      x-permissions: "`service:read`. The details need `service:write`, or `agent:read` for the proxy's node."
+      parameters:
+        - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
+      responses:
+        "200":
+          description: The findings, such as why a load balancer refuses the service.
+          content: { application/json: { schema: { $ref: "#/components/schemas/ProxyFindings" } } }
+
   /v1/rutter/flapping/{instances}:
     delete:
       operationId: releaseFlapping

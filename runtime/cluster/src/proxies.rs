@@ -11,7 +11,7 @@ use gossip::{Gossip, Member, RequestError, Status, Tags};
 use local::LocalProxies;
 use prost::Message;
 use rutter_core::{
-    BoxFuture, CatalogReader, MemberError, Proxies, ProxyDelay, ProxyHost, ProxyQuestion,
+    BoxFuture, CatalogReader, MemberError, Proxies, ProxyAnswer, ProxyHost, ProxyQuestion,
     ProxyReach, Sinks,
 };
 use std::sync::Arc;
@@ -81,10 +81,10 @@ impl ClusterProxies {
         &self,
         host: &ProxyHost,
         question: &ProxyQuestion,
-    ) -> Result<Vec<ProxyDelay>, MemberError> {
+    ) -> Result<ProxyAnswer, MemberError> {
         let gossip = match &self.gossip {
             Some(gossip) if host.reach != ProxyReach::Local => gossip,
-            _ => return Ok(self.local.delays(question).await),
+            _ => return Ok(self.local.answer(question).await),
         };
 
         let request = [TOPIC, &Question::from(question).encode_to_vec()].concat();
@@ -93,7 +93,7 @@ impl ClusterProxies {
         let response =
             Response::decode(&bytes[..]).map_err(|error| MemberError(error.to_string()))?;
 
-        Ok(response.delays.into_iter().map(ProxyDelay::from).collect())
+        Ok(response.into())
     }
 }
 
@@ -110,7 +110,7 @@ impl Proxies for ClusterProxies {
         &'a self,
         host: &'a ProxyHost,
         question: &'a ProxyQuestion,
-    ) -> BoxFuture<'a, Result<Vec<ProxyDelay>, MemberError>> {
+    ) -> BoxFuture<'a, Result<ProxyAnswer, MemberError>> {
         Box::pin(async move {
             let result = timeout(RESPONSE_LIMIT, self.request(host, question)).await;
             let result =
@@ -146,9 +146,9 @@ fn answerer(local: &Arc<LocalProxies>) -> gossip::Answerer {
         let local = local.upgrade();
         let responding = runtime.spawn(async move {
             let question = Question::decode(&request[..]).ok()?.into();
-            let delays = timeout(RESPONSE_LIMIT, local?.delays(&question)).await.ok()?;
+            let answer = timeout(RESPONSE_LIMIT, local?.answer(&question)).await.ok()?;
 
-            Some(Response { delays: delays.into_iter().map(Into::into).collect() }.encode_to_vec())
+            Some(Response::from(answer).encode_to_vec())
         });
 
         Box::pin(async move {

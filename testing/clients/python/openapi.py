@@ -166,6 +166,7 @@ def deployments(call: Client) -> None:
     call("endTagDrain", "web", tag="unknown", status=404)
     call("readServing", "web", node="n2")
     call("readServing", "unknown", status=404)
+    call("readProxyFindings", "web")
 
     call("setWeight", "web", weight=9, tag="blue")
     assert call("listWeights") and call("readWeights", "web")

@@ -22,7 +22,7 @@ pub const PATIENCE: Duration = Duration::from_secs(30);
 /// The result of a wait.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Waited {
-    /// The goal is reached, except perhaps at the proxies that the warnings describe.
+    /// The goal is reached, except perhaps at the proxies or ports that the warnings describe.
     Reached { warnings: Vec<String> },
     /// The instances no longer exist.
     Gone,
@@ -165,12 +165,19 @@ async fn one_served(
             return gone_or_older(client).await;
         };
 
-        let Serving { is_healthy, mut pending, unknown, .. } = response.parse()?;
+        let Serving { is_healthy, mut pending, unknown, warnings: of_proxies, .. } =
+            response.parse()?;
         if !is_healthy {
             pending.push(format!("{id} on {node} has a critical check"));
         }
-        if let Some(waited) = limits.judge(&pending, &unknown, Instant::now()) {
-            return Ok(waited);
+
+        match limits.judge(&pending, &unknown, Instant::now()) {
+            Some(Waited::Reached { mut warnings }) => {
+                warnings.extend(of_proxies.iter().map(|text| escaped(text).to_string()));
+                return Ok(Waited::Reached { warnings });
+            }
+            Some(failed) => return Ok(failed),
+            None => {}
         }
 
         wait.set_obstacle(obstacles(&pending, &unknown).join("; "));

@@ -1,15 +1,13 @@
 //! Asks the proxies of all hosts about some instances, and puts their responses into words.
 
+use crate::proxies::{Audience, DETAILS_NEED, ask_all, shown_node};
 use api::{DrainUse, UnknownProxy, UseState};
-use futures_util::{FutureExt, StreamExt, stream};
-use rutter_core::{DelayCause, ProxyDelay, ProxyGoal, ProxyHost, ProxyQuestion, ProxyReach};
+use rutter_core::{
+    DelayCause, ProxyAnswer, ProxyDelay, ProxyGoal, ProxyHost, ProxyQuestion, ProxyReach, Routing,
+};
 use rutter_http::call::Call;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::{Instant, timeout_at};
-
-/// The most hosts that are asked at once.
-const AT_ONCE: usize = 64;
 
 /// How long all hosts together may take. Those that have not responded by then are unknown.
 const ROUND_LIMIT: Duration = Duration::from_secs(5);
@@ -32,6 +30,14 @@ pub(super) struct Survey {
 pub(super) struct Report {
     pub delays: Vec<DrainUse>,
     pub unknown: Vec<UnknownProxy>,
+    /// The findings of the proxies about the service.
+    pub warnings: Vec<String>,
+    /// The best that one of the proxies does for the instances.
+    pub routing: Routing,
+    /// Whether a host has not told what its proxies do for the instances, so that it may serve them.
+    pub has_silent_host: bool,
+    /// The nodes with a proxy whose token may not read the instances.
+    pub unreadable_on: Vec<String>,
 }
 
 impl Survey {
@@ -53,33 +59,52 @@ impl Survey {
             ProxyReach::Down | ProxyReach::Older => false,
         });
 
-        let deadline = Instant::now() + ROUND_LIMIT;
-        let requests: Vec<_> =
-            hosts.iter().map(|host| timeout_at(deadline, proxies.ask(host, &question))).collect();
-        let responding = stream::iter(requests).buffered(AT_ONCE).collect::<Vec<_>>().boxed();
-        let responses = responding.await;
+        let answers = ask_all(&*proxies, &hosts, &question, ROUND_LIMIT).await;
+        let permissions = call.authorizer();
+        let service = question.services.first().map_or("", String::as_str);
 
-        for (host, response) in hosts.iter().zip(responses) {
-            let node = shown(call, host);
-            match response {
-                Ok(Ok(delays)) if delays.is_empty() => {
-                    self.finished.insert(host.node.clone());
-                }
-                Ok(Ok(delays)) => delays.into_iter().for_each(|delay| report.add(node, delay)),
-                Ok(Err(_)) | Err(_) => report.add_temporary(format!(
-                    "the state of the proxies on {node} is unknown: its agent does not respond on its gossip port"
-                )),
+        for (host, answer) in hosts.iter().zip(answers) {
+            let audience = Audience::new(&permissions, host, service);
+            let Some(answer) = answer else {
+                report.add_unresponsive(audience.node);
+                continue;
+            };
+
+            if answer.delays.is_empty() {
+                self.finished.insert(host.node.clone());
             }
+            report.add_answer(&audience, &answer);
         }
 
         report.delays.truncate(MAX_ENTRIES);
         report.unknown.truncate(MAX_ENTRIES);
+        report.warnings.truncate(MAX_ENTRIES);
+        report.unreadable_on.truncate(MAX_NAMED);
         report
     }
 }
 
 impl Report {
-    fn add(&mut self, node: &str, ProxyDelay { sink, cause }: ProxyDelay) {
+    fn add_answer(&mut self, audience: &Audience<'_>, answer: &ProxyAnswer) {
+        for delay in &answer.delays {
+            self.add_delay(audience, delay, answer);
+        }
+        for finding in &answer.findings {
+            self.warnings.push(audience.describe(finding).text);
+        }
+
+        match answer.routing {
+            Some(routing) => self.routing = self.routing.max(routing),
+            None => self.has_silent_host = true,
+        }
+        if answer.routing == Some(Routing::Unreadable) {
+            self.unreadable_on.push(audience.node.to_owned());
+        }
+    }
+
+    fn add_delay(&mut self, audience: &Audience<'_>, delay: &ProxyDelay, answer: &ProxyAnswer) {
+        let ProxyDelay { sink, cause } = delay;
+        let node = audience.node;
         let mut delay = DrainUse {
             by: format!("{sink}@{node}"),
             state: UseState::Unapplied,
@@ -89,10 +114,16 @@ impl Report {
         delay.text = match cause {
             DelayCause::Unapplied => format!("{sink} on {node} has not applied the change yet"),
             DelayCause::Withheld(state) => format!("{sink} on {node} reports the state {state}"),
+            DelayCause::Refused(reasons) if audience.sees_details && !reasons.is_empty() => {
+                format!("{sink} on {node} does not publish it: {}", reasons.join("; "))
+            }
+            DelayCause::Refused(_) => {
+                format!("{sink} on {node} does not publish it: {}", summary(audience, sink, answer))
+            }
             DelayCause::Connections(count) => {
                 delay.state = UseState::Connections;
-                delay.connections = Some(count);
-                let noun = if count == 1 { "connection" } else { "connections" };
+                delay.connections = Some(*count);
+                let noun = if *count == 1 { "connection" } else { "connections" };
                 format!("{sink} on {node} has {count} {noun}")
             }
             DelayCause::Unknown(reason) => {
@@ -103,6 +134,13 @@ impl Report {
         };
 
         self.delays.push(delay);
+    }
+
+    fn add_unresponsive(&mut self, node: &str) {
+        self.has_silent_host = true;
+        self.add_temporary(format!(
+            "the state of the proxies on {node} is unknown: its agent does not respond on its gossip port"
+        ));
     }
 
     fn add_temporary(&mut self, text: String) {
@@ -121,8 +159,10 @@ impl Report {
             if hosts.is_empty() {
                 continue;
             }
+            self.has_silent_host = true;
 
-            let named = hosts.iter().take(MAX_NAMED).map(|host| shown(call, host));
+            let named =
+                hosts.iter().take(MAX_NAMED).map(|host| shown_node(&call.authorizer(), host));
             let mut nodes = Vec::from_iter(named).join(", ");
             if hosts.len() > MAX_NAMED {
                 nodes = format!("{nodes} and {} more nodes", hosts.len() - MAX_NAMED);
@@ -134,7 +174,14 @@ impl Report {
     }
 }
 
-/// A proxy on a node that the token may not read is waited for, but not named.
-fn shown<'h>(call: &Call, host: &'h ProxyHost) -> &'h str {
-    if call.authorizer().node_read(&host.node) { &host.node } else { "another node" }
+/// Why a sink refuses an instance, in words that name nothing, and where the details are.
+fn summary(audience: &Audience<'_>, sink: &str, answer: &ProxyAnswer) -> String {
+    let of_sink = answer.findings.iter().filter(|found| {
+        found.finding.subject.component.as_ref().is_some_and(|component| component.name() == sink)
+    });
+    let mut clauses = Vec::from_iter(of_sink.map(|found| found.cause.as_str()));
+    clauses.dedup();
+
+    clauses.push(if audience.sees_details { "see `rutter sinks` there" } else { DETAILS_NEED });
+    clauses.join("; ")
 }

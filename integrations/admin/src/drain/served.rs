@@ -1,11 +1,11 @@
 //! `GET /v1/rutter/served/SERVICE?id=ID`: whether one instance gets traffic, also from the proxies of other hosts.
 
 use super::describe_instance;
-use super::proxies::Survey;
-use api::Serving;
+use super::proxies::{Report, Survey};
+use api::{DrainedInstance, Serving};
 use catalog::{Health, NodeKey, View};
-use model::{Folded, Tenant};
-use rutter_core::{Consistency, ProxyGoal, ProxyQuestion, ProxyReach};
+use model::{Folded, Instance, Tenant};
+use rutter_core::{Consistency, ProxyGoal, ProxyQuestion, ProxyReach, Routing};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -55,13 +55,65 @@ pub async fn served(call: Call) -> Result<Answer, Problem> {
         let changed = |view: &View| Ok(view.service_mark(&service)?.health);
         let index = call.evaluate(call.here().reader.view(), changed).await?;
 
-        let question = ProxyQuestion { goal: ProxyGoal::Served, index, instances: vec![key] };
+        let question = ProxyQuestion {
+            goal: ProxyGoal::Served,
+            index,
+            instances: vec![key],
+            services: vec![row.service.to_string()],
+        };
         let report = Survey::default().ask(&call, question).await;
-        serving.pending = report.delays.into_iter().map(|delay| delay.text).collect();
-        serving.unknown = report.unknown;
+        add_verdict(&mut serving, report, asks_for_proxy(&view, row));
     }
 
     Ok(Answer::json(&serving))
+}
+
+/// Whether an instance says by its service port or its labels that clients reach it through a proxy.
+fn asks_for_proxy(view: &View, row: &Instance) -> bool {
+    // A sidecar inherits the labels of its service, and of two rows for one task only one is published.
+    let is_publishable = row.kind.is_empty() && view.served_instead(Tenant::DEFAULT, row).is_none();
+
+    is_publishable && (row.steered.service_port.is_some() || crate::why::has_haproxy_label(row))
+}
+
+/// Turns the responses of the proxies into what a wait must wait for, and what it only warns of.
+///
+/// One proxy that is broken or has a narrow token must not stop all deployments. So it delays a wait only if the instance
+/// is known to get no traffic from any other proxy either.
+fn add_verdict(serving: &mut Serving, report: Report, asks_for_proxy: bool) {
+    let Report { delays, unknown, warnings, routing, has_silent_host, unreadable_on } = report;
+    serving.pending = delays.into_iter().map(|delay| delay.text).collect();
+    serving.unknown = unknown;
+    serving.warnings = warnings;
+
+    let needs_proxy = asks_for_proxy || routing >= Routing::Intended;
+    if !needs_proxy {
+        return;
+    }
+
+    let unreadable = unreadable_on.iter().map(|node| {
+        format!("the token of a proxy on {node} may not read it; give the sink service:read and node:read")
+    });
+    if routing == Routing::Served || has_silent_host {
+        serving.warnings.extend(unreadable);
+        return;
+    }
+
+    serving.pending.extend(unreadable);
+    if !serving.pending.is_empty() {
+        return;
+    }
+
+    if serving.unknown.is_empty() {
+        // A template, a replacement of Marathon-LB or another datacenter may publish it, and those cannot be asked.
+        let DrainedInstance { id, node, .. } = &serving.instance;
+        serving.warnings.push(format!(
+            "no proxy of this datacenter publishes {id} on {node}; if one should, check that a load balancer runs, \
+             and that its `groups` match the label HAPROXY_GROUP"
+        ));
+    } else {
+        serving.pending.push("no working proxy serves it".to_owned());
+    }
 }
 
 fn lacks_port_proxy(call: &Call) -> bool {
@@ -72,4 +124,78 @@ fn lacks_port_proxy(call: &Call) -> bool {
         ProxyReach::Down => true,
         ProxyReach::Older => false,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use api::{DrainUse, UnknownProxy};
+
+    #[derive(Debug, PartialEq)]
+    enum Verdict {
+        Served,
+        Warned,
+        Pending,
+    }
+
+    #[track_caller]
+    fn check(report: Report, asks_for_proxy: bool, expected: Verdict) {
+        let mut serving = Serving::default();
+        add_verdict(&mut serving, report, asks_for_proxy);
+
+        let verdict = if !serving.pending.is_empty() {
+            Verdict::Pending
+        } else if !serving.warnings.is_empty() || !serving.unknown.is_empty() {
+            Verdict::Warned
+        } else {
+            Verdict::Served
+        };
+        assert_eq!(verdict, expected, "{serving:?}");
+    }
+
+    fn report(routing: Routing) -> Report {
+        Report { routing, ..Report::default() }
+    }
+
+    #[test]
+    fn an_instance_that_no_proxy_has_gets_a_warning_only_if_it_asks_for_one() {
+        check(report(Routing::Absent), false, Verdict::Served);
+        check(report(Routing::Absent), true, Verdict::Warned);
+        check(report(Routing::Served), true, Verdict::Served);
+
+        let with_older_host = Report { has_silent_host: true, ..report(Routing::Absent) };
+        check(with_older_host, true, Verdict::Served);
+    }
+
+    #[test]
+    fn a_refusal_of_one_proxy_is_pending_although_another_serves() {
+        let refused = Report { delays: vec![DrainUse::default()], ..report(Routing::Served) };
+
+        check(refused, true, Verdict::Pending);
+    }
+
+    #[test]
+    fn a_narrow_token_is_pending_only_if_no_other_proxy_may_serve() {
+        let narrow = |routing| Report { unreadable_on: vec!["lb".into()], ..report(routing) };
+
+        check(narrow(Routing::Unreadable), true, Verdict::Pending);
+        check(narrow(Routing::Unreadable), false, Verdict::Served);
+        check(narrow(Routing::Served), true, Verdict::Warned);
+        check(
+            Report { has_silent_host: true, ..narrow(Routing::Unreadable) },
+            true,
+            Verdict::Warned,
+        );
+    }
+
+    #[test]
+    fn a_broken_proxy_is_pending_only_if_no_other_proxy_may_serve() {
+        let broken = |routing| Report { unknown: vec![UnknownProxy::default()], ..report(routing) };
+
+        check(broken(Routing::Intended), false, Verdict::Pending);
+        check(broken(Routing::Absent), true, Verdict::Pending);
+        check(broken(Routing::Absent), false, Verdict::Warned);
+        check(broken(Routing::Served), true, Verdict::Warned);
+        check(Report { has_silent_host: true, ..broken(Routing::Intended) }, true, Verdict::Warned);
+    }
 }

@@ -76,18 +76,19 @@ fn summarize(component: &Component, mut findings: Vec<Finding>) -> Vec<Finding> 
         }
     }
 
-    summary.into_iter().map(|finding| standalone(component, finding)).collect()
+    summary.into_iter().map(|finding| standalone(component, finding.cause, finding)).collect()
 }
 
 fn group(finding: &Finding) -> impl Ord {
     (finding.kind, finding.severity, finding.cause)
 }
 
-fn standalone(component: &Component, mut finding: Finding) -> Finding {
+/// Words a finding of a source or sink for the cluster's list. The finding of another node has lost its `cause`.
+pub(super) fn standalone(component: &Component, cause: &str, mut finding: Finding) -> Finding {
     let is_failure = finding.kind == FindingKind::Failing && finding.severity == Severity::Problem;
     let verb = if is_failure { "fails" } else { "reports" };
 
-    finding.detail = format!("{component} {verb}: {}: {}", finding.cause, finding.public_detail());
+    finding.detail = format!("{component} {verb}: {cause}: {}", finding.public_detail());
     finding.quotes_output = false;
     finding
         .remedy
@@ -104,6 +105,17 @@ fn standalone(component: &Component, mut finding: Finding) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_finding_that_quotes_output_keeps_its_remedy() {
+        let remedy = "correct line 3 of HAPROXY_HEAD";
+        let finding = Finding::failure("rejected", "hunter2".to_owned()).quoting_output();
+
+        let summary =
+            summarize(&Component::Sink("x/a".to_owned()), vec![finding.with_remedy(remedy)]);
+
+        assert_eq!(rutter_core::bounded(summary)[0].remedy(), remedy);
+    }
 
     #[test]
     fn a_summary_counts_repetitions_and_omits_remarks_and_output() {

@@ -3,7 +3,7 @@
 //! A client agent lets its server count. Otherwise each agent at which someone runs `rutter status` would fetch the whole
 //! registry, and then follow it.
 
-use super::BLOCKED;
+use super::{BLOCKED, SERVER_TIMEOUT};
 use crate::service_metrics;
 use api::{ClusterStatus, ServiceSummary, StatusPart, UnseenReason};
 use catalog::acl::{Access, Resource};
@@ -13,10 +13,6 @@ use rutter_http::blocked::Data;
 use rutter_http::call::Call;
 use rutter_http::problem::Stop;
 use rutter_http::read::{Body, ReadOutput};
-use std::time::Duration;
-
-/// How long a client agent waits for its server's count.
-const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 const PART: StatusPart = StatusPart::Services;
 

@@ -112,7 +112,8 @@ pub fn claims_port(instance: &Instance) -> bool {
         || has_haproxy_label(instance)
 }
 
-fn has_haproxy_label(instance: &Instance) -> bool {
+/// Whether an instance has a label for HAProxy, in its metadata or its tags.
+pub fn has_haproxy_label(instance: &Instance) -> bool {
     let keys = instance.meta.iter().flatten().map(|(key, _)| key);
     keys.chain(instance.tags.iter()).any(|label| is_haproxy_label(label))
 }

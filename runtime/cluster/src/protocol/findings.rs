@@ -18,8 +18,8 @@ struct Report {
     findings: Vec<Listed>,
 }
 
-#[derive(Message)]
-struct Listed {
+#[derive(Clone, PartialEq, Message)]
+pub(super) struct Listed {
     #[prost(string, tag = "1")]
     kind: String,
     #[prost(string, tag = "2")]
@@ -60,7 +60,7 @@ pub(crate) fn decode(bytes: Bytes) -> Vec<Finding> {
 }
 
 impl Listed {
-    fn new(finding: Finding) -> Listed {
+    pub fn new(finding: Finding) -> Listed {
         let text = finding.public_detail().to_owned();
         let Subject { service, node, instance, component } = *finding.subject;
         let (source, sink) = match component {
@@ -83,7 +83,7 @@ impl Listed {
         }
     }
 
-    fn read(self) -> Option<Finding> {
+    pub fn read(self) -> Option<Finding> {
         let Listed {
             kind,
             node,

@@ -1,12 +1,18 @@
 //! The question to the proxies of another node, and its response. They travel over the TCP port of gossip.
 
+use super::findings::Listed;
 use catalog::InstanceKey;
 use model::{Folded, Index, Tenant};
-use prost::{Message, Oneof};
-use rutter_core::{DelayCause, ProxyDelay, ProxyGoal, ProxyQuestion};
+use prost::{Enumeration, Message, Oneof};
+use rutter_core::{
+    DelayCause, ProxyAnswer, ProxyDelay, ProxyFinding, ProxyGoal, ProxyQuestion, Routing,
+};
 
 /// The start of such a request.
 pub(crate) const TOPIC: &[u8] = b"proxies:";
+
+/// The state with which a refusal is sent. Older versions know no refusal, and wait for it as for a withheld instance.
+const REFUSED_STATE: &str = "not published";
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Question {
@@ -18,6 +24,9 @@ pub(crate) struct Question {
     index: u64,
     #[prost(message, repeated, tag = "3")]
     instances: Vec<Instance>,
+    /// The services whose findings the sender wants. Older versions ignore them.
+    #[prost(string, repeated, tag = "4")]
+    services: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -32,16 +41,46 @@ struct Instance {
 pub(crate) struct Response {
     /// The proxies that have not reached the goal.
     #[prost(message, repeated, tag = "1")]
-    pub delays: Vec<Delay>,
+    delays: Vec<Delay>,
+    /// Older versions send neither this field nor the following one.
+    #[prost(enumeration = "RoutingCode", optional, tag = "2")]
+    routing: Option<i32>,
+    #[prost(message, repeated, tag = "3")]
+    findings: Vec<ServiceFinding>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
+enum RoutingCode {
+    Absent = 0,
+    Unreadable = 1,
+    Intended = 2,
+    Served = 3,
 }
 
 #[derive(Clone, PartialEq, Message)]
-pub(crate) struct Delay {
+struct ServiceFinding {
+    #[prost(string, tag = "1")]
+    cause: String,
+    #[prost(message, optional, tag = "2")]
+    finding: Option<Listed>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Delay {
     #[prost(string, tag = "1")]
     sink: String,
     /// Without a cause that the receiver knows, the sink has not applied the index.
     #[prost(oneof = "Cause", tags = "2, 3, 4")]
     cause: Option<Cause>,
+    /// It takes precedence over `cause`. The reasons are not part of the cause, which older versions show to any reader.
+    #[prost(message, optional, tag = "5")]
+    refusal: Option<Refusal>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct Refusal {
+    #[prost(string, repeated, tag = "1")]
+    reasons: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -64,6 +103,7 @@ impl From<&ProxyQuestion> for Question {
             wants_served: question.goal == ProxyGoal::Served,
             index: question.index.0,
             instances: instances.collect(),
+            services: question.services.clone(),
         }
     }
 }
@@ -80,25 +120,76 @@ impl From<Question> for ProxyQuestion {
             goal: if question.wants_served { ProxyGoal::Served } else { ProxyGoal::Unused },
             index: Index(question.index),
             instances: instances.collect(),
+            services: question.services,
+        }
+    }
+}
+
+impl From<ProxyAnswer> for Response {
+    fn from(answer: ProxyAnswer) -> Response {
+        let routing = answer.routing.map(|routing| match routing {
+            Routing::Absent => RoutingCode::Absent,
+            Routing::Unreadable => RoutingCode::Unreadable,
+            Routing::Intended => RoutingCode::Intended,
+            Routing::Served => RoutingCode::Served,
+        });
+        let findings = answer.findings.into_iter().map(|ProxyFinding { cause, finding }| {
+            ServiceFinding { cause, finding: Some(Listed::new(finding)) }
+        });
+
+        Response {
+            delays: answer.delays.into_iter().map(Delay::from).collect(),
+            routing: routing.map(i32::from),
+            findings: findings.collect(),
+        }
+    }
+}
+
+impl From<Response> for ProxyAnswer {
+    fn from(response: Response) -> ProxyAnswer {
+        let known_code = response.routing.and_then(|code| RoutingCode::try_from(code).ok());
+        let routing = known_code.map(|code| match code {
+            RoutingCode::Absent => Routing::Absent,
+            RoutingCode::Unreadable => Routing::Unreadable,
+            RoutingCode::Intended => Routing::Intended,
+            RoutingCode::Served => Routing::Served,
+        });
+        let findings = response.findings.into_iter().filter_map(|sent| {
+            Some(ProxyFinding { cause: sent.cause, finding: sent.finding?.read()? })
+        });
+
+        ProxyAnswer {
+            delays: response.delays.into_iter().map(ProxyDelay::from).collect(),
+            routing,
+            findings: findings.collect(),
         }
     }
 }
 
 impl From<ProxyDelay> for Delay {
     fn from(delay: ProxyDelay) -> Delay {
+        let mut refusal = None;
         let cause = match delay.cause {
             DelayCause::Unapplied => None,
             DelayCause::Connections(count) => Some(Cause::Connections(count)),
             DelayCause::Withheld(state) => Some(Cause::Withheld(state)),
+            DelayCause::Refused(reasons) => {
+                refusal = Some(Refusal { reasons });
+                Some(Cause::Withheld(REFUSED_STATE.to_owned()))
+            }
             DelayCause::Unknown(reason) => Some(Cause::Unknown(reason)),
         };
 
-        Delay { sink: delay.sink, cause }
+        Delay { sink: delay.sink, cause, refusal }
     }
 }
 
 impl From<Delay> for ProxyDelay {
     fn from(delay: Delay) -> ProxyDelay {
+        if let Some(Refusal { reasons }) = delay.refusal {
+            return ProxyDelay { sink: delay.sink, cause: DelayCause::Refused(reasons) };
+        }
+
         let cause = match delay.cause {
             None => DelayCause::Unapplied,
             Some(Cause::Connections(count)) => DelayCause::Connections(count),
@@ -107,5 +198,68 @@ impl From<Delay> for ProxyDelay {
         };
 
         ProxyDelay { sink: delay.sink, cause }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rutter_core::{Component, FindingKind};
+
+    /// A response as the versions without refusals, routing and findings read and write it.
+    #[derive(PartialEq, Message)]
+    struct OlderResponse {
+        #[prost(message, repeated, tag = "1")]
+        delays: Vec<OlderDelay>,
+    }
+
+    #[derive(PartialEq, Message)]
+    struct OlderDelay {
+        #[prost(string, tag = "1")]
+        sink: String,
+        #[prost(oneof = "Cause", tags = "2, 3, 4")]
+        cause: Option<Cause>,
+    }
+
+    fn refusal() -> ProxyAnswer {
+        let finding = FindingKind::BadInput
+            .finding("web has the host")
+            .about_service("blog")
+            .about_component(Component::Sink("haproxy/edge".into()));
+        let cause = DelayCause::Refused(vec!["web has the host".into()]);
+
+        ProxyAnswer {
+            delays: vec![ProxyDelay { sink: "haproxy/edge".into(), cause }],
+            routing: Some(Routing::Intended),
+            findings: vec![ProxyFinding { cause: "host is taken".into(), finding }],
+        }
+    }
+
+    fn read(bytes: &[u8]) -> ProxyAnswer {
+        Response::decode(bytes).unwrap().into()
+    }
+
+    #[test]
+    fn an_answer_arrives_as_it_was_sent() {
+        for routing in [Routing::Absent, Routing::Unreadable, Routing::Intended, Routing::Served] {
+            let answer = ProxyAnswer { routing: Some(routing), ..refusal() };
+
+            assert_eq!(read(&Response::from(answer.clone()).encode_to_vec()), answer);
+        }
+    }
+
+    #[test]
+    fn an_older_node_waits_for_a_refusal_and_learns_no_reason() {
+        let bytes = Response::from(refusal()).encode_to_vec();
+
+        let cause = Some(Cause::Withheld("not published".into()));
+        let expected =
+            OlderResponse { delays: vec![OlderDelay { sink: "haproxy/edge".into(), cause }] };
+        assert_eq!(OlderResponse::decode(&bytes[..]).unwrap(), expected);
+    }
+
+    #[test]
+    fn the_answer_of_an_older_node_does_not_say_that_an_instance_is_absent() {
+        assert_eq!(read(&OlderResponse::default().encode_to_vec()).routing, None);
     }
 }

@@ -1,9 +1,10 @@
-//! Finds out whether the proxies of this node have reached the goal of a rollout.
+//! Finds out whether the proxies of this node have reached the goal of a rollout, and what they report about a service.
 
 use catalog::InstanceKey;
+use model::Folded;
 use rutter_core::{
-    AtEdge, CatalogReader, DelayCause, Finding, Position, ProxyDelay, ProxyGoal, ProxyQuestion,
-    SinkAccess, Sinks,
+    AtEdge, CatalogReader, Component, DelayCause, Finding, Position, ProxyAnswer, ProxyDelay,
+    ProxyFinding, ProxyGoal, ProxyQuestion, Routing, SinkAccess, Sinks,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -19,6 +20,15 @@ const STUCK_AFTER: Duration = Duration::from_secs(30);
 
 /// The most questions for which the proxies are queried at once. Further questions wait.
 const MAX_QUESTIONS: usize = 8;
+
+/// The most services whose findings one answer has. Further services are left out.
+const MAX_SERVICES: usize = 64;
+
+/// The most findings, or reasons of a refusal, that one proxy gives for a service. `rutter sinks` shows the others.
+const MAX_REASONS: usize = 5;
+
+/// The most bytes of a reason, which can quote a label of any length.
+const MAX_REASON_BYTES: usize = 600;
 
 /// The proxies of this node.
 pub(super) struct LocalProxies {
@@ -49,26 +59,98 @@ impl LocalProxies {
         proxies.collect()
     }
 
-    pub async fn delays(&self, question: &ProxyQuestion) -> Vec<ProxyDelay> {
+    pub async fn answer(&self, question: &ProxyQuestion) -> ProxyAnswer {
+        let mut answer = ProxyAnswer::default();
+        if !question.instances.is_empty() {
+            self.add_progress(question, &mut answer).await;
+        }
+
+        // The findings are read last, so that they are at least as new as the states of the instances.
+        if !question.services.is_empty() {
+            answer.findings = self.findings(&question.services);
+        }
+        answer
+    }
+
+    async fn add_progress(&self, question: &ProxyQuestion, answer: &mut ProxyAnswer) {
         let index = question.index;
         let _stays_behind = timeout(CATCH_UP_LIMIT, self.reader.reached(index)).await;
         let _turn = self.turns.acquire().await;
         let newest = self.reader.view().index();
 
-        let mut delays = Vec::new();
+        let instances = &question.instances;
+        let mut best_routing = Routing::Absent;
         for proxy in self.all() {
             let is_applied = proxy.position.index(newest) >= Some(index);
             let cause = match question.goal {
-                ProxyGoal::Unused => proxy.why_in_use(&question.instances, is_applied).await,
-                ProxyGoal::Served => proxy.why_not_served(&question.instances, is_applied).await,
+                ProxyGoal::Unused => proxy.why_in_use(instances, is_applied).await,
+                ProxyGoal::Served => {
+                    let states = proxy.states(instances).await;
+                    best_routing = best_routing.max(self.routing(&proxy, question, &states));
+                    proxy.why_not_served(instances, &states, is_applied).await
+                }
             };
 
             let cause = cause
                 .unwrap_or_else(|finding| Some(DelayCause::Unknown(finding.cause.to_string())));
-            delays.extend(cause.map(|cause| ProxyDelay { sink: proxy.name, cause }));
+            answer.delays.extend(cause.map(|cause| ProxyDelay { sink: proxy.name, cause }));
         }
 
-        delays
+        if question.goal == ProxyGoal::Served {
+            answer.routing = Some(best_routing);
+        }
+    }
+
+    fn routing(&self, proxy: &Proxy, question: &ProxyQuestion, states: &[AtEdge]) -> Routing {
+        if states.iter().any(|state| state.is_served) {
+            Routing::Served
+        } else if !states.is_empty() {
+            Routing::Intended
+        } else if proxy.access.serves_service_ports() && !self.may_read(proxy, question) {
+            Routing::Unreadable
+        } else {
+            Routing::Absent
+        }
+    }
+
+    /// Whether the token of a proxy may read the instances of a question.
+    fn may_read(&self, proxy: &Proxy, question: &ProxyQuestion) -> bool {
+        let tokens = self.sinks.proxy_tokens();
+        let Some(own) = tokens.iter().find(|it| it.sink == proxy.name) else {
+            // A reload has just removed the sink.
+            return true;
+        };
+        let permissions = self.reader.view().authorizer(&own.token);
+
+        question.services.iter().all(|service| permissions.service_read(service))
+            && question.instances.iter().all(|key| permissions.node_read(key.node.as_str()))
+    }
+
+    /// The present findings of the proxies about these services. Unlike the cluster's list, they have no delay.
+    fn findings(&self, services: &[String]) -> Vec<ProxyFinding> {
+        let proxies = self.all();
+        let mut findings = Vec::new();
+
+        for report in self.sinks.reports() {
+            let name = format!("{}/{}", report.kind, report.name);
+            if !proxies.iter().any(|proxy| proxy.name == name) {
+                continue;
+            }
+
+            for service in services.iter().take(MAX_SERVICES) {
+                let of_service = report.diagnostics.iter().filter(|finding| {
+                    finding.kind.is_listed() && Folded::same(&finding.subject.service, service)
+                });
+                let of_sink = of_service
+                    .take(MAX_REASONS)
+                    .map(|finding| finding.clone().about_component(Component::Sink(name.clone())));
+
+                for finding in rutter_core::bounded(of_sink.collect()) {
+                    findings.push(ProxyFinding { cause: finding.cause.to_owned(), finding });
+                }
+            }
+        }
+        findings
     }
 }
 
@@ -79,7 +161,8 @@ impl Proxy {
         is_applied: bool,
     ) -> Result<Option<DelayCause>, Finding> {
         // A sink can be behind because of another service, and yet have drained these instances.
-        let servers = if is_applied { Vec::new() } else { self.servers(instances).await };
+        let mut servers = if is_applied { Vec::new() } else { self.states(instances).await };
+        servers.retain(|state| !state.is_refusal());
         let still_serves = servers.iter().any(|server| server.is_served);
 
         // Counting comes second, because a count of zero is final only after the withdrawal.
@@ -94,11 +177,15 @@ impl Proxy {
     async fn why_not_served(
         &self,
         instances: &[InstanceKey],
+        states: &[AtEdge],
         is_applied: bool,
     ) -> Result<Option<DelayCause>, Finding> {
-        let servers = self.servers(instances).await;
-        let withheld = servers.iter().find(|server| !server.is_served);
-        if withheld.is_none() && (is_applied || !servers.is_empty()) {
+        if let Some(refusal) = states.iter().find(|state| state.is_refusal()) {
+            return Ok(Some(DelayCause::Refused(reasons(refusal))));
+        }
+
+        let withheld = states.iter().find(|state| !state.is_served);
+        if withheld.is_none() && (is_applied || !states.is_empty()) {
             return Ok(None);
         }
 
@@ -133,13 +220,20 @@ impl Proxy {
         Ok(total)
     }
 
-    /// The proxy's own view of the instances. It is empty for a proxy that only follows the catalog.
-    async fn servers(&self, instances: &[InstanceKey]) -> Vec<AtEdge> {
+    /// The proxy's own view of the instances. It is empty if they are not meant for it.
+    async fn states(&self, instances: &[InstanceKey]) -> Vec<AtEdge> {
         let access = Arc::clone(&self.access);
         let instances = BTreeSet::from_iter(instances.iter().cloned());
         let found = tokio::task::spawn_blocking(move || access.explain(&instances, None)).await;
 
-        let states = found.unwrap_or_default().into_iter().map(|(_, state)| state);
-        states.filter(|state| !state.server.is_empty()).collect()
+        found.unwrap_or_default().into_iter().map(|(_, state)| state).collect()
     }
 }
+
+fn reasons(refusal: &AtEdge) -> Vec<String> {
+    let listed = refusal.diagnostics.iter().take(MAX_REASONS);
+    listed.map(|reason| reason[..reason.floor_char_boundary(MAX_REASON_BYTES)].to_owned()).collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -3,6 +3,7 @@
 //! Loopback addresses and service ports are always served in user space: the kernel leads no packet from a loopback
 //! address to another machine.
 
+use super::explanation::InEffect;
 use super::kernel::{Kernel, Monitor};
 use super::plan::{Front, Plan};
 use super::planner::Planned;
@@ -164,6 +165,15 @@ impl Datapaths {
         Arc::clone(&self.planned)
     }
 
+    /// What the last plan has opened. A sink without a datapath is not meant to open anything.
+    pub fn in_effect(&self) -> InEffect {
+        if self.options.datapath == Datapath::None {
+            return InEffect::default();
+        }
+
+        InEffect { planned: self.planned(), closed: self.errors.clone() }
+    }
+
     /// The state of each front.
     pub fn fronts(&mut self) -> io::Result<BTreeMap<Front, LocalFront>> {
         let (flows, counters) = match &mut self.kernel {
@@ -245,8 +255,8 @@ impl Datapaths {
             };
         for front in self.planned.plan.keys() {
             if let Some(why) = failed.get(&front.address.ip()) {
-                let detail = format!("{}: {why}", describe(&self.planned, front));
-                self.errors.insert(*front, Finding::failure("address cannot be added", detail));
+                let finding = failure_of(&self.planned, front, "address cannot be added", why);
+                self.errors.insert(*front, finding);
             }
         }
     }
@@ -268,8 +278,9 @@ impl Datapaths {
                 io::ErrorKind::AddrInUse => "; end the program that has it, or use another port",
                 _ => "",
             };
-            let detail = format!("{}: {error}{fix}", describe(&self.planned, &front));
-            self.errors.insert(front, Finding::failure("port cannot be opened", detail));
+            let why = format!("{error}{fix}");
+            let finding = failure_of(&self.planned, &front, "port cannot be opened", &why);
+            self.errors.insert(front, finding);
         }
     }
 }
@@ -278,6 +289,16 @@ fn explain(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::PermissionDenied => format!("{error}; {PRIVILEGES}"),
         _ => error.to_string(),
+    }
+}
+
+/// The finding for a front that is closed. It names the service, so that the service's owner sees it.
+fn failure_of(planned: &Planned, front: &Front, cause: &'static str, why: &str) -> Finding {
+    let finding = Finding::failure(cause, format!("{}: {why}", describe(planned, front)));
+
+    match planned.served.get(front).and_then(|served| served.endpoints.first()) {
+        Some(endpoint) => finding.about_service(endpoint.instance.service.as_str()),
+        None => finding,
     }
 }
 

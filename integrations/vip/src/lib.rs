@@ -7,6 +7,7 @@
 //! | `naming`, `api` | their names in DNS, and the endpoints of HTTP |
 //! | `planner` | pure: makes a `plan` from the catalog's table of virtual IPs |
 //! | `sink` | follows the catalog, and adds this node's ranges to it |
+//! | `explanation` | pure: which fronts lead to an instance, or why none does |
 //! | `datapaths` | divides a plan between the two datapaths, and reads their counts |
 //! | `kernel` | the datapath with nftables |
 //! | `user` | the datapath that is a proxy |
@@ -19,6 +20,7 @@ mod cli;
 mod datapaths;
 mod endpoints;
 mod entry_points;
+mod explanation;
 mod kernel;
 mod local;
 mod naming;

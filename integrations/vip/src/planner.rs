@@ -39,6 +39,8 @@ pub struct Planned {
     pub leaving: BTreeMap<(Front, SocketAddr), (Endpoint, Instant)>,
     /// The virtual IPs that are not served, with the reason.
     pub refused: Vec<(Key, Finding)>,
+    /// The endpoints that do not get a virtual IP or a service port that they ask for, with the reason.
+    pub refused_endpoints: Vec<(Endpoint, String)>,
     pub diagnostics: Vec<Finding>,
 }
 
@@ -138,9 +140,14 @@ impl Planner {
         let of_machines = std::cell::LazyCell::new(|| self.addresses_of_machines());
         for (key, endpoints) in self.table.vips() {
             let mut refuse = |cause, why: String| {
-                planned
-                    .refused
-                    .push((key.clone(), Finding::bad_input(cause, format!("{key}: {why}"))));
+                let mut finding = Finding::bad_input(cause, format!("{key}: {why}"));
+                if let Some(first) = endpoints.first() {
+                    finding = finding.about_service(first.instance.service.as_str());
+                }
+
+                let with_reason = endpoints.iter().map(|it| (it.clone(), finding.detail.clone()));
+                planned.refused_endpoints.extend(with_reason);
+                planned.refused.push((key.clone(), finding));
             };
             let addresses: Vec<IpAddr> = match &key.host {
                 Host::Name(name) => {
@@ -222,6 +229,7 @@ impl Planner {
         let distribution =
             service_ports::distribute(&self.view, &self.table, &before, ip, &self.machine_ports);
         planned.diagnostics.extend(distribution.diagnostics);
+        planned.refused_endpoints.extend(distribution.refused_endpoints);
 
         for (port, given) in distribution.given {
             if !given.endpoints.is_empty() {

@@ -8,9 +8,9 @@
 use crate::endpoints::Endpoint;
 use crate::table::Table;
 use catalog::View;
-use model::{Index, Owner, Tenant, Text, TextMap};
+use model::{Folded, Index, Owner, Tenant, Text, TextMap};
 use rutter_core::Finding;
-use sinks::ports::Owners;
+use sinks::ports::{Denial, Owners};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, SocketAddr};
 
@@ -47,6 +47,8 @@ pub struct Distribution {
     pub given: BTreeMap<u16, Given>,
     /// One for each port that an app with tasks does not get.
     pub diagnostics: BTreeSet<Finding>,
+    /// The endpoints that clients of this machine do not reach at their service port, with the reason.
+    pub refused_endpoints: Vec<(Endpoint, String)>,
 }
 
 /// An app that wants a port, for itself or for one of its tasks.
@@ -76,15 +78,18 @@ pub fn distribute(
             let service =
                 claim.endpoint.map_or(claim.app.id.as_str(), |it| it.instance.service.as_str());
 
-            match owners.denial(SocketAddr::new(ip, port), service) {
-                None => claims.push(claim),
-                Some(denial) if claim.endpoint.is_some() => {
-                    let mut finding = denial.finding(port).about_service(service);
-                    finding.detail = format!("app {}: {}", claim.app.id, finding.detail);
-                    result.diagnostics.insert(finding);
-                }
-                Some(_) => {}
+            let Some(denial) = owners.denial(SocketAddr::new(ip, port), service) else {
+                claims.push(claim);
+                continue;
+            };
+            let Some(endpoint) = claim.endpoint else { continue };
+
+            let mut finding = denial.finding(port).about_service(service);
+            finding.detail = format!("app {}: {}", claim.app.id, finding.detail);
+            if !is_held_by(&denial, service) {
+                result.refused_endpoints.push((endpoint.clone(), finding.detail.clone()));
             }
+            result.diagnostics.insert(finding);
         }
 
         let first = claims.iter().min_by_key(|claim| {
@@ -107,6 +112,7 @@ pub fn distribute(
         for claim in others {
             if let Some(endpoint) = claim.endpoint {
                 let finding = diagnostic(&claim.app, &first.app, port);
+                result.refused_endpoints.push((endpoint.clone(), finding.detail.clone()));
                 result
                     .diagnostics
                     .insert(finding.about_service(endpoint.instance.service.as_str()));
@@ -117,6 +123,11 @@ pub fn distribute(
     }
 
     result
+}
+
+/// Whether a local instance of this service has the port, so that clients of this machine reach the service without a proxy.
+fn is_held_by(denial: &Denial, service: &str) -> bool {
+    matches!(denial, Denial::Instance(Some(holder)) if Folded::same(holder.as_str(), service))
 }
 
 fn claims<'v>(view: &'v View, table: &'v Table) -> BTreeMap<u16, Vec<Claim<'v>>> {

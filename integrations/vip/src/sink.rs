@@ -1,6 +1,7 @@
 //! Follows the catalog: adds this node's ranges to it, and gives each plan to the datapaths.
 
 use super::datapaths::Datapaths;
+use super::explanation::InEffect;
 use super::kernel::Monitor;
 use super::planner::{Planned, Planner};
 use super::settings::{Datapath, Options};
@@ -10,10 +11,12 @@ use catalog::vip::MAX_RANGES;
 use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
 use gocompat::settings::Settings;
 use model::{Author, Origin, Owner, Tenant};
-use rutter_core::{Applied, BoxFuture, Credential, Finding, Page, Proposal, Sink, SinkAccess};
+use rutter_core::{
+    Applied, AtEdge, BoxFuture, Credential, Finding, Page, Proposal, Sink, SinkAccess,
+};
 use sinks::ports::PortWatch;
 use sinks::{Metrics, ServerState, Tools, Way};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -51,6 +54,8 @@ struct VipSink {
 /// What the API can ask the running sink.
 pub(crate) struct Access {
     datapaths: Arc<Mutex<Datapaths>>,
+    /// A copy, because the datapaths stay locked for as long as the kernel takes.
+    in_effect: Mutex<Arc<InEffect>>,
     options: Options,
 }
 
@@ -70,7 +75,11 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
             own.into_iter().chain(tools.address).collect(),
         ),
         ports: PortWatch::new(tools, settings),
-        access: Arc::new(Access { datapaths, options: options.clone() }),
+        access: Arc::new(Access {
+            datapaths,
+            in_effect: Mutex::default(),
+            options: options.clone(),
+        }),
         options,
         tools: tools.clone(),
         monitor: None,
@@ -149,12 +158,16 @@ impl VipSink {
         }
         let plan = Arc::clone(&planned);
         let metrics = self.tools.metrics.clone();
+        let access = Arc::clone(&self.access);
         let apply = move |datapaths: &mut Datapaths| {
             let is_new = !Arc::ptr_eq(&datapaths.planned(), &plan);
             if checks {
                 datapaths.forget(repairs);
             }
             let result = datapaths.apply(plan);
+            if result.is_ok() {
+                *lock(&access.in_effect) = Arc::new(datapaths.in_effect());
+            }
             if is_new && result.is_ok() {
                 metrics.applied(Way::Runtime, now.elapsed());
                 count(&metrics, &datapaths.planned());
@@ -306,6 +319,19 @@ impl SinkAccess for Access {
 
     fn serves_service_ports(&self) -> bool {
         self.options.service_ports.is_some()
+    }
+
+    fn explain(
+        &self,
+        instances: &BTreeSet<InstanceKey>,
+        datacenter: Option<&str>,
+    ) -> Vec<(InstanceKey, AtEdge)> {
+        if datacenter.is_some() {
+            return Vec::new();
+        }
+
+        let in_effect = Arc::clone(&lock(&self.in_effect));
+        in_effect.explain(instances)
     }
 
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {

@@ -1,11 +1,12 @@
 //! Plans for catalogs.
 
 use super::*;
+use crate::explanation::InEffect;
 use crate::settings::tests::read;
 use catalog::{Acl, Command, drain};
 use doubles::FakeCatalog;
 use model::{Check, Instance, Mesos, MesosTask, Node, PortScope, Status, TaskPort, Weights};
-use rutter_core::CatalogReader;
+use rutter_core::{AtEdge, CatalogReader};
 use std::time::Duration;
 
 struct Rig {
@@ -105,6 +106,34 @@ fn a_name_is_not_served_at_an_address_of_this_machine() {
     rig.planner.set_own(assigned);
     let planned = rig.planned();
     assert_eq!((planned.plan.len(), planned.addresses.len(), planned.refused.len()), (0, 0, 1));
+}
+
+/// The states of an instance on `n2`, if these fronts could not be opened.
+fn states(rig: &mut Rig, id: &str, closed: &[Front]) -> Vec<AtEdge> {
+    let failure = Finding::failure("port cannot be opened", "it is in use".to_owned());
+    let closed = closed.iter().map(|front| (*front, failure.clone())).collect();
+    let in_effect = InEffect { planned: rig.planned(), closed };
+
+    let key = NodeKey::new(TENANT, &"n2".into()).instance(&id.into());
+    in_effect.explain(&BTreeSet::from([key])).into_iter().map(|(_, state)| state).collect()
+}
+
+#[test]
+fn an_instance_is_explained_as_served_or_refused_only_if_it_asks_for_a_front() {
+    let mut rig = rig("");
+    rig.put(instance("n2", "web", "web:80"));
+    rig.put(instance("n2", "stray", "10.0.0.3:80"));
+    rig.put(Instance { meta: None, ..instance("n2", "plain", "") });
+
+    assert!(states(&mut rig, "web", &[])[0].is_served);
+    assert_eq!(states(&mut rig, "plain", &[]), []);
+
+    let stray = states(&mut rig, "stray", &[]);
+    assert!(stray[0].is_refusal() && stray[0].diagnostics[0].contains("10.0.0.3"), "{stray:?}");
+
+    let all_fronts = Vec::from_iter(rig.planned().plan.keys().copied());
+    let closed = states(&mut rig, "web", &all_fronts);
+    assert!(closed[0].is_refusal() && closed[0].diagnostics == ["it is in use"], "{closed:?}");
 }
 
 #[test]

@@ -21,6 +21,7 @@ const PATH: &str = "/v1/rutter/invitations";
                   admits one client agent within an hour. Treat it like a password.",
     after_help = "Examples:\n  $ rutter invite -server -uses=2\n  $ rutter invite -service=web\n  \
                   $ rutter invite -service=web -uses=unlimited -ttl=2160h\n  $ rutter invite -datacenter=paris\n  \
+                  $ rutter invite -load-balancer -hardened\n  \
                   $ rutter invite list"
 )]
 pub struct Invite {
@@ -55,6 +56,10 @@ struct Create {
     /// Set up the HAProxy sink on the machines, with a token that reads all services
     #[arg(long)]
     load_balancer: bool,
+    /// With -load-balancer: trust neither forwarding headers nor HAProxy syntax in labels, ask for passwords on every
+    /// port, and keep ports 9090 and 9091 on loopback
+    #[arg(long)]
+    hardened: bool,
     /// How many machines may join, or `unlimited`
     #[arg(long, value_name = "N", default_value = "1", value_parser = parse_uses)]
     uses: Uses,
@@ -120,6 +125,10 @@ impl Invite {
 
 impl Create {
     async fn run(self) -> Outcome {
+        if self.hardened && !self.load_balancer {
+            return Err("-hardened applies only to a load balancer; add -load-balancer".into());
+        }
+
         let role = if self.datacenter.is_some() {
             InvitationRole::Datacenter
         } else if self.server {
@@ -134,6 +143,7 @@ impl Create {
             datacenter: self.datacenter,
             services: self.service,
             load_balancer: self.load_balancer,
+            hardened: self.hardened,
             max_uses: if let Uses::AtMost(count) = self.uses { Some(count) } else { None },
             unlimited_uses: self.uses == Uses::Unlimited,
             ttl: Some(self.ttl),
@@ -143,16 +153,30 @@ impl Create {
 
         let body = serde_json::json!(request).to_string();
         let response = self.client.client()?.request(Method::POST, PATH, &Query::new(), body).await;
-        let created: Typed<CreatedInvitation> = response
-            .and_then(|it| it.typed())
-            .map_err(|error| failure("creating the invitation", error))?;
+        let created: Typed<CreatedInvitation> = match response.and_then(|it| it.typed()) {
+            Ok(created) => created,
+            // The status is that of any invalid request, so the hint cannot be certain.
+            Err(error @ ClientError::ErrorStatus { code: 400, .. }) if self.hardened => {
+                return Err(format!(
+                    "Error creating the invitation: {}\nIf the server does not know the field Hardened, upgrade it.",
+                    status::reason(error)
+                )
+                .into());
+            }
+            Err(error) => return Err(failure("creating the invitation", error)),
+        };
 
-        let CreatedInvitation { text, invitation } = &created.body;
+        let CreatedInvitation { text, hardened, invitation } = &created.body;
+        let mut granted = grants(invitation);
+        if *hardened {
+            granted += ",hardened";
+        }
+
         self.format.print(&created.json, || text.clone())?;
         output::eprint(&format!(
             "Created invitation {} (grants: {}; uses: {}; expires: {}).\nOn the new machine, run: rutter join INVITATION",
             invitation.id,
-            grants(invitation),
+            granted,
             max_uses(invitation),
             expiry(invitation)
         ));

@@ -9,6 +9,7 @@
 //! | the steps that both share, and their order | `installation` |
 //! | the directories; the system service | `place`; `systemd` |
 //! | the configuration that is written; the agent's flags in it | `configuration`; `flags` |
+//! | the file and the checks of a load balancer | `load_balancer` |
 //! | what a repeated command remembers | `state` |
 //! | starting the agent, and the advice that follows | `launch` |
 //!
@@ -21,6 +22,7 @@ mod init;
 mod installation;
 mod join;
 mod launch;
+mod load_balancer;
 mod place;
 mod state;
 mod systemd;

@@ -43,6 +43,8 @@ pub struct Process {
     rejection: Reporter,
     /// Reports the keys that wait for a restart.
     pending_restart: Reporter,
+    /// Reports the better settings that the sinks lack.
+    advice: Reporter,
     level: LogLevel,
     leaving: CancellationToken,
     /// The service manager, which is notified of the process's state.
@@ -112,6 +114,7 @@ impl Process {
             version,
             rejection: Reporter::immediate(),
             pending_restart: Reporter::immediate(),
+            advice: Reporter::immediate(),
             last_backup: LastBackup::default(),
             extensions: Extensions::new(loaded.own.setup(&loaded.config)),
             level,
@@ -171,6 +174,7 @@ impl Process {
     /// Opens and closes sources and sinks as configured, once the catalog is complete.
     pub fn follow(&self, own: &Own) {
         self.adapt(|adapters| adapters.own = own.clone());
+        self.advice.set(own.sinks.iter().flat_map(integration::sink_review::findings));
 
         if let Some(parts) = self.parts.get() {
             parts.role.access().reader.configure_tokens("watches", watches::tokens(&own.watches));

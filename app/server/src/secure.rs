@@ -19,7 +19,8 @@ pub use member::{Member, Switches};
 use model::acl::Invitation;
 use plan::Report;
 use rutter_core::{
-    AuthorityChange, BoxFuture, Credential, DraftInvitation, Progress, Securing, SecuringError,
+    AuthorityChange, BoxFuture, Credential, DraftInvitation, JoinInstructions, Progress, Securing,
+    SecuringError,
 };
 use std::sync::Arc;
 
@@ -173,7 +174,7 @@ impl Securing for Coordinator {
         &'s self,
         view: &'s View,
         terms: Invitation,
-        addresses: Vec<String>,
+        instructions: JoinInstructions,
     ) -> BoxFuture<'s, Result<DraftInvitation, SecuringError>> {
         Box::pin(async move {
             // An obstacle is reported now, to the operator, and not later on the new machine.
@@ -183,7 +184,7 @@ impl Securing for Coordinator {
                 .inviter
                 .as_ref()
                 .ok_or_else(|| SecuringError("only a server creates invitations".to_owned()))?;
-            inviter.draft(view, terms, &addresses)
+            inviter.draft(view, terms, &instructions)
         })
     }
 }

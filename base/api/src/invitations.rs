@@ -37,6 +37,9 @@ pub struct InvitationRequest {
     pub services: Vec<String>,
     /// Whether the machines get a token for a load balancer.
     pub load_balancer: bool,
+    /// With `LoadBalancer`: whether the load balancers get the stricter settings. Older servers refuse this field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub hardened: bool,
     /// How many machines may redeem it. The default is 1.
     pub max_uses: Option<u32>,
     /// Whether any number of machines may redeem it.
@@ -93,6 +96,9 @@ pub struct Invitation {
 pub struct CreatedInvitation {
     /// The argument for `rutter join`. It contains the secret, and cannot be read again.
     pub text: String,
+    /// Whether the load balancers get the stricter settings. Only the text records that, so the list does not show it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub hardened: bool,
     /// Its terms.
     #[serde(flatten)]
     pub invitation: Invitation,

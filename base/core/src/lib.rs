@@ -94,7 +94,7 @@ pub use reader::{
 };
 pub use reconciler::{Reconciled, Reconciler};
 pub use registrar::{ExistingChecks, GuestId, RegisterError, Registrar};
-pub use securing::{DraftInvitation, Progress, Securing, SecuringError};
+pub use securing::{DraftInvitation, JoinInstructions, Progress, Securing, SecuringError};
 pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{Applied, AtEdge, Page, ProxyToken, Sink, SinkAccess, SinkReport, Sinks};

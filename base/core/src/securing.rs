@@ -18,6 +18,15 @@ pub struct Progress {
 #[error("{0}")]
 pub struct SecuringError(pub String);
 
+/// The terms of an invitation that concern only the joining machine. They are part of its text, and no server stores them.
+#[derive(Debug, Clone, Default)]
+pub struct JoinInstructions {
+    /// Where the machine reaches the servers; empty for the addresses of the present servers.
+    pub addresses: Vec<String>,
+    /// Whether its load balancer gets the stricter settings.
+    pub is_hardened: bool,
+}
+
 /// An invitation that is not stored yet.
 #[derive(Debug, Clone)]
 pub struct DraftInvitation {
@@ -45,12 +54,12 @@ pub trait Securing: Send + Sync {
         is_server: bool,
     ) -> BoxFuture<'_, Result<Vec<(String, String)>, SecuringError>>;
 
-    /// On a server: gives an invitation its ID, its secret and the root to pin. Without `addresses`, it names the
-    /// present servers. Fails if the cluster could not honour the invitation.
+    /// On a server: gives an invitation its ID, its secret and the root to pin. Fails if the cluster could not honour
+    /// the invitation.
     fn draft_invitation<'s>(
         &'s self,
         view: &'s View,
         terms: Invitation,
-        addresses: Vec<String>,
+        instructions: JoinInstructions,
     ) -> BoxFuture<'s, Result<DraftInvitation, SecuringError>>;
 }

@@ -45,8 +45,8 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     let (view, cluster) = tokio::join!(options.view(reader), of_cluster(&call));
     let view = match view {
         Ok(view) => view,
-        // The findings say why there is no view.
-        Err(_) if !cluster.findings.is_empty() => {
+        // The findings say why there is no view. Mere advice does not.
+        Err(_) if cluster.findings.iter().any(|it| it.kind != FindingKind::Advice) => {
             return Ok(Answer::json(&diagnosis(Vec::new(), &[], &cluster, vec![Skipped::Catalog])));
         }
         Err(error) => return Err(error.into()),
@@ -88,11 +88,16 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     Ok(with_meta(Answer::list(found.body), found.index, options.contact(reader), false))
 }
 
-/// This contacts all members, so it finds nothing unless an operator asks for the own datacenter.
+/// This contacts all members, so only an operator gets it, and only for the own datacenter. Others get this agent's advice.
 async fn of_cluster(call: &Call) -> ClusterFindings {
     let viewer = Viewer::of(call);
-    if call.remote.is_some() || !viewer.permissions.operator_read() {
+    if call.remote.is_some() {
         return ClusterFindings::default();
+    }
+    if !viewer.permissions.operator_read() {
+        let mut findings = findings::own::of_agent(&viewer);
+        findings.retain(|finding| finding.kind == FindingKind::Advice);
+        return ClusterFindings { findings, ..ClusterFindings::default() };
     }
 
     let comparison = async { Some(call.context.pool.as_ref()?.clocks().await) };

@@ -6,7 +6,7 @@ use catalog::acl::{Change, InvitationChange};
 use catalog::{Command, View};
 use model::acl::{Grant, Invitation, InvitationState, InvitedRole, Kind, Object};
 use model::{Folded, Nanos, Tenant, Text, Timestamp};
-use rutter_core::Consistency;
+use rutter_core::{Consistency, JoinInstructions};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -49,7 +49,9 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     let view = call.here().reader.current(Consistency::Default).await?;
     let now = log_time(&call, &view);
     let terms = terms(&request, now)?;
-    let draft = securing(&call)?.draft_invitation(&view, terms, request.addresses).await;
+    let instructions =
+        JoinInstructions { addresses: request.addresses, is_hardened: request.hardened };
+    let draft = securing(&call)?.draft_invitation(&view, terms, instructions).await;
     let draft = draft.map_err(|error| Problem::Bad(error.to_string()))?;
 
     if let Some(removal) = make_room(&view, now)? {
@@ -61,7 +63,9 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     if !write(&call, Change::Create(Object::Invitation(draft.stored.into()), None)).await? {
         return Err(Problem::invalid("another invitation has the same ID; try again"));
     }
-    Ok(Answer::json(&CreatedInvitation { text: draft.text.0.to_string(), invitation }))
+
+    let text = draft.text.0.to_string();
+    Ok(Answer::json(&CreatedInvitation { text, hardened: request.hardened, invitation }))
 }
 
 /// `DELETE :id`. The machines that have already joined keep their access.
@@ -139,6 +143,11 @@ fn grant(request: &InvitationRequest) -> Result<Grant, Problem> {
     if role == InvitedRole::Operator && (request.load_balancer || !request.services.is_empty()) {
         return Err(Problem::bad(
             "an operator's machine runs no agent, and so no service or load balancer",
+        ));
+    }
+    if request.hardened && !request.load_balancer {
+        return Err(Problem::bad(
+            "Hardened applies only to a load balancer; also set LoadBalancer",
         ));
     }
     if request.services.len() > MAX_SERVICES {

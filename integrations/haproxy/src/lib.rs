@@ -3,6 +3,7 @@
 //! | step | module | pure |
 //! |---|---|---|
 //! | settings of the block | `settings` | yes |
+//! | settings → what `join` and `doctor` say of them | `review` | no |
 //! | view → apps with their tasks | `apps` | yes |
 //! | apps and labels → routes | `routes` | yes |
 //! | routes and templates → configuration | `render` | yes |
@@ -26,6 +27,7 @@ mod process;
 mod refusals;
 mod renaming;
 mod render;
+mod review;
 mod route;
 mod routes;
 #[cfg(test)]
@@ -47,6 +49,8 @@ use sinks::SinkFactory;
 /// What it adds to the program.
 pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
+    check_machine: review::check_machine,
+    advise: review::advise,
     programs: drop_in::PROGRAMS,
     commands: &[Command::of::<cli::Haproxy>("haproxy", "Show a HAProxy that the agent controls")],
     add_entry_points: apps::entry_points::add,

@@ -31,7 +31,7 @@ use catalog::View;
 use gossip::{Member, Status};
 use model::acl::{self, InvitationId, InvitedRole, Secret};
 use prost::Message;
-use rutter_core::{BoxFuture, DraftInvitation, SecuringError};
+use rutter_core::{BoxFuture, DraftInvitation, JoinInstructions, SecuringError};
 use std::net::SocketAddr;
 use std::sync::Arc;
 
@@ -64,12 +64,12 @@ pub trait Host: Send + Sync {
 pub struct Inviter(pub(crate) Arc<Members>);
 
 impl Inviter {
-    /// Gives an invitation its ID, its secret and the active root. Without `addresses`, it names the present servers.
+    /// Gives an invitation its ID, its secret and the active root.
     pub fn draft(
         &self,
         view: &View,
         terms: acl::Invitation,
-        addresses: &[String],
+        instructions: &JoinInstructions,
     ) -> Result<DraftInvitation, SecuringError> {
         let members = &self.0;
 
@@ -80,7 +80,7 @@ impl Inviter {
         } else {
             present_servers(&members.now(), &members.own.name)
         };
-        draft(view, &present, terms, addresses)
+        draft(view, &present, terms, instructions)
     }
 }
 
@@ -88,7 +88,7 @@ fn draft(
     view: &View,
     present: &[PresentServer],
     terms: acl::Invitation,
-    addresses: &[String],
+    instructions: &JoinInstructions,
 ) -> Result<DraftInvitation, SecuringError> {
     let root = view.authority().ok().flatten().and_then(|authority| authority.active());
     let root = root.and_then(|it| pki::Certificate::from_pem(it.certificate.as_bytes()).ok());
@@ -96,10 +96,10 @@ fn draft(
         return Err(SecuringError("the cluster is still starting; try again".to_owned()));
     };
 
-    let servers = if addresses.is_empty() {
+    let servers = if instructions.addresses.is_empty() {
         present.iter().map(|server| server.address.clone()).collect()
     } else {
-        text::with_ports(addresses, first.port).map_err(SecuringError)?
+        text::with_ports(&instructions.addresses, first.port).map_err(SecuringError)?
     };
 
     let no_randomness = |error| SecuringError(format!("cannot create a secret: {error}"));
@@ -107,6 +107,7 @@ fn draft(
         id: InvitationId(pki::random_serial().map_err(no_randomness)? as u64),
         role: terms.grant.role,
         is_load_balancer: terms.grant.is_load_balancer,
+        is_hardened: instructions.is_hardened,
         servers,
         root_hash: root.key_hash(),
         secret: pki::random_serial().map_err(no_randomness)?,

@@ -5,10 +5,11 @@ pub mod block;
 mod extension;
 pub mod join;
 mod key_error;
+pub mod sink_review;
 pub mod sockaddr;
 
 use client::failure::Outcome;
-use gocompat::settings::{Diagnostic, Key};
+use gocompat::settings::{Diagnostic, Key, Settings};
 use gocompat::tree::Tree;
 use rutter_http::dialect::{Route, WebPage};
 use std::ffi::OsString;
@@ -53,6 +54,10 @@ pub struct Integration {
     pub sources: &'static [sources::SourceFactory],
     /// Its kinds of `sink` blocks.
     pub sinks: &'static [sinks::SinkFactory],
+    /// Whether this machine can run its sink with these settings. `join` asks before it uses an invitation.
+    pub check_machine: fn(&Settings) -> sink_review::Fitness,
+    /// The better settings that its sink lacks.
+    pub advise: fn(&Settings) -> Vec<sink_review::Advice>,
     /// Its providers in `retry_join`.
     pub join_providers: &'static [join::Provider],
     /// Its commands.
@@ -84,6 +89,8 @@ impl Integration {
             name,
             sources: &[],
             sinks: &[],
+            check_machine: |_| sink_review::Fitness::Fit,
+            advise: |_| Vec::new(),
             commands: &[],
             join_providers: &[],
             programs: &[],

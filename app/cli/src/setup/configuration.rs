@@ -5,6 +5,8 @@
 //! ask about it at the next upgrade.
 
 use super::place::Place;
+use gocompat::settings::members;
+use gocompat::tree::{Tree, Value};
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -171,8 +173,17 @@ fn federation(membership: &Membership) -> String {
     text
 }
 
+/// What differs between the files of new load balancers.
+pub struct LoadBalancer<'t> {
+    pub token: &'t str,
+    pub opens_web_ports: bool,
+    pub is_hardened: bool,
+}
+
 /// The HAProxy sink of an invitation with `-load-balancer`.
-pub fn load_balancer(place: &Place, token: &str, opens_web_ports: bool) -> String {
+///
+/// The keys' own defaults are Marathon-LB's, which existing sinks must keep. So the better values are written here.
+pub fn load_balancer(place: &Place, balancer: &LoadBalancer<'_>) -> String {
     /// HAProxy's sockets are in `run_dir`, and the path of a socket has at most 107 bytes.
     const MAX_RUN_DIR_BYTES: usize = 64;
 
@@ -184,6 +195,7 @@ pub fn load_balancer(place: &Place, token: &str, opens_web_ports: bool) -> Strin
 
     format!(
         "# From `rutter join`. The agent runs HAProxy, which opens the -service-port of every service.
+# Edit this file, and run `rutter reload`. Joining again keeps your edits.
 
 sink \"haproxy\" \"edge\" {{
   groups  = [\"external\"]
@@ -192,13 +204,120 @@ sink \"haproxy\" \"edge\" {{
 {run_dir}
   # Whether HAProxy also opens ports 80 and 443, which needs privileges.
   bind_http_https = {opens_web_ports}
-}}
+{TRAFFIC}{access}}}
 ",
-        token = json!(token),
+        token = json!(balancer.token),
         config = quoted(&place.writable("haproxy.cfg")),
+        opens_web_ports = balancer.opens_web_ports,
+        access = if balancer.is_hardened { HARDENED_ACCESS } else { USUAL_ACCESS },
     )
+}
+
+/// The settings of every new load balancer.
+const TRAFFIC: &str = r#"
+  # Listen on IPv6 as well as IPv4.
+  dual_stack = true
+
+  # Keep connections to instances open for further requests.
+  reuse_connections = true
+
+  # Pass each part of a response on at once, as event streams need.
+  stream_responses = true
+
+  # How long a client or an instance may be silent during a request.
+  timeout_client = "10m"
+  timeout_server = "10m"
+
+  # Log only the requests that fail.
+  log_requests = false
+
+  # Ask for a site's password at port 9091 too.
+  auth_on_appid = true
+"#;
+
+/// The further settings without `-hardened`.
+const USUAL_ACCESS: &str = r#"
+  # Where HAProxy serves its statistics and its health check.
+  admin_bind = "*:9090"
+"#;
+
+/// The further settings with `-hardened`.
+const HARDENED_ACCESS: &str = r#"
+  # The networks of the proxies in front of this one. Forwarding headers from other clients are not believed.
+  trusted_proxies = []
+
+  # The services whose labels may contain HAProxy's syntax or file paths.
+  trusted_services = []
+
+  # Ask for a site's password at its service port too.
+  auth_on_all = true
+
+  # Only this machine reaches the statistics, and the port that routes by X-Marathon-App-Id.
+  admin_bind = "127.0.0.1:9090"
+  appid_bind = "127.0.0.1:9091"
+"#;
+
+/// The file of a load balancer with another token, and otherwise as its user has left it.
+///
+/// Returns `None` if no HAProxy sink in it has a token. Further sinks to which the user has copied the token get the new
+/// token too.
+pub fn with_token(text: &str, token: &str) -> Option<String> {
+    let file = gocompat::hcl::parse(text).ok()?;
+
+    let kinds = members_named(file, "sink").flat_map(|sink| members_named(sink, "haproxy"));
+    let mut sinks = Vec::from_iter(kinds.filter_map(members).flatten());
+    // The user may have renamed the sink that `join` wrote, or added others before it.
+    sinks.sort_by_key(|sink| sink.key != "edge");
+
+    let earlier = members_named(sinks.into_iter().next()?.tree, "token").last()?;
+    let Value::Text(earlier) = earlier.value else { return None };
+
+    let literal = json!(earlier).to_string();
+    if earlier.is_empty() || !text.contains(&literal) {
+        return None;
+    }
+    Some(text.replace(&literal, &json!(token).to_string()))
+}
+
+fn members_named(block: Tree, name: &str) -> impl Iterator<Item = Tree> {
+    let all = members(block).unwrap_or_default().into_iter();
+    all.filter(move |member| member.key.eq_ignore_ascii_case(name)).map(|member| member.tree)
 }
 
 fn quoted(path: &Path) -> String {
     json!(path.to_string_lossy()).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_token_of_a_load_balancer_is_replaced() {
+        let edited = r#"# token = "in a comment"
+            sink "haproxy" "other" { token = "own" }
+            sink "haproxy" "edge" { ssl_certs = ["/a.pem"]
+              token="TOKEN" # mine
+            }
+            sink "haproxy" "copy" { token = "TOKEN" }"#;
+        let renamed = r#"sink "haproxy" "front" { token = "TOKEN" }"#;
+
+        for text in [edited, renamed] {
+            let replaced = with_token(&text.replace("TOKEN", "old"), "new");
+            assert_eq!(replaced, Some(text.replace("TOKEN", "new")));
+        }
+    }
+
+    #[test]
+    fn a_file_without_a_token_is_left_alone() {
+        for text in [
+            "",
+            "sink {",
+            r#"sink "haproxy" "edge" { groups = ["a"] }"#,
+            r#"sink "haproxy" "edge" { token = "" templates = "" }"#,
+            r#"sink "vip" "edge" { token = "old" }"#,
+        ] {
+            assert_eq!(with_token(text, "new"), None, "{text}");
+        }
+    }
 }

@@ -1,8 +1,9 @@
 //! `rutter join INVITATION`: makes this machine a node of a secured cluster, or gives an operator access to it.
 
-use super::configuration::{self, LOAD_BALANCER, Machine, Membership};
+use super::configuration::{Machine, Membership};
 use super::flags::SetupFlags;
 use super::installation::{Installation, MACHINE_SECRET};
+use super::load_balancer;
 use super::place::Place;
 use super::state::{Origin, State};
 use super::systemd;
@@ -15,7 +16,7 @@ use server::data_directory;
 use server::joining::{self, Applicant, Invitation, InvitedRole, Welcome};
 use server::wiring::founding::check_ports;
 use std::fs;
-use std::net::{Ipv4Addr, SocketAddr, TcpListener, ToSocketAddrs};
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
 
 /// Sets up the node unless that is done, and starts it. A node that is set up needs no invitation.
@@ -82,10 +83,12 @@ fn check_machine(
     let is_server = invitation.role == InvitedRole::Server;
     let machine = installation.describe(is_server, &server_addresses(invitation))?;
     if invitation.is_load_balancer {
-        add_load_balancer(installation, "");
+        load_balancer::draft(installation, invitation, "");
     }
 
     let loaded = installation.configure(&machine, &installation.configured_cluster())?;
+    load_balancer::check_machine(installation, invitation, &loaded)?;
+
     if installation.member().is_none() {
         installation.claim_data()?;
         check_ports(&loaded)?;
@@ -132,7 +135,8 @@ fn join_again(
     }
 
     let files_of_flags = installation.files.clone();
-    let Checked { machine, config } = check_machine(installation, invitation)?;
+    let Checked { machine, config } =
+        check_machine(installation, invitation).context("the invitation was not used")?;
     ensure!(machine.node == state.node, "this node is {}; to rename it, {afresh}", state.node);
 
     let welcome = match redeem_for_node(installation, invitation, &config) {
@@ -220,45 +224,26 @@ fn configure(
         tokens: tokens.collect(),
     };
 
+    let mut load_balancer_token = String::new();
     if let Some(token) = &welcome.load_balancer_token {
-        add_load_balancer(installation, &token.0);
-        warn_without_haproxy();
+        load_balancer_token = token.0.to_string();
+        load_balancer::set_token(installation, invitation, &load_balancer_token)?;
     }
-    let config = installation.configure(machine, &cluster)?.config;
 
+    let loaded = installation.configure(machine, &cluster)?;
+    load_balancer::warn_unless_hardened(installation, invitation, &loaded);
+
+    let config = loaded.config;
     Ok(State {
         origin: origin(invitation),
         node: config.node.name.to_string(),
         datacenter: config.datacenter,
         is_server: machine.is_server,
         user_token: welcome.user_token.0.to_string(),
+        load_balancer_token,
         services: welcome.services.clone(),
         ..State::default()
     })
-}
-
-fn add_load_balancer(installation: &mut Installation, token: &str) {
-    // The service has the capability for low ports. A port that is in use may be held by this node's own HAProxy.
-    let opens_web_ports = match TcpListener::bind((Ipv4Addr::UNSPECIFIED, 80)) {
-        Ok(_) => true,
-        Err(error) => {
-            error.kind() == std::io::ErrorKind::AddrInUse
-                && installation.place.config().join(LOAD_BALANCER).exists()
-        }
-    };
-
-    let text = configuration::load_balancer(&installation.place, token, opens_web_ports);
-    installation.files.insert(LOAD_BALANCER, text);
-}
-
-fn warn_without_haproxy() {
-    let path = crate::flags::variable("PATH").unwrap_or_default() + ":/usr/local/sbin:/usr/sbin";
-
-    if !std::env::split_paths(&path).any(|directory| directory.join("haproxy").exists()) {
-        output::eprint(
-            "Warning: HAProxy is not installed. The load balancer starts once you install it.",
-        );
-    }
 }
 
 fn write_data(installation: &Installation, welcome: &Welcome) -> anyhow::Result<()> {

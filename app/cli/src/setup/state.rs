@@ -33,6 +33,9 @@ pub struct State {
     pub user_token: String,
     /// The first server's DNS token, so that a repeated `init` creates no second one.
     pub dns_token: String,
+    /// The token that the servers have issued for the load balancer, so that joining again can tell whether it is new.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub load_balancer_token: String,
     /// The services that the invitation has granted.
     pub services: Vec<String>,
     /// The directory into which earlier data is being moved; `None` when all of it is there.

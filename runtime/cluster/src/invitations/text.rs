@@ -6,7 +6,8 @@
 //! ```
 //!
 //! The length tells a truncated invitation from a mistyped one. The role and the flags only let `join` check the
-//! machine before it takes a use: a server grants what it has stored.
+//! machine before it takes a use: a server grants what it has stored. Whether a load balancer is hardened is no grant, but
+//! a setting of the machine, so only the text records it.
 
 use bytes::{Buf, BufMut};
 use model::acl::{InvitationId, InvitedRole};
@@ -20,6 +21,12 @@ const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 
 /// The flag of an invitation for load balancers.
 const LOAD_BALANCER: u8 = 1;
+
+/// The bit in the role's byte that asks for a hardened load balancer.
+///
+/// It is no flag, because older programs ignore unknown flags, and would set up a load balancer without the stricter
+/// settings. They refuse an unknown role, and ask for an upgrade.
+const HARDENED: u8 = 0x80;
 
 /// The bytes of the length and the checksum.
 const ENVELOPE_BYTES: usize = 2 + 4;
@@ -43,6 +50,8 @@ pub struct Invitation {
     pub role: InvitedRole,
     /// Whether the machine gets a token for a load balancer.
     pub is_load_balancer: bool,
+    /// Whether that load balancer gets the stricter settings.
+    pub is_hardened: bool,
     /// The servers' port of each server, as `host:port`.
     pub servers: Vec<String>,
     pub(super) root_hash: [u8; 32],
@@ -137,7 +146,10 @@ impl Invitation {
     }
 
     fn from_fields(mut fields: &[u8]) -> Option<Invitation> {
-        let role = InvitedRole::from_number(fields.try_get_u8().ok()?.into())?;
+        let role_byte = fields.try_get_u8().ok()?;
+        let role = InvitedRole::from_number((role_byte & !HARDENED).into())?;
+        let is_hardened = role_byte & HARDENED != 0;
+
         let is_load_balancer = fields.try_get_u8().ok()? & LOAD_BALANCER != 0;
         let id = InvitationId(fields.try_get_u64().ok()?);
         let secret = fields.try_get_u128().ok()?;
@@ -149,14 +161,23 @@ impl Invitation {
             return None;
         }
 
-        Some(Invitation { id, role, is_load_balancer, servers, root_hash: *root_hash, secret })
+        Some(Invitation {
+            id,
+            role,
+            is_load_balancer,
+            is_hardened,
+            servers,
+            root_hash: *root_hash,
+            secret,
+        })
     }
 
     /// The text, which contains the secret.
     pub(super) fn encode(&self) -> String {
         let flags = if self.is_load_balancer { LOAD_BALANCER } else { 0 };
+        let hardened = if self.is_hardened { HARDENED } else { 0 };
 
-        let mut fields = vec![self.role.number(), flags];
+        let mut fields = vec![self.role.number() | hardened, flags];
         fields.put_u64(self.id.0);
         fields.put_u128(self.secret);
         fields.put_slice(&self.root_hash);
@@ -275,10 +296,22 @@ mod tests {
             id: InvitationId(7),
             role: InvitedRole::Server,
             is_load_balancer: true,
+            is_hardened: false,
             servers: vec!["10.0.0.1:8300".into(), "[::1]:1".into()],
             root_hash: [9; 32],
             secret: 8,
         }
+    }
+
+    #[test]
+    fn a_hardened_invitation_has_a_role_that_older_programs_refuse() {
+        let hardened = Invitation { is_hardened: true, ..sample() };
+        let text = hardened.encode();
+        assert_eq!(Invitation::parse(&text), Ok(hardened));
+
+        let digits = &text[MARK.len() + VERSION.len()..];
+        let role_byte = from_base32(digits).unwrap()[2];
+        assert_eq!(InvitedRole::from_number(role_byte.into()), None);
     }
 
     #[test]

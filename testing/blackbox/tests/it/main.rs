@@ -90,6 +90,7 @@ mod kept_drains;
 mod kubernetes;
 mod kv_and_sessions;
 mod large_writes;
+mod load_balancers;
 mod logs;
 mod manual;
 mod many_clients;

@@ -1,0 +1,111 @@
+//! The steps of `join` for a machine with a load balancer.
+//!
+//! `load-balancer.hcl` is written once, and then belongs to its user. A later `join` changes nothing in it but the token.
+
+use super::configuration::{self, LOAD_BALANCER, LoadBalancer};
+use super::installation::Installation;
+use crate::output;
+use anyhow::{Context, bail};
+use config::Loaded;
+use integration::sink_review::{self, Fitness, Topic};
+use server::joining::Invitation;
+use std::fs;
+use std::net::{Ipv4Addr, TcpListener};
+use std::path::PathBuf;
+
+fn file(installation: &Installation) -> PathBuf {
+    installation.place.config().join(LOAD_BALANCER)
+}
+
+/// Drafts the file of a new load balancer, unless the machine already has one.
+pub fn draft(installation: &mut Installation, invitation: &Invitation, token: &str) {
+    if file(installation).exists() {
+        return;
+    }
+
+    let balancer = LoadBalancer {
+        token,
+        // The service has the capability for low ports.
+        opens_web_ports: TcpListener::bind((Ipv4Addr::UNSPECIFIED, 80)).is_ok(),
+        is_hardened: invitation.is_hardened,
+    };
+    let text = configuration::load_balancer(&installation.place, &balancer);
+    installation.files.insert(LOAD_BALANCER, text);
+}
+
+/// Gives the load balancer the token that the servers have issued.
+pub fn set_token(
+    installation: &mut Installation,
+    invitation: &Invitation,
+    token: &str,
+) -> anyhow::Result<()> {
+    let file = file(installation);
+    if !file.exists() {
+        draft(installation, invitation, token);
+        return Ok(());
+    }
+
+    // The servers usually repeat the earlier token, and then a token that the user has put in its place stays. After an
+    // interruption, the record may be newer than the file.
+    let earlier = installation.earlier.as_ref().filter(|state| state.is_complete);
+    if earlier.is_some_and(|state| state.load_balancer_token == token) {
+        return Ok(());
+    }
+
+    let text =
+        fs::read_to_string(&file).with_context(|| format!("cannot read {}", file.display()))?;
+    match configuration::with_token(&text, token) {
+        Some(text) => {
+            installation.files.insert(LOAD_BALANCER, text);
+        }
+        None => output::eprint(&format!(
+            "Warning: {} has no `token` to replace, so the load balancer does not get the invitation's token. If it \
+             needs one, move that file away, and join with a new invitation.",
+            file.display()
+        )),
+    }
+    Ok(())
+}
+
+/// Fails if the invitation would set up a load balancer that this machine cannot run, and warns of lesser obstacles.
+pub fn check_machine(
+    installation: &Installation,
+    invitation: &Invitation,
+    loaded: &Loaded,
+) -> anyhow::Result<()> {
+    // A boot script may pass the newest invitation to a load balancer, whose agent must start nevertheless.
+    let is_set_up = installation.member().is_some() && file(installation).exists();
+    let is_new = invitation.is_load_balancer && !is_set_up;
+
+    for sink in &loaded.own.sinks {
+        match sink_review::fitness(sink) {
+            Fitness::Fit => {}
+            Fitness::Unfit(cause) if is_new => bail!("{cause}, and rerun the command"),
+            Fitness::Unfit(cause) | Fitness::Doubtful(cause) => {
+                output::eprint(&format!("Warning: {cause}."));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Says what to add if the invitation asks for a hardened load balancer, but the machine keeps other settings.
+pub fn warn_unless_hardened(installation: &Installation, invitation: &Invitation, loaded: &Loaded) {
+    if !invitation.is_hardened {
+        return;
+    }
+
+    for sink in &loaded.own.sinks {
+        let advice = sink_review::advice(sink);
+        let Some(missing) = advice.iter().find(|it| it.topic == Topic::Hardening) else { continue };
+
+        output::eprint(&format!(
+            "Warning: the load balancer is not hardened, because it keeps its existing settings. To harden it, set these \
+             keys in the block `sink {:?} {:?}`, usually in {}, and run `rutter reload`:\n  {}",
+            sink.factory.kind,
+            sink.name,
+            file(installation).display(),
+            missing.lines.join("\n  ")
+        ));
+    }
+}

@@ -1,0 +1,306 @@
+//! Invited load balancers: what `join` writes and keeps, and what each machine learns of them with only its own token.
+
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::expect::contains;
+use blackbox::setup::{Machine, Site};
+use blackbox::tools::{require, run};
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+
+const SHOP: &str = "-meta=HAPROXY_GROUP=external -meta=HAPROXY_0_VHOST=shop.example";
+
+/// A secured cluster. The machine `lb` has not joined yet.
+struct Cluster {
+    balancer: Machine,
+    server: Machine,
+    site: Site,
+}
+
+impl Cluster {
+    fn start() -> Result<Cluster> {
+        require(&["haproxy"]);
+        let site = Site::new()?;
+        let mut server = site.machine("s1", 1)?;
+        server.init(&[])?;
+
+        Ok(Cluster { balancer: site.machine("lb", 5)?, server, site })
+    }
+
+    fn invite(&self, flags: &str) -> Result<String> {
+        self.server.rutter(&words(&format!("invite {flags}")))
+    }
+
+    /// Lets `lb` join with a new invitation.
+    fn join_balancer(&mut self, flags: &str) -> Result<()> {
+        let invitation = self.invite(flags)?;
+        self.balancer.join(&invitation, &[])
+    }
+
+    /// A machine whose token may write these services, and a socket on port 8080 that stands for their programs.
+    fn application(&self, flags: &str) -> Result<(Machine, TcpListener)> {
+        let mut machine = self.site.machine("app", 2)?;
+        machine.join(&self.invite(flags)?, &[])?;
+
+        let listener = machine.host.in_its_network(|| Ok(TcpListener::bind("10.0.0.2:8080")?))?;
+        Ok((machine, listener))
+    }
+
+    fn file(&self) -> PathBuf {
+        self.balancer.dir().join("config/load-balancer.hcl")
+    }
+
+    fn edit(&self, old: &str, new: &str) -> Result<()> {
+        let text = fs::read_to_string(self.file())?;
+        contains(&text, &[old])?;
+        Ok(fs::write(self.file(), text.replace(old, new))?)
+    }
+
+    /// The secret in the file of the load balancer.
+    fn token(&self) -> Result<String> {
+        let text = fs::read_to_string(self.file())?;
+        let line = text.lines().find(|line| line.trim_start().starts_with("token"));
+        Ok(line.and_then(|line| line.split('"').nth(1)).unwrap_or_default().to_owned())
+    }
+
+    fn stop_haproxy(&self) {
+        if let Ok(pid) = fs::read_to_string(self.balancer.dir().join("run/haproxy.pid")) {
+            let _ = run(&["kill", pid.trim()]);
+        }
+    }
+}
+
+impl Drop for Cluster {
+    /// HAProxy outlives its agent.
+    fn drop(&mut self) {
+        self.balancer.kill();
+        self.stop_haproxy();
+    }
+}
+
+fn words(line: &str) -> Vec<&str> {
+    line.split_whitespace().collect()
+}
+
+/// Runs a command, and returns its exit code with all that it has printed.
+fn outcome(machine: &Machine, line: &str) -> Result<String> {
+    let output = machine.command(&words(line)).output()?;
+    let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
+
+    Ok(format!("{}\n{printed}", output.status))
+}
+
+/// Repeats a command until its outcome has all these parts.
+fn comes_to(machine: &Machine, line: &str, parts: &[&str]) -> Result<String> {
+    eventually(line, || {
+        let printed = outcome(machine, line)?;
+        contains(&printed, parts)?;
+        Ok(printed)
+    })
+}
+
+fn lacks(text: &str, part: &str) -> Result<()> {
+    ensure!(!text.contains(part), "{part:?} is in:\n{text}");
+    Ok(())
+}
+
+/// Registers an instance, and waits until a proxy serves it without any warning.
+fn publish(machine: &Machine, service: &str, flags: &str) -> Result<()> {
+    machine.rutter(&words(&format!("services register -name={service} -port=8080 {flags}")))?;
+
+    eventually("a published instance", || {
+        let printed = outcome(machine, &format!("services find {service} -served"))?;
+        contains(&printed, &["status: 0"])?;
+        lacks(&printed, "Warning")
+    })
+}
+
+/// Installs a program that only claims to be this version of HAProxy, and returns a `PATH` that finds it first.
+fn path_with_haproxy(machine: &Machine, version: &str) -> Result<String> {
+    let program = machine.home().join("haproxy");
+    fs::write(&program, format!("#!/bin/sh\necho 'HAProxy version {version}'\n"))?;
+    fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
+
+    Ok(format!("{}:{}", machine.home().display(), std::env::var("PATH")?))
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn a_hardened_load_balancer_keeps_its_own_ports_on_loopback_and_needs_no_advice() -> Result<()> {
+    let mut cluster = Cluster::start()?;
+    contains(&outcome(&cluster.server, "invite -hardened")?, &["status: 1", "add -load-balancer"])?;
+
+    cluster.join_balancer("-load-balancer -hardened")?;
+
+    let sockets = eventually("HAProxy's ports", || {
+        let sockets = blackbox::tools::printed(cluster.balancer.host.command(&["ss", "-Hltn"]))?;
+        contains(&sockets, &["127.0.0.1:9090", "127.0.0.1:9091"])?;
+        Ok(sockets)
+    })?;
+    ensure!(sockets.matches(":909").count() == 2, "{sockets}");
+    lacks(&cluster.balancer.rutter(&["doctor"])?, "haproxy/edge")
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn joining_again_keeps_the_edits_and_says_how_to_harden() -> Result<()> {
+    let mut cluster = Cluster::start()?;
+    cluster.join_balancer("-load-balancer")?;
+    cluster.edit("reuse_connections = true", "maxconn = 1234")?;
+    let edited = fs::read_to_string(cluster.file())?;
+
+    cluster.join_balancer("-load-balancer -hardened")?;
+    ensure!(fs::read_to_string(cluster.file())? == edited);
+    contains(&cluster.balancer.log(), &["is not hardened", "\n  trusted_services = []\n"])?;
+
+    let advice = ["status: 0", "`reuse_connections = true`", "`admin_bind = \"127.0.0.1:9090\"`"];
+    comes_to(&cluster.balancer, "doctor", &advice)?;
+    comes_to(&cluster.server, "doctor", &advice)?;
+    comes_to(&cluster.server, "status", &["status: 0", "Nothing needs attention"])?;
+    contains(&outcome(&cluster.balancer, "status")?, &["status: 0"])?;
+    contains(&outcome(&cluster.balancer, "sinks")?, &["status: 0"])?;
+
+    let old_token = cluster.token()?;
+    let read = cluster.server.rutter(&[
+        "acl",
+        "token",
+        "read",
+        "-self",
+        "-token",
+        &old_token,
+        "-format=json",
+    ])?;
+    let read: serde_json::Value = serde_json::from_str(&read)?;
+    let accessor = read["AccessorID"].as_str().unwrap_or_default();
+    cluster.server.rutter(&["acl", "token", "delete", "-accessor-id", accessor])?;
+
+    cluster.join_balancer("-load-balancer")?;
+    let new_token = cluster.token()?;
+    ensure!(new_token != old_token);
+    ensure!(fs::read_to_string(cluster.file())? == edited.replace(&old_token, &new_token));
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn an_old_haproxy_fails_a_first_join_without_using_the_invitation() -> Result<()> {
+    let mut cluster = Cluster::start()?;
+    let invitation = cluster.invite("-load-balancer")?;
+    let path = path_with_haproxy(&cluster.balancer, "2.4.22")?;
+
+    let mut join = cluster.balancer.command(&["join", &invitation, "-dir=node"]);
+    let refused = join.env("PATH", path).output()?;
+    ensure!(!refused.status.success());
+    contains(&String::from_utf8(refused.stderr)?, &["invitation was not used", "2.4 is too old"])?;
+    ensure!(!cluster.file().exists());
+
+    cluster.balancer.join(&invitation, &[])?;
+
+    // A member starts nevertheless, with a new invitation or without any.
+    let program = cluster.balancer.home().join("haproxy");
+    cluster.edit("dual_stack = true", &format!("program = {program:?}"))?;
+    cluster.join_balancer("-load-balancer")?;
+    contains(&cluster.balancer.log(), &["Warning: HAProxy 2.4 is too old"])?;
+
+    cluster.balancer.spawn(&["join"])?;
+    cluster.balancer.wait_until_ready()
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn a_refused_service_is_not_served_and_its_own_token_sees_why() -> Result<()> {
+    let mut cluster = Cluster::start()?;
+    cluster.join_balancer("-load-balancer")?;
+    let (app, _program) = cluster.application("-service=web -service=blog")?;
+    publish(&app, "web", SHOP)?;
+
+    app.rutter(&words(&format!("services register -name=blog -port=8080 {SHOP}")))?;
+    let refusal = ["status: 2", "haproxy/edge on lb does not publish it", "shop.example"];
+    comes_to(&app, "services find blog -id=blog", &refusal)?;
+    comes_to(&app, "why blog", &["haproxy/edge on lb reports", "shop.example"])?;
+    comes_to(&app, "why blog -format=json", &["haproxy/edge on lb reports"])?;
+
+    // The owner of another service learns nothing, unless it asks for this service, and then only the cause.
+    let token =
+        cluster.server.rutter(&words("acl token create -service-identity=web -secret-only"))?;
+    let status = outcome(&app, &format!("status -token={token}"))?;
+    contains(&status, &["status: 0"])?;
+    lacks(&status, "blog")?;
+    lacks(&outcome(&app, &format!("why web -token={token}"))?, "reports")?;
+    let found = outcome(&app, &format!("services find blog -served -token={token}"))?;
+    contains(&found, &["status: 2", "does not publish it", "service:write"])?;
+    lacks(&found, "shop.example")?;
+
+    let finding = ["status: 2", "lb: the sink haproxy/edge reports", "shop.example", "Remedy"];
+    for machine in [&app, &cluster.balancer, &cluster.server] {
+        comes_to(machine, "status", &finding)?;
+    }
+
+    cluster.balancer.spawn(&["join"])?;
+    cluster.balancer.wait_until_ready()?;
+    // The load balancer shows only what its new process has found, so it comes first.
+    for machine in [&cluster.balancer, &cluster.server, &app] {
+        comes_to(machine, "status", &finding)?;
+    }
+
+    cluster.server.rutter(&words("operator silence -service=blog bad-input"))?;
+    for machine in [&app, &cluster.balancer] {
+        comes_to(machine, "status", &["status: 0"])?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn a_wait_warns_of_findings_and_of_an_instance_that_no_proxy_publishes() -> Result<()> {
+    let mut cluster = Cluster::start()?;
+    cluster.join_balancer("-load-balancer")?;
+    let (app, _program) = cluster.application("-service=web -service=blog -service=db")?;
+
+    app.rutter(&words(&format!(
+        "services register -name=web -port=8080 {SHOP} -meta=HAPROXY_0_STIKY=true"
+    )))?;
+    comes_to(
+        &app,
+        "services find web -served",
+        &["status: 0", "Warning: haproxy/edge on lb", "STIKY"],
+    )?;
+
+    app.rutter(&words("services register -name=blog -port=8080 -meta=HAPROXY_GROUP=externl"))?;
+    comes_to(&app, "services find blog -served", &["status: 0", "Warning: no proxy"])?;
+
+    publish(&app, "db", "")
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn an_instance_is_not_served_by_a_load_balancer_that_may_not_read_it_or_does_not_run() -> Result<()>
+{
+    let mut cluster = Cluster::start()?;
+    cluster.join_balancer("-load-balancer")?;
+    let (app, _program) = cluster.application("-service=web")?;
+    publish(&app, "web", "-service-port=10000")?;
+
+    let rules = r#"service "other" { policy = "read" } node_prefix "" { policy = "read" }"#;
+    cluster.server.rutter(&["acl", "policy", "create", "-name=other", "-rules", rules])?;
+    let narrow =
+        cluster.server.rutter(&words("acl token create -policy-name=other -secret-only"))?;
+    let issued = cluster.token()?;
+
+    cluster.edit(&issued, &narrow)?;
+    cluster.balancer.rutter(&["reload"])?;
+    comes_to(&app, "services find web -served", &["status: 2", "on lb may not read it"])?;
+
+    // Joining again repeats the issued token, which must not replace the user's choice.
+    cluster.join_balancer("-service=exporter")?;
+    ensure!(cluster.token()? == narrow);
+
+    cluster.edit(&narrow, &issued)?;
+    cluster.edit("dual_stack = true", "start = false")?;
+    cluster.balancer.rutter(&["reload"])?;
+    cluster.stop_haproxy();
+    comes_to(&app, "services find web -served", &["status: 2", "no working proxy serves it"])
+        .map(drop)
+}

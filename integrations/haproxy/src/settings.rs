@@ -92,7 +92,7 @@ pub const APPID_BIND: Key = Key::text_or(
 pub const ADMIN_BIND: Key = Key::text_or(
     "admin_bind",
     "the address and port at which HAProxy serves its statistics",
-    "0.0.0.0:9090",
+    DEFAULT_ADMIN_BIND,
 );
 pub const RUNTIME: Key = Key::text_or(
     "runtime",
@@ -154,6 +154,8 @@ pub const RELOAD_INTERVAL: Key = Key::duration(
 
 /// The default of [`CONFIG`].
 pub const DEFAULT_CONFIG: &str = "/etc/haproxy/haproxy.cfg";
+/// The default of [`ADMIN_BIND`].
+pub const DEFAULT_ADMIN_BIND: &str = "0.0.0.0:9090";
 /// The default of [`SSL_CERTS`].
 pub const DEFAULT_CERTIFICATE: &str = "/etc/ssl/cert.pem";
 

@@ -209,7 +209,7 @@ sink \"haproxy\" \"edge\" {{
         token = json!(balancer.token),
         config = quoted(&place.writable("haproxy.cfg")),
         opens_web_ports = balancer.opens_web_ports,
-        access = if balancer.is_hardened { HARDENED_ACCESS } else { USUAL_ACCESS },
+        access = if balancer.is_hardened { HARDENED_ACCESS } else { "" },
     )
 }
 
@@ -233,12 +233,6 @@ const TRAFFIC: &str = r#"
 
   # Ask for a site's password at port 9091 too.
   auth_on_appid = true
-"#;
-
-/// The further settings without `-hardened`.
-const USUAL_ACCESS: &str = r#"
-  # Where HAProxy serves its statistics and its health check.
-  admin_bind = "*:9090"
 "#;
 
 /// The further settings with `-hardened`.

@@ -4,7 +4,7 @@ use super::frontend::ipv6_bind;
 use super::shared::write;
 use crate::configuration::Section;
 use crate::process::user;
-use crate::settings::{Options, Traffic};
+use crate::settings::{DEFAULT_ADMIN_BIND, Options, Traffic};
 use crate::templates::{Templates, Values, lines, quote};
 use std::time::Duration;
 
@@ -143,7 +143,9 @@ pub fn default_options(templates: &Templates) -> String {
 fn statistics(options: &Options) -> String {
     let mut binds = format!("  bind {}\n", quote::join([options.admin_bind.as_str()]));
     if options.traffic.is_dual_stack {
-        binds += &ipv6_bind(&binds).unwrap_or_default();
+        // The default of this key has always been written as an IPv4 address, but means all addresses.
+        let wildcard = binds.replace(DEFAULT_ADMIN_BIND, "*:9090");
+        binds += &ipv6_bind(&wildcard).unwrap_or_default();
     }
 
     let name: String = options.name.bytes().map(url_encoded).collect();

@@ -28,7 +28,7 @@ pub const LOG_REQUESTS: Key = Key::truth(
     true,
 );
 pub const DUAL_STACK: Key =
-    Key::truth("dual_stack", "whether the address `*` stands for IPv6 as well as IPv4", false);
+    Key::truth("dual_stack", "whether the address `*` and the default of `admin_bind` stand for IPv6 as well as IPv4", false);
 pub const AUTH_ON_APPID: Key =
     Key::truth("auth_on_appid", "whether `HAPROXY_{n}_AUTH` also protects port 9091", false);
 pub const TRUSTED_PROXIES: Key = Key::texts_or(

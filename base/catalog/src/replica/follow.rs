@@ -75,12 +75,21 @@ impl Replica {
         self.position = Position::default();
     }
 
+    /// Whether its rows include all rows of an interest that it may receive.
+    pub fn covers(&self, interest: &Interest) -> bool {
+        Omitted::cover(self.omitted.as_deref(), &self.interests, interest)
+    }
+
+    fn hides_instances(&self) -> bool {
+        self.omitted.as_ref().is_some_and(|omitted| omitted.hides_instances(Tenant::DEFAULT))
+    }
+
     /// Adds an interest if the others cover it, so that it needs no rows. Returns whether they do.
     pub fn add_covered(&mut self, interest: &Interest) -> bool {
         let is_covered = match interest {
             // They can be read from the instances, but are kept apart only if a server sends them.
             Interest::ServiceNames(_) => self.interests.contains(interest),
-            _ => Omitted::cover(self.omitted.as_deref(), &self.interests, interest),
+            _ => self.covers(interest),
         };
         if is_covered {
             self.interests.insert(interest.clone());
@@ -95,13 +104,19 @@ impl Replica {
         added.iter().for_each(|interest| _ = self.interests.insert(interest.clone()));
         let mode = |it: Option<&Omitted>| it.map(|it| it.hides_unlisted_keys);
         let is_filtered_anew = mode(self.omitted.as_deref()) != mode(changes.omitted.as_ref());
+        let hid_instances = self.hides_instances();
         let known = if is_whole { None } else { self.omitted.take() };
         self.omitted = changes.omitted.map(|omitted| Arc::new(omitted.after(known.as_deref())));
         self.visibility = changes.visibility;
         let is_renamed = self.apply_names(changes.names, is_whole || changes.has_all_names);
         // Clients wait for the index of the list too. A server wakes no agent for that alone, but its heartbeats have it.
         let is_relisted = is_renamed || tables.services != self.state.tables.services;
+        let begins_to_hide = self.hides_instances() && !hid_instances;
         let mut writing = Writing::new(&mut self.state, &mut self.bytes);
+        if begins_to_hide {
+            // Readers that have derived the names of services from the instances must fetch the names now.
+            writing.touch(Watch::Services(Tenant::DEFAULT));
+        }
         if is_relisted {
             self.interests.service_names().for_each(|it| writing.touch(Watch::Services(it)));
         }

@@ -25,8 +25,19 @@ impl Omitted {
             {
                 held.contains(interest)
             }
+            Interest::ServiceNames(tenant)
+                if omitted.is_some_and(|it| it.hides_instances(*tenant)) =>
+            {
+                held.contains(interest)
+            }
             _ => held.cover(interest),
         }
+    }
+
+    /// Whether the list of all instances lacks some. The names of services cannot be derived from it then, because a
+    /// token may read the name of a service whose nodes are all hidden.
+    pub fn hides_instances(&self, tenant: Tenant) -> bool {
+        self.incomplete.cover(&Interest::Services(tenant))
     }
 
     /// What is known after these changes.

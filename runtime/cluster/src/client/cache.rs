@@ -113,13 +113,14 @@ impl Cache {
 
     /// The interest to request in place of this one.
     ///
-    /// The names of services can be read from all instances. So the instances are requested instead if they are held
-    /// anyway, or if the server is too old to send the names alone.
+    /// The names of services can be read from all instances. So the instances are requested instead if all of them
+    /// are held anyway, or if the server is too old to send the names alone.
     pub fn available(&self, interest: Interest) -> Interest {
         let held = self.replica.interests();
         match interest {
             Interest::ServiceNames(tenant)
-                if !held.contains(&interest) && (self.lacks_names || held.cover(&interest)) =>
+                if !held.contains(&interest)
+                    && (self.lacks_names || self.replica.covers(&interest)) =>
             {
                 Interest::Services(tenant)
             }

@@ -10,6 +10,7 @@
 //! | the permissions that each command needs | `permit`, `config_entries`; `quotas` |
 //! | tokens, policies and roles by id or name | `directory` |
 //! | a view without the rows that a token may not read | `visible` |
+//! | which reads of a sink are denied | `reads` |
 //! | what admits a new machine | `invitations`, `voucher` |
 //!
 //! Decision 0028.
@@ -21,6 +22,7 @@ pub(crate) mod grants;
 mod invitations;
 mod permit;
 pub mod quotas;
+mod reads;
 pub(crate) mod token_entry;
 mod visible;
 pub mod voucher;

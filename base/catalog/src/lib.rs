@@ -31,7 +31,6 @@ pub mod ending;
 mod entry;
 pub mod format;
 mod interest;
-mod key_permissions;
 mod keys;
 pub mod mesh;
 pub mod min_healthy;

@@ -6,7 +6,7 @@
 
 mod kv;
 
-use crate::acl::Acl;
+use crate::acl::{Acl, Authorizer};
 use crate::interest::{Holdings, IfCached, Interest, NotCached};
 use crate::keys::{CheckKey, InstanceKey, KvRowKey, NodeKey, ServiceKey, ServiceKeyRef};
 use crate::past::ValueDigest;
@@ -32,6 +32,8 @@ pub struct View {
     pub(crate) omitted: Option<Arc<Omitted>>,
     /// The names of the services, on a node that keeps them apart from the instances.
     pub(crate) service_names: Option<crate::service_names::Table>,
+    /// In a view from [`View::visible_to`], the permissions for which it was filtered.
+    pub(crate) reader: Option<Arc<Authorizer>>,
     /// In a past view, the keys whose values history has not kept.
     lost_values: Option<Arc<BTreeMap<KvRowKey, ValueDigest>>>,
 }
@@ -117,7 +119,19 @@ impl View {
     pub fn replaced_by(&self, state: State) -> View {
         let holdings = self.holdings.clone();
         let omitted = self.omitted.clone();
-        View { state, acl: self.acl, holdings, omitted, service_names: None, lost_values: None }
+        View {
+            state,
+            acl: self.acl,
+            holdings,
+            omitted,
+            service_names: None,
+            reader: None,
+            lost_values: None,
+        }
+    }
+
+    pub(crate) fn with_holdings(self, holdings: Holdings) -> View {
+        View { holdings, ..self }
     }
 
     pub(crate) fn without_values(self, digests: BTreeMap<KvRowKey, ValueDigest>) -> View {

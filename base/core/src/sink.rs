@@ -16,8 +16,8 @@ pub trait Sink: Send {
     /// The keys whose changes matter to it. They may be others after each view.
     fn watches(&self) -> Vec<Watch>;
 
-    /// Whether it fetches the rows that it reads on a client agent. Otherwise each view has all nodes, instances and
-    /// checks.
+    /// Whether it fetches the rows that it reads on a client agent, and checks its token's permissions for them.
+    /// Otherwise each view has all nodes, instances and checks that its token may read.
     fn fetches_rows(&self) -> bool {
         false
     }

@@ -104,6 +104,7 @@ fn of_rows(interest: &Interest) -> Vec<Scope> {
         Interest::Key(_) => Vec::new(),
         Interest::Kv(row) => vec![Scope::Below(Key, row.key.to_string())],
         Interest::Service(key) => of_service(key.service.as_str()),
+        Interest::ServiceNames(_) => all(&[Service]),
         Interest::Nodes(_) | Interest::Coordinates(_) => all(&[Node]),
         _ => all(&[Service, Node]),
     }

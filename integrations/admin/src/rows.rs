@@ -1,7 +1,7 @@
 //! `GET /v1/rutter/rows?interest=HEX&interest=…`: rows of the catalog, in the format in which a client agent gets them.
 //!
 //! `rutter template` renders from them, so that a template reads the environment and the files of its caller, and never
-//! those of the agent.
+//! those of the agent. The rows are filtered, so it also names its reads with `require=HEX`, to learn whether one is denied.
 
 use catalog::acl::{Access, Resource};
 use catalog::format::{decode_interest, encode_changes};
@@ -27,6 +27,13 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
         "service:read",
         "",
     )?;
+
+    for required in call.query.all("require") {
+        if let Some(missing) = permissions.lacks_for(&interest(required)?) {
+            return Err(missing.into());
+        }
+    }
+
     if call.query.has("identity") {
         return Ok(with_identity(&call, Answer::empty()));
     }
@@ -86,14 +93,16 @@ fn must_read(call: &Call, permissions: &Authorizer, interest: &Interest) -> Resu
         Interest::Key(row) => blocked(Data::Keys).has(row.key.as_bytes()),
         Interest::Kv(row) => blocked(Data::Keys).has_below(row.key.as_bytes()),
         Interest::Service(key) => blocked(Data::Services).has(key.service.as_str()),
-        Interest::Services(_) => blocked(Data::Services).has_below(""),
+        Interest::Services(_) | Interest::ServiceNames(_) => blocked(Data::Services).has_below(""),
         Interest::Nodes(_) => blocked(Data::Nodes).has_below(""),
         Interest::Coordinates(_) => call.context.settings.blocks(b"/v1/coordinate/nodes"),
         _ => blocked(Data::Services).has_below("") || blocked(Data::Nodes).has_below(""),
     })?;
-    permissions
-        .lacks_for(interest)
-        .map_or(Ok(()), |(right, name)| Problem::unless(false, right, &name))
+
+    match permissions.refusal_of(interest) {
+        Some(missing) => Err(missing.into()),
+        None => Ok(()),
+    }
 }
 
 /// The interests of a request.
@@ -109,6 +118,7 @@ fn interest(digits: &str) -> Result<Interest, Problem> {
             known @ (Interest::Nodes(_)
             | Interest::Node(_)
             | Interest::Services(_)
+            | Interest::ServiceNames(_)
             | Interest::Service(_)
             | Interest::Registry(_)
             | Interest::Key(_)

@@ -127,6 +127,10 @@ paths:
           in: query
           schema: { type: array, items: { type: string } }
           description: What `rutter template` needs, in an internal encoding.
+        - name: require
+          in: query
+          schema: { type: array, items: { type: string } }
+          description: Reads in the same encoding. The request is refused if the token may read nothing of one of them.
         - name: identity
           in: query
           schema: { type: boolean, enum: [true] }

@@ -3,6 +3,7 @@
 //! Source: Consul's Go client, `CARoot` and `LeafCert`.
 
 use super::reading::Reading;
+use catalog::acl::{Access, Lack, Resource};
 use gocompat::template::{Shape, Value, time};
 use serde_json::Value as Json;
 use sinks::outside::Need;
@@ -35,10 +36,17 @@ pub fn roots(reading: &Reading) -> Value {
 
 pub fn leaf(reading: &Reading, service: &str) -> Value {
     if service.is_empty() {
-        Value::Nil
-    } else {
-        record(&LEAF, reading.json(Need::Leaf(service.to_owned())))
+        return Value::Nil;
     }
+
+    // The last certificate bridges an outage of the CA, but must not outlive the permission for it.
+    if reading.view.reader_permissions().is_some_and(|token| !token.service_write(service)) {
+        let name = service.to_owned();
+        reading.deny(Lack { resource: Resource::Service, access: Access::Write, name });
+        return Value::Nil;
+    }
+
+    record(&LEAF, reading.json(Need::Leaf(service.to_owned())))
 }
 
 fn record(shape: &'static Shape, json: Json) -> Value {

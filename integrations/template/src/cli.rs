@@ -6,10 +6,15 @@ use catalog::{Acl, Interest, Replica, View};
 use clap::Args;
 use client::failure::{CommandFailure, Outcome};
 use client::flags::ClientFlags;
-use client::{Client, KnownCause, Query};
+use client::{Client, ClientError, KnownCause, Query};
 use client::{output, status};
 use sinks::{Known, Need};
 use std::io::{ErrorKind, Write};
+
+/// The endpoint that returns rows of the catalog.
+const ROWS: &str = "/v1/rutter/rows";
+
+const BAD_REQUEST: u16 = http::StatusCode::BAD_REQUEST.as_u16();
 
 /// Renders a template once.
 #[derive(Args)]
@@ -76,9 +81,11 @@ impl integration::Run for Template {
         let client = self.client.client()?;
         let rendered = client::run(async {
             let [node, datacenter] = client.identity().await.map_err(status::reason)?;
-            once.render(Identity { node, datacenter }, async |need, rows| {
-                fetch(&client, need, rows).await
-            })
+            once.render(
+                Identity { node, datacenter },
+                async |need, rows| fetch(&client, need, rows).await,
+                async |datacenter, reads| permit(&client, datacenter, reads).await,
+            )
             .await
             .map_err(CommandFailure::from)
         })?;
@@ -123,30 +130,48 @@ async fn fetch(client: &Client, need: &Need, rows: &[Interest]) -> Result<Known,
     })
 }
 
+/// Fails unless the token may make these reads. An agent of an older version permits all of them.
+async fn permit(client: &Client, datacenter: &str, reads: &[Interest]) -> Result<(), String> {
+    let query = rows_query(datacenter, "require", reads).with_flag("identity", true);
+
+    client.get(ROWS, &query).await.map(drop).map_err(status::reason)
+}
+
 /// A view with these rows.
 async fn view(client: &Client, datacenter: &str, interests: &[Interest]) -> Result<View, String> {
-    // Every version of the agent returns the instances, which have the names.
-    let as_rows = |interest: &Interest| match interest {
-        Interest::ServiceNames(tenant) => Interest::Services(*tenant),
-        other => other.clone(),
-    };
-    let interests = &Vec::from_iter(interests.iter().map(as_rows));
-    let query = interests.iter().fold(Query::new().with("dc", datacenter), |query, interest| {
-        let digits: String =
-            encode_interest(interest).iter().map(|byte| format!("{byte:02x}")).collect();
-        query.with("interest", digits)
-    });
-    let response =
-        client.get("/v1/rutter/rows", &query).await.map_err(|error| match error.known_cause() {
-            Some(KnownCause::NoPathToDatacenter) => {
-                format!("there is no path to the datacenter {datacenter:?}")
+    let mut interests = interests.to_vec();
+    let mut response = client.get(ROWS, &rows_query(datacenter, "interest", &interests)).await;
+
+    // An agent of an older version refuses the names of the services. It returns the instances, which have them.
+    if matches!(response, Err(ClientError::ErrorStatus { code: BAD_REQUEST, .. })) {
+        for interest in &mut interests {
+            if let Interest::ServiceNames(tenant) = *interest {
+                *interest = Interest::Services(tenant);
             }
-            _ => status::reason(error),
-        })?;
+        }
+        response = client.get(ROWS, &rows_query(datacenter, "interest", &interests)).await;
+    }
+
+    let response = response.map_err(|error| match error.known_cause() {
+        Some(KnownCause::NoPathToDatacenter) => {
+            format!("there is no path to the datacenter {datacenter:?}")
+        }
+        _ => status::reason(error),
+    })?;
     let changes = decode_changes(&response.body).map_err(|error| {
         format!("The agent's rows cannot be read: {error}; use its version of rutter")
     })?;
+
     let mut replica = Replica::default();
-    replica.apply(changes, interests);
-    Ok(replica.view(Acl::Off, interests.iter().cloned().collect()))
+    replica.apply(changes, &interests);
+    Ok(replica.view(Acl::Off, interests.into_iter().collect()))
+}
+
+/// The query of a request to [`ROWS`], with one parameter of this name for each interest.
+fn rows_query(datacenter: &str, parameter: &'static str, interests: &[Interest]) -> Query {
+    let mut query = Query::new().with("dc", datacenter);
+    for interest in interests {
+        query = query.with(parameter, hex::encode(encode_interest(interest)));
+    }
+    query
 }

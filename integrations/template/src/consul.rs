@@ -157,6 +157,11 @@ fn service(reading: &Reading, query: &Query<'_>, is_mesh: bool) -> Result<Value,
     let (tag, name) = query.name.rsplit_once('.').unwrap_or(("", query.name));
     let view = &reading.view;
     let key = ServiceKey::new(TENANT, &name.into());
+    if is_mesh && !name.is_empty() {
+        // All instances are searched for proxies, so the rows that are read do not name the service.
+        reading.must_read(&Interest::Service(key.clone()));
+    }
+
     let interest =
         if is_mesh { Interest::Registry(TENANT) } else { Interest::Service(key.clone()) };
     let mut offers = match !name.is_empty() && reading.holds(interest) {
@@ -321,9 +326,15 @@ fn node(reading: &Reading, name: &str) -> Value {
             _ => row.enable_tag_override.into(),
         })
     };
+
+    let reading = reading.clone();
     Value::record(&CATALOG_NODE, move |field| match field {
         "Node" => node.clone().map(|row| node_record(row, datacenter.clone())).unwrap_or_default(),
-        _ => Value::list(rows.iter().cloned().map(on_node)),
+        _ => {
+            // Checked only now, because a template that reads just the node's address needs no `service:read`.
+            reading.must_read(&Interest::ServiceNames(TENANT));
+            Value::list(rows.iter().cloned().map(on_node))
+        }
     })
 }
 

@@ -4,7 +4,7 @@
 //! what it missed, until it misses nothing. The errors are the texts that the command prints.
 
 use super::error::UpdateError;
-use super::reading::{self, MAX_FETCHES, Reading, Reads};
+use super::reading::{self, MAX_FETCHES, MAX_NARROW, Reading, Reads};
 use super::settings::{KEYS, Options};
 use super::source::{Audience, Rendered, Source};
 use super::{Identity, install};
@@ -59,11 +59,13 @@ impl Once {
         self.source.notes()
     }
 
-    /// Renders the template. `fetch` requests one of its needs from an agent, with the given rows.
+    /// Renders the template. `fetch` requests one of its needs from an agent, with the given rows. `permit` fails
+    /// unless the token may make these reads in a datacenter.
     pub async fn render(
         &self,
         identity: Identity,
         fetch: impl AsyncFn(&Need, &[Interest]) -> Result<Known, String>,
+        permit: impl AsyncFn(&str, &[Interest]) -> Result<(), String>,
     ) -> Result<Output, String> {
         let mut reading =
             Reading::new(reading::without_rows(), &self.options, &identity, reading::now());
@@ -74,6 +76,12 @@ impl Once {
 
             // The error of a partial rendering is ignored, because the missing rows may have caused it.
             if !reads.is_partial {
+                // The fetches do not show that: they are filtered, and a wide one includes many reads. A datacenter that
+                // cannot be reached cannot be asked either, and is the better error.
+                if reads.unavailable.is_none() {
+                    check_permissions(&reads, &permit).await?;
+                }
+
                 let text = text.map_err(error_message)?;
                 let warnings =
                     reads.warnings.iter().map(|(cause, detail)| format!("{cause}: {detail}"));
@@ -127,6 +135,21 @@ fn hcl_block<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> String {
 
     block += &format!("variables = [{}]", variables.join(", "));
     block
+}
+
+/// Fails if the token is denied one of the reads of a rendering.
+async fn check_permissions(
+    reads: &Reads,
+    permit: &impl AsyncFn(&str, &[Interest]) -> Result<(), String>,
+) -> Result<(), String> {
+    for (datacenter, required) in &reads.required {
+        let required = Vec::from_iter(required.iter().cloned());
+        for part in required.chunks(MAX_NARROW) {
+            permit(datacenter, part).await?;
+        }
+    }
+
+    Ok(())
 }
 
 /// Fetches what a template reads besides the rows of its own datacenter.

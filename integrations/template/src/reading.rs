@@ -2,10 +2,13 @@
 //!
 //! Rows that a client agent does not hold count as absent and are noted, so that one rendering finds all that can be
 //! fetched together. The text of such a rendering is not used.
+//!
+//! Rows that the token may not read are absent too. So each read is checked, and the text is not used if one is denied.
 
 use super::settings::Options;
 use super::{Identity, consul};
 use algorithms::sync::lock;
+use catalog::acl::Lack;
 use catalog::{Holdings, Interest, Interests, KvRowKey, View};
 use gocompat::template::{Arguments, CallError, Host, Value};
 use model::Tenant;
@@ -22,7 +25,7 @@ use std::sync::{Arc, Mutex};
 const MAX_FILE_BYTES: u64 = 16 << 20;
 
 /// A template that reads more services, nodes or keys than this fetches all of the kind.
-const MAX_NARROW: usize = 256;
+pub const MAX_NARROW: usize = 256;
 
 /// The same if the agent holds more sets of rows than this, which is half of what it can.
 const MAX_HELD: usize = 4096;
@@ -56,6 +59,10 @@ pub struct Reads {
     pub is_partial: bool,
     /// Why one of the needs cannot be had.
     pub unavailable: Option<Finding>,
+    /// The reads that the token must be allowed to make, by the name of their datacenter.
+    pub required: BTreeMap<String, BTreeSet<Interest>>,
+    /// The first read that is denied.
+    pub denied: Option<Denied>,
     /// The first key or prefix without which nothing is written.
     pub awaited: Option<String>,
     pub files: BTreeMap<PathBuf, Stamp>,
@@ -64,6 +71,27 @@ pub struct Reads {
     pub has_variable: bool,
     /// Why apps are left out: the cause, and the details.
     pub warnings: BTreeSet<(&'static str, String)>,
+}
+
+/// A read that the sink's token may not make.
+#[derive(Debug)]
+pub struct Denied {
+    missing: Lack,
+    /// The datacenter whose ACLs deny it, unless that is the agent's.
+    datacenter: Option<String>,
+}
+
+impl Denied {
+    pub fn finding(&self) -> Finding {
+        let consequence = match &self.datacenter {
+            Some(name) => {
+                format!("the datacenter {name:?} denies that, and the file stays as it is")
+            }
+            None => "the file stays as it is".to_owned(),
+        };
+
+        sinks::permissions::denied(&self.missing, &consequence)
+    }
 }
 
 fn is_key(interest: &Interest) -> bool {
@@ -109,7 +137,13 @@ impl Reading {
 
     /// Notes that these rows are read; returns whether the view holds them.
     pub fn holds(&self, interest: Interest) -> bool {
+        self.must_read(&interest);
+
         let is_held = self.view.require(interest.clone()).is_ok();
+        if is_held && self.view.may_hide_all_of(&interest) {
+            self.warn_of_hidden_rows(&interest);
+        }
+
         if self.is_distant {
             self.note(Need::Rows(self.identity.datacenter.clone()), Some(interest), is_held);
             return is_held;
@@ -118,6 +152,34 @@ impl Reading {
         reads.is_partial |= !is_held;
         reads.rows.insert(interest);
         is_held
+    }
+
+    /// Notes that the result is only true if the token may make this read. Does not fetch or watch the rows.
+    pub fn must_read(&self, interest: &Interest) {
+        let datacenter = self.identity.datacenter.clone();
+        lock(&self.reads).required.entry(datacenter).or_default().insert(interest.clone());
+
+        if let Some(missing) = self.view.denial_of(interest) {
+            self.deny(missing);
+        }
+    }
+
+    /// Notes that the text must not be used, because the token lacks a permission.
+    pub fn deny(&self, missing: Lack) {
+        let datacenter = self.is_distant.then(|| self.identity.datacenter.clone());
+        lock(&self.reads).denied.get_or_insert(Denied { missing, datacenter });
+    }
+
+    /// The file is written all the same. Otherwise a token that is meant to see a part could never see it become empty.
+    fn warn_of_hidden_rows(&self, interest: &Interest) {
+        if self.view.denial_of(interest).is_some() {
+            return;
+        }
+
+        let missing =
+            if is_key(interest) { "key:read for some of them" } else { "node:read for some nodes" };
+        let detail = format!("nothing is found for {interest}, and the token lacks {missing}");
+        lock(&self.reads).warnings.insert(("ACLs may hide results", detail));
     }
 
     /// The same rendering in a datacenter; without a name, in that of the sink.

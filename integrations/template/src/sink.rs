@@ -99,25 +99,9 @@ pub async fn with_rows(
     reading.outside = follows.found();
     loop {
         let function = function.clone();
-        let mut given = reading.clone();
+        let given = reading.clone();
         let permissions = permissions.clone();
-        let render = move || {
-            let authorizer = given.view.authorizer(&permissions.token());
-            let denied = permissions.of(&given.view, true).err();
-            given.view = permissions.visible(&given.view, &authorizer);
-            let mut rendered = function(&given);
-            if let Some(denied) = denied
-                && !rendered.reads.rows.is_empty()
-            {
-                rendered.text = Err(denied.into());
-            } else if let Some((right, name)) =
-                rendered.reads.rows.iter().find_map(|it| authorizer.lacks_for(it))
-            {
-                let detail = format!("it needs {right} on {name:?}; the file stays as it is");
-                rendered.text = Err(Finding::failure("token lacks a permission", detail).into());
-            }
-            rendered
-        };
+        let render = move || with_permissions(&permissions, given, function);
         let mut rendered = blocking(&shared.renderings, render).await;
         if !rendered.reads.is_partial {
             follows.only(&rendered.reads.needs);
@@ -137,6 +121,25 @@ pub async fn with_rows(
             }
         }
     }
+}
+
+/// Evaluates a function of the rows that the sink's token may read. It fails if one of its reads is denied.
+fn with_permissions(
+    permissions: &Permissions,
+    mut reading: Reading,
+    function: impl Fn(&Reading) -> Rendered,
+) -> Rendered {
+    let invalid_token = permissions.of_valid_token(&reading.view).err();
+    let authorizer = reading.view.authorizer(&permissions.token());
+    reading.view = permissions.visible(&reading.view, &authorizer);
+
+    let mut rendered = function(&reading);
+    if let Some(denied) = &rendered.reads.denied {
+        let finding = invalid_token.unwrap_or_else(|| denied.finding());
+        rendered.text = Err(finding.into());
+    }
+
+    rendered
 }
 
 async fn fetch(shared: &SinkContext, interests: Vec<Interest>) -> Result<Arc<View>, String> {

@@ -1,7 +1,7 @@
 //! Limits what a sink reads to what its token may.
 
 use algorithms::sync::lock;
-use catalog::acl::{Access, Resource};
+use catalog::acl::{Access, Lack, Resource};
 use catalog::{Authorizer, Token, View};
 use gocompat::settings::{Key, Settings};
 use rutter_core::{AgentTokens, Finding, TokenUse};
@@ -13,6 +13,20 @@ pub const TOKEN: Key = Key::text_or(
     "with ACLs, the secret of the token with which the sink reads; without it, the agent's default token",
     "",
 );
+
+/// The cause of the finding for a token that may read no service, or no node.
+const NO_INSTANCE: &str = "token may read no instance";
+
+/// The finding for a read that is denied. `consequence` says what the sink does meanwhile.
+pub fn denied(missing: &Lack, consequence: &str) -> Finding {
+    let right = missing.right();
+    if missing.name.is_empty() && missing.resource != Resource::Key {
+        return Finding::failure(NO_INSTANCE, format!("it needs {right}; {consequence}"));
+    }
+
+    let detail = format!("it needs {right} on {:?}; {consequence}", missing.name);
+    Finding::failure("token lacks a permission", detail)
+}
 
 /// A view, permissions, and what they show of it.
 type Filtered = (Weak<View>, Authorizer, Weak<View>);
@@ -63,21 +77,30 @@ impl Permissions {
         self.tokens.agent.changed()
     }
 
+    /// The sink's permissions in a view, for a sink that checks each of its reads. Fails if its token is not valid.
+    pub fn of_valid_token(&self, view: &View) -> Result<Authorizer, Finding> {
+        let permissions = view.authorizer(&self.token());
+        if permissions.is_unknown() {
+            let detail = "nothing is changed until the sink's `token`, or the agent's default token, is valid";
+            return Err(Finding::failure("token does not exist or has expired", detail.to_owned()));
+        }
+
+        Ok(permissions)
+    }
+
     /// The sink's permissions in a view. A token that can read nothing is taken for a mistake, so that the sink keeps what
     /// it has instead of removing everything.
     pub fn of(&self, view: &View, reads_keys: bool) -> Result<Authorizer, Finding> {
-        let permissions = view.authorizer(&self.token());
+        let permissions = self.of_valid_token(view)?;
+
         let any = |resource| permissions.allows_any(resource, Access::Read);
-        let cause = match any(Resource::Service) && any(Resource::Node)
-            || reads_keys && any(Resource::Key)
-        {
-            true => return Ok(permissions),
-            false if permissions.is_unknown() => "token does not exist or has expired",
-            false => "token may read no instance",
-        };
+        if any(Resource::Service) && any(Resource::Node) || reads_keys && any(Resource::Key) {
+            return Ok(permissions);
+        }
+
         let detail = "nothing is changed until the sink's `token`, or the agent's default token, has \
                       service:read and node:read";
-        Err(Finding::failure(cause, detail.to_owned()))
+        Err(Finding::failure(NO_INSTANCE, detail.to_owned()))
     }
 
     /// A view with only the rows that these permissions include. It may read all rows, so it is for a thread that may block.

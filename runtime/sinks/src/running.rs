@@ -10,7 +10,6 @@ use crate::factory::{Configured, Tools};
 use crate::gauges::Gauges;
 use crate::leases::{self, SinkJob};
 use algorithms::sync::lock;
-use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
@@ -418,15 +417,12 @@ impl Runner {
 
     /// The permissions of the sink's token in a view, or why the sink cannot work with them.
     fn permissions_in(&self, view: &Arc<View>, fetches_rows: bool) -> Result<Authorizer, Finding> {
-        let permissions = self.permissions.of(view, fetches_rows);
-        if permissions.is_err() && fetches_rows {
-            // A template may need nothing but the certificate of a service. It checks its rows itself.
-            let of_token = view.authorizer(&self.permissions.token());
-            if of_token.allows_any(Resource::Service, Access::Write) {
-                return Ok(of_token);
-            }
+        if fetches_rows {
+            // Only the sink knows what it reads. A template may need nothing but one key or a certificate.
+            self.permissions.of_valid_token(view)
+        } else {
+            self.permissions.of(view, false)
         }
-        permissions
     }
 
     /// Gives the sink the part of a view that its token may read.

@@ -196,6 +196,23 @@ impl Authorizer {
         })
     }
 
+    /// Whether the token may read any key in the folder that a prefix stands for.
+    pub(super) fn reads_any_key_below(&self, prefix: &str) -> bool {
+        let below = self.rules(Resource::Key).filter(|rule| rule.name.starts_with(prefix));
+        let folder = as_folder(prefix);
+        let mut names =
+            below.map(|rule| (rule.name.as_str(), rule.is_prefix)).chain([(folder.as_str(), true)]);
+
+        names.any(|(name, is_prefix)| {
+            self.decide(Resource::Key, self.rule(Resource::Key, name, is_prefix), Access::Read)
+        })
+    }
+
+    /// Whether the token may read all keys in the folder that a prefix stands for.
+    pub(super) fn reads_all_keys_below(&self, prefix: &str) -> bool {
+        self.allows_all(Resource::Key, &as_folder(prefix), Access::Read)
+    }
+
     /// Whether the token may list the keys with this prefix; it gets only those that it may read.
     pub fn key_list(&self, prefix: &str) -> bool {
         !self.checks_key_lists || self.allows(Resource::Key, prefix, Access::List)
@@ -256,6 +273,15 @@ impl Authorizer {
     pub fn fingerprint(&self) -> Fingerprint {
         let rules = self.grants.as_ref().map(|grants| grants.fingerprint.to_le_bytes());
         Fingerprint(self.tenant, self.default, self.checks_key_lists, rules)
+    }
+}
+
+/// Templates often say `tree "app"` for the folder `app/`, while rules name the folder with its slash.
+fn as_folder(prefix: &str) -> String {
+    if prefix.is_empty() || prefix.ends_with('/') {
+        prefix.to_owned()
+    } else {
+        format!("{prefix}/")
     }
 }
 

@@ -1,12 +1,17 @@
 //! A view without the rows that a token may not read, for readers that do not check permissions themselves.
+//!
+//! It holds only the tables that it filters. A lookup in any other table fails, so that no reader takes a table that was
+//! left out for an empty one.
 
 use super::{Access, Authorizer, Resource};
+use crate::service_names;
 use crate::state::State;
 use crate::tables::history::History;
 use crate::tables::{Listed, Rows};
-use crate::tables::{apps, checks, coordinates, holds, kv, nodes, services, vips};
-use crate::{AnyRow, View};
-use model::Instance;
+use crate::tables::{apps, checks, coordinates, holds, kv, nodes, services, steering, vips};
+use crate::{AnyRow, Holdings, Interest, Interests, KvRowKey, View};
+use model::{Instance, Tenant};
+use std::sync::Arc;
 
 impl Authorizer {
     /// Whether the token may read an instance: its service and its node.
@@ -36,36 +41,80 @@ impl Authorizer {
 }
 
 impl View {
-    /// This view without the rows that a token may not read, without tokens and without the history. Reads all rows of
-    /// the tables of which the token may read only a part.
+    /// This view with only the nodes, services, checks and keys that a token may read. Reads all rows of the tables of
+    /// which the token may read only a part.
+    ///
+    /// It also lacks the tokens, the leases and the agentless instances, whose lookups cannot fail.
     pub fn visible_to(&self, permissions: &Authorizer) -> View {
         let mut state = self.state().clone();
         if !permissions.reads_registry() {
             hide_registry(self.state(), permissions, &mut state);
         }
-        let text = String::from_utf8_lossy;
         if !permissions.allows_all(Resource::Key, "", Access::Read) {
-            keep::<kv::Values>(&mut state, |key, _| {
-                permissions.key_read(&text(key.key.as_bytes()))
-            });
-            keep::<kv::Tombstones>(&mut state, |key, _| {
-                permissions.key_read(&text(key.key.as_bytes()))
-            });
+            hide_keys(permissions, &mut state);
         }
-        // No such reader uses these.
-        state.sessions.clear();
-        state.queries.clear();
-        state.config_entries.clear();
-        state.cloud_map = Default::default();
-        state.acl = Default::default();
-        state.leases.clear();
-        state.task_ends.clear();
-        state.steering.clear();
-        state.guests.clear();
-        state.guest_ids.clear();
-        state.history = History { dropped: state.index, ..History::default() };
-        self.replaced_by(state)
+        drop_other_tables(&mut state);
+
+        let holdings = visible_holdings(self.holdings(), permissions.tenant());
+        let mut visible = self.replaced_by(state).with_holdings(holdings);
+        visible.service_names = self.visible_service_names(permissions);
+        visible.reader = Some(Arc::new(permissions.clone()));
+        visible
     }
+
+    /// The names cannot be derived from the visible instances. A client agent holds names without their instances, and
+    /// a name needs only `service:read`, as at `/v1/catalog/services`, while an instance also needs `node:read`.
+    fn visible_service_names(&self, permissions: &Authorizer) -> Option<service_names::Table> {
+        if permissions.reads_registry() {
+            return self.service_names.clone();
+        }
+
+        let all = self.listings(permissions.tenant());
+        Some(all.filter(|(key, _)| permissions.service_read(key.service.as_str())).collect())
+    }
+}
+
+/// The part of a view's holdings that is left after [`drop_other_tables`].
+fn visible_holdings(holdings: &Holdings, tenant: Tenant) -> Holdings {
+    let kept = Interests::from_iter([
+        Interest::Registry(tenant),
+        Interest::Kv(KvRowKey::new(tenant, b"")),
+        Interest::Coordinates(tenant),
+        Interest::Authority,
+    ]);
+    let Holdings::Only(held) = holdings else { return Holdings::Only(kept) };
+
+    let mut left = held.clone();
+    for dropped in held.iter().filter(|interest| !kept.cover(interest)) {
+        left.remove(dropped);
+    }
+
+    // A dropped interest, such as the whole catalog, may have been the one that included a kept table.
+    for table in kept.iter().filter(|table| held.cover(table)) {
+        left.insert(table.clone());
+    }
+
+    Holdings::Only(left)
+}
+
+fn drop_other_tables(state: &mut State) {
+    state.sessions.clear();
+    state.queries.clear();
+    state.config_entries.clear();
+    state.cloud_map = Default::default();
+    state.acl = Default::default();
+    state.leases.clear();
+    state.guests.clear();
+    state.guest_ids.clear();
+    state.history = History { dropped: state.index, ..History::default() };
+}
+
+fn hide_keys(permissions: &Authorizer, state: &mut State) {
+    let is_shown =
+        |key: &KvRowKey| permissions.key_read(&String::from_utf8_lossy(key.key.as_bytes()));
+
+    keep::<kv::Values>(state, |key, _| is_shown(key));
+    keep::<kv::Tombstones>(state, |key, _| is_shown(key));
 }
 
 fn hide_registry(whole: &State, permissions: &Authorizer, state: &mut State) {
@@ -87,6 +136,22 @@ fn hide_registry(whole: &State, permissions: &Authorizer, state: &mut State) {
     keep::<vips::Addresses>(state, |((tenant, _), name), _| {
         left.declaring(*tenant, model::vip::Host::Name(name.clone())).next().is_some()
     });
+
+    // The id of a task names its app, which may be hidden.
+    state.task_ends.clear();
+    hide_steering(permissions, state);
+}
+
+/// Weights and drains name nodes and instances. The reader finds their effect in the instances that it may read.
+fn hide_steering(permissions: &Authorizer, state: &mut State) {
+    keep::<steering::Table>(state, |key, _| permissions.service_read(key.service.as_str()));
+
+    for (key, mut row) in state.steering.clone() {
+        let settings = &mut Arc::make_mut(&mut row).claim;
+        settings.weights.clear();
+        settings.drains.clear();
+        state.steering.insert(key, row);
+    }
 }
 
 /// Removes the other rows of a table.

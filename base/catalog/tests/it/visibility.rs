@@ -6,8 +6,8 @@ use crate::replicas::{interest, view_of};
 use catalog::acl::Change;
 use catalog::format::{decode_changes, encode_changes};
 use catalog::{
-    Authorizer, Command, Exposure, Interest, KvRowKey, Replica, ServiceKey, ServiceTags, Token,
-    View, Visibility, query,
+    Authorizer, Command, Exposure, Holdings, Interest, KvRowKey, Replica, ServiceKey, ServiceTags,
+    Token, View, Visibility, query,
 };
 use model::acl::{AuthMethod, Enabled, Object, Settings};
 use model::{Folded, PreparedQuery, ServiceQuery, Tenant};
@@ -117,7 +117,7 @@ fn follow(
 
 /// The rows of a view, each with whether one of these permissions may read it or it is on the agent's node.
 pub fn rows(view: &View, permissions: &[Authorizer]) -> BTreeSet<(String, bool)> {
-    let view = view.restricted(catalog::Holdings::Everything);
+    let view = view.restricted(Holdings::Everything);
     let may = |node: &str, test: &dyn Fn(&Authorizer) -> bool| {
         node == "n2" || permissions.iter().any(test)
     };
@@ -219,6 +219,40 @@ fn answer(view: &View, token: &Token, interest: &Interest) -> String {
     }
 }
 
+/// What a sink with a token reads for an interest. It checks no permissions itself.
+fn seen_by_sink(view: &View, token: &Token, interest: &Interest) -> String {
+    let visible = view.visible_to(&view.authorizer(token));
+    if let Some(missing) = visible.denial_of(interest) {
+        return missing.to_string();
+    }
+
+    match interest {
+        Interest::ServiceNames(_) => {
+            format!("{:?}", visible.service_names(TENANT).expect(HELD).value)
+        }
+        Interest::Nodes(_) => format!("{:?}", visible.nodes(TENANT).expect(HELD).value),
+        Interest::Key(key) => format!("{:?}", visible.kv(key).expect(HELD).value),
+        Interest::Kv(prefix) => format!("{:?}", visible.kv_list(prefix).expect(HELD).value),
+        _ => String::new(),
+    }
+}
+
+/// Asserts that a sink reads the same on an agent as on its server, with each of these tokens.
+fn compare_sinks(replica: &Replica, server: &View, tokens: &[Token], context: &str) {
+    let view = view_of(replica);
+
+    // An agent may also derive the names of services from other rows.
+    let names = Interest::ServiceNames(TENANT);
+    let interests = replica.interests().iter().chain([&names]);
+
+    for interest in interests.filter(|interest| view.require((*interest).clone()).is_ok()) {
+        for token in tokens {
+            let expected = seen_by_sink(server, token, interest);
+            assert_eq!(seen_by_sink(&view, token, interest), expected, "{context}: {interest}");
+        }
+    }
+}
+
 /// Returns how many rows the agent had, summed over all steps.
 fn check(seed: u64) -> usize {
     let mut dice = Dice::new(seed);
@@ -285,10 +319,71 @@ fn check(seed: u64) -> usize {
                 "seed {seed}, step {step}: {interest}"
             );
         }
+        compare_sinks(&replica, server, &tokens, &format!("seed {seed}, step {step}"));
         before = Some(now);
         compared += held.len();
     }
     compared
+}
+
+#[test]
+fn a_view_for_a_sink_does_not_hold_the_tables_that_it_drops() {
+    let server = protected(0, &mut Dice::new(0)).view;
+    let full_replica =
+        server.restricted(Holdings::Only([Interest::Everything].into_iter().collect()));
+
+    for view in [server, full_replica] {
+        let visible = view.visible_to(&view.authorizer(&Token::new("s0")));
+
+        assert!(visible.services(TENANT).is_ok() && visible.service_names(TENANT).is_ok());
+        assert!(visible.kv_list(&KvRowKey::new(TENANT, b"a")).is_ok());
+        for dropped in [
+            Interest::Sessions(TENANT),
+            Interest::Queries(TENANT),
+            Interest::ConfigEntries(TENANT),
+            Interest::CloudMap(TENANT),
+            Interest::History,
+        ] {
+            assert!(visible.require(dropped.clone()).is_err(), "{dropped}");
+        }
+    }
+}
+
+#[test]
+fn a_read_is_denied_if_the_rules_hide_all_of_its_possible_rows() {
+    let prefix = |name: &str| Interest::Kv(KvRowKey::new(TENANT, name.as_bytes()));
+    let web = || Interest::Service(ServiceKey::new(TENANT, &"web".into()));
+    let rule =
+        |of: &str, name: &str, access: &str| format!("{of} {name:?} {{ policy = {access:?} }}\n");
+    let all_but_app = rule("key_prefix", "", "read") + &rule("key_prefix", "app/", "deny");
+
+    let rows = [
+        (rule("key_prefix", "other/", "read"), prefix("app/"), Some("key:read")),
+        (rule("key_prefix", "app/", "read"), prefix("app"), None),
+        (rule("key_prefix", "app/sub/", "read"), prefix("app/"), None),
+        (rule("key", "app/one", "read"), prefix(""), None),
+        (all_but_app.clone(), prefix("app/"), Some("key:read")),
+        (all_but_app.clone(), prefix("app"), Some("key:read")),
+        (all_but_app + &rule("key", "app/one", "read"), prefix("app"), None),
+        (rule("service", "web", "read"), web(), Some("node:read")),
+        (rule("service", "web", "read"), Interest::ServiceNames(TENANT), None),
+        (rule("service", "web", "read"), Interest::Nodes(TENANT), Some("node:read")),
+        (
+            rule("service", "db", "read") + &rule("node_prefix", "", "read"),
+            web(),
+            Some("service:read"),
+        ),
+        (rule("service", "web", "read") + &rule("node", "n1", "read"), web(), None),
+        (rule("node_prefix", "", "read"), Interest::Registry(TENANT), Some("service:read")),
+    ];
+
+    let mut writer = protected(0, &mut Dice::new(0));
+    for (rules, interest, expected) in rows {
+        writer.write(vec![acl(Change::Update(policy(0, &rules)))]);
+
+        let missing = writer.view.authorizer(&Token::new("s0")).lacks_for(&interest);
+        assert_eq!(missing.map(|it| it.right()), expected, "{interest} with {rules}");
+    }
 }
 
 #[test]

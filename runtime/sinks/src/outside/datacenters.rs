@@ -87,9 +87,9 @@ impl Outside {
         let reads_keys = rows.iter().any(|it| matches!(it, Interest::Key(_) | Interest::Kv(_)));
         let own = self.permissions.clone();
         let permissions = self.permissions.of(&view, reads_keys).map_err(|it| it.cause)?;
-        if let Some((right, name)) = rows.iter().find_map(|it| permissions.lacks_for(it)) {
-            return Err(format!("the token needs {right} on {name:?}"));
-        }
+
+        // Single reads are checked by the reader, with `View::denial_of`. These rows may include some that a template
+        // has only asked for because others were still missing.
         tokio::task::spawn_blocking(move || own.visible(&view, &permissions))
             .await
             .map_err(|error| error.to_string())

@@ -4,6 +4,7 @@ use super::{Caller, ROOT, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
+use blackbox::expect::comes_to;
 use blackbox::server::Launch;
 use serde_json::Value;
 
@@ -38,6 +39,65 @@ fn a_template_reads_single_keys_without_other_permissions_but_lists_none() -> Re
         ensure!(std::fs::read_to_string(&out)? == "live");
         Ok(())
     })
+}
+
+#[test]
+fn a_list_that_may_be_hidden_is_written_with_a_warning() -> Result<()> {
+    let launch = protected(Launch::dev(), "");
+    let out = launch.dir().join("out");
+    let list = r#"nodes:{{ range service "web" }} {{ .Node }}{{ end }}"#;
+    let keys = format!("destination = {out:?} contents = {list:?} reload_interval = \"0s\"");
+    let server = start(&launch.hcl(&format!(r#"sink "template" "t" {{ {keys} }}"#)))?;
+
+    let root = Caller::new(&server, ROOT);
+    root.register("m2", "web", "10.0.0.2")?;
+    let rules = r#"service "web" { policy = "read" } node "m1" { policy = "read" }"#;
+    root.assign("default", &root.issue("one-node", rules)?)?;
+
+    root.sees("/v1/rutter/sinks", "the token lacks node:read for some nodes")?;
+    comes_to(&out, "nodes:")?;
+
+    root.register("m1", "web", "10.0.0.1")?;
+    comes_to(&out, "nodes: m1")?;
+    root.sees("/v1/rutter/sinks", r#""Complaints": []"#)
+}
+
+#[test]
+fn the_command_checks_exactly_the_reads_of_its_final_rendering() -> Result<()> {
+    let launch = protected(Launch::dev(), "");
+    let source = launch.dir().join("in.ctmpl");
+    let server = start(&launch)?;
+
+    let root = Caller::new(&server, ROOT);
+    root.put("/v1/kv/app/stage", &"live".into())?;
+    root.put("/v1/kv/live/mode", &"on".into())?;
+    root.register("m1", "web", "10.0.0.1")?;
+    let others = r#"key_prefix "live/" { policy = "read" } node_prefix "" { policy = "read" }"#;
+    let app = root.issue("app", &format!("{READS} {others}"))?;
+
+    let rows = [
+        // The first rendering lacks the key, and asks for the prefix `none/`.
+        (
+            r#"{{ range tree (print (keyOrDefault "app/stage" "none") "/") }}{{ .Value }}{{ end }}"#,
+            Ok("on"),
+        ),
+        // So many keys are fetched as one prefix, which the token may read in part.
+        (r#"{{ range loop 300 }}{{ keyExists (print "other/" .) }}{{ end }}"#, Err("key:read")),
+        (r#"{{ (node "m1").Node.Address }}"#, Ok("10.0.0.1")),
+        (r#"{{ (node "m1").Services }}"#, Err("service:read")),
+    ];
+
+    for (text, expected) in rows {
+        std::fs::write(&source, text)?;
+        let ran = app.cli().run(&["template", &source.display().to_string()])?;
+
+        let is_right = match expected {
+            Ok(output) => ran.code == 0 && ran.out == output,
+            Err(right) => ran.code == 1 && ran.err.contains(&format!("lacks permission '{right}'")),
+        };
+        ensure!(is_right, "{text}: {ran:?}");
+    }
+    Ok(())
 }
 
 #[test]

@@ -4,6 +4,7 @@ use super::{instance, knows, server_in};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
+use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::printed;
 use serde_json::json;
@@ -44,6 +45,44 @@ fn two_with_acls() -> Result<(Server, Server)> {
     })?;
     knows(&primary, &["dc1", "dc2"])?;
     Ok((primary, secondary))
+}
+
+#[test]
+fn a_template_that_is_denied_a_service_of_another_datacenter_keeps_its_file() -> Result<()> {
+    let (primary, secondary) = two_with_acls()?;
+    let root = with_token(&primary, ROOT);
+    let rules = |service: &str| {
+        format!(
+            r#"-rules=service {service:?} {{ policy = "read" }} node_prefix "" {{ policy = "read" }}"#
+        )
+    };
+
+    let registration = instance("db", "10.0.0.7").to_string();
+    primary.client().put_ok(&format!("/v1/catalog/register?token={ROOT}"), registration)?;
+    root.output(&["acl", "policy", "create", "-name=sink", &rules("db")])?;
+    let secret = root.output(&["acl", "token", "create", "-policy-name=sink", "-secret-only"])?;
+    let secret = secret.trim();
+
+    let launch = Launch::client().args(&["-datacenter=dc2", "-node=c1"]).retry_join(&secondary);
+    let out = launch.dir().join("out");
+    let source = launch.dir().join("in.ctmpl");
+    std::fs::write(&source, r#"{{ range service "db@dc1" }}{{ .Address }}{{ end }}"#)?;
+    let keys = format!("source = {source:?} destination = {out:?} token = {secret:?}");
+    let agent = launch
+        .hcl(&format!(r#"sink "template" "t" {{ {keys} reload_interval = "0s" }}"#))
+        .listen()?;
+    eventually("the file", || contains(&std::fs::read_to_string(&out)?, &["10.0.0.7"]))?;
+
+    root.output(&["acl", "policy", "update", "-name=sink", &rules("web")])?;
+    eventually("the finding", || {
+        let sinks = agent.client().get(&format!("/v1/rutter/sinks?token={ROOT}"))?.text();
+        contains(&sinks, &["it needs service:read", "dc1"])
+    })?;
+    ensure!(std::fs::read_to_string(&out)? == "10.0.0.7");
+
+    let ran = with_token(&agent, secret).run(&["template", &source.display().to_string()])?;
+    ensure!(ran.code == 1 && ran.err.contains("lacks permission 'service:read'"), "{ran:?}");
+    Ok(())
 }
 
 #[test]

@@ -22,13 +22,13 @@ mod sender;
 mod settings;
 mod tracker;
 
-use catalog::{InstanceKey, Interest, View, Watch};
+use catalog::{InstanceKey, Interest, ServiceKey, View, Watch};
 use integration::{ConfigError, Integration};
 use model::Tenant;
 use rutter_core::{Applied, BoxFuture, Finding, Job, Page, Sink, SinkAccess};
 use sender::Sender;
 use sinks::SinkFactory;
-use sinks::permissions::Permissions;
+use sinks::permissions::{Permissions, denied};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracker::{Observation, Tracker};
@@ -74,8 +74,9 @@ struct Webhook {
 }
 
 impl Webhook {
-    /// Gives the newest view to the tracker. The error says what is wrong with the sink's token.
-    async fn observe(&self) -> Result<(), Finding> {
+    /// Gives the newest view to the tracker. Returns a finding for each service that the block names and the token may
+    /// not read. Fails if the token may read no instance at all.
+    async fn observe(&self) -> Result<Vec<Finding>, Finding> {
         let reader = self.sender.reader();
         for rows in ROWS {
             // The tracker leaves out what this node lacks, so a missing history does not cost the other alerts.
@@ -89,7 +90,15 @@ impl Webhook {
         let seen = Observation { view, permissions, now: Instant::now(), log_time: reader.now() };
 
         self.sender.tracker.send_modify(|tracker| tracker.update(&seen));
-        Ok(())
+
+        let mut findings = Vec::new();
+        for service in &self.sender.config.services {
+            let key = ServiceKey { tenant: Tenant::DEFAULT, service: service.clone() };
+            if let Some(missing) = permissions.lacks_for(&Interest::Service(key)) {
+                findings.push(denied(&missing, "no alert is sent for this service"));
+            }
+        }
+        Ok(findings)
     }
 }
 
@@ -115,7 +124,10 @@ impl Sink for Webhook {
         Box::pin(async move {
             match self.observe().await {
                 // No traffic depends on an alert, so a receiver that fails must not hold up `converge` or `drain`.
-                Ok(()) => Applied { is_complete: true, diagnostics: self.sender.diagnostics() },
+                Ok(mut diagnostics) => {
+                    diagnostics.extend(self.sender.diagnostics());
+                    Applied { is_complete: true, diagnostics }
+                }
                 Err(denial) => Applied { is_complete: false, diagnostics: vec![denial] },
             }
         })

@@ -113,8 +113,13 @@ impl Tracker {
             // Rows that this node lacks are unknown, not absent.
             let Ok(mark) = view.service_mark(&key) else { return true };
 
-            let is_readable = permissions.service_read(service.as_str());
-            if is_readable && let Ok(count) = view.min_healthy(&key) {
+            // A hidden service is unknown too. Without a mark it gets no alert, and no report of a recovery.
+            if !permissions.service_read(service.as_str()) {
+                tracked.mark = None;
+                return self.named.contains(service);
+            }
+
+            if let Ok(count) = view.min_healthy(&key) {
                 tracked.min_healthy = count;
             }
             if tracked.mark != Some(mark) {
@@ -132,7 +137,7 @@ impl Tracker {
             tracked.observe(now);
 
             let is_expected = tracked.min_healthy > 0 || self.named.contains(service);
-            is_expected || is_readable && now < tracked.last_seen + FORGOTTEN_AFTER
+            is_expected || now < tracked.last_seen + FORGOTTEN_AFTER
         });
     }
 

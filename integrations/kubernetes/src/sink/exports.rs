@@ -4,7 +4,7 @@
 
 use super::settings::{Config, Type, is_service_name};
 use catalog::assessment::{Assessment, Reason, Treatment, policy};
-use catalog::{Offer, ServiceKey, ServiceMark, View};
+use catalog::{Interest, Offer, ServiceKey, ServiceMark, View};
 use imbl::OrdMap;
 use model::{Folded, LabelRules, Owner, Tenant, Text};
 use rutter_core::Finding;
@@ -63,6 +63,8 @@ pub struct Export {
     pub service: Folded,
     /// False for a service that is exported only because the sink's configuration names it.
     pub has_instances: bool,
+    /// Whether the configuration names the service, but the sink's token may not read it. Its objects stay as they are.
+    pub is_denied: bool,
     /// The number of its first port, if that is set.
     pub port: Option<u16>,
     /// The name of its first port, if the instances name their default one.
@@ -175,6 +177,12 @@ impl Selection {
 
 /// The export of a service if it needs a Service, and a diagnostic if instances are left out.
 fn export(view: &View, key: &ServiceKey, rules: &Rules<'_>) -> (Option<Export>, Option<Finding>) {
+    if let Some(missing) = view.denial_of(&Interest::Service(key.clone())) {
+        let export = Export { service: key.service.clone(), is_denied: true, ..Export::default() };
+        let finding = sinks::permissions::denied(&missing, "its Service stays as it is");
+        return (Some(export), Some(finding));
+    }
+
     let config = rules.config;
     let mut offers = view.service(key).unwrap_or_default();
     offers.retain(|offer| rules.selects(view, *offer));

@@ -130,7 +130,7 @@ impl<'c> Namespace<'c> {
     pub fn on_changes(&mut self, names: BTreeSet<String>, exports: &Exports) {
         let mut vanished = BTreeMap::new();
         for name in &names {
-            if exports.get(name).is_some_and(|export| export.has_instances) {
+            if exports.get(name).is_some_and(|export| export.has_instances || export.is_denied) {
                 self.losses.forget(name);
             } else if self.config.service_behind(name).is_some() {
                 vanished.insert(name.clone(), self.ready_endpoints(name));
@@ -183,6 +183,11 @@ impl<'c> Namespace<'c> {
 
     /// Makes the objects with this name match `export`, which is `None` if the service is not exported.
     async fn write(&mut self, name: &str, export: Option<&Export>) -> Result<(), Obstacle> {
+        // The instances are hidden, not gone. The selection reports the missing permission.
+        if export.is_some_and(|export| export.is_denied) {
+            return Ok(());
+        }
+
         let existing = self.services.of(name).next().cloned();
         if let Some(service) = &existing
             && !self.acquire(service, export).await?

@@ -53,7 +53,14 @@ pub fn info(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let id = input.call.required_name("session")?.parse().unwrap_or(SessionId::nil());
     let Indexed { value, index } = input.view.session(input.tenant(), id)?;
 
-    readable_sessions(input, Indexed { value: Vec::from_iter(value), index })
+    // A client agent gets no trace of a session that its tokens may not read, so it cannot tell that from none.
+    let may_be_hidden = value.is_none()
+        && input.view.is_filtered()
+        && !input.auth.allows_all(Resource::Session, "", Access::Read);
+
+    let mut output = readable_sessions(input, Indexed { value: Vec::from_iter(value), index })?;
+    output.filtered |= may_be_hidden;
+    Ok(output)
 }
 
 /// `PUT create`.

@@ -30,6 +30,9 @@ enum When {
     NodesHidden,
     /// The same, if the request is for another datacenter.
     Distant,
+    /// For the history, if the token may read ACLs and a server responds. The agent's own history lacks the tokens and
+    /// policies of others, but must stay available during an outage.
+    AclsHidden,
     /// The handler decides.
     Requested,
 }
@@ -56,6 +59,9 @@ fn when(call: &Call) -> Option<When> {
         "/v1/rutter/drain/" | "/v1/rutter/flapping/" if call.request.head.method != Method::GET => {
             When::NodesHidden
         }
+        "/v1/rutter/history" | "/v1/rutter/history/" => When::AclsHidden,
+        "/v1/rutter/diff" | "/v1/rutter/diff/" => When::AclsHidden,
+        "/v1/rutter/blame" | "/v1/rutter/blame/" => When::AclsHidden,
         "/v1/rutter/import/acl/" => When::Filtered,
         "/v1/txn" | "/v1/rutter/status" => When::Requested,
         "/v1/query" | "/v1/query/" | "/v1/rutter/audit" | "/v1/rutter/quotas" => When::Filtered,
@@ -129,6 +135,13 @@ impl Call {
                     && !permissions.allows_all(Resource::Node, "", Access::Read)
                     && permissions.allows_any(Resource::Service, Access::Read)
             }
+            When::AclsHidden => {
+                is_filtered
+                    && view.authorizer(&self.token).acl_read()
+                    && self.here().reader.contact().has_leader
+                    && self.context.settings.block_endpoints.is_empty()
+                    && self.may_forward()
+            }
             When::Requested => false,
         }
     }
@@ -139,6 +152,12 @@ impl Call {
         // The server would apply its own default policy, and return what this agent denies.
         if when(self) == Some(When::Requested) && has_stricter_acl(&self.here().reader.view()) {
             return Ok(None);
+        }
+
+        if when(self) == Some(When::AclsHidden) {
+            // A server of an older version refuses the request. The agent then answers with what it has.
+            let response = self.send_to_server().await.ok().flatten();
+            return Ok(response.filter(|it| it.status == StatusCode::OK).map(answer));
         }
 
         let accepts_last_known = is_read

@@ -29,6 +29,14 @@ impl Site {
         Ok(Site { network: Network::new()? })
     }
 
+    /// Gives the test itself the address 10.0.0.`number`, so that the machines reach its servers. Only for a test on a
+    /// machine of its own.
+    pub fn connect_this_process(&self, number: u8) -> Result<Ipv4Addr> {
+        let address = Ipv4Addr::new(10, 0, 0, number);
+        self.network.connect_this_process(address)?;
+        Ok(address)
+    }
+
     /// An empty machine at 10.0.0.`number`.
     pub fn machine(&self, name: &str, number: u8) -> Result<Machine> {
         let host = self.network.host(name, Ipv4Addr::new(10, 0, 0, number))?;

@@ -103,6 +103,7 @@ mod metrics;
 mod monitor;
 mod older_data;
 mod openapi;
+mod parity;
 mod patroni;
 mod power_failures;
 mod production_guide;

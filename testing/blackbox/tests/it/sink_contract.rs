@@ -19,17 +19,22 @@ use std::io::Write;
 use std::net::{SocketAddr, TcpListener};
 use targets::{Endpoints, FRONT_PORT, File, Namespace, Proxy, Target, VirtualIp};
 
-#[test]
-fn every_sink_is_under_the_contract() -> Result<()> {
+/// The kinds of sinks that the program has. It lists them when it refuses another kind.
+pub fn sink_kinds() -> Result<Vec<String>> {
     let process = Launch::dev().hcl(r#"sink "?" "a" {}"#).spawn()?;
     let output = process.wait_for_output(&["there are"])?;
 
     let known = output.lines().find_map(|line| line.split_once("there are ")).unwrap_or_default().1;
     let words = known.split(|letter: char| !letter.is_ascii_lowercase());
-    let kinds = words.filter(|word| !["", "and"].contains(word));
+    Ok(words.filter(|word| !["", "and"].contains(word)).map(str::to_owned).collect())
+}
+
+#[test]
+fn every_sink_is_under_the_contract() -> Result<()> {
+    let kinds = sink_kinds()?;
 
     // A webhook has no endpoints that could be compared. `service_alerts` breaks and interrupts it.
-    ensure!(kinds.eq(["haproxy", "kubernetes", "template", "vip", "webhook"]), "{output}");
+    ensure!(kinds == ["haproxy", "kubernetes", "template", "vip", "webhook"], "{kinds:?}");
     Ok(())
 }
 

@@ -6,7 +6,7 @@ use catalog::InstanceKey;
 use model::Text;
 use sha1::{Digest, Sha1};
 use std::borrow::Cow;
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -135,6 +135,11 @@ impl Configuration {
     /// The backends, in the order of the file.
     pub fn backends(&self) -> impl Iterator<Item = &Backend> {
         self.sections.iter().filter_map(|section| section.backend.as_ref())
+    }
+
+    /// Whether one of these addresses belongs to a vacant route.
+    pub fn has_vacant_port(&self, addresses: &BTreeSet<String>) -> bool {
+        self.binds.iter().any(|bind| bind.is_vacant && addresses.contains(&bind.address))
     }
 
     /// A copy without the backends that `other` lacks; `None` if it lacks none.

@@ -91,6 +91,8 @@ pub struct Deployed {
 pub struct Omissions {
     /// The addresses that are not open, as the configuration writes them.
     pub closed: BTreeSet<String>,
+    /// The addresses that are closed, or lack one of their certificates.
+    pub troubled: BTreeSet<String>,
     /// Why, and what else is wrong with the process.
     pub diagnostics: Vec<EdgeDiagnostic>,
 }
@@ -98,7 +100,7 @@ pub struct Omissions {
 /// Why a deploy has left the last good configuration in use.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum DeployError {
-    /// New templates are at fault, and the earlier ones would work.
+    /// A template is at fault.
     Template(TemplateFault),
     /// HAProxy rejects an app that it serves with the same definition. The finding does not name the app.
     Established {

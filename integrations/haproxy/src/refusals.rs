@@ -1,15 +1,17 @@
 //! The definitions of apps that HAProxy refuses: how they are left out, and when they get another chance.
 
-use super::configuration::Configuration;
-use super::process::culprits::{Apps, Attempt, Subject};
+use super::configuration::{Backend, Configuration};
+use super::process::culprits::{Apps, Attempt, Baseline, Subject};
 use super::render::render;
 use super::route::Route;
 use super::routes::{Memory, Routed};
 use super::settings::Options;
 use super::sink::build::{Built, Inputs};
-use super::templates::faults::TemplateFault;
+use super::templates::Texts;
+use super::templates::faults::{self, TemplateFault};
 use algorithms::sync::lock;
 use model::Text;
+use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
@@ -54,6 +56,8 @@ pub struct Selection {
     refused: Vec<(Arc<Routed>, Text, String)>,
     /// The apps whose vacant routes this deploy removes.
     pub expired: Apps,
+    /// The text of the file in use. For a command that runs once, it is the only record of what HAProxy serves.
+    pub present: Option<String>,
 }
 
 impl Selection {
@@ -65,6 +69,7 @@ impl Selection {
             built,
             refused: Vec::new(),
             expired: Apps::new(),
+            present: None,
         }
     }
 
@@ -78,6 +83,37 @@ impl Selection {
         self.refused
             .iter()
             .for_each(|(routed, app, reason)| Arc::make_mut(memory).refuse(routed, app, reason));
+    }
+
+    /// The options with the templates of a baseline; `None` if they are those in use.
+    fn options_of(&self, baseline: Baseline) -> Option<Arc<Options>> {
+        let Inputs { options, fallback, .. } = &self.built.inputs;
+
+        match baseline {
+            Baseline::LastGood => fallback.clone(),
+            // The commands that replace other programs have their own heads among the templates.
+            Baseline::BuiltIn if options.templates.is_empty() || options.is_standalone() => None,
+            Baseline::BuiltIn => {
+                Some(Arc::new(Options { templates: Texts::new(), ..Options::clone(options) }))
+            }
+        }
+    }
+
+    /// Whether the present file has every line that an app's routes write, apart from those of its servers.
+    fn is_in_present_file(&self, app: &Text) -> bool {
+        let Some(present) = &self.present else { return false };
+        let options = &self.built.inputs.options;
+
+        // The head is not the app's, and a command adds to it.
+        let alone = render(self.built.routed.routes_of(app), options).configuration;
+        let texts = alone.sections.iter().skip(1).map(|section| &section.text);
+
+        // A newer HAProxy gives a frontend another name.
+        let known: HashSet<&str> = present.lines().collect();
+        let mut lines =
+            texts.flat_map(|text| text.lines()).filter(|line| !line.starts_with("frontend "));
+        let has_server_words = |backend: &Backend| present.contains(&backend.server_words);
+        lines.all(|line| known.contains(line)) && alone.backends().all(has_server_words)
     }
 
     fn routes(&self, without: &Apps) -> Vec<Route> {
@@ -114,17 +150,18 @@ impl Subject for Selection {
     }
 
     fn is_established(&self, app: &Text) -> bool {
-        self.built.inputs.memory.is_good(&self.built.routed, app)
+        self.built.inputs.memory.is_good(&self.built.routed, app) || self.is_in_present_file(app)
     }
 
     fn template_at_fault(
         &self,
+        baseline: Baseline,
         suspect: Option<&Text>,
         without: &Apps,
         attempt: &mut Attempt<'_>,
     ) -> Option<TemplateFault> {
-        let Inputs { options, fallback, .. } = &self.built.inputs;
-        let fallback = fallback.as_ref()?;
+        let options = &self.built.inputs.options;
+        let fallback = &self.options_of(baseline)?;
         let routes = self.routes(without);
 
         let fault = attempt(render(&routes, options).configuration).ok()?.err()?;
@@ -148,7 +185,7 @@ impl Subject for Selection {
         }
 
         // If several templates have changed, one may be the cause by itself.
-        let mut suspects = self.built.inputs.changed_templates();
+        let mut suspects = faults::changed(&options.templates, &fallback.templates);
         if suspects.len() > 1 {
             let helps = |name: &&str| works(&routes, &with_template_of(fallback, name, options));
             if let Some(name) = suspects.iter().copied().find(helps) {

@@ -2,7 +2,7 @@
 
 use super::bind_lines::{BindLine, Unusable, bind_lines};
 use super::candidate::Candidate;
-use super::culprits::{IsolationFailure, Sites, Subject, Verdict};
+use super::culprits::{self, IsolationFailure, Sites, Subject, Verdict};
 use super::file::Target;
 use super::renewal::Loaded;
 use super::running::Running;
@@ -60,7 +60,12 @@ impl<'a> Attempts<'a> {
             self.trials = trials;
             self.run(configuration)
         });
-        let Err(failure) = isolated else { return Ok(self.last) };
+        let Err(mut failure) = isolated else { return Ok(self.last) };
+
+        if matches!(failure, IsolationFailure::Shared(_)) {
+            let fault = culprits::outdated_template(subject, &mut |it| self.run(it));
+            failure = fault.map_or(failure, IsolationFailure::Template);
+        }
         self.target.discard(&self.last.files);
 
         let cause = "HAProxy rejects the configuration";

@@ -41,6 +41,8 @@ pub struct Candidate {
     pub versions: Loaded,
     /// The lines that are left out.
     omitted: Vec<Omitted>,
+    /// See [`Omissions::troubled`].
+    troubled: BTreeSet<String>,
 }
 
 impl Candidate {
@@ -55,7 +57,15 @@ impl Candidate {
         let unusable = find(&binds);
         let certificates =
             binds.iter().flat_map(BindLine::certificates).map(str::to_owned).collect();
+
+        let is_bad = |path: &str| unusable.certificates.contains_key(path);
+        let with_bad_certificate = binds.iter().filter(|bind| bind.certificates().any(is_bad));
+        let mut troubled: BTreeSet<String> =
+            with_bad_certificate.map(|bind| bind.address().to_owned()).collect();
+
         let (text, omitted) = without(&text, binds, &unusable);
+        troubled.extend(omitted.iter().map(|omitted| omitted.address.clone()));
+
         let maps = configuration.maps.iter().map(|map| {
             let lines = map.entries.iter().map(|(key, backend)| format!("{key} {backend}\n"));
             (map.name.to_owned(), lines.collect())
@@ -66,6 +76,7 @@ impl Candidate {
             certificates,
             versions: Loaded::default(),
             omitted,
+            troubled,
             configuration,
         }
     }
@@ -81,7 +92,7 @@ impl Candidate {
     pub fn omissions(&self) -> Omissions {
         let closed = self.omitted.iter().map(|omitted| omitted.address.clone()).collect();
 
-        Omissions { closed, diagnostics: self.diagnostics() }
+        Omissions { closed, troubled: self.troubled.clone(), diagnostics: self.diagnostics() }
     }
 
     /// What is missing in the files, and why.
@@ -173,28 +184,18 @@ impl Candidate {
             let is_port = matches!(omitted.reason, Obstacle::Port(_));
             lost.any(|line| !is_port || line.address() != omitted.address)
         };
-        let is_vacant = |address: &str| {
-            self.configuration.binds.iter().any(|bind| bind.is_vacant && bind.address == address)
-        };
 
-        let harmful = |it: &&Omitted| closes_working_port(it) || is_vacant(&it.address);
-        if let Some(Omitted { address, reason, .. }) = self.omitted.iter().find(harmful) {
+        if let Some(Omitted { address, reason, .. }) =
+            self.omitted.iter().find(|it| closes_working_port(it))
+        {
             let text = format!("port {address}: {reason}");
             return Some(Fault { text, lines: format!("bind {address}"), ..Fault::default() });
         }
 
-        let lacks_certificate = |line: &BindLine| {
-            line.certificates().any(|path| self.unusable.certificates.contains_key(path))
-        };
-        let has_trouble = !self.unusable.certificates.is_empty()
-            && self.configuration.binds.iter().any(|bind| bind.is_vacant)
-            && bind_lines(&self.configuration.text())
-                .iter()
-                .any(|line| lacks_certificate(line) && is_vacant(line.address()));
-        has_trouble.then(|| Fault {
-            text: "a vacant route lacks its certificate".to_owned(),
-            ..Fault::default()
-        })
+        let text = "a vacant route cannot open its port as it is".to_owned();
+        self.configuration
+            .has_vacant_port(&self.troubled)
+            .then(|| Fault { text, ..Fault::default() })
     }
 }
 

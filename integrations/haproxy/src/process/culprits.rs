@@ -34,10 +34,11 @@ pub trait Subject: Send {
         false
     }
 
-    /// The mistake in new templates, if they are why the configuration fails that lacks the apps `without`. `suspect` is
-    /// the app whose fault it would otherwise be.
+    /// The mistake in the templates, if the configuration that lacks the apps `without` fails with them and works with those
+    /// of the baseline. `suspect` is the app whose fault it would otherwise be.
     fn template_at_fault(
         &self,
+        _baseline: Baseline,
         _suspect: Option<&Text>,
         _without: &Apps,
         _attempt: &mut Attempt<'_>,
@@ -73,6 +74,15 @@ pub type Verdict = Result<(), Fault>;
 /// Tries a configuration. The error is that HAProxy could not be used.
 pub type Attempt<'a> = dyn FnMut(Configuration) -> Result<Verdict, String> + 'a;
 
+/// The templates with which those in use are compared.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Baseline {
+    /// Finds a mistake in new templates.
+    LastGood,
+    /// Finds a line that used to work, or that no app has needed so far.
+    BuiltIn,
+}
+
 /// Whether a HAProxy runs, whose sites a new configuration must not take away.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Sites {
@@ -86,7 +96,7 @@ pub enum Sites {
 pub enum IsolationFailure {
     /// It fails without any app.
     Shared(String),
-    /// It works with the earlier templates.
+    /// It works with other templates.
     Template(TemplateFault),
     /// It fails with this app, which HAProxy serves with the same definition.
     Established { app: Text, reason: String },
@@ -125,8 +135,16 @@ pub fn isolate(
                 continue;
             }
 
-            let reason = reason(subject, &app, &cause, [&all, &culprits], attempt);
-            if is_established && sites == Sites::Served {
+            let must_stay = is_established && sites == Sites::Served;
+            let others = except(&culprits, &app);
+            let reason =
+                match subject.template_at_fault(Baseline::BuiltIn, Some(&app), &others, attempt) {
+                    Some(fault) if must_stay => return Err(IsolationFailure::Template(fault)),
+                    Some(fault) => fault.to_string(),
+                    None => reason(subject, &app, &cause, [&all, &culprits], attempt),
+                };
+
+            if must_stay {
                 return Err(IsolationFailure::Established { app, reason });
             }
             subject.refuse(&app, &reason);
@@ -137,6 +155,17 @@ pub fn isolate(
     )))
 }
 
+/// The template that makes a configuration fail without any app, although it has worked before. That happens when a new
+/// version of HAProxy drops a directive.
+pub fn outdated_template(
+    subject: &dyn Subject,
+    attempt: &mut Attempt<'_>,
+) -> Option<TemplateFault> {
+    let all = subject.without(&Apps::new()).backends().map(|backend| backend.app.clone()).collect();
+
+    subject.template_at_fault(Baseline::BuiltIn, None, &all, attempt)
+}
+
 /// Ends the isolation if new templates are at fault, and not the suspect.
 fn acquit(
     subject: &dyn Subject,
@@ -144,7 +173,7 @@ fn acquit(
     without: &Apps,
     attempt: &mut Attempt<'_>,
 ) -> Result<(), IsolationFailure> {
-    match subject.template_at_fault(suspect, without, attempt) {
+    match subject.template_at_fault(Baseline::LastGood, suspect, without, attempt) {
         Some(fault) => Err(IsolationFailure::Template(fault)),
         None => Ok(()),
     }

@@ -187,7 +187,8 @@ impl Inner {
             let kept = kept.display();
             warn!(%file, %kept, "a configuration file that rutter did not write was replaced");
         }
-        let Omissions { closed, mut diagnostics } = candidate.omissions();
+        let mut omissions = candidate.omissions();
+        let diagnostics = &mut omissions.diagnostics;
         diagnostics.extend(
             running.and_then(|running| self.superfluous(running)).map(EdgeDiagnostic::from),
         );
@@ -217,7 +218,6 @@ impl Inner {
         state.certificates = Some(candidate.versions);
         drop(state);
 
-        let omissions = Omissions { closed, diagnostics };
         Ok(Deployed { configuration: candidate.configuration, omissions, took: Duration::ZERO })
     }
 

@@ -27,8 +27,11 @@ pub const LOG_REQUESTS: Key = Key::truth(
     "whether each HTTP request is logged to `/dev/log`, instead of only the failed requests",
     true,
 );
-pub const DUAL_STACK: Key =
-    Key::truth("dual_stack", "whether the address `*` and the default of `admin_bind` stand for IPv6 as well as IPv4", false);
+pub const DUAL_STACK: Key = Key::truth(
+    "dual_stack",
+    "whether the address `*` and the default of `admin_bind` stand for IPv6 as well as IPv4",
+    false,
+);
 pub const AUTH_ON_APPID: Key =
     Key::truth("auth_on_appid", "whether `HAPROXY_{n}_AUTH` also protects port 9091", false);
 pub const TRUSTED_PROXIES: Key = Key::texts_or(

@@ -9,11 +9,10 @@ use crate::diagnostic::EdgeDiagnostic;
 use crate::render::{RefusedApp, Rendered, render, update};
 use crate::routes::{Memory, Routed, routes_on_machine};
 use crate::settings::Options;
-use crate::templates::faults::TemplateFault;
+use crate::templates::faults::{self, TemplateFault};
 use catalog::IfCached;
 use model::Text;
 use sinks::ports::Owners;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// How often the routes are determined again because an app cannot be rendered. The last good definition of an app may
@@ -139,19 +138,8 @@ impl Inputs {
         let RefusedApp { reason, .. } =
             rendered.refused.iter().find(|it| works_otherwise(&it.app))?;
 
-        let suspects = self.changed_templates();
+        let suspects = faults::changed(&self.options.templates, &fallback.templates);
         Some(TemplateFault::rejected(&self.options, &suspects, &fallback.templates, reason, reason))
-    }
-
-    /// The names of the templates that differ from those of the fallback.
-    pub fn changed_templates(&self) -> Vec<&str> {
-        let Some(fallback) = &self.fallback else { return Vec::new() };
-        let now = &self.options.templates;
-        let before = &fallback.templates;
-
-        let names: BTreeSet<&String> = now.keys().chain(before.keys()).collect();
-        let changed = names.into_iter().filter(|name| now.get(*name) != before.get(*name));
-        changed.map(String::as_str).collect()
     }
 }
 

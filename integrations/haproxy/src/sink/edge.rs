@@ -364,6 +364,15 @@ impl Edge {
                 &built.configuration,
             ));
         }
+
+        // Otherwise the finding about its port would outlive the service.
+        if self
+            .omissions
+            .as_ref()
+            .is_some_and(|it| built.configuration.has_vacant_port(&it.troubled))
+        {
+            return Some("a service whose port has a problem is gone".to_owned());
+        }
         followed.reload.clone()
     }
 

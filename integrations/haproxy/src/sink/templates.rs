@@ -138,9 +138,10 @@ impl Keeper {
 
     /// What is wrong with the templates on disk.
     pub fn findings(&self) -> Vec<Finding> {
-        let outcome = match self.proven {
-            Some(_) => "the last good templates stay in use",
-            None => "HAProxy is not reloaded until this is corrected",
+        let outcome = if self.options.templates == self.read.options.templates {
+            "only instances are updated until this is corrected"
+        } else {
+            "the last good templates stay in use"
         };
         let rejection = self.rejection.iter().map(|fault| fault.finding(outcome));
 

@@ -81,6 +81,10 @@ impl Router {
         self.hand_over(&built.configuration);
 
         let mut selection = Selection::new(built, Arc::default());
+        if self.proven.is_none() {
+            selection.present = self.destination.text();
+        }
+
         let mut attempts = Attempts::new(&mut self.destination, has_default_head);
         let outcome = attempts.deploy(&mut selection);
         let built = selection.built;

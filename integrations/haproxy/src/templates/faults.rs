@@ -3,7 +3,7 @@
 use super::{CAUSE, PREFIX, Texts, lines, parse_replacement};
 use crate::settings::Options;
 use rutter_core::Finding;
-use std::collections::{BTreeMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt;
 
 /// A mistake in a template of the operator.
@@ -71,6 +71,17 @@ impl fmt::Display for TemplateFault {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}: {}", self.place, self.reason)
     }
+}
+
+/// The names of the templates that differ between two sets.
+pub fn changed<'t>(now: &'t Texts, before: &'t Texts) -> Vec<&'t str> {
+    let names: BTreeSet<&String> = now.keys().chain(before.keys()).collect();
+
+    names
+        .into_iter()
+        .filter(|name| now.get(*name) != before.get(*name))
+        .map(String::as_str)
+        .collect()
 }
 
 /// The templates that cannot be parsed, by their names.

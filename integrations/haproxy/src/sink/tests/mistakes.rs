@@ -200,6 +200,38 @@ async fn a_first_template_with_a_typo_publishes_nothing_and_blames_no_app() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
+async fn a_template_that_used_to_work_or_was_never_needed_has_its_line_named_too() {
+    let mut router = Router::with(KEYS);
+    let origin = Origin::start().await;
+    let [port, sticky_port] = [(); 2].map(|()| testkit::reserve_port());
+    let web = member("web", &origin, port, &[]);
+    let list = router.file("list");
+    replace(&list, "10.0.0.1\n");
+    router
+        .write_template(
+            "BACKEND_HTTP_OPTIONS",
+            &format!("  acl listed src -f {}\n", list.display()),
+        )
+        .await;
+    router.write_template("BACKEND_STICKY_OPTIONS", "  # Ours.\n  cooky id insert\n").await;
+    router.apply(&view_of(&[&web])).await;
+
+    let view = view_of(&[&web, &member("sticky", &origin, sticky_port, &["STICKY=true"])]);
+    let refusal = router.reports(&view, "HAPROXY_BACKEND_STICKY_OPTIONS, line 2").await;
+    assert_eq!(refusal.subject.service, "sticky");
+
+    fs::remove_file(&list).unwrap();
+    let view = view_of(&[&web]);
+    router.sink.access().page("usr1").await;
+    router.reports(&view, "HAPROXY_BACKEND_HTTP_OPTIONS, line 1").await;
+    assert_eq!(status_of(&url(port), &[]).await, 200);
+
+    replace(&list, "10.0.0.1\n");
+    router.apply_while(&view, |it| !it.diagnostics.is_empty()).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn a_site_outlives_the_file_that_its_label_names_and_its_instances_are_followed() {
     let mut router = Router::new();
     let [old, new] = [Origin::start().await, Origin::start().await];

@@ -65,3 +65,15 @@ async fn a_vacant_port_stays_closed_after_a_reload_and_is_free_for_another_servi
     router.apply(&view_of(&[&member("heir", &origin, port, &[])])).await;
     assert_eq!(status_of(&url(port), &[]).await, 200);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn the_finding_about_a_closed_port_ends_with_its_service() {
+    let mut router = Router::new();
+    let origin = Origin::start().await;
+    let squatter = std::net::TcpListener::bind(("0.0.0.0", testkit::reserve_port())).unwrap();
+    let web = member("web", &origin, squatter.local_addr().unwrap().port(), &[]);
+    router.reports(&view_of(&[&web]), "app web: port").await;
+
+    assert_eq!(router.apply(&view_of(&[])).await.diagnostics, []);
+}

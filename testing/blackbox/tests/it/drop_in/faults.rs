@@ -117,6 +117,33 @@ fn what_haproxy_rejects_costs_only_its_app() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
+fn a_cause_outside_of_an_app_keeps_the_last_file_and_fails() -> Result<()> {
+    require(&["haproxy"]);
+    let site = Site::new(&[])?;
+    let lb = site.marathon_lb(&["--dont-bind"]);
+    let list = lb.dir().join("list");
+    std::fs::write(&list, "10.0.0.1\n")?;
+
+    let rule = format!("  acl listed src -f {}\n", list.display());
+    let labels = json!({ "HAPROXY_0_MODE": "http", "HAPROXY_0_BACKEND_HTTP_OPTIONS": rule });
+    let listed = app("/listed", 10001, labels, &["10.0.0.1:31000".parse()?]);
+    site.list(&[listed.clone(), web(31001)]);
+    ends(&lb, 0)?;
+    let good = site.config()?;
+
+    site.list(&[listed, web(31002)]);
+    let typo = lb.clone().env("HAPROXY_BACKEND_HEAD", "backend {backend}\\n  timeuot server 7s");
+    contains(&ends(&typo, 1)?, &["the variable HAPROXY_BACKEND_HEAD, line 2", "timeuot"])?;
+
+    std::fs::remove_file(&list)?;
+    contains(&ends(&lb, 1)?, &["app /listed: HAProxy refuses it", "the last one stays"])?;
+
+    ensure!(site.config()? == good);
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
 fn a_file_that_is_a_link_or_a_mount_point_is_written_through() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         // On this machine /run is another file system.

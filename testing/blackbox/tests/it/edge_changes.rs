@@ -95,16 +95,20 @@ fn e3_only_structure_needs_a_reload_and_each_reload_has_a_reason() -> Result<()>
             ensure!(own.contains("balance leastconn"), "{own}");
             reason("nginx2_10000")
         })?;
+        has_all(&tutorial, "/nginx2", "nginx2_10000")?;
         ensure!(sections("sticky_10001")? == other);
 
-        // The port of an app without tasks is closed.
+        // The port of an app without tasks is closed, and opened again without a reload.
+        tutorial.edge.is_current()?;
+        let reloads = haproxy.reloads()?;
         tutorial.put("nginx2", &json!({ "instances": 0 }))?;
         refuses(NGINX2)?;
-        until("the reason", FOLLOWED, || reason("no "))?;
+
         tutorial.put("nginx2", &json!({ "instances": 1 }))?;
         let tasks = tutorial.new_tasks("/nginx2", 1, &[])?;
         serves(NGINX2, &tasks[0].id)?;
-        until("the reason", FOLLOWED, || reason("new "))
+        ensure!(haproxy.reloads()? == reloads, "{:#}", tutorial.edge.status()?);
+        Ok(())
     })
 }
 

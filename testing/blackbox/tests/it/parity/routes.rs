@@ -27,7 +27,7 @@ const GROUPS: &[&str] = &[
     "rutter/overview/nodes rutter/overview/services",
     "rutter/trend?service=web rutter/history/web rutter/history",
     "rutter/blame/app/ rutter/diff/web?since=1 rutter/diff?since=1 rutter/blame",
-    "rutter/served/web?node=app-1 rutter/drain/web@app-1 rutter/drain-tag/web?tag=on-app-1",
+    "rutter/served/web?node=app-1 rutter/proxy-findings/web rutter/drain/web@app-1 rutter/drain-tag/web?tag=on-app-1",
     "vips rutter/vips/web rutter/vips",
     // The server answers these, or they need no rows.
     "acl/tokens acl/token/self acl/token/TOKEN acl/policies acl/policy/POLICY acl/policy/name/Broad \
@@ -79,6 +79,9 @@ const OF_THE_NODE: &[&str] = &["Agent", "Index", "AgeSeconds", "StableSince", "A
 
 /// The requests that also report what the node's own DNS serves. The narrow agent's DNS has no token for that.
 const WITH_OWN_DNS: &[&str] = &["rutter/why/", "rutter/drain/", "rutter/drain-tag/"];
+
+/// Every node repeats its answer to these requests until the next second begins, so a first answer can be outdated.
+const REPEATED_FOR_A_SECOND: &str = "/v1/rutter/overview/";
 
 #[test]
 fn every_read_route_is_compared() -> Result<()> {
@@ -265,6 +268,8 @@ impl Comparison {
             }
 
             if !differences.is_empty() {
+                ensure!(!path.starts_with(REPEATED_FOR_A_SECOND), "{}", differences.join("\n"));
+
                 let again = Answer::of(&self.stage.server, token, path)?;
                 ensure!(again == expected, "{}", describe(&again, &expected));
             }

@@ -1,4 +1,4 @@
-//! `rutter haproxy`: the state and the configuration of a HAProxy that the agent controls.
+//! `rutter haproxy`: the state, the configuration and the reload of a HAProxy that the agent controls.
 
 use clap::{Args, Subcommand};
 use client::failure::{CommandFailure, Outcome};
@@ -8,7 +8,7 @@ use client::status;
 use client::{Client, Query, path};
 use serde_json::Value;
 
-/// Shows a HAProxy that the agent controls.
+/// Shows or reloads a HAProxy that the agent controls.
 #[derive(Args)]
 #[command(arg_required_else_help = true)]
 pub struct Haproxy {
@@ -26,6 +26,9 @@ enum Command {
     /// Print the configuration that the catalog results in now
     #[command(after_help = "Examples:\n  $ rutter haproxy render\n  $ rutter haproxy render edge")]
     Render(Sink),
+    /// Read the templates again, reload HAProxy, and wait for the result
+    #[command(after_help = "Examples:\n  $ rutter haproxy reload\n  $ rutter haproxy reload edge")]
+    Reload(Sink),
 }
 
 #[derive(Args)]
@@ -59,6 +62,7 @@ impl Haproxy {
             Command::Render(sink) => {
                 output::print(sink.page("_haproxy_getrender").await?.trim_end());
             }
+            Command::Reload(sink) => output::print(sink.page("reload").await?.trim_end()),
             Command::Status(Status { format, sink }) => {
                 let text = sink.page("status").await?;
                 let found: Value = serde_json::from_str(&text)

@@ -52,7 +52,10 @@ pub static INTEGRATION: Integration = Integration {
     check_machine: review::check_machine,
     advise: review::advise,
     programs: drop_in::PROGRAMS,
-    commands: &[Command::of::<cli::Haproxy>("haproxy", "Show a HAProxy that the agent controls")],
+    commands: &[Command::of::<cli::Haproxy>(
+        "haproxy",
+        "Show or reload a HAProxy that the agent controls",
+    )],
     add_entry_points: apps::entry_points::add,
     ..Integration::new("haproxy")
 };

@@ -7,7 +7,7 @@
 //! | the file and its maps on disk | `file` |
 //! | validation, and the apps at fault | `attempts`, with `validate` and `trial`; `culprits` |
 //! | ports in use, missing certificates | `ports` and `listening`, `certificates`, `bind_lines` |
-//! | renewed and expiring certificates | `renewal`, `expiry` |
+//! | renewed and expiring certificates | `renewal`, `validity` |
 //! | when the next reload may begin | `pace` |
 //!
 //! HAProxy lives on when this process ends, in whatever way, and is found again afterwards. At every moment the file on
@@ -19,7 +19,7 @@ pub mod candidate;
 pub mod certificates;
 pub mod culprits;
 mod deploy;
-pub mod expiry;
+
 mod file;
 mod listening;
 pub mod master;
@@ -36,6 +36,7 @@ pub mod tests;
 pub mod trial;
 pub mod user;
 pub mod validate;
+pub mod validity;
 
 use super::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
@@ -141,7 +142,7 @@ struct Inner {
     replaces_others: bool,
     start: bool,
     copies: Copies,
-    ends: Mutex<expiry::Ends>,
+    periods: Mutex<validity::Periods>,
     pace: Mutex<Pace>,
     /// Held while files or the process change.
     changing: Mutex<()>,
@@ -179,7 +180,7 @@ impl Process {
             .map_err(|detail| Finding::failure("HAProxy's directory cannot be used", detail))?;
         Ok(Process(Arc::new(Inner {
             copies: Copies::new(run_directory.join("certificates")),
-            ends: Mutex::default(),
+            periods: Mutex::default(),
             launch: Launch { program: setup.program, config: setup.config, run_directory },
             run_dir: setup.run_dir,
             replaces_others: setup.replaces_others,

@@ -16,6 +16,7 @@ mod claims;
 mod memory;
 mod plan;
 mod servers;
+mod shadows;
 mod vacancies;
 pub mod variants;
 
@@ -102,6 +103,7 @@ pub fn routes_on_machine(
     routed.variants =
         split.iter().filter(|app| app.variant_of.is_some()).map(|app| app.id.clone()).collect();
 
+    routed.diagnostics.extend(shadows::diagnostics(&routed.routes, options));
     if options.keeps_vacant_routes() {
         vacancies::add(&mut routed, &listed, options, memory, owners);
     }

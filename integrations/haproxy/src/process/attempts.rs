@@ -47,7 +47,7 @@ impl<'a> Attempts<'a> {
             loaded_binds: bind_lines(&loaded),
             loaded,
             sites: if running.is_some() { Sites::Served } else { Sites::Down },
-            rejected: inner.expired_replacements(),
+            rejected: inner.invalid_replacements(),
             cause: "configuration not validated",
             trials,
             last: Candidate::default(),

@@ -2,6 +2,7 @@
 
 use super::Omissions;
 use super::bind_lines::{BindLine, Obstacle, Omitted, Unusable, bind_lines, without};
+use super::certificates;
 use super::culprits::Fault;
 use super::renewal::Loaded;
 use super::validate::Rejection;
@@ -133,7 +134,7 @@ impl Candidate {
 
             let lacks_default = path == DEFAULT_CERTIFICATE && bad.is_missing();
             let shortage = lacks_default.then_some(Shortage::Certificate);
-            let diagnostic = Finding::failure("certificate cannot be used", detail);
+            let diagnostic = Finding::failure(certificates::CAUSE, detail);
             EdgeDiagnostic::from(diagnostic).with_shortage(shortage)
         });
 

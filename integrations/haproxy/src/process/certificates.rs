@@ -5,15 +5,20 @@
 
 use super::bind_lines::{BindLine, Unusable};
 use super::run_directory::short_hash;
+use super::validity::Period;
 use crate::settings::DEFAULT_CERTIFICATE;
+use jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 
+/// The cause of findings about a certificate that HAProxy cannot use.
+pub const CAUSE: &str = "certificate cannot be used";
+
 /// A certificate that HAProxy cannot use.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone)]
 pub struct BadCertificate {
     /// Why.
     pub reason: String,
@@ -21,18 +26,22 @@ pub struct BadCertificate {
     pub copy: Option<PathBuf>,
     /// Its files as they were when it was judged; empty if it was missing.
     stamps: Vec<Stamp>,
+    /// The periods of its files that had not begun then.
+    ahead: Vec<Period>,
 }
 
 impl BadCertificate {
     /// One without a copy, which HAProxy has rejected with this message.
     pub fn new(path: &str, message: &str) -> BadCertificate {
-        let reason = match fs::File::open(path) {
-            Ok(_) => message.to_owned(),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => "it does not exist".to_owned(),
-            Err(error) => format!("it cannot be read: {error}"),
-        };
+        let unreadable =
+            fs::File::open(path).err().map(|error| format!("it cannot be read: {error}"));
+        let reason = absence(path).or(unreadable).unwrap_or_else(|| message.to_owned());
 
-        BadCertificate { reason, copy: None, stamps: stamps(path) }
+        let files = entries(Path::new(path)).chain([path.into()]);
+        let periods = files.filter_map(|file| Period::of(&file));
+        let ahead = periods.filter(|period| period.lies_ahead(Timestamp::now())).collect();
+
+        BadCertificate { reason, copy: None, stamps: stamps(path), ahead }
     }
 
     /// Whether its file did not exist.
@@ -42,8 +51,39 @@ impl BadCertificate {
 
     /// Whether something has happened to it that may have made it good.
     pub fn has_changed(&self, path: &str) -> bool {
-        stamps(path) != self.stamps
+        let has_begun = |period: &Period| !period.lies_ahead(Timestamp::now());
+
+        stamps(path) != self.stamps || self.ahead.iter().any(has_begun)
     }
+}
+
+/// Why there is no certificate at a path, if there is none.
+pub fn absence(path: &str) -> Option<String> {
+    // Relative paths begin in a directory that the configuration defines.
+    if !path.starts_with('/') {
+        return None;
+    }
+
+    match fs::metadata(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {
+            Some("it does not exist".to_owned())
+        }
+        Err(error) => Some(format!("it cannot be read: {error}")),
+        // HAProxy's own message about an empty directory does not name it.
+        Ok(found) if found.is_dir() && entries(Path::new(path)).next().is_none() => {
+            Some("the directory has no certificate that can be read".to_owned())
+        }
+        Ok(_) => None,
+    }
+}
+
+/// The files in a directory of certificates; none if it is no directory.
+fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    let all = fs::read_dir(directory).into_iter().flatten().flatten().take(MAX_FILES);
+
+    // HAProxy ignores hidden files, too.
+    let visible = all.filter(|entry| !entry.file_name().as_encoded_bytes().starts_with(b"."));
+    visible.map(|entry| entry.path()).filter(|path| path.is_file())
 }
 
 /// What changes when a file is written or replaced, or gets another owner or other permissions.
@@ -68,8 +108,7 @@ fn stamps(path: &str) -> Vec<Stamp> {
     };
     let Some(own) = stamp(path.into()) else { return Vec::new() };
 
-    let entries = fs::read_dir(path).into_iter().flatten().flatten().take(MAX_FILES);
-    let others = entries.map(|entry| entry.path()).chain([format!("{path}.key").into()]);
+    let others = entries(Path::new(path)).chain([format!("{path}.key").into()]);
 
     let mut stamps: Vec<Stamp> = others.filter_map(stamp).chain([own]).collect();
     stamps.sort();
@@ -101,12 +140,10 @@ impl Copies {
         rejected: &BTreeMap<String, String>,
     ) -> BTreeMap<String, BadCertificate> {
         let bad = certificates.filter_map(|path| {
-            // Relative paths begin in a directory that the configuration defines.
-            let is_missing = path.starts_with('/') && fs::metadata(path).is_err();
-            let message = rejected.get(path).map(String::as_str).or(is_missing.then_some(""))?;
+            let message = rejected.get(path).cloned().or_else(|| absence(path))?;
 
             let copy = Some(self.place(path)).filter(|copy| copy.exists());
-            Some((path.to_owned(), BadCertificate { copy, ..BadCertificate::new(path, message) }))
+            Some((path.to_owned(), BadCertificate { copy, ..BadCertificate::new(path, &message) }))
         });
         bad.collect()
     }
@@ -153,7 +190,17 @@ impl Copies {
         }
 
         let good = used.iter().filter(|path| !unusable.certificates.contains_key(*path));
-        good.flat_map(|path| self.files(path)).try_for_each(|file| file.keep())
+        for certificate in good {
+            let files = self.files(certificate);
+            files.iter().try_for_each(CertificateFile::keep)?;
+
+            // A file that was removed from a directory must not return when the copy is needed.
+            let removed = self.loaded_files(certificate).into_iter().filter(|it| !it.path.exists());
+            if !files.is_empty() {
+                removed.into_iter().try_for_each(|file| fs::remove_file(file.copy))?;
+            }
+        }
+        Ok(())
     }
 
     /// Copies the good certificates that have no copy yet, before HAProxy loads them: one may disappear as soon as it
@@ -179,26 +226,23 @@ impl Copies {
             let file = CertificateFile { path, copy };
             return if file.path.exists() { vec![file] } else { Vec::new() };
         }
-        let entries = fs::read_dir(&path).into_iter().flatten().flatten().take(MAX_FILES);
-        // HAProxy ignores hidden files, too.
-        let names = entries.map(|entry| entry.file_name());
-        let names = names.filter(|name| !name.as_encoded_bytes().starts_with(b"."));
-        let files =
-            names.map(|name| CertificateFile { path: path.join(&name), copy: copy.join(name) });
-        files.filter(|file| file.path.is_file()).collect()
+
+        let with_copy =
+            |path: PathBuf| Some(CertificateFile { copy: copy.join(path.file_name()?), path });
+        entries(&path).filter_map(with_copy).collect()
     }
 
     /// The files of a certificate as HAProxy has loaded them, of which only the copies may be left.
     pub fn loaded_files(&self, certificate: &str) -> Vec<CertificateFile> {
         let path = PathBuf::from(certificate);
         let copy = self.place(certificate);
-        let Ok(entries) = fs::read_dir(&copy) else { return vec![CertificateFile { path, copy }] };
+        if !copy.is_dir() {
+            return vec![CertificateFile { path, copy }];
+        }
 
-        // The copy of a directory also has files that were removed from it since.
-        let names = entries.flatten().map(|entry| entry.file_name());
-        let files =
-            names.map(|name| CertificateFile { path: path.join(&name), copy: copy.join(name) });
-        let mut files: Vec<_> = files.filter(|file| file.path.exists() || !path.exists()).collect();
+        let with_path =
+            |copy: PathBuf| Some(CertificateFile { path: path.join(copy.file_name()?), copy });
+        let mut files: Vec<CertificateFile> = entries(&copy).filter_map(with_path).collect();
         files.sort_by(|one, other| one.path.cmp(&other.path));
         files
     }

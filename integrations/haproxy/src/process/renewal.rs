@@ -2,7 +2,7 @@
 
 use super::certificates::{CertificateFile, Copies};
 use super::file::{Version, version};
-use super::{Inner, expiry, master};
+use super::{Inner, master, validity};
 use algorithms::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -43,6 +43,14 @@ impl Loaded {
         loaded
     }
 
+    /// Whether a file was removed from a directory of certificates, which is how an operator retires one.
+    fn has_lost_a_file(&self) -> bool {
+        let is_in_directory =
+            |file: &Path| !self.certificates.iter().any(|it| file == Path::new(it));
+
+        self.files.keys().any(|file| is_in_directory(file) && !file.exists())
+    }
+
     /// The files that have another version now. Those that have disappeared are not needed before the next reload.
     fn changed(&self, copies: &Copies) -> Vec<(CertificateFile, Version)> {
         let files = self.certificates.iter().flat_map(|certificate| copies.files(certificate));
@@ -62,7 +70,9 @@ impl Inner {
     /// Whether HAProxy has other versions of certificates than there are now.
     pub fn has_old_certificates(&self) -> bool {
         let loaded = lock(&self.state).certificates.clone();
-        loaded.is_some_and(|loaded| !loaded.changed(&self.copies).is_empty())
+        loaded.is_some_and(|loaded| {
+            !loaded.changed(&self.copies).is_empty() || loaded.has_lost_a_file()
+        })
     }
 
     /// Replaces the certificates that were renewed, and returns their paths. Others remain for a reload, which also finds
@@ -72,7 +82,9 @@ impl Inner {
         let loaded = lock(&self.state).certificates.clone().unwrap_or_default();
         let mut renewed = Vec::new();
         for (file, version) in loaded.changed(&self.copies) {
-            if expiry::replaces_valid(&file) || replace(&self.socket(), &file.path).is_none() {
+            if validity::defect_of_replacement(&file).is_some()
+                || replace(&self.socket(), &file.path).is_none()
+            {
                 continue;
             }
             // Without a copy, a later version that is invalid stops the port only at the next reload.

@@ -66,6 +66,10 @@ impl Process {
         self.0.status()
     }
 
+    pub fn has_last_reload_failed(&self) -> bool {
+        lock(&self.0.state).last.as_ref().is_some_and(|last| last.outcome.is_err())
+    }
+
     /// Sends a command to the newest worker.
     pub fn query(&self, command: &str) -> std::io::Result<String> {
         master::request(&self.socket(), command, LIMIT)

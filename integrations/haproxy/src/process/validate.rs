@@ -95,7 +95,7 @@ pub fn read(output: &str, path: &str) -> Rejection {
     let mut rejection = Rejection::default();
     for message in messages(output) {
         let place = format!("[{path}:");
-        let Some((_, rest)) = message.split_once(&place) else {
+        let Some((before, rest)) = message.split_once(&place) else {
             // The last lines only repeat that there are errors.
             if !message.contains(path) && !message.starts_with("Fatal errors found") {
                 rejection.others.push(message);
@@ -103,8 +103,13 @@ pub fn read(output: &str, path: &str) -> Rejection {
             continue;
         };
         let (number, text) = rest.split_once(']').unwrap_or((rest, ""));
-        let text =
-            without_lines(&text.trim_start_matches([' ', ':']).replace(path, "the configuration"));
+        let mut text = text.trim_start_matches([' ', ':']).to_owned();
+
+        // Most messages begin with the place, and some have it in the middle of their sentence.
+        if let Some(beginning) = before.strip_suffix(" at ") {
+            text = format!("{beginning} {text}").trim_end().to_owned();
+        }
+        let text = without_lines(&text.replace(path, "the configuration"));
         match number.parse() {
             Ok(number) => {
                 rejection
@@ -148,6 +153,7 @@ mod tests {
 [ALERT]    (12) : config : parsing [/etc/h.cfg.new:7] : unknown keyword 'x' in 'backend' section
 [ALERT]    (12) : config : parsing [/etc/h.cfg.new:7]: second
 [ALERT]    (12) : config : parsing [/etc/h.cfg.new:9] : server 'a' was already defined at line 8, please use others.
+[ALERT]    (12) : config : Proxy 'f': no SSL certificate for bind ':1' at [/etc/h.cfg.new:11] (use 'crt').
 [ALERT]    (12) : config : Proxy 'f': unable to find required use_backend: 'b'.
 [ALERT]    (12) : config : Error(s) found in configuration file : /etc/h.cfg.new
 [ALERT]    (12) : config : Fatal errors found in configuration.
@@ -156,6 +162,7 @@ mod tests {
         let lines = [
             (7, "unknown keyword 'x' in 'backend' section; second"),
             (9, "server 'a' was already defined, please use others."),
+            (11, "Proxy 'f': no SSL certificate for bind ':1' (use 'crt')."),
         ];
         assert_eq!(rejection.lines, lines.map(|(line, text)| (line, text.to_owned())).into());
         assert_eq!(rejection.others, ["Proxy 'f': unable to find required use_backend: 'b'."]);

@@ -337,6 +337,30 @@ fn an_app_without_tasks_has_no_port_unless_it_is_kept() {
 }
 
 #[test]
+fn a_path_that_an_earlier_rule_takes_is_reported() {
+    let at = |id, path, weight| {
+        let labels = [
+            ("HAPROXY_0_VHOST", "x.example"),
+            ("HAPROXY_0_PATH", path),
+            ("HAPROXY_0_BACKEND_WEIGHT", weight),
+        ];
+        app(id, "", &[0], &labels)
+    };
+    let shadowed = "app b: label HAPROXY_0_PATH: the requests for x.example/api/v2 go to app a, whose rule comes \
+                    first; set HAPROXY_0_BACKEND_WEIGHT to 2 or more";
+
+    for (apps, expected) in [
+        ([at("a", "/api", "0"), at("b", "/api/v2", "0")], &[shadowed][..]),
+        ([at("a", "", "1"), at("b", "/api/v2", "0")], &[shadowed]),
+        ([at("a", "/api", "0"), at("b", "/api/v2", "2")], &[]),
+        ([at("a", "/api/v2", "0"), at("b", "/api", "0")], &[]),
+        ([at("a", "", "0"), at("b", "/api/v2", "0")], &[]),
+    ] {
+        check(&apps, &Memory::default(), &["a-0", "b-0"], expected);
+    }
+}
+
+#[test]
 fn a_service_without_port_is_reached_by_host_or_name() {
     let host = ("HAPROXY_0_VHOST", "x.example");
     let check = |ports: &[u16], labels: &[(&str, &str)], expected: &[(&str, u16, bool)]| {

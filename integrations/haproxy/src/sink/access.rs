@@ -9,6 +9,7 @@ use crate::process::Process;
 use crate::routes::Routed;
 use crate::runtime::Socket;
 use crate::settings::Options;
+use crate::templates;
 use algorithms::sync::lock;
 use catalog::InstanceKey;
 use model::Text;
@@ -16,8 +17,13 @@ use rutter_core::{AtEdge, BoxFuture, Finding, Page, SinkAccess};
 use sinks::ServerState;
 use std::collections::BTreeSet;
 use std::fmt::Write;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use tokio::sync::Notify;
+
+/// How long a request waits for its reload.
+const RELOAD_LIMIT: Duration = Duration::from_secs(25);
 
 /// Access to a sink. It is there before the sink has opened anything.
 #[derive(Default)]
@@ -25,6 +31,9 @@ pub struct Access {
     snapshot: Mutex<Option<Arc<Snapshot>>>,
     requests: Mutex<Requests>,
     requested: Notify,
+    /// How many requests there have been.
+    total: AtomicU64,
+    published: Notify,
 }
 
 /// What operators have requested.
@@ -34,6 +43,8 @@ pub struct Requests {
     pub read_again: bool,
     /// To reload HAProxy even if nothing has changed, for example because a certificate has.
     pub reload: bool,
+    /// How many requests these stand for.
+    pub count: u64,
 }
 
 /// The state after the last view.
@@ -56,11 +67,14 @@ pub struct Snapshot {
     pub reload: Option<String>,
     pub is_reloading: bool,
     pub is_complete: bool,
+    /// How many [`Requests`] have had their effect, or have failed.
+    pub requests_done: u64,
 }
 
 impl Access {
     pub fn publish(&self, snapshot: Snapshot) {
         *lock(&self.snapshot) = Some(Arc::new(snapshot));
+        self.published.notify_waiters();
     }
 
     pub fn take_requests(&self) -> Requests {
@@ -74,9 +88,45 @@ impl Access {
         }
     }
 
-    fn request(&self, request: impl FnOnce(&mut Requests)) {
-        request(&mut lock(&self.requests));
+    /// Returns the number of the request.
+    fn request(&self, request: impl FnOnce(&mut Requests)) -> u64 {
+        let mut requests = lock(&self.requests);
+        request(&mut requests);
+        requests.count += 1;
+
         self.requested.notify_one();
+        self.total.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Reads the templates again and reloads HAProxy. Unlike Marathon-LB's signals, it waits for the result.
+    async fn reload(&self) -> Result<Page, Finding> {
+        let number = self.request(|requests| requests.reload = true);
+        let done = async {
+            loop {
+                let published = self.published.notified();
+                match self.snapshot() {
+                    Ok(snapshot) if snapshot.requests_done >= number => return snapshot,
+                    _ => published.await,
+                }
+            }
+        };
+
+        let not_reloaded = |detail: String| Finding::failure("HAProxy not reloaded", detail);
+        let snapshot = tokio::time::timeout(RELOAD_LIMIT, done).await.map_err(|_| {
+            not_reloaded("the reload has not ended yet; see `rutter haproxy status`".to_owned())
+        })?;
+
+        // The details can quote a template, and need another permission than a reload.
+        if snapshot.diagnostics.iter().any(|diagnostic| diagnostic.cause == templates::CAUSE) {
+            let detail = "it is not applied; `rutter sinks` names the file and the line";
+            return Err(Finding::failure(templates::CAUSE, detail.to_owned()));
+        }
+        if snapshot.process.has_last_reload_failed() {
+            return Err(not_reloaded(
+                "it keeps its configuration; `rutter sinks` has the cause".to_owned(),
+            ));
+        }
+        Ok(Page::Text("HAProxy is reloaded.\n".to_owned()))
     }
 
     fn snapshot(&self) -> Result<Arc<Snapshot>, Finding> {
@@ -122,6 +172,7 @@ impl SinkAccess for Access {
                     self.request(|requests| requests.reload = true);
                     Some(Ok(Page::Text("HAProxy is reloaded.\n".to_owned())))
                 }
+                "reload" => Some(self.reload().await),
                 _ => match self.snapshot() {
                     Ok(snapshot) => snapshot.page(page).await.map(Ok),
                     Err(diagnostic) => Some(Err(diagnostic)),

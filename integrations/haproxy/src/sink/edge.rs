@@ -6,6 +6,7 @@
 use super::Block;
 use super::access::{Access, Requests, Snapshot};
 use super::build::{Built, Inputs};
+use super::explanation;
 use super::file::{self, Files};
 use super::reason;
 use super::reviews::Reviews;
@@ -68,6 +69,14 @@ pub struct Edge {
     check: Check,
     /// Why a reload is needed although nothing has changed.
     forced: Option<String>,
+    requests: RequestCounts,
+}
+
+/// How many requests of operators there have been.
+#[derive(Default)]
+struct RequestCounts {
+    taken: u64,
+    done: u64,
 }
 
 /// The configuration of the view that was built last.
@@ -129,6 +138,7 @@ impl Edge {
             retry: Retry::new(),
             check: Check::new(),
             forced: None,
+            requests: RequestCounts::default(),
             block,
             process,
             templates,
@@ -164,7 +174,9 @@ impl Edge {
             self.adopt(&built).await;
             self.note_loaded(&built);
         }
-        if let Some(reason) = reason.clone().or_else(|| self.forced.clone())
+
+        let owed = self.failure.as_ref().map(|_| "the last reload has failed".to_owned());
+        if let Some(reason) = reason.clone().or_else(|| self.forced.clone()).or(owed)
             && self.deploying.is_none()
             && built.template_fault.is_none()
             && (self.forced.is_some() || self.retry.is_due())
@@ -175,6 +187,7 @@ impl Edge {
 
         let mut diagnostics = self.diagnostics(&built, &followed);
         let is_complete = reason.is_none() && followed.is_done;
+        let requests_done = self.requests_done(&built);
         self.access.publish(Snapshot {
             process: self.process.clone(),
             options: Arc::clone(&built.inputs.options),
@@ -189,6 +202,7 @@ impl Edge {
             removals: self.live.removals(),
             reload: reason,
             is_reloading: self.deploying.is_some(),
+            requests_done,
             is_complete,
         });
 
@@ -219,7 +233,14 @@ impl Edge {
         diagnostics.extend(self.disagreements.update(published, Instant::now()));
 
         diagnostics.extend(self.templates.findings().into_iter().map(EdgeDiagnostic::from));
-        diagnostics.extend(self.omissions.iter().flat_map(|it| it.diagnostics.iter().cloned()));
+        if let Some(omissions) = &self.omissions {
+            diagnostics.extend(omissions.diagnostics.iter().cloned());
+            diagnostics.extend(explanation::closed_hosts(
+                &built.routed.routes,
+                options,
+                &omissions.closed,
+            ));
+        }
         diagnostics.extend(self.inspection.diagnostics(&built.routed, options));
 
         // A deploy fails for a version that is too old, which the inspection reports too.
@@ -262,7 +283,9 @@ impl Edge {
 
     /// Handles the requests of operators to read the templates again or to reload.
     fn handle_requests(&mut self) {
-        let Requests { read_again, reload } = self.access.take_requests();
+        let Requests { read_again, reload, count } = self.access.take_requests();
+        self.requests.taken += count;
+
         if read_again || reload {
             self.templates.read_again();
             self.try_refused_again();
@@ -270,6 +293,16 @@ impl Edge {
         if reload {
             self.forced = Some("an operator has requested it".to_owned());
         }
+    }
+
+    /// How many requests of operators have had their effect, or have failed.
+    fn requests_done(&mut self, built: &Built) -> u64 {
+        let is_owed = self.forced.is_some() && built.template_fault.is_none();
+        if self.deploying.is_none() && !is_owed {
+            self.requests.done = self.requests.taken;
+        }
+
+        self.requests.done
     }
 
     /// The sink may read other rows now.

@@ -5,15 +5,20 @@ use super::statistics::{self, Row};
 use crate::app::{App, Task};
 use crate::apps::datacenters::distant;
 use crate::configuration::{Backend, ServerLine};
+use crate::diagnostic::EdgeDiagnostic;
 use crate::renaming;
 use crate::route::Route;
 use crate::routes::is_for_router;
+use crate::settings::Options;
 use catalog::InstanceKey;
 use rutter_core::AtEdge;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
+
+/// The most routes that are reported because a shared port is closed.
+const MAX_CLOSED_HOSTS: usize = 100;
 
 /// See [`rutter_core::SinkAccess::explain`].
 pub fn explain(
@@ -149,15 +154,47 @@ fn states_of_server(
 /// Whether a route asks for a port or for hosts, and none of them can be reached.
 fn is_closed(snapshot: &Snapshot, route: &Route) -> bool {
     let options = &snapshot.options;
-    let is_open = |address: &str| !snapshot.closed.contains(address);
-
     let has_hosts = options.bind_http_https && !route.hosts.is_empty();
     if !has_hosts && route.port == 0 && !route.is_port_denied {
         return false;
     }
 
-    let by_port = route.port > 0 && is_open(&format!("{}:{}", route.bind_address, route.port));
-    let by_http = is_open(&options.http_bind) && !route.redirects_to_https;
-    let by_host = has_hosts && (by_http || is_open(&options.https_bind));
+    let own = format!("{}:{}", route.bind_address, route.port);
+    let by_port = route.port > 0 && !snapshot.closed.contains(&own);
+    let by_host = has_hosts && !has_closed_hosts(route, options, &snapshot.closed);
     !by_port && !by_host
+}
+
+/// Whether the shared ports that would serve the hosts of a route are among the `closed` addresses.
+fn has_closed_hosts(route: &Route, options: &Options, closed: &BTreeSet<String>) -> bool {
+    let lacks_http = route.redirects_to_https || closed.contains(&options.http_bind);
+
+    options.bind_http_https
+        && !route.hosts.is_empty()
+        && lacks_http
+        && closed.contains(&options.https_bind)
+}
+
+/// Tells the owners of services that their hosts cannot be reached. The finding about the shared port is not theirs to see.
+pub fn closed_hosts(
+    routes: &[Route],
+    options: &Options,
+    closed: &BTreeSet<String>,
+) -> Vec<EdgeDiagnostic> {
+    let affected =
+        routes.iter().filter(|route| !route.is_vacant && has_closed_hosts(route, options, closed));
+    let diagnostic = |route: &Route| {
+        let why = if route.redirects_to_https {
+            "they are redirected to HTTPS, whose port is"
+        } else {
+            "the ports for HTTP and HTTPS are"
+        };
+        let message = format_args!(
+            "label {}: requests for its hosts fail, because {why} not open; ask the load balancer's operator",
+            route.label("VHOST")
+        );
+        EdgeDiagnostic::of_app(route.app_name(), "host cannot be reached", message)
+    };
+
+    affected.take(MAX_CLOSED_HOSTS).map(diagnostic).collect()
 }

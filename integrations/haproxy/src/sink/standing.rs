@@ -3,7 +3,7 @@
 use crate::app::App;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::process::Process;
-use crate::process::expiry::Expiring;
+use crate::process::validity::CertificateProblem;
 use crate::routes::Routed;
 use crate::settings::Options;
 use model::Text;
@@ -32,7 +32,7 @@ pub struct Inspection {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Found {
     version: Option<Finding>,
-    certificates: Vec<Expiring>,
+    certificates: Vec<CertificateProblem>,
 }
 
 impl Inspection {
@@ -54,7 +54,7 @@ impl Inspection {
             let process = process.clone();
             let look = move || Found {
                 version: process.version_finding(),
-                certificates: process.expiring_certificates(),
+                certificates: process.certificate_problems(),
             };
             let ended = self.running.get_or_insert_with(|| tokio::task::spawn_blocking(look)).await;
             self.running = None;
@@ -73,7 +73,7 @@ impl Inspection {
     pub fn diagnostics(&self, routed: &Routed, options: &Options) -> Vec<EdgeDiagnostic> {
         let mut diagnostics = Vec::from_iter(self.found.version.clone().map(EdgeDiagnostic::from));
 
-        for Expiring { certificate, finding } in &self.found.certificates {
+        for CertificateProblem { certificate, finding } in &self.found.certificates {
             let users = routed
                 .routes
                 .iter()

@@ -34,14 +34,14 @@ const BAD_LABELS: [&str; 8] = [
     "BACKEND_WEIGHT=heavy",
 ];
 
-/// A certificate with its key, which expires so many days from now.
+/// A certificate with its key, which lasts for 100 days and expires so many days from now.
 fn certificate(days: i64) -> String {
     let now = jiff::Timestamp::now().as_second();
     let key = || pki::Key::generate(pki::Algorithm::P256).unwrap();
     let terms = |purpose| pki::Terms {
         common_name: "a".to_owned(),
         serial: 1,
-        not_before: now - 100 * 86_400,
+        not_before: now + (days - 100) * 86_400,
         not_after: now + days * 86_400,
         purpose,
         ..pki::Terms::default()
@@ -290,16 +290,72 @@ async fn a_refusal_a_closed_port_and_an_expiring_certificate_are_reported_after_
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
-async fn an_expired_certificate_does_not_replace_a_valid_one() {
+async fn a_certificate_that_is_not_valid_or_gone_does_not_replace_a_good_one() {
+    for (in_directory, replacement, expected) in [
+        (false, Some(certificate(-1)), "a.pem expired at"),
+        (false, Some(certificate(105)), "a.pem is not valid before"),
+        (false, None, "a.pem: it does not exist"),
+        (true, None, "the directory has no certificate"),
+    ] {
+        let mut site = Site::new(90);
+        if in_directory {
+            site.use_certificate("");
+        }
+        let origin = Origin::start().await;
+        let view = view_of(&[&member("web", &origin, testkit::reserve_port(), &["VHOST=a"])]);
+        site.router.apply(&view).await;
+
+        let file = site.router.file("a.pem");
+        match replacement {
+            Some(text) => replace(&file, &text),
+            None => fs::remove_file(&file).unwrap(),
+        }
+        let finding = site.router.reports(&view, expected).await;
+        assert!(
+            finding.detail.ends_with("a copy of its last good version is in use"),
+            "{finding:?}"
+        );
+
+        site.router.kill();
+        site.router.apply_until(&view, |router| !router.process.status().workers.is_empty()).await;
+        site.router.apply(&view).await;
+        assert!(site.answers_over_tls().await, "{expected}");
+        assert!(site.router.configuration().contains("/run/certificates/"), "{expected}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_requested_reload_says_whether_the_templates_are_applied() {
+    let mut router = Router::with(KEYS);
+    let origin = Origin::start().await;
+    let view = view_of(&[&member("web", &origin, testkit::reserve_port(), &[])]);
+    router.apply(&view).await;
+
+    for (text, is_applied) in
+        [(GOOD_HEAD.replace("timeout", "timeuot"), false), (GOOD_HEAD.to_owned(), true)]
+    {
+        replace(&router.file("HAPROXY_BACKEND_HEAD"), &text);
+        let access = router.sink.access();
+        let request = tokio::spawn(async move { access.page("reload").await.unwrap() });
+        router.apply_until(&view, |_| request.is_finished()).await;
+
+        assert_eq!(request.await.unwrap().is_ok(), is_applied);
+        assert_eq!(router.configuration().contains("77s"), is_applied);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn the_owner_of_a_site_learns_that_it_is_redirected_to_a_closed_port() {
     let mut site = Site::new(90);
-    let view = view_of(&[]);
-    site.router.apply(&view).await;
+    site.use_certificate("missing.pem");
+    let origin = Origin::start().await;
+    let labels = ["VHOST=a", "REDIRECT_TO_HTTPS=true"];
+    let view = view_of(&[&member("web", &origin, testkit::reserve_port(), &labels)]);
 
-    replace(&site.router.file("a.pem"), &certificate(-1));
-    let finding = site.router.reports(&view, "a.pem has expired").await;
-
-    assert!(finding.detail.ends_with("a copy of its last good version is in use"), "{finding:?}");
-    assert!(!site.router.configuration().contains("files/a.pem"));
+    let finding = site.router.reports(&view, "redirected to HTTPS").await;
+    assert_eq!(finding.subject.service, "web");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,7 +4,7 @@
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev program test test-full test-scheduled check fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo xtask tools
+.PHONY: dev program test test-full test-scheduled test-haproxy check fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo xtask tools
 
 TARGET = $(shell PATH="$(PATH)" cargo metadata --format-version=1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 XTASK = "$(TARGET)/debug/xtask"
@@ -27,6 +27,10 @@ test-full: xtask
 # Both tiers with all variations, at full size and with new seeds. `SEED=N` repeats the run that printed this seed.
 test-scheduled: xtask
 	@$(XTASK) test --scheduled $(if $(SEED),--seed $(SEED)) $(CRATE)
+
+# The tests of the HAProxy sink with the newest HAProxy in Debian, which it unpacks into `target`, and an upgrade to it under load.
+test-haproxy: xtask
+	@$(XTASK) haproxy $(if $(SEED),--seed $(SEED))
 
 # `check` and `fix` install their linters: shellcheck as a Debian package, the others into `target`.
 check fix bench soak dist: xtask
@@ -88,7 +92,7 @@ ci:
 
 # The checks that need builds of their own or take minutes, and that a workflow therefore runs once a day. Run them yourself after a change
 # to a hot path, a parser or the replication.
-scheduled: budgets growth fuzz test-scheduled
+scheduled: budgets growth fuzz test-scheduled test-haproxy
 
 # Selecting the workspace lets this program share its libraries with `make dev`. `cargo xtask` selects only its own package,
 # and therefore builds these libraries again with fewer features.

@@ -47,6 +47,22 @@ jobs:
       - uses: ./.github/actions/prepare
       - run: make test-scheduled
 
+  # The HAProxy sink with the newest HAProxy in Debian. The job `tests` has the oldest, which is that of this container.
+  haproxy:
+    runs-on: ubuntu-24.04
+    container:
+      image: rust:1-bookworm
+      options: --privileged
+    env:
+      REQUIRE_ALL: "0"
+    steps:
+      - uses: actions/checkout@v5
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: ./.github/actions/prepare
+      # The container comes without apt's lists, from which the mirror is taken.
+      - run: apt-get update
+      - run: make test-haproxy
+
   # The package on a booted Debian. The released package is built from the history.
   system:
     runs-on: ubuntu-24.04

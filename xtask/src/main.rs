@@ -51,6 +51,8 @@ enum Command {
     Docs,
     /// Run one tier of the tests; the last line is `N passed, N failed, N skipped`
     Test(suite::Suite),
+    /// Run the tests of the HAProxy sink with the newest HAProxy in Debian, and upgrade to it under load
+    Haproxy(suite::NewestHaproxy),
     /// Only install what the full tier of the tests needs; prompts unless `CI` is set
     Install,
     /// Compare test results with committed files
@@ -135,6 +137,7 @@ fn run(command: Command) -> Result<()> {
         Command::Lint => linters::check(false),
         Command::Docs => docs::build(),
         Command::Test(suite) => suite.run(&[]),
+        Command::Haproxy(newest) => newest.run(),
         Command::Install => full_tier::install(),
         Command::Golden { update, suite } => {
             suite.run(update.then_some(("UPDATE_GOLDEN", "1")).as_slice())

@@ -5,6 +5,7 @@
 //! with the variations that the full tier leaves out. Decision 0036.
 
 mod failures;
+mod haproxy;
 mod incremental;
 mod libtest;
 mod nextest;
@@ -19,6 +20,7 @@ use crate::metadata::Metadata;
 use crate::shell::{self, cargo};
 use crate::tools::NEXTEST;
 use crate::{full_tier, tiers};
+pub use haproxy::NewestHaproxy;
 use results::Results;
 
 /// The crates whose tests run the built program.
@@ -63,18 +65,14 @@ impl Suite {
         let mut variables = variables.to_vec();
         if self.scheduled {
             println!("The seed of this run is {seed}.");
-            variables.extend(SEED_VARIABLES.map(|name| (name, seed.as_str())));
+            variables.extend(seed_variables(&seed));
         }
 
         let results = self.results(&variables).unwrap_or_else(|error| Results::of_error(&error));
         if self.scheduled {
             println!("To repeat this run: cargo xtask test --scheduled --seed {seed}");
         }
-        println!("{results}");
-        // The total must stay the last line, so nothing else is printed after a failure.
-        if !results.are_good(shell::requires_all()) {
-            std::process::exit(1);
-        }
+        results.conclude();
         Ok(())
     }
 
@@ -158,6 +156,10 @@ impl Suite {
             &["--no-default-features"]
         }
     }
+}
+
+fn seed_variables(seed: &str) -> [(&'static str, &str); 3] {
+    SEED_VARIABLES.map(|name| (name, seed))
 }
 
 /// A random seed. It has only 32 bits, so that tests can add to it and multiply it without an overflow.

@@ -4,6 +4,7 @@ use std::fmt;
 use std::process::ExitStatus;
 
 use super::failures::Failures;
+use crate::shell;
 
 /// The results. Their text ends with the total.
 #[derive(Debug, Default)]
@@ -27,6 +28,22 @@ impl Results {
             self.failures.push("the run", &format!("{status}, after {} tests", self.passed));
         }
         self
+    }
+
+    /// Adds the results of another run.
+    pub fn add(&mut self, other: Results) {
+        self.passed += other.passed;
+        self.failures.add(other.failures);
+    }
+
+    /// Prints the results, and exits if the run has failed.
+    pub fn conclude(&self) {
+        println!("{self}");
+
+        // The total must stay the last line, so nothing else is printed after a failure.
+        if !self.are_good(shell::requires_all()) {
+            std::process::exit(1);
+        }
     }
 
     /// Whether the run was successful.

@@ -79,6 +79,7 @@ mod flipped_bits;
 mod full_disk;
 mod go_api;
 mod haproxy;
+mod haproxy_upgrade;
 mod healing;
 mod history;
 mod import_consul;

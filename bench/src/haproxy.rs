@@ -4,6 +4,7 @@
 
 mod churn;
 pub mod marathon_lb;
+pub mod requests;
 mod router;
 mod size;
 

@@ -115,6 +115,12 @@ const BENCHES: &[Bench] = &[
     Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },
     Bench { name: "kubernetes", run: kubernetes::run, seconds: 420, needs: &[ETCD] },
     Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
+    Bench {
+        name: "haproxy-requests",
+        run: haproxy::requests::run,
+        seconds: 80,
+        needs: &[HAPROXY, IP, NGINX],
+    },
     Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
     Bench { name: "templates", run: templates::run, seconds: 20, needs: &[] },
     Bench { name: "cluster", run: cluster::run, seconds: 190, needs: &[ETCD] },

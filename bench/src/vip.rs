@@ -4,7 +4,7 @@
 //! of its own, which needs root, or `unshare -Ur`.
 
 mod changes;
-mod namespace;
+pub mod namespace;
 mod traffic;
 
 use std::net::SocketAddr;

@@ -35,15 +35,26 @@ impl Router {
     /// Starts a server with these keys in the block of the sink.
     pub fn start(keys: &str) -> Result<Router> {
         let address = format!("127.59.0.{}", NEXT_HOST.fetch_add(1, Ordering::Relaxed));
-        let directory = tempfile::tempdir()?;
-        let path = directory.path().display();
         let binds = ["http_bind", "https_bind", "appid_bind", "admin_bind"];
         let binds = (1..).zip(binds).map(|(port, key)| format!("{key} = \"{address}:{port}\"\n"));
+        let keys = format!("{} {keys}", binds.collect::<String>());
+
+        Router::launch(address, &keys)
+    }
+
+    /// Starts a server whose HAProxy opens the ports of a real load balancer. It needs a network namespace of its own.
+    pub fn at_default_ports(keys: &str) -> Result<Router> {
+        Router::launch("127.0.0.1".to_owned(), keys)
+    }
+
+    fn launch(address: String, keys: &str) -> Result<Router> {
+        let directory = tempfile::tempdir()?;
+        let path = directory.path().display();
         let sink = format!(
             "-hcl=sink \"haproxy\" \"bench\" {{ groups = [\"bench\"] config = \"{path}/haproxy.cfg\"\n\
-             run_dir = \"{path}/run\" {} {keys} }}",
-            binds.collect::<String>()
+             run_dir = \"{path}/run\" {keys} }}"
         );
+
         let server = Server::rutter_with(|_| Ok(vec![sink.clone()]))?;
         Ok(Router { server, directory, address })
     }
@@ -78,6 +89,21 @@ impl Router {
         }
     }
 
+    /// The process id of HAProxy's master.
+    pub fn haproxy_pid(&self) -> Result<u32> {
+        let text = std::fs::read_to_string(self.directory.path().join("run/haproxy.pid"))?;
+
+        Ok(text.trim().parse()?)
+    }
+
+    /// The process ids of HAProxy's workers, including those that still finish their connections after a reload.
+    pub fn haproxy_workers(&self) -> Result<Vec<u32>> {
+        let master = self.haproxy_pid()?;
+        let children = std::fs::read_to_string(format!("/proc/{master}/task/{master}/children"))?;
+
+        children.split_whitespace().map(|pid| Ok(pid.parse()?)).collect()
+    }
+
     /// How many reloads there were.
     pub fn reloads(&self) -> Result<f64> {
         Ok(Scrape::of(self.server.http_port)?.sum("rutter_sink_reloads_total", &[]))
@@ -108,11 +134,11 @@ impl Router {
 impl Drop for Router {
     fn drop(&mut self) {
         // HAProxy outlives the server.
-        let pid = std::fs::read_to_string(self.directory.path().join("run/haproxy.pid"));
-        let Some(pid) = pid.ok().and_then(|text| text.trim().parse::<u32>().ok()) else { return };
-        let workers = std::fs::read_to_string(format!("/proc/{pid}/task/{pid}/children"));
-        let workers = workers.unwrap_or_default();
+        let Ok(master) = self.haproxy_pid() else { return };
+        let workers = self.haproxy_workers().unwrap_or_default();
+
         let mut kill = Command::new("kill");
-        drop(kill.arg("-KILL").arg(pid.to_string()).args(workers.split_whitespace()).status());
+        kill.arg("-KILL").arg(master.to_string()).args(workers.iter().map(u32::to_string));
+        drop(kill.status());
     }
 }

@@ -147,6 +147,58 @@ impl fmt::Display for Service {
     }
 }
 
+/// A service that only a mishap of the load balancer publishes, and that clients reach only through HAProxy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Website {
+    /// It works before a template goes bad.
+    Blog,
+    /// It is published while a template is bad.
+    Kiosk,
+    /// Some of its instances have wrong labels.
+    Portal,
+}
+
+impl Website {
+    pub fn name(self) -> &'static str {
+        match self {
+            Website::Blog => "blog",
+            Website::Kiosk => "kiosk",
+            Website::Portal => "portal",
+        }
+    }
+
+    /// The port that HAProxy opens for it.
+    pub fn port(self) -> u16 {
+        10_200 + self as u16
+    }
+}
+
+impl fmt::Display for Website {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(self.name())
+    }
+}
+
+/// A template of the HAProxy sink that an operator edits.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Template {
+    /// It is rendered for each service, so a mistake in it looks like a mistake of each service.
+    BackendHead,
+    /// It is rendered once, and belongs to no service.
+    HttpFrontendHead,
+}
+
+impl Template {
+    pub const ALL: [Template; 2] = [Template::BackendHead, Template::HttpFrontendHead];
+
+    pub fn file_name(self) -> &'static str {
+        match self {
+            Template::BackendHead => "HAPROXY_BACKEND_HEAD",
+            Template::HttpFrontendHead => "HAPROXY_HTTP_FRONTEND_HEAD",
+        }
+    }
+}
+
 /// A system that the servers read with a source.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Orchestrator {

@@ -3,6 +3,7 @@
 //! Every time is counted from the start of the day.
 
 mod beacons;
+mod sites;
 mod store;
 
 use std::collections::BTreeSet;
@@ -12,8 +13,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::cast::{Datacenter, Node, Orchestrator, Service};
+use crate::cast::{Datacenter, Node, Orchestrator, Service, Template};
 pub use beacons::{Beacon, Beacons, Edition, Probe, Question, Sighting, Signal};
+pub use sites::{Entrance, Origin, Sites, Visit};
 pub use store::{Listing, Lock, SESSION_TTL, Store, Tenure, Write};
 
 /// A time after the end of every day, to which a bound can still be added.
@@ -40,6 +42,8 @@ pub struct Chronicle {
     /// Empty on a day with one datacenter.
     #[serde(default)]
     pub beacons: Beacons,
+    #[serde(default)]
+    pub sites: Sites,
     pub health_reports: Vec<HealthReport>,
     /// The timeline for a reader.
     pub notes: Vec<Note>,
@@ -187,6 +191,10 @@ pub enum Trouble {
     DatacentersCut,
     /// From the start of a datacenter's empty servers until its backup is restored and its agents are back.
     Rebuilding(Datacenter),
+    /// HAProxy rejects whatever is rendered from this template file. This excuses no wrong answer.
+    BadTemplate(Template),
+    /// The healthy instances of a site have different labels, and none starts or ends. This excuses no wrong answer either.
+    LabelsDiffer,
 }
 
 impl Trouble {
@@ -211,6 +219,8 @@ impl Trouble {
             | Trouble::ServiceTokenDeleted(_)
             | Trouble::DatacentersCut
             | Trouble::Rebuilding(_)
+            | Trouble::BadTemplate(_)
+            | Trouble::LabelsDiffer
             | Trouble::Restore
             | Trouble::Recovery => None,
         }

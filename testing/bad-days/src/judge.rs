@@ -15,6 +15,7 @@ mod orders;
 mod presence;
 mod reach;
 mod returning;
+mod sites;
 #[cfg(test)]
 mod tests;
 
@@ -43,6 +44,10 @@ pub const TROUBLED_BOUND: Duration = Duration::from_secs(20);
 /// nobody can confirm, and `liveness.md` promises the finding 10 s later.
 pub const GOSSIP_BOUND: Duration = Duration::from_secs(40);
 
+/// How long the labels of a service's instances may differ without a report. They differ in every rollout too, so
+/// this time starts again whenever an instance starts or ends.
+pub const LABEL_GRACE: Duration = Duration::from_secs(30);
+
 /// How long the cluster may take to recover from a mishap that has ended.
 pub const RECOVERY: Duration = Duration::from_secs(30);
 
@@ -61,6 +66,8 @@ pub enum Rule {
     NothingReturns,
     OrdersApply,
     AllAgree,
+    SitesKeepWorking,
+    SitesAreFollowed,
     WritesLast,
     OneHolder,
     DeadHoldersLose,
@@ -85,6 +92,8 @@ impl fmt::Display for Rule {
             Rule::NothingReturns => "a withdrawn instance came back",
             Rule::OrdersApply => "an operator's drain, maintenance or weight was not followed",
             Rule::AllAgree => "an answer was wrong although all mishaps were over",
+            Rule::SitesKeepWorking => "a working site lost a request",
+            Rule::SitesAreFollowed => "HAProxy did not follow the instances of a site",
             Rule::WritesLast => "an acknowledged write was lost",
             Rule::OneHolder => "a lock had two holders",
             Rule::DeadHoldersLose => "a dead holder kept its lock",
@@ -173,6 +182,7 @@ pub fn judge(chronicle: &Chronicle) -> Vec<Finding> {
     findings.extend(locks::findings(chronicle));
     findings.extend(operations::findings(chronicle));
     findings.extend(datacenters::findings(chronicle));
+    findings.extend(sites::findings(chronicle));
 
     for history in histories(chronicle) {
         let empty_answers = emptiness::findings(&history);

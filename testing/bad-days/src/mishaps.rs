@@ -3,6 +3,7 @@
 //! A mishap reads from top to bottom: it begins a [`Trouble`], causes it, lets time pass, and repairs it. Whatever it
 //! holds is released when it returns, in reverse order, so the trouble ends last.
 
+mod bad_template;
 mod clock_step;
 mod cut;
 mod cut_datacenters;
@@ -24,6 +25,7 @@ mod kill_server;
 mod lose_machine;
 mod lose_rack;
 mod maintenance;
+mod mislabelled_instance;
 mod new_marathon_leader;
 mod only_task_crashes;
 mod orchestrator_down;
@@ -60,7 +62,7 @@ use crate::site::{Firewall, Site};
 use crate::stage::Stage;
 use crate::world::World;
 
-/// Processes, networks, disks, operations, orchestrators and datacenters, in this order.
+/// Processes, networks, disks, operations, the load balancer, orchestrators and datacenters, in this order.
 pub static ALL: &[&Mishap] = &[
     &kill_server::MISHAP,
     &kill_agent::MISHAP,
@@ -93,6 +95,8 @@ pub static ALL: &[&Mishap] = &[
     &drain::MISHAP,
     &maintenance::MISHAP,
     &weight::MISHAP,
+    &bad_template::MISHAP,
+    &mislabelled_instance::MISHAP,
     &orchestrator_down::MISHAP,
     &orchestrator_hangs::MISHAP,
     &new_marathon_leader::MISHAP,
@@ -202,6 +206,10 @@ impl Scene {
     /// The time from the morning to the start of the mishap. It decides the order of a day's mishaps.
     pub(crate) fn delay(&mut self) -> Duration {
         self.dice.seconds(1..9)
+    }
+
+    fn stage(&self) -> Stage {
+        Stage { site: self.site, world: self.world, diary: self.diary }
     }
 
     fn begin(&self, trouble: Trouble) -> Lasting<'static> {

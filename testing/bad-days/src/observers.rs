@@ -12,6 +12,7 @@ mod locks;
 mod monitor;
 mod proxies;
 mod template;
+mod visitors;
 mod xds;
 
 use std::collections::BTreeSet;
@@ -23,7 +24,7 @@ use blackbox::http::Http;
 
 use crate::background::{repeat, spawn};
 use crate::cast::{Node, Service};
-use crate::chronicle::{Lock, Observer, Store, Way, WeightReading};
+use crate::chronicle::{Entrance, Lock, Observer, Store, Way, WeightReading};
 use crate::site::Machine;
 use crate::stage::Stage;
 pub use health::endpoint as endpoint_of_row;
@@ -126,6 +127,13 @@ pub fn watch_weights(stage: Stage, service: Service) {
         clients.poll_weights(Observer { way: Way::ConsulDns, node }, service, dns::weights);
         clients.poll_weights(Observer { way: Way::HealthRead, node }, service, health::weights);
     }
+}
+
+/// Starts a client that visits a site through HAProxy for the rest of the day.
+pub fn visit(stage: Stage, entrance: Entrance) {
+    let clients = Clients { stage, interests: Vec::new() };
+
+    clients.spawn_at(Some(Node::Edge), move || visitors::keep_visiting(stage, &entrance));
 }
 
 struct Clients {

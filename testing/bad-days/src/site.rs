@@ -33,6 +33,9 @@ pub const DOMAIN: &str = "site.example";
 /// The file at which the agent of a worker also serves its API.
 pub const HTTP_SOCKET: &str = "http.sock";
 
+/// The directory at the edge from which the HAProxy sink reads its templates. It is empty in the morning.
+pub const HAPROXY_TEMPLATES: &str = "templates";
+
 /// How long an operator keeps trying a command. It is longer than any mishap and an election after it.
 const PERSISTENCE: Duration = Duration::from_secs(60);
 
@@ -123,6 +126,13 @@ impl Site {
     /// Repeats a step at a server that has a leader until the step succeeds, as an operator would.
     pub fn persist<T>(&self, what: &str, mut step: impl FnMut(Node) -> Result<T>) -> Result<T> {
         until_at_ease(what, PERSISTENCE, RETRY_PAUSE, || step(self.working_server()?))
+    }
+
+    /// Repeats a step in the network of the edge until the step succeeds. It needs no server.
+    pub fn persist_at_edge(&self, what: &str, step: impl Fn() -> Result<()> + Sync) -> Result<()> {
+        let edge = self.machine(Node::Edge);
+
+        until_at_ease(what, PERSISTENCE, RETRY_PAUSE, || edge.host.in_its_network(&step))
     }
 
     /// Repeats a command until it succeeds, and adds it to the timeline.

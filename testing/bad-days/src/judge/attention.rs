@@ -1,12 +1,16 @@
 //! While something is lastingly wrong, `operator health` at a working server says so. When all is well, it is silent.
 
+use std::time::Duration;
+
 use super::reach::Situation;
-use super::{CALM_BOUND, Finding, GOSSIP_BOUND, Rule, Subject, TROUBLED_BOUND, is_calm};
-use crate::cast::Node;
+use super::{
+    CALM_BOUND, Finding, GOSSIP_BOUND, LABEL_GRACE, Rule, Subject, TROUBLED_BOUND, is_calm, sites,
+};
+use crate::cast::{Node, Service};
 use crate::chronicle::{Chronicle, HealthReport, ReportEntry, Span, Trouble, TroubleSpan};
 
 /// How long the repair of a trouble may take, for example the command that issues a token again.
-const REPAIR_TIME: std::time::Duration = std::time::Duration::from_secs(3);
+const REPAIR_TIME: Duration = Duration::from_secs(3);
 
 /// The findings about the reports, given the findings about the answers.
 pub(super) fn findings(chronicle: &Chronicle, about_answers: &[Finding]) -> Vec<Finding> {
@@ -34,6 +38,8 @@ pub(super) enum Named {
     Node(Node),
     /// A report has no field for a source, a service or a token, so this is a word of the entry's text.
     Word(&'static str),
+    /// It is anywhere in the entry's text. A sink names a file in its remedy, because HAProxy's output stays on its node.
+    Phrase(&'static str),
 }
 
 impl Expected {
@@ -67,6 +73,9 @@ impl Expected {
             Trouble::ServiceTokenDeleted(service) => {
                 Expected::naming(service.name(), &["token-gone"])
             }
+            Trouble::BadTemplate(template) => Expected::saying(template.file_name(), &["failing"]),
+            // The name of the site would not do, because its mistyped label has a finding of its own.
+            Trouble::LabelsDiffer => Expected::saying("different labels", &["bad-input"]),
             // Another server can take over, and open connections need no DNS. So these can be harmless.
             Trouble::CutFromOrchestrators(_) | Trouble::SiteDnsDown => None,
             Trouble::Left(_)
@@ -86,6 +95,10 @@ impl Expected {
         Some(Expected { kinds, subject: Named::Word(word) })
     }
 
+    fn saying(phrase: &'static str, kinds: &'static [&'static str]) -> Option<Expected> {
+        Some(Expected { kinds, subject: Named::Phrase(phrase) })
+    }
+
     fn matches(&self, entry: &ReportEntry) -> bool {
         let causes = entry.text.split(". Remedy: ").next().unwrap_or_default();
 
@@ -95,6 +108,7 @@ impl Expected {
                 let mut words = causes.split(|it: char| !it.is_alphanumeric());
                 words.any(|it| it.eq_ignore_ascii_case(word))
             }
+            Named::Phrase(phrase) => entry.text.contains(phrase),
         };
 
         // An entry names five causes, and counts the others.
@@ -108,12 +122,8 @@ fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Find
         return None;
     }
 
-    let bound = match entry.trouble {
-        Trouble::GossipClosed(_) => GOSSIP_BOUND,
-        _ => TROUBLED_BOUND,
-    };
     let is_due = |report: &&HealthReport| {
-        report.span.from >= entry.span.from + bound
+        report.span.from >= entry.span.from + bound(entry.trouble)
             // A trouble ends when its repair is confirmed, and the repair takes effect before that.
             && report.span.to + REPAIR_TIME <= entry.span.to
             && is_from_a_working_cluster(chronicle, report)
@@ -131,12 +141,44 @@ fn unreported_trouble(chronicle: &Chronicle, entry: &TroubleSpan) -> Option<Find
     })
 }
 
-/// A deleted token shows only while an agent that reaches the servers has an instance with it.
-fn is_noticeable(chronicle: &Chronicle, entry: &TroubleSpan, report: &HealthReport) -> bool {
-    let Trouble::ServiceTokenDeleted(service) = entry.trouble else { return true };
+/// How long the report of a trouble may take.
+fn bound(trouble: Trouble) -> Duration {
+    match trouble {
+        Trouble::GossipClosed(_) => GOSSIP_BOUND,
+        Trouble::LabelsDiffer => LABEL_GRACE + TROUBLED_BOUND,
+        _ => TROUBLED_BOUND,
+    }
+}
 
+/// Whether the node that finds a trouble has had the chance to find it, and to tell the servers.
+fn is_noticeable(chronicle: &Chronicle, entry: &TroubleSpan, report: &HealthReport) -> bool {
+    let within_bound = report.span.preceded(bound(entry.trouble));
+
+    match entry.trouble {
+        Trouble::ServiceTokenDeleted(service) => is_token_in_use(chronicle, service, entry, report),
+        Trouble::BadTemplate(_) => is_edge_heard(chronicle, within_bound),
+        Trouble::LabelsDiffer => {
+            is_edge_heard(chronicle, within_bound)
+                && !sites::may_be_forgotten(chronicle, report.span.to)
+        }
+        _ => true,
+    }
+}
+
+/// Whether the findings of the HAProxy sink had a way to the servers throughout this period.
+fn is_edge_heard(chronicle: &Chronicle, span: Span) -> bool {
+    Situation::worst_during(chronicle, span).all(|situation| situation.reaches_leader(Node::Edge))
+}
+
+/// A deleted token shows only while an agent that reaches the servers has an instance with it.
+fn is_token_in_use(
+    chronicle: &Chronicle,
+    service: Service,
+    deletion: &TroubleSpan,
+    report: &HealthReport,
+) -> bool {
     // The registration of an instance that starts after the deletion is refused, so no agent has that instance.
-    let since_deletion = Span { from: entry.span.from, to: report.span.to };
+    let since_deletion = Span { from: deletion.span.from, to: report.span.to };
 
     let recently = Span::before(report.span.to, CALM_BOUND);
     let is_connected =

@@ -4,6 +4,7 @@ mod datacenters;
 mod deadlines;
 mod errors;
 mod known;
+mod sites;
 mod store;
 
 use std::net::SocketAddr;
@@ -125,7 +126,7 @@ impl Day {
 
         let subject = match expected.subject {
             attention::Named::Node(node) => node.name(),
-            attention::Named::Word(word) => word,
+            attention::Named::Word(text) | attention::Named::Phrase(text) => text,
         };
         day.reporting(seconds.start..seconds.end + 1, expected.kinds[0], subject)
     }

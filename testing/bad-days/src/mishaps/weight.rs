@@ -5,7 +5,6 @@ use anyhow::Result;
 use super::{Mishap, Scene};
 use crate::chronicle::Instruction;
 use crate::observers;
-use crate::stage::Stage;
 
 pub(super) static MISHAP: Mishap = Mishap::new("weight", befall);
 
@@ -13,8 +12,8 @@ fn befall(scene: &mut Scene) -> Result<()> {
     let service = scene.dice.pick(&scene.world.services());
     let weight: u16 = scene.dice.pick(&[2, 9, 256]);
 
-    let Scene { site, world, diary, .. } = *scene;
-    observers::watch_weights(Stage { site, world, diary }, service);
+    let site = scene.site;
+    observers::watch_weights(scene.stage(), service);
 
     scene.instruct(
         Instruction::Weight { service, weight },

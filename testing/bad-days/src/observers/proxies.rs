@@ -72,10 +72,15 @@ fn fetch_page(proxy: SocketAddr) -> Result<String> {
 }
 
 fn request(proxy: SocketAddr) -> Result<Response> {
-    let mut stream = TcpStream::connect_timeout(&proxy, TIMEOUT)?;
-    stream.set_read_timeout(Some(TIMEOUT))?;
+    request_host(proxy, WIKI_HOST, TIMEOUT)
+}
 
-    let request = format!("GET / HTTP/1.1\r\nHost: {WIKI_HOST}\r\nConnection: close\r\n\r\n");
+/// Requests the front page of a host on a new connection.
+pub(super) fn request_host(proxy: SocketAddr, host: &str, timeout: Duration) -> Result<Response> {
+    let mut stream = TcpStream::connect_timeout(&proxy, timeout)?;
+    stream.set_read_timeout(Some(timeout))?;
+
+    let request = format!("GET / HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
     stream.write_all(request.as_bytes())?;
 
     read_response(&mut BufReader::new(stream))

@@ -3,7 +3,7 @@
 use anyhow::Result;
 use blackbox::cluster::CLIENT;
 
-use super::{DOMAIN, HTTP_SOCKET, Site, Token};
+use super::{DOMAIN, HAPROXY_TEMPLATES, HTTP_SOCKET, Site, Token};
 use crate::cast::{Datacenter, Node, Orchestrator, Protection, Service};
 use crate::observers::TEMPLATE;
 use crate::world::{ECS_REGISTRY, SINK_NAMESPACE};
@@ -26,7 +26,10 @@ impl Site {
                     socket.display()
                 )
             }
-            Node::Edge => self.edge_settings(),
+            Node::Edge => {
+                std::fs::create_dir_all(self.machine(node).file(HAPROXY_TEMPLATES))?;
+                self.edge_settings()
+            }
             Node::T1 | Node::B1 => self.secondary_settings(node),
         };
         let parts = [self.common_settings(node), role, self.protection_settings(node)];
@@ -123,13 +126,16 @@ impl Site {
     fn edge_settings(&self) -> String {
         let edge = self.machine(Node::Edge);
         let haproxy = edge.file("haproxy.cfg");
+        let templates = edge.file(HAPROXY_TEMPLATES);
         let rendered = edge.file("rendered");
         let reader = self.secret(Token::Reader);
         let virtual_ips = self.secret(Token::VirtualIps);
 
         format!(
             r#"{FURTHER_PROTOCOLS}
-            sink "haproxy" "edge" {{ token = "{reader}" groups = ["external"] config = {haproxy:?} maxconn = 200 }}
+            sink "haproxy" "edge" {{
+              token = "{reader}" groups = ["external"] config = {haproxy:?} templates = {templates:?} maxconn = 200
+            }}
             sink "template" "list" {{ token = "{reader}" contents = {TEMPLATE:?} destination = {rendered:?} }}
             sink "vip" "l4lb" {{ token = "{virtual_ips}" datapath = "kernel" }}"#
         )

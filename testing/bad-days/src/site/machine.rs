@@ -149,9 +149,14 @@ impl Machine {
 
     /// Replaces a file of the configuration in one step.
     pub fn configure(&self, name: &str, text: &str) -> Result<()> {
+        self.replace_file("config", name, text)
+    }
+
+    /// Replaces a file in a directory of the machine in one step, so that the node never reads a part of it.
+    pub fn replace_file(&self, directory: &str, name: &str, text: &str) -> Result<()> {
         let draft = self.file(&format!("{name}.new"));
         std::fs::write(&draft, text)?;
-        Ok(std::fs::rename(draft, self.file("config").join(name))?)
+        Ok(std::fs::rename(draft, self.file(directory).join(name))?)
     }
 
     /// Runs `init` or `join` until the node's files are complete. Only the service manager starts the node, because

@@ -3,7 +3,7 @@
 
 mod haproxy;
 
-pub use haproxy::{Haproxy, end};
+pub use haproxy::{Haproxy, end, frontend_of};
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::ops::Deref;

@@ -9,7 +9,9 @@ use anyhow::{Context, Result, ensure};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use regex::Regex;
 
+use crate::tools::{find, run};
 use crate::wait::{SOON, until};
 
 /// How long it may take to respond.
@@ -90,6 +92,24 @@ impl Haproxy {
         }
         Ok(())
     }
+}
+
+/// The name of the frontend that leads to this backend. Since 3.3, HAProxy refuses the same name for both.
+pub fn frontend_of(backend: &str) -> Result<String> {
+    if installed_version()? >= (3, 3) {
+        return Ok(format!("{backend}_in"));
+    }
+    Ok(backend.to_owned())
+}
+
+/// The major and the minor version of the first HAProxy in `PATH`.
+fn installed_version() -> Result<(u32, u32)> {
+    let program = find("haproxy").context("HAProxy is not installed")?;
+    let banner = run(&[&program.to_string_lossy(), "-v"])?;
+
+    let pattern = Regex::new(r"version (\d+)\.(\d+)")?;
+    let numbers = pattern.captures(&banner).with_context(|| format!("no version in {banner}"))?;
+    Ok((numbers[1].parse()?, numbers[2].parse()?))
 }
 
 /// Kills a process that is no child of the test, and waits until it is gone.

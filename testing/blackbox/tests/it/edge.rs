@@ -7,7 +7,9 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::edge::{CONFIG, Edge, NGINX2, ROUTER, TOOLS, Tutorial, end, refuses, serves};
+use blackbox::edge::{
+    CONFIG, Edge, NGINX2, ROUTER, TOOLS, Tutorial, end, frontend_of, refuses, serves,
+};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tasks::{by_http, by_srv, endpoints};
@@ -109,7 +111,9 @@ fn h6_h7_the_sections_of_an_app_are_those_of_the_tutorial() -> Result<()> {
         let fragment = fixtures::bytes("haproxy/01-nginx2-seed/fragment.cfg");
         let at = endpoints(&task)[0].to_string();
         let name = at.replace(['.', ':'], "_");
+        let frontend = format!("frontend {}", frontend_of("nginx2_10000")?);
         let fragment = String::from_utf8(fragment)?
+            .replace("frontend nginx2_10000", &frontend)
             // The tutorial's check is not Marathon's request.
             .replace("  server ", "  http-check send ver HTTP/1.1 hdr Host %si:%sp\n  server ")
             .replace("192_168_59_2_31270", &name)

@@ -178,7 +178,17 @@ impl Candidate {
     pub fn harm(&self, loaded: &[BindLine]) -> Option<Fault> {
         let open = if self.omitted.is_empty() { Vec::new() } else { bind_lines(&self.files.text) };
         let closes_working_port = |omitted: &Omitted| {
-            let before = loaded.iter().filter(|line| line.section == omitted.section);
+            // A template can give a shared frontend another name.
+            let is_shared = self
+                .configuration
+                .binds
+                .iter()
+                .any(|it| it.app.is_none() && it.address == omitted.address);
+            let is_predecessor = |line: &&BindLine| {
+                line.section == omitted.section || (is_shared && line.address() == omitted.address)
+            };
+
+            let before = loaded.iter().filter(is_predecessor);
             let mut lost = before.filter(|line| !open.iter().any(|new| new.has_place_of(line)));
 
             // A port that another process has taken meanwhile is closed already.

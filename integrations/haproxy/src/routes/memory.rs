@@ -138,7 +138,13 @@ impl Memory {
         };
         let others = self.apps.keys().filter(|id| only_waits(id)).count();
 
-        routed.used.iter().all(is_remembered) && self.apps.len() == routed.used.len() + others
+        let has_loaded_ports = |(id, app): (&Text, &Remembered)| {
+            app.loaded == routed.routes_of(id).iter().map(|route| route.index).collect()
+        };
+
+        routed.used.iter().all(is_remembered)
+            && self.apps.iter().all(has_loaded_ports)
+            && self.apps.len() == routed.used.len() + others
     }
 
     /// The source of the app that has this id.
@@ -178,6 +184,11 @@ impl Memory {
         if let Some(app) = self.apps.get_mut(app) {
             app.loaded.clear();
         }
+    }
+
+    /// Leaves all vacant routes out of the next configuration.
+    pub fn forget_all_vacancies(&mut self) {
+        self.apps.values_mut().for_each(|app| app.loaded.clear());
     }
 
     /// Gives every refused definition another chance, for example because an operator requests a reload.

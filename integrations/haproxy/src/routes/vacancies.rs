@@ -46,6 +46,11 @@ pub fn add(
         let absent = memory.as_absent(id).filter(|_| listed.is_none());
         let Some(app) = listed.or(absent.as_ref()) else { continue };
 
+        // Another variant may be about to take over its hosts, which its running backend must serve until the reload.
+        if absent.as_ref().is_some_and(|app| has_other_variant(app, apps)) {
+            continue;
+        }
+
         holders.add_variant(app);
         let Some(mut plan) = loaded_plan(app, routed, options, memory) else { continue };
         variants::yield_to_siblings(&mut plan, &holders, options);
@@ -58,6 +63,10 @@ pub fn add(
     routed.vacant = vacant.iter().map(|route| route.app.clone()).collect();
     routed.routes.extend(vacant);
     routed.routes.sort_by_cached_key(|route| (route.app.clone(), route.port, route.index));
+}
+
+fn has_other_variant(app: &App, apps: &[&App]) -> bool {
+    app.variant_of.is_some() && apps.iter().any(|other| other.variant_of == app.variant_of)
 }
 
 /// The indexes of those loaded ports of an app that have no route.

@@ -307,6 +307,9 @@ impl Edge {
 
     /// The sink may read other rows now.
     pub fn permissions_changed(&mut self) {
+        // A service that the token may no longer read has not crashed, and must leave no trace in the file.
+        Arc::make_mut(&mut self.memory).forget_all_vacancies();
+
         self.datacenters.permissions_changed();
         self.forget_index();
     }

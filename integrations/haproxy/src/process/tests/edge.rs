@@ -4,6 +4,8 @@ use super::super::culprits::Subject;
 use super::super::running::{self, Running};
 use super::super::{Deployed, Process, Setup};
 use crate::configuration::{Backend, Bind, Configuration, Map, Section};
+use crate::renaming::Naming;
+use crate::version::Version;
 use model::Text;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -253,6 +255,11 @@ pub fn build(state: &State, socket: &Path, without: &BTreeSet<Text>) -> Configur
     }
     configuration.binds = binds.into();
     configuration
+}
+
+/// The rule for names of the HAProxy that the tests run.
+pub fn installed_naming() -> Naming {
+    Naming::of(Version::of_program("haproxy"))
 }
 
 /// A certificate with these parts of one for tests.

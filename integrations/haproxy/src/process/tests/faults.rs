@@ -3,6 +3,8 @@
 use super::edge::{self, App, Edge, connect, echo, end, get, wait};
 use crate::configuration::Map;
 use crate::process::{Process, Setup};
+use crate::renaming;
+use crate::version::Version;
 use nix::sys::signal::Signal;
 use std::fs;
 use std::net::TcpListener;
@@ -234,7 +236,11 @@ async fn a_configuration_that_ends_haproxy_is_replaced_by_the_last_one() {
     // Validation does not try it, and the master ends with its worker.
     edge.state.lock().unwrap().head = "  chroot /no/such/directory\n".into();
     let diagnostic = edge.deploy().await.unwrap_err();
-    assert!(diagnostic.detail.ends_with("started with the last configuration"), "{diagnostic:?}");
+
+    // From version 3.1 on, the master outlives a worker that fails to start.
+    let has_ended = Version::of_program("haproxy") < Some(Version::new(3, 1));
+    let was_restarted = diagnostic.detail.ends_with("started with the last configuration");
+    assert_eq!(was_restarted, has_ended, "{diagnostic:?}");
     assert_eq!(get(edge.port("/a")), "/a");
 }
 
@@ -294,7 +300,9 @@ async fn a_deploy_that_is_dropped_goes_on_to_its_end() {
     // It waits for those before.
     edge.deploy().await.unwrap();
     assert_eq!(get(edge.port("/9")), "/9");
-    assert_eq!(fs::read_to_string(edge.config()).unwrap(), edge.build().text());
+
+    let expected = renaming::apply(edge.build().text(), edge::installed_naming());
+    assert_eq!(fs::read_to_string(edge.config()).unwrap(), expected);
 }
 
 #[tokio::test]

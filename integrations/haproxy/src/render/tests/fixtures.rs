@@ -14,6 +14,7 @@ fn check(case: &str, change: impl Fn(&mut Options)) {
     let directory = Directory::new();
     let defaults = directory.options();
     let mut options = Options {
+        name: defaults.name.clone(),
         directory: "/etc/haproxy".into(),
         admin_allow: defaults.admin_allow.clone(),
         maxconn: defaults.maxconn,

@@ -2,6 +2,8 @@
 
 use super::options;
 use crate::configuration::Configuration;
+use crate::process::tests::edge::installed_naming;
+use crate::renaming;
 use crate::settings::Options;
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -55,7 +57,10 @@ impl Directory {
     /// What HAProxy says about the configuration; nothing if all is well.
     pub fn validate(&self, configuration: &Configuration) -> String {
         let mut command = Command::new("haproxy");
-        let output = command.arg("-c").arg("-f").arg(self.write(configuration)).output();
+        let path = self.write(configuration);
+        fs::write(&path, renaming::apply(configuration.text(), installed_naming())).unwrap();
+
+        let output = command.arg("-c").arg("-f").arg(path).output();
         let output = output.expect("haproxy is installed");
         let text = String::from_utf8_lossy(&output.stderr);
         let lines = text.lines().filter(|line| !line.starts_with("[NOTICE]"));

@@ -97,3 +97,18 @@ fn a_rollout_ends_with_the_routes_of_the_new_labels_alone() {
     let expected = routes(&finished, &options(), &Memory::default()).routes;
     assert_eq!(routes(&finished, &options(), &during).routes, expected);
 }
+
+#[test]
+fn a_variant_that_hands_its_host_to_another_is_not_emptied_before_the_reload() {
+    let last = disagreeing(&[PREVIEW], &[SHOP]);
+    let mut before = last.clone();
+    let leaving = task("leaving", "10.0.0.3", &["10.0.0.3:3"]);
+    let definition = app("web", "", &[10000], &[SHOP, ("HAPROXY_0_PORT", "10050")]).definition;
+    before.variants.insert(0, Variant { definition, instances: vec![leaving.instance.clone()] });
+    before.tasks.push(leaving);
+
+    let routed = routes(&[last], &options(), &memory(&[before]));
+
+    assert_eq!(summary(&routed), ["10000 preview.example -> old,new", "0 shop.example -> new"]);
+    assert_eq!(routed.vacant, BTreeSet::new());
+}

@@ -19,7 +19,10 @@ const BAD_TEMPLATES: [(&str, &str); 9] = [
     ("FRONTEND_HEAD", "\nfrontend {backend}\n  bind 192.0.2.1:{servicePort}\n  mode {mode}\n"),
     ("FRONTEND_BACKEND_GLUE", "  use_backend {backend} if no_such_acl\n"),
     ("HTTP_FRONTEND_ACL", "  acl host_{cleanedUpHostname} hdr(host -i {hostname}\n"),
-    ("HTTPS_FRONTEND_HEAD", "\nfrontend in\n  bind *:443 ssl {sslCerts} strict\n"),
+    (
+        "HTTPS_FRONTEND_HEAD",
+        "\nfrontend marathon_https_in\n  bind 127.0.0.1:1 ssl {sslCerts} strict\n",
+    ),
     ("HEAD", "global\n  nonsense\n"),
 ];
 

@@ -3,10 +3,12 @@
 //! Servers and maps change at once, through the runtime API. Any other change needs a deploy, which writes the file and
 //! reloads HAProxy. A deploy runs in the background, so that servers keep following the catalog meanwhile.
 
+mod deploys;
+mod report;
+
 use super::Block;
 use super::access::{Access, Requests, Snapshot};
 use super::build::{Built, Inputs};
-use super::explanation;
 use super::file::{self, Files};
 use super::reason;
 use super::reviews::Reviews;
@@ -16,28 +18,17 @@ use super::timers::{Check, Retry};
 use super::vacancies::Vacancies;
 use crate::apps::datacenters::Datacenters;
 use crate::configuration::Configuration;
-use crate::diagnostic::EdgeDiagnostic;
-use crate::process::{DeployError, Deployed, Omissions, Process};
-use crate::refusals::{Loading, Newest, Selection};
-use crate::routes::{Memory, Routed, is_for_router};
-use crate::runtime::{Followed, Live, Mode, Server, Socket};
-use crate::settings::Options;
+use crate::process::{Omissions, Process};
+use crate::refusals::Newest;
+use crate::routes::{Memory, Routed};
+use crate::runtime::{Followed, Live, Socket};
 use algorithms::sync::lock;
 use catalog::View;
+use deploys::{Deploying, Failure, deployed};
 use model::Index;
 use rutter_core::{Applied, Finding};
-use sinks::{Reload, ServerState, Way};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
-use tokio::time::{Instant, sleep, sleep_until};
-use tokio_util::task::AbortOnDropHandle;
-use tracing::info;
-
-/// How long a reload waits if it would remove a backend and add none.
-///
-/// A backend is often missing only for a moment, for example while an app is deleted and created again. While the backend
-/// exists, its new tasks are served at once; otherwise they must wait for a second reload.
-const REMOVAL_DELAY: Duration = Duration::from_millis(500);
+use tokio::time::{Instant, sleep_until};
 
 /// A HAProxy and the configuration that it should have.
 pub struct Edge {
@@ -92,25 +83,6 @@ struct Loaded {
     /// Its [`Configuration::structure`].
     structure: String,
     routed: Arc<Routed>,
-}
-
-/// A deploy that has failed.
-struct Failure {
-    /// The [`Configuration::structure`] with which it began.
-    structure: String,
-    diagnostic: EdgeDiagnostic,
-}
-
-/// A deploy in the background.
-struct Deploying {
-    reason: String,
-    /// The options and the structure with which it began.
-    options: Arc<Options>,
-    structure: String,
-    loading: Loading,
-    task: AbortOnDropHandle<Result<(Deployed, Selection), DeployError>>,
-    /// Set when the task has ended, and handled by the next [`Edge::apply`].
-    result: Option<Result<(Deployed, Selection), DeployError>>,
 }
 
 impl Edge {
@@ -211,58 +183,6 @@ impl Edge {
         let redirects = routes.any(|route| route.redirects_to_https && !route.is_vacant);
         diagnostics.retain(|diagnostic| !self.is_expected(diagnostic, redirects));
         Applied { is_complete, diagnostics: diagnostics.into_iter().map(Finding::from).collect() }
-    }
-
-    /// Whether a diagnostic only says that this machine lacks what a default needs.
-    fn is_expected(&self, diagnostic: &EdgeDiagnostic, redirects_to_https: bool) -> bool {
-        diagnostic.shortage.is_some_and(|shortage| {
-            self.templates.options().has_expected(shortage, redirects_to_https)
-        })
-    }
-
-    /// Everything that is wrong with the apps, the files and HAProxy.
-    fn diagnostics(&mut self, built: &Built, followed: &Followed) -> Vec<EdgeDiagnostic> {
-        let Inputs { apps, options, .. } = &built.inputs;
-        let mut diagnostics = built.diagnostics.clone();
-
-        let disagreeing = apps.apps.iter().filter(|app| !app.variants.is_empty());
-        let published = disagreeing.filter(|app| {
-            is_for_router(app, options)
-                || built.routed.routes.iter().any(|it| *it.app_name() == app.id)
-        });
-        diagnostics.extend(self.disagreements.update(published, Instant::now()));
-
-        diagnostics.extend(self.templates.findings().into_iter().map(EdgeDiagnostic::from));
-        if let Some(omissions) = &self.omissions {
-            diagnostics.extend(omissions.diagnostics.iter().cloned());
-            diagnostics.extend(explanation::closed_hosts(
-                &built.routed.routes,
-                options,
-                &omissions.closed,
-            ));
-        }
-        diagnostics.extend(self.inspection.diagnostics(&built.routed, options));
-
-        // A deploy fails for a version that is too old, which the inspection reports too.
-        if let Some(Failure { diagnostic, .. }) = &self.failure
-            && !diagnostics.contains(diagnostic)
-        {
-            diagnostics.push(diagnostic.clone());
-        }
-
-        diagnostics.extend(followed.diagnostics.iter().cloned().map(EdgeDiagnostic::from));
-
-        // Before its first configuration, HAProxy is not expected to run.
-        if self.loaded.is_some()
-            && let Some(detail) = &followed.error
-        {
-            let cause = "HAProxy does not run or respond";
-            diagnostics.push(Finding::failure(cause, detail.clone()).into());
-        }
-
-        diagnostics.extend(self.files.diagnostic.clone().map(EdgeDiagnostic::from));
-        diagnostics.extend(self.datacenters.diagnostics().into_iter().map(EdgeDiagnostic::from));
-        diagnostics
     }
 
     /// Changes the servers and maps of the running HAProxy.
@@ -450,122 +370,6 @@ impl Edge {
         self.files.follow(&built.configuration, &self.memory);
     }
 
-    fn start_deploy(&mut self, built: &Built, reason: String) {
-        let mut selection = Selection::new(built.clone(), Arc::clone(&self.newest));
-        selection.expired = self.vacancies.take_expired(Instant::now());
-        let loading = Arc::clone(&selection.loading);
-
-        let process = self.process.clone();
-        let why = reason.clone();
-        let loaded = self.loaded.as_ref().map(|loaded| &*loaded.configuration);
-        let delay = deploy_delay(loaded, &built.configuration);
-        let task = tokio::spawn(async move {
-            if let Some(delay) = delay {
-                sleep(delay).await;
-            }
-            process.deploy(selection, why).await
-        });
-
-        self.deploying = Some(Deploying {
-            reason,
-            options: Arc::clone(&built.inputs.options),
-            structure: built.structure.clone(),
-            loading,
-            task: AbortOnDropHandle::new(task),
-            result: None,
-        });
-    }
-
-    /// Takes over the result of the deploy, if it has ended.
-    fn finish_deploy(&mut self) {
-        let is_done = |deploying: &mut Deploying| deploying.result.is_some();
-        let Some(Deploying { reason, options, structure, result: Some(result), .. }) =
-            self.deploying.take_if(is_done)
-        else {
-            return;
-        };
-
-        let error = match result {
-            Ok((deployed, selection)) => return self.note_deployed(deployed, &selection, &reason),
-            Err(error) => error,
-        };
-        self.block.metrics.reloaded(Reload::Failed);
-        self.retry.postpone();
-
-        let diagnostic = match error {
-            DeployError::Template(fault) => {
-                self.failure = None;
-                return self.templates.reject(&options, fault);
-            }
-            DeployError::Established { app, finding } => EdgeDiagnostic::about(&app, finding),
-            DeployError::Other(finding) => finding.into(),
-        };
-        self.failure = Some(Failure { structure, diagnostic });
-    }
-
-    fn note_deployed(&mut self, deployed: Deployed, selection: &Selection, reason: &str) {
-        let elapsed_s = deployed.took.as_secs_f64();
-        info!(sink = self.block.name, reason, elapsed_s, "HAProxy has loaded its file");
-
-        let metrics = &self.block.metrics;
-        metrics.reloaded(Reload::Done);
-        metrics.applied(Way::Reload, deployed.took);
-        if selection.has_refused() {
-            metrics.rejected();
-        }
-
-        selection.remember(&mut self.memory);
-        Arc::make_mut(&mut self.memory).accept(&selection.built.routed);
-        self.templates.prove(&selection.built.inputs.options);
-        self.reviews = Reviews::default();
-
-        let configuration = Arc::new(deployed.configuration);
-        // A reload that changes nothing must not be repeated at once.
-        if self.loaded.as_ref().is_some_and(|loaded| loaded.configuration == configuration) {
-            self.retry.postpone();
-        } else {
-            self.retry = Retry::new();
-        }
-
-        self.omissions = Some(deployed.omissions);
-        self.failure = None;
-        self.inspection.repeat();
-
-        self.live.loaded(Arc::clone(&configuration));
-        let structure = configuration.structure();
-        let routed = Arc::clone(&selection.built.routed);
-        self.loaded = Some(Loaded { configuration, structure, routed });
-        self.last_build = None;
-    }
-
-    fn update_metrics(&self, followed: &Followed, began: Instant, servers: &[ServerState]) {
-        let metrics = &self.block.metrics;
-        let (succeeded, failed) = followed.commands;
-        if succeeded + failed > 0 {
-            metrics.ran_commands(succeeded, failed);
-            metrics.applied(Way::Runtime, began.elapsed());
-        }
-
-        if let Some(LastBuild { built, .. }) = &self.last_build {
-            metrics.set_excluded_apps(built.left_out.len());
-            metrics.set_servers(|state| servers.iter().filter(|one| **one == state).count());
-        }
-    }
-
-    /// The states of the servers of all backends.
-    fn servers(&self, configuration: &Configuration) -> Vec<ServerState> {
-        let Some(running) = self.live.running() else { return Vec::new() };
-        let servers =
-            configuration.backends().filter_map(|backend| running.backends.get(&backend.name));
-        let state = |server: &Server| match server.mode {
-            Mode::Ready if server.is_up => ServerState::Up,
-            Mode::Ready => ServerState::Down,
-            Mode::Draining => ServerState::Draining,
-            Mode::Maintenance => ServerState::Maintenance,
-        };
-        servers.flat_map(|servers| servers.values().map(state)).collect()
-    }
-
     /// Resolves when [`Edge::apply`] has something to do. Can be dropped at any time.
     pub async fn changed(&mut self) {
         let is_waiting = self.deploying.is_none() && !self.retry.is_due();
@@ -599,62 +403,10 @@ impl Edge {
     }
 }
 
-/// How long a deploy waits before it begins; see [`REMOVAL_DELAY`].
-fn deploy_delay(loaded: Option<&Configuration>, desired: &Configuration) -> Option<Duration> {
-    only_loses_backends(loaded?, desired).then_some(REMOVAL_DELAY)
-}
-
-fn only_loses_backends(loaded: &Configuration, desired: &Configuration) -> bool {
-    let loses_any = loaded.limited_to_backends_of(desired).is_some();
-    let gains_any = desired.limited_to_backends_of(loaded).is_some();
-
-    loses_any && !gains_any
-}
-
 /// Resolves at this time, or never.
 async fn at(time: Option<Instant>) {
     match time {
         Some(time) => sleep_until(time).await,
         None => std::future::pending().await,
-    }
-}
-
-/// Resolves when a deploy ends.
-async fn deployed(deploying: &mut Option<Deploying>) {
-    let Some(deploying) = deploying else { return std::future::pending().await };
-    if deploying.result.is_none() {
-        let result = (&mut deploying.task).await;
-        deploying.result = Some(result.unwrap_or_else(|error| {
-            Err(Finding::failure("HAProxy not updated", error.to_string()).into())
-        }));
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::configuration::{Backend, Section};
-
-    fn with_backends(names: &str) -> Configuration {
-        let sections = names.split_whitespace().map(|name| {
-            let backend = Backend { name: name.to_owned(), ..Backend::default() };
-            Arc::new(Section { backend: Some(backend), ..Section::default() })
-        });
-        Configuration { sections: sections.collect(), ..Configuration::default() }
-    }
-
-    #[test]
-    fn a_reload_waits_only_if_it_removes_backends_and_adds_none() {
-        for (loaded, desired, expected) in [
-            (Some("web db"), "web", Some(REMOVAL_DELAY)),
-            (Some("web"), "", Some(REMOVAL_DELAY)),
-            (Some("web db"), "web cache", None),
-            (Some("web"), "web db", None),
-            (Some("web db"), "db web", None),
-            (None, "", None),
-        ] {
-            let delay = deploy_delay(loaded.map(with_backends).as_ref(), &with_backends(desired));
-            assert_eq!(delay, expected, "from {loaded:?} to {desired:?}");
-        }
     }
 }

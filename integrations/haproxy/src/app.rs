@@ -28,6 +28,8 @@ pub struct App {
     pub tasks: Vec<Task>,
     /// The other labels that tasks which get traffic declare, the oldest first.
     pub variants: Vec<Variant>,
+    /// A healthy instance of the same service that is no task, because it has neither a label nor a service port.
+    pub unlabelled: Option<InstanceKey>,
     /// Set if this app only stands for a variant of the app with that id.
     pub variant_of: Option<Text>,
 }
@@ -44,6 +46,11 @@ impl App {
     /// The id by which users know the app.
     pub fn name(&self) -> &Text {
         self.variant_of.as_ref().unwrap_or(&self.id)
+    }
+
+    /// Whether its healthy instances have different labels.
+    pub fn has_disagreement(&self) -> bool {
+        !self.variants.is_empty() || self.unlabelled.is_some()
     }
 
     /// The definition that the task with this row declares.

@@ -57,6 +57,7 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
     let tenant = Tenant::DEFAULT;
     let mut drafts: BTreeMap<Key, Draft<'_>> = BTreeMap::new();
     let mut diagnostics = Vec::new();
+    let mut others = Vec::new();
     let known = unlisted::KnownApps::of(view);
 
     for node in view.nodes(tenant)?.value {
@@ -67,7 +68,10 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
         // Only then can Mesos list the same task, which takes a while to find out.
         let has_others = rows.iter().any(|row| row.mesos.is_some() && marathon_app(row).is_none());
         for row in rows {
-            let Some(id) = app_id(view, row, options) else { continue };
+            let Some(id) = app_id(view, row, options) else {
+                others.push(&**row);
+                continue;
+            };
             if known.will_list(row) {
                 continue;
             }
@@ -118,7 +122,9 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
     }
 
     members.sort_by(|one, other| one.app.id.cmp(&other.app.id));
-    let apps = groups::join(members, &mut diagnostics);
+    let mut apps = groups::join(members, &mut diagnostics);
+    variants::note_unlabelled(&mut apps, &others, view, options);
+
     Ok(Apps { apps, diagnostics })
 }
 

@@ -319,6 +319,27 @@ fn the_oldest_served_labels_define_a_service_and_the_others_are_variants() {
     }
 }
 
+#[test]
+fn a_healthy_instance_without_labels_is_noted_and_gets_no_traffic() {
+    let bare = || instance("bare", |row| row.tags = [].into());
+    let of_other_service = instance("db", |row| {
+        row.tags = [].into();
+        row.service = "db".into();
+    });
+
+    for (further, expected) in [
+        (vec![bare()], Some("bare")),
+        (vec![bare(), check("n1", "bare", "c", Status::Critical)], None),
+        (vec![of_other_service], None),
+    ] {
+        let found = found([vec![instance("a", |_| {})], further].concat(), &options());
+        let [app] = &found.apps[..] else { panic!("{found:?}") };
+
+        assert_eq!(app.unlabelled.as_ref().map(|key| key.id.as_str()), expected);
+        assert_eq!(app.tasks.len(), 1);
+    }
+}
+
 /// An HTTP check in the definition would switch the service's port from mode `tcp` to `http`.
 #[test]
 fn the_http_check_of_a_service_is_not_part_of_its_definition() {

@@ -3,9 +3,12 @@
 //! Labels differ during a rollout that changes them, and when one instance is started with a mistake. One set of labels
 //! defines the app, and `routes::variants` publishes what only the others declare.
 
+use super::standing::{self, Standing};
 use super::{Candidate, definition_of, marathon_app, own_labels};
-use crate::app::{Condition, Definition, Kind, Task, Variant};
-use model::{Index, Instance, Row, Text};
+use crate::app::{App, Condition, Definition, Kind, Task, Variant};
+use crate::settings::Options;
+use catalog::{NodeKey, View};
+use model::{Index, Instance, Row, Tenant, Text};
 use std::sync::Arc;
 
 /// The most sets of labels of one app that are published. The newest of any further sets are ignored.
@@ -63,6 +66,33 @@ pub(super) fn compare<'v>(
     });
 
     Some(Disagreement { defining, variants: variants.collect() })
+}
+
+/// Notes for each service one of its healthy instances among `others`, the rows that belong to no app. `apps` is sorted by
+/// id. Such an instance gets no traffic, and has probably lost its labels by mistake.
+pub(super) fn note_unlabelled(
+    apps: &mut [App],
+    others: &[&Row<Instance>],
+    view: &View,
+    options: &Options,
+) {
+    let tenant = Tenant::DEFAULT;
+
+    // Sidecar proxies and the tasks of Mesos have other reasons to be left out.
+    for row in others.iter().filter(|row| row.kind.is_empty() && row.mesos.is_none()) {
+        let service = row.service.fold();
+        let Ok(at) = apps.binary_search_by(|app| app.id.as_str().cmp(service.as_str())) else {
+            continue;
+        };
+        if apps[at].unlabelled.is_some() {
+            continue;
+        }
+
+        let assessment = view.assessor(tenant, &row.node).assess(row, None);
+        if standing::of(assessment, options) == Standing::In(Condition::Ready) {
+            apps[at].unlabelled = Some(NodeKey::new(tenant, &row.node).instance(&row.id));
+        }
+    }
 }
 
 fn classify<'v>(app: &Text, candidates: &[Candidate<'v>], tasks: &[Task]) -> Vec<Class<'v>> {

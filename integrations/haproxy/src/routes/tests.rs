@@ -52,6 +52,7 @@ fn app(id: &str, version: &str, service_ports: &[u16], labels: &[(&str, &str)]) 
         is_defined: false,
         is_suspended: false,
         variants: Vec::new(),
+        unlabelled: None,
         variant_of: None,
         id: id.into(),
         definition: Arc::new(Definition {

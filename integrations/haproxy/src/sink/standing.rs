@@ -1,11 +1,12 @@
 //! The findings that depend on the clock or the machine, and so appear without any change of the catalog.
 
-use crate::app::App;
+use crate::app::{App, Variant};
 use crate::diagnostic::EdgeDiagnostic;
 use crate::process::Process;
 use crate::process::validity::CertificateProblem;
 use crate::routes::Routed;
 use crate::settings::Options;
+use catalog::InstanceKey;
 use model::Text;
 use rutter_core::Finding;
 use std::collections::BTreeMap;
@@ -18,6 +19,8 @@ const INTERVAL: Duration = Duration::from_secs(5);
 
 /// How long the labels of an app's tasks may differ without a new or ended task. A rollout is quicker.
 const LASTING: Duration = Duration::from_secs(30);
+
+const DIFFERENT_LABELS: &str = "instances have different labels";
 
 /// The most labels that a finding names.
 const MAX_NAMED: usize = 5;
@@ -115,7 +118,7 @@ impl Disagreements {
         let mut before = std::mem::take(&mut self.0);
         let mut diagnostics = Vec::new();
 
-        for app in apps.filter(|app| !app.variants.is_empty()) {
+        for app in apps.filter(|app| app.has_disagreement()) {
             let of_variants = app.variants.iter().map(|variant| variant.instances.len());
             let sizes: Vec<usize> = of_variants.chain([app.tasks.len()]).collect();
 
@@ -127,7 +130,8 @@ impl Disagreements {
             };
 
             if lasting_at.is_none() {
-                diagnostics.push(difference(app));
+                diagnostics.extend(app.variants.first().map(|variant| difference(app, variant)));
+                diagnostics.extend(app.unlabelled.as_ref().map(|instance| omission(app, instance)));
             }
             self.0.insert(app.id.clone(), Disagreement { sizes, lasting_at });
         }
@@ -140,9 +144,18 @@ impl Disagreements {
     }
 }
 
-/// Names the labels in which the first variant differs, and one of its tasks. Values can be passwords, and are left out.
-fn difference(app: &App) -> EdgeDiagnostic {
-    let variant = &app.variants[0];
+fn omission(app: &App, instance: &InstanceKey) -> EdgeDiagnostic {
+    let message = format_args!(
+        "the instance {}@{} gets no traffic, because it lacks the labels of the others",
+        instance.id.as_str().escape_debug(),
+        instance.node.as_str().escape_debug(),
+    );
+
+    EdgeDiagnostic::of_app(&app.id, DIFFERENT_LABELS, message)
+}
+
+/// Names the labels in which a variant differs, and one of its tasks. Values can be passwords, and are left out.
+fn difference(app: &App, variant: &Variant) -> EdgeDiagnostic {
     let own = &app.definition.labels;
     let other = &variant.definition.labels;
 
@@ -162,13 +175,13 @@ fn difference(app: &App) -> EdgeDiagnostic {
         instance.node.as_str().escape_debug(),
         subject.escape_debug(),
     );
-    EdgeDiagnostic::of_app(&app.id, "instances have different labels", message)
+    EdgeDiagnostic::of_app(&app.id, DIFFERENT_LABELS, message)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::{Definition, Variant};
+    use crate::app::Definition;
     use crate::rows;
     use std::sync::Arc;
 
@@ -206,7 +219,8 @@ mod tests {
 
     #[test]
     fn the_finding_names_the_instance_and_the_label_but_no_value() {
-        let detail = difference(&app(1)).detail.clone();
+        let app = app(1);
+        let detail = difference(&app, &app.variants[0]).detail.clone();
 
         assert!(detail.contains("new@n differs from others in HAPROXY_0_VHOST;"), "{detail}");
         assert!(!detail.contains("secret"), "{detail}");

@@ -33,7 +33,7 @@ impl Edge {
         let Inputs { apps, options, .. } = &built.inputs;
         let mut diagnostics = built.diagnostics.clone();
 
-        let disagreeing = apps.apps.iter().filter(|app| !app.variants.is_empty());
+        let disagreeing = apps.apps.iter().filter(|app| app.has_disagreement());
         let published = disagreeing.filter(|app| {
             is_for_router(app, options)
                 || built.routed.routes.iter().any(|it| *it.app_name() == app.id)

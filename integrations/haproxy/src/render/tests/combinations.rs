@@ -4,7 +4,7 @@ use super::program::Directory;
 use super::{nginx2, options, server};
 use crate::render::{Rendered, render};
 use crate::route::{Auth, Route};
-use crate::settings::{Options, Runtime};
+use crate::settings::{Options, Runtime, Traffic, Trusted};
 
 /// A port for each combination of hosts, path, authentication and redirect.
 fn routes() -> Vec<Route> {
@@ -38,11 +38,24 @@ fn routes() -> Vec<Route> {
     routes
 }
 
+/// The keys that add lines to the file.
+fn new_traffic() -> Traffic {
+    Traffic {
+        reuses_connections: true,
+        streams_responses: true,
+        logs_only_failures: true,
+        is_dual_stack: true,
+        auth_on_appid: true,
+        trusted_proxies: Trusted::Only(vec!["10.0.0.0/8".to_owned()]),
+        ..Traffic::default()
+    }
+}
+
 #[test]
 #[ignore = "full tier: other programs"]
 fn haproxy_accepts_all_combinations_without_a_warning() {
     let directory = Directory::new();
-    let variants: [fn(&mut Options); 8] = [
+    let variants: [fn(&mut Options); 10] = [
         |_| {},
         |options| options.haproxy_map = true,
         |options| options.group_https_by_vhost = true,
@@ -51,6 +64,8 @@ fn haproxy_accepts_all_combinations_without_a_warning() {
         |options| options.runtime = Runtime::Slots,
         |options| options.auth_on_all = true,
         |options| (options.check_host, options.http) = (true, None),
+        |options| options.traffic = new_traffic(),
+        |options| (options.traffic, options.group_https_by_vhost) = (new_traffic(), true),
     ];
     for (number, change) in variants.into_iter().enumerate() {
         let mut options = directory.options();

@@ -63,7 +63,10 @@ impl Directory {
         let output = command.arg("-c").arg("-f").arg(path).output();
         let output = output.expect("haproxy is installed");
         let text = String::from_utf8_lossy(&output.stderr);
-        let lines = text.lines().filter(|line| !line.starts_with("[NOTICE]"));
+        // Newer versions time each password's hash by the clock, and so warn whenever the machine is busy.
+        let is_about_load = |line: &str| line.contains("milliseconds to verify");
+        let lines =
+            text.lines().filter(|line| !line.starts_with("[NOTICE]") && !is_about_load(line));
         let lines: String = lines.map(|line| format!("{line}\n")).collect();
         assert_eq!(output.status.success(), !lines.contains("[ALERT]"), "{text}");
         lines

@@ -19,7 +19,6 @@ pub mod candidate;
 pub mod certificates;
 pub mod culprits;
 mod deploy;
-
 mod file;
 mod listening;
 pub mod master;

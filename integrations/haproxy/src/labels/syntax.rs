@@ -22,7 +22,9 @@ pub fn without_syntax(labels: &TextMap, ignored: &mut Vec<Ignored>) -> TextMap {
         removed.push(name.to_string());
 
         // Without its path, the app would get all requests for its hosts, which it has not asked for.
-        if let Some(port) = name.strip_suffix("_PATH").filter(|_| key == "PATH") {
+        if key == "PATH"
+            && let Some(port) = name.strip_suffix("_PATH")
+        {
             removed.push(format!("{port}_VHOST"));
         }
     }

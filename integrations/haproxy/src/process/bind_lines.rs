@@ -104,7 +104,7 @@ pub fn without(text: &str, binds: Vec<BindLine>, unusable: &Unusable) -> (String
                 lines[bind.line] = format!("  {}", join(words.iter().map(String::as_str))).into();
             }
             Err(reason) => {
-                let address = bind.words[1].clone();
+                let address = bind.address().to_owned();
                 lines[bind.line] = format!(
                     "  # {}: not opened, {}",
                     address.escape_debug(),

@@ -136,8 +136,11 @@ impl Inner {
     /// The finding about a certificate that has gone since the last reload. HAProxy serves it until the machine reboots.
     fn disappearance(&self, certificate: &str) -> Option<Finding> {
         let is_known = lock(&self.state).unusable.as_ref()?.certificates.contains_key(certificate);
-        let reason = certificates::absence(certificate).filter(|_| !is_known)?;
+        if is_known {
+            return None;
+        }
 
+        let reason = certificates::absence(certificate)?;
         let detail = format!("{certificate}: {reason}; a copy of its last good version is in use");
         Some(Finding::failure(certificates::CAUSE, detail))
     }

@@ -143,7 +143,7 @@ pub fn default_options(templates: &Templates) -> String {
 fn statistics(options: &Options) -> String {
     let mut binds = format!("  bind {}\n", quote::join([options.admin_bind.as_str()]));
     if options.traffic.is_dual_stack {
-        // The default of this key has always been written as an IPv4 address, but means all addresses.
+        // The default of this key is written as an IPv4 address, but means all addresses.
         let wildcard = binds.replace(DEFAULT_ADMIN_BIND, "*:9090");
         binds += &ipv6_bind(&wildcard).unwrap_or_default();
     }

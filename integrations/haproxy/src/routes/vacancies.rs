@@ -13,7 +13,6 @@ use crate::settings::Options;
 use model::Text;
 use sinks::ports::Owners;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// The most apps with vacant routes. The routes of any further app are removed by a reload.
 const MAX_VACANT: usize = 1_000;
@@ -43,7 +42,7 @@ pub fn add(
     let mut vacant = Vec::new();
     for (id, loaded) in lacking {
         let listed = apps.binary_search_by(|app| app.id.cmp(id)).ok().map(|at| apps[at]);
-        let absent = memory.as_absent(id).filter(|_| listed.is_none());
+        let absent = if listed.is_none() { memory.as_absent(id) } else { None };
         let Some(app) = listed.or(absent.as_ref()) else { continue };
 
         // Another variant may be about to take over its hosts, which its running backend must serve until the reload.
@@ -89,7 +88,7 @@ fn loaded_plan<'a>(
         _ => memory.good(&app.id)?,
     };
 
-    let mut plan = plan(app, &Arc::clone(definition), options, memory.assigned(&app.id)).ok()?;
+    let mut plan = plan(app, definition, options, memory.assigned(&app.id)).ok()?;
     plan.finish();
     Some(plan)
 }

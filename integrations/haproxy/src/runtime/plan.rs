@@ -337,11 +337,11 @@ fn differ_only_in_identity(server: &Server, words: &str) -> bool {
 
 /// Whether a backend should have a server in use, and has none yet.
 fn awaits_first_server(running: &Running, desired: &Configuration, backend: &str) -> bool {
-    let lines = desired.backends().filter(|it| it.name == backend).flat_map(|it| &it.servers);
-    let expects_one = lines.into_iter().any(|line| line.condition == Condition::Ready);
+    let mut lines = desired.backends().filter(|it| it.name == backend).flat_map(|it| &it.servers);
+    let expects_one = lines.any(|line| line.condition == Condition::Ready);
 
-    let servers = running.backends.get(backend).into_iter().flat_map(Servers::values);
-    expects_one && servers.into_iter().all(|server| server.mode != Mode::Ready)
+    let mut servers = running.backends.get(backend).into_iter().flat_map(Servers::values);
+    expects_one && servers.all(|server| server.mode != Mode::Ready)
 }
 
 fn pairs<'a>(

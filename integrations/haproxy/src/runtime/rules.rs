@@ -82,7 +82,11 @@ fn patterns(line: &str) -> Option<Vec<String>> {
     // The name of an ACL can look like a fetch.
     let first = if words.first()? == "acl" { 2 } else { 1 };
     let mut parts = words.get(first..)?.split(is_fetch).skip(1);
-    let arguments = parts.next().filter(|_| parts.next().is_none())?;
+    let arguments = parts.next()?;
+    let has_second_fetch = parts.next().is_some();
+    if has_second_fetch {
+        return None;
+    }
 
     let list = arguments.iter().take_while(|word| *word != "}").skip_while(|word| *word == "-i");
     let patterns: Vec<String> = list.cloned().collect();

@@ -175,7 +175,7 @@ impl Keeper {
         let process = self.process.clone();
         let proven = self.proven.clone();
         let before = self.read.clone();
-        let inputs = inputs.filter(|_| self.rejection.is_some());
+        let inputs = if self.rejection.is_some() { inputs } else { None };
 
         tokio::task::spawn_blocking(move || {
             let began = Instant::now();

@@ -189,7 +189,7 @@ listen stats
 /// The addresses that a template opens, which no app can have.
 fn binds(template: &str) -> String {
     let lines = bind_lines(template);
-    let addresses: Vec<&str> = lines.iter().map(|line| line.words()[1].as_str()).collect();
+    let addresses: Vec<&str> = lines.iter().map(|line| line.address()).collect();
     addresses.join(",")
 }
 

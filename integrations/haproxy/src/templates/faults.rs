@@ -98,7 +98,8 @@ pub fn unparsable(options: &Options) -> BTreeMap<String, TemplateFault> {
             Some(*end)
         });
         let index = ends.position(|end| error(&text[..end]).as_ref() == Some(&reason));
-        let line = index.filter(|_| super::find(name).is_some()).map(|index| index + 1);
+        let is_known_template = super::find(name).is_some();
+        let line = if is_known_template { index.map(|index| index + 1) } else { None };
 
         faults.insert(name.clone(), TemplateFault::new(options, name, line, reason));
     }

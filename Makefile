@@ -16,13 +16,13 @@ dev: program
 program: cargo
 	@cargo build-as-tested --no-default-features $(if $(SHARE_FULL_BUILD),--config=.config/full-tier.toml)
 
-# `make test CRATE=dns` runs the tests of one crate, and builds that crate incrementally.
+# `make test CRATE=blackbox TEST=drain` runs the tests of one crate that have this text in their names, and builds incrementally.
 test: xtask
-	@$(XTASK) test $(CRATE)
+	@$(XTASK) test $(CRATE) $(TEST)
 
 # The tests that `make test` leaves out. Lists what it will install, and prompts unless `CI` is set.
 test-full: xtask
-	@$(XTASK) test --full $(CRATE)
+	@$(XTASK) test --full $(CRATE) $(TEST)
 
 # Both tiers with all variations, at full size and with new seeds. `SEED=N` repeats the run that printed this seed.
 test-scheduled: xtask

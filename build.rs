@@ -2,7 +2,7 @@
 //!
 //! `RUTTER_COMMIT` overrides it, for a build without `.git`. Without either it is empty.
 //!
-//! It also links the debug program so that it starts sooner.
+//! It also links the debug program so that it is ready and starts sooner.
 
 use std::path::Path;
 use std::process::Command;
@@ -12,10 +12,13 @@ fn main() {
     let commit = std::env::var("RUTTER_COMMIT").ok().or_else(of_the_checkout).unwrap_or_default();
     println!("cargo::rustc-env=COMMIT={}", commit.trim());
 
-    // The tests start the debug program thousands of times, and relocating it takes a tenth of their CPU time.
-    // Optimised programs stay position-independent, because that makes them harder to exploit.
     if variable("PROFILE") == "debug" && variable("TARGET").ends_with("-linux-gnu") {
+        // The tests start the debug program thousands of times, and relocating it takes a tenth of their CPU time.
+        // Optimised programs stay position-independent, because that makes them harder to exploit.
         println!("cargo::rustc-link-arg-bins=-no-pie");
+
+        // Each edit links the program again, and the search for unused functions takes a fifth of that time.
+        println!("cargo::rustc-link-arg-bins=-Wl,--no-gc-sections");
     }
 }
 

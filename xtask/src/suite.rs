@@ -6,7 +6,6 @@
 
 mod failures;
 mod haproxy;
-mod incremental;
 mod libtest;
 mod nextest;
 mod results;
@@ -16,7 +15,6 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::metadata::Metadata;
 use crate::shell::{self, cargo};
 use crate::tools::NEXTEST;
 use crate::{full_tier, tiers};
@@ -28,6 +26,9 @@ const BLACK_BOXES: [&str; 4] = ["bad-days", "blackbox", "traffic-matrix", "xds-c
 
 /// Makes cargo optimise the crates in which the full tier spends its time.
 pub const OPTIMISED: &str = "--config=.config/full-tier.toml";
+
+/// Makes cargo keep what it needs to build only the changed parts of a crate. It keeps this build beside that of `make dev`.
+const INCREMENTAL: &str = "--config=profile.dev.incremental=true";
 
 /// With this variable the quick tier optimises the same crates. That pays if the full tier runs afterwards.
 const SHARE_FULL_BUILD: &str = "SHARE_FULL_BUILD";
@@ -77,7 +78,7 @@ impl Suite {
     }
 
     fn results(&self, variables: &[(&str, &str)]) -> Result<Results> {
-        let selection = self.selection()?;
+        let selection = self.selection();
         self.build(&selection)?;
 
         let target = shell::target_directory()?;
@@ -112,15 +113,14 @@ impl Suite {
     }
 
     /// The arguments by which cargo builds these tests.
-    fn selection(&self) -> Result<Vec<String>> {
+    fn selection(&self) -> Vec<String> {
         let mut arguments = vec!["--tests".to_owned()];
         arguments.extend(self.variant().iter().map(ToString::to_string));
 
         if let Some(krate) = &self.krate {
             // The program's package has the default features.
             arguments.extend([format!("--package={krate}"), "--package=rutter".to_owned()]);
-            arguments.extend(incremental::arguments(krate, &Metadata::load()?.packages));
-            return Ok(arguments);
+            return arguments;
         }
 
         arguments.push("--workspace".to_owned());
@@ -128,7 +128,7 @@ impl Suite {
             let excluded = tiers::FULL_TIER_ONLY.iter();
             arguments.extend(excluded.map(|member| format!("--exclude={}", member.package)));
         }
-        Ok(arguments)
+        arguments
     }
 
     /// The arguments by which libtest and nextest choose among the tests that were built.
@@ -147,14 +147,22 @@ impl Suite {
         filters
     }
 
-    fn variant(&self) -> &'static [&'static str] {
-        if self.full {
-            &[OPTIMISED]
-        } else if std::env::var_os(SHARE_FULL_BUILD).is_some() {
-            &["--no-default-features", OPTIMISED]
-        } else {
-            &["--no-default-features"]
+    /// The arguments that the tests and the program under test must have in common, so that they share their libraries.
+    fn variant(&self) -> Vec<&'static str> {
+        let mut arguments = Vec::new();
+
+        if !self.full {
+            arguments.push("--no-default-features");
         }
+        if self.full || std::env::var_os(SHARE_FULL_BUILD).is_some() {
+            arguments.push(OPTIMISED);
+        }
+
+        // Whoever names a crate is editing, and will run the same command again. A whole tier is mostly built only once.
+        if self.krate.is_some() {
+            arguments.push(INCREMENTAL);
+        }
+        arguments
     }
 }
 
@@ -192,10 +200,22 @@ mod tests {
     }
 
     #[test]
-    fn the_scheduled_run_builds_what_the_full_tier_builds() {
-        let full = suite("test --full").selection().unwrap();
+    fn only_the_tests_of_one_crate_are_built_incrementally() {
+        for (line, expected) in [
+            ("test", false),
+            ("test --full", false),
+            ("test blackbox version", true),
+            ("test --full dns", true),
+        ] {
+            assert_eq!(suite(line).variant().contains(&INCREMENTAL), expected, "{line}");
+        }
+    }
 
-        assert_eq!(suite("test --scheduled").selection().unwrap(), full);
-        assert_ne!(suite("test").selection().unwrap(), full);
+    #[test]
+    fn the_scheduled_run_builds_what_the_full_tier_builds() {
+        let full = suite("test --full").selection();
+
+        assert_eq!(suite("test --scheduled").selection(), full);
+        assert_ne!(suite("test").selection(), full);
     }
 }

@@ -265,7 +265,7 @@ impl Renderer<'_> {
         let mut status = StatusCode::OK;
         let path = format!("/v1/txn {fingerprint:x}");
         let request_info = RequestInfo { path: &path, ..call.request_info() };
-        let work = Work { request_info, auth: None, is_list: true, is_search: false };
+        let work = Work { is_list: true, ..Work::of(request_info) };
         let made = call.scheduler.evaluate(
             work,
             OnOverload::Reject,

@@ -221,8 +221,7 @@ impl Call {
         find_made: impl Fn() -> Option<ReadOutput>,
         function: impl Fn(&View) -> Result<ReadOutput, Stop>,
     ) -> Result<ReadOutput, Problem> {
-        let work =
-            Work { request_info: self.request_info(), auth: None, is_list: false, is_search: true };
+        let work = Work { is_search: true, ..Work::of(self.request_info()) };
         let find_made = &find_made;
         let function = &function;
         let attempt = |view: Arc<View>| async move {

@@ -22,7 +22,7 @@ use crate::answer::{Answer, Content};
 use crate::cache::{Audience, CachedRead, ReadInfo, ReadKey, ResponseCache};
 use crate::call::Call;
 use crate::problem::{Problem, Stop, Unverified};
-use crate::scheduler::{Execution, OnOverload, Work};
+use crate::scheduler::{self, Execution, OnOverload, Work};
 use crate::streaming::LongList;
 use crate::target::Query;
 use bytes::Bytes;
@@ -314,6 +314,8 @@ struct ReadRequest<'d> {
     on_overload: OnOverload,
     /// Whether a client agent fetches rows for it only if they are few.
     holds_only_small: bool,
+    /// The size of its last result, if it has been evaluated before.
+    previous_size: Option<usize>,
     pace: Pace,
 }
 
@@ -325,6 +327,7 @@ impl<'d> ReadRequest<'d> {
             options,
             on_overload: OnOverload::Reject,
             holds_only_small: false,
+            previous_size: None,
             pace: Pace::default(),
         }
     }
@@ -371,7 +374,10 @@ impl<'d> ReadRequest<'d> {
     ) -> Result<(ReadOutput, Index), Problem> {
         let since = reader.marks().map_or(0, KeyVersions::shown);
         let view = self.options.view(reader).await?;
-        self.evaluate_at(view, since, reader).await
+        let (found, at) = self.evaluate_at(view, since, reader).await?;
+
+        self.previous_size = Some(scheduler::size(&found.body));
+        Ok((found, at))
     }
 
     /// Takes the result from the cache or evaluates the read, and obtains data that this node does not have.
@@ -504,6 +510,7 @@ impl<'d> ReadRequest<'d> {
             auth: Some(auth),
             is_list: self.call.hints.lists,
             is_search,
+            previous_size: self.previous_size,
         }
     }
 

@@ -603,7 +603,7 @@ async fn handle(
                 Class::Read | Class::Bulk => {
                     let request_info = exchange.request_info(route);
                     let is_search = call.hints.searches;
-                    let work = Work { request_info, auth: None, is_list: false, is_search };
+                    let work = Work { is_search, ..Work::of(request_info) };
                     exchange.answer_or_error(exchange.shared.scheduler.act(work, act(*call)).await)
                 }
             },

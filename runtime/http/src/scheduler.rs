@@ -94,18 +94,29 @@ pub struct Work<'p> {
     pub is_list: bool,
     /// Whether it examines much more than it returns, so that it needs a permit whatever its size.
     pub is_search: bool,
+    /// The size of the same request's previous result, if it is a blocking query that was woken.
+    pub previous_size: Option<usize>,
 }
 
-impl Work<'_> {
+impl<'p> Work<'p> {
+    /// Work of which nothing is known but its request.
+    pub fn of(request_info: RequestInfo<'p>) -> Work<'p> {
+        Work { request_info, auth: None, is_list: false, is_search: false, previous_size: None }
+    }
+
     fn class(self) -> Class {
         if self.is_list { Class::Bulk } else { self.request_info.class }
     }
 
     /// The estimated cost, or `None` if it needs no permit.
     fn cost(self, entry: &SizeEntry<'_>) -> Option<usize> {
+        // Paths share slots, so any other request may have displaced the size during a long wait. All waiters wake at once,
+        // and without a permit each worker thread would render the same large response.
+        let size = entry.size().or(self.previous_size);
+
         match self.is_search {
-            true => Some(entry.size().unwrap_or(ASSUMED_SIZE)),
-            false => cost(self.class(), entry),
+            true => Some(size.unwrap_or(ASSUMED_SIZE)),
+            false => cost(self.class(), size),
         }
     }
 }
@@ -237,7 +248,7 @@ impl Scheduler {
         on_overload: OnOverload,
         search: impl FnOnce() -> T,
     ) -> Result<T, Problem> {
-        let work = Work { request_info, auth: None, is_list: false, is_search: true };
+        let work = Work { is_search: true, ..Work::of(request_info) };
         Ok(self.admit(work, 0, on_overload).await?.run(search))
     }
 
@@ -323,8 +334,8 @@ fn run_with<T>(permit: Option<&Permit>, work: impl FnOnce() -> T) -> T {
 }
 
 /// The estimated cost, or `None` if no permit is needed.
-fn cost(class: Class, entry: &SizeEntry<'_>) -> Option<usize> {
-    match entry.size() {
+fn cost(class: Class, last_size: Option<usize>) -> Option<usize> {
+    match last_size {
         Some(size) => (size >= permit_threshold(class)).then_some(size),
         None => (class == Class::Bulk).then_some(ASSUMED_SIZE),
     }
@@ -340,7 +351,8 @@ pub fn can_finish_inline(answer: &Answer, encoding: Encoding) -> bool {
     answer.size() < LARGE_RESPONSE || answer.is_ready_to_send(encoding)
 }
 
-fn size(body: &Body) -> usize {
+/// The bytes of a body; for a long list, an estimate.
+pub(crate) fn size(body: &Body) -> usize {
     match body {
         Body::Json(bytes) | Body::Raw(bytes) => bytes.len(),
         Body::Long(list) => list.size(),

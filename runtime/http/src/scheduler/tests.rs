@@ -104,12 +104,7 @@ async fn searches_need_a_permit_whatever_the_size_of_their_last_response() {
         let body = Body::Json(bytes::Bytes::from_static(b"{}"));
         Ok(ReadOutput { body, index: model::Index(1), watches: Vec::new(), filtered: false })
     };
-    let work = Work {
-        request_info: request_info(Class::Bulk, "/why/x"),
-        auth: None,
-        is_list: false,
-        is_search: true,
-    };
+    let work = Work { is_search: true, ..Work::of(request_info(Class::Bulk, "/why/x")) };
     assert!(scheduler.evaluate(work, OnOverload::Reject, || None, |_| found()).await.is_ok());
     assert_eq!(scheduler.entry(work).size(), Some(2), "the last response was small");
     assert!(scheduler.evaluate_at_once(work, found).is_none());
@@ -127,7 +122,7 @@ async fn a_list_whose_last_response_was_small_needs_no_permit() {
     let scheduler = scheduler();
     let _holder = scheduler.acquire(OnOverload::Reject).await.ok();
     let list = request_info(Class::Bulk, "/list");
-    let work = Work { request_info: list, auth: None, is_list: false, is_search: false };
+    let work = Work::of(list);
     let act = |size: usize| {
         let answer = Answer::text(http::StatusCode::OK, vec![b'x'; size]);
         let handler: HandlerFuture = Box::pin(std::future::ready(Ok(answer)));
@@ -138,6 +133,29 @@ async fn a_list_whose_last_response_was_small_needs_no_permit() {
     scheduler.entry(work).note(10);
     assert!(act(LARGE_LIST), "the last response was small");
     assert!(!act(10), "the last response was large");
+}
+
+#[tokio::test]
+async fn a_woken_query_with_a_large_result_needs_a_permit_although_another_path_took_its_slot() {
+    let scheduler = scheduler();
+    let first = Work::of(request_info(Class::Read, "/service/web"));
+    scheduler.entry(first).note(LARGE_RESPONSE);
+
+    for number in 0.. {
+        let path = format!("/service/{number}");
+        scheduler.entry(Work::of(request_info(Class::Read, &path))).note(2);
+        if scheduler.entry(first).size().is_none() {
+            break;
+        }
+    }
+
+    let woken = Work { previous_size: Some(LARGE_RESPONSE), ..first };
+    let read = |execution| {
+        assert_eq!(execution, Execution::Blocking, "only then is the response made once");
+        let body = Body::Absent;
+        Ok(ReadOutput { body, index: model::Index(1), watches: Vec::new(), filtered: false })
+    };
+    assert!(scheduler.evaluate(woken, OnOverload::Wait, || None, read).await.is_ok());
 }
 
 /// The test counts how many requests are served before those of other paths.

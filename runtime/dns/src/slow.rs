@@ -17,6 +17,7 @@ use crate::other::Other;
 use crate::pick::Scratch;
 use crate::recurse::{Hosts, Recursion};
 use crate::responder::now;
+use crate::staleness;
 use crate::table::Table;
 use crate::zone::Viewer;
 use algorithms::sync::lock;
@@ -24,12 +25,13 @@ use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
 use domain::base::rdata::ComposeRecordData;
 use net::udp::{Peer, Socket};
-use rutter_core::{CatalogReader, Consistency};
+use rutter_core::CatalogReader;
 use std::borrow::Cow;
 use std::net::IpAddr;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
+use tracing::debug;
 
 /// A query for the slow path.
 pub(crate) struct Job {
@@ -212,8 +214,13 @@ impl Slow {
             match composed {
                 // A name outside our zones is refused whatever the catalog contains.
                 Ok((reply, _)) if needs_leader && reply.rcode != rcode::REFUSED => {
-                    let confirmed = self.own.current(Consistency::Default);
-                    tokio::time::timeout(self.hold, confirmed).await.ok()?.ok()?;
+                    if !staleness::confirm(&self.settings, &*self.own, self.hold).await {
+                        debug!(
+                            "query fails: the rows are incomplete or too old, and no leader confirms them"
+                        );
+                        return None;
+                    }
+
                     rows = None;
                     obtained.datacenter = None;
                     needs_leader = false;

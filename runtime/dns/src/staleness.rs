@@ -6,11 +6,12 @@
 //! threads read only a flag and a number.
 
 use crate::live::Settings;
-use rutter_core::{CatalogReader, LeaderContact};
+use rutter_core::{CatalogReader, Consistency, LeaderContact};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Notify;
+use tokio::time::{sleep, timeout};
 
 /// The shortest time between two decisions, and so how much older than `max_stale` a response can be.
 const PERIOD: Duration = Duration::from_millis(100);
@@ -51,25 +52,56 @@ pub(crate) fn follow(
     let mut valid_for = decide(&settings, &*reader);
     async move {
         loop {
-            let _either =
-                tokio::time::timeout(valid_for, settings.staleness.changed.notified()).await;
+            let _either = timeout(valid_for, settings.staleness.changed.notified()).await;
             valid_for = decide(&settings, &*reader);
         }
     }
 }
 
-/// Sets the flag, and returns for how long it is valid.
-fn decide(settings: &Settings, reader: &dyn CatalogReader) -> Duration {
-    let fresh_for = match settings.load().max_stale {
+/// Waits until the rows may be served: the leader has confirmed them, or they need no confirmation any more. Returns false
+/// if neither happens within `limit`.
+///
+/// The flag that sent the query here can be a whole [`PERIOD`] old. A server that has received the catalog meanwhile must
+/// answer from it, even if it has lost its leader since.
+pub(crate) async fn confirm(
+    settings: &Settings,
+    reader: &dyn CatalogReader,
+    limit: Duration,
+) -> bool {
+    let is_fresh = || !fresh_for(settings, reader).is_zero();
+    let becomes_fresh = async {
+        while !is_fresh() {
+            sleep(PERIOD).await;
+        }
+    };
+
+    tokio::select! {
+        biased;
+        () = becomes_fresh => true,
+        confirmed = reader.current(Consistency::Default) => confirmed.is_ok() || is_fresh(),
+        () = sleep(limit) => is_fresh(),
+    }
+}
+
+/// For how long the rows may be served without the leader's confirmation.
+fn fresh_for(settings: &Settings, reader: &dyn CatalogReader) -> Duration {
+    match settings.load().max_stale {
         _ if !reader.is_complete() => Duration::ZERO,
         None => Duration::MAX,
         // A single server has every write.
         Some(limit) if reader.leased().is_some() => limit.max(PERIOD),
         Some(limit) => limit.saturating_sub(reader.contact().age),
-    };
+    }
+}
+
+/// Sets the flag, and returns for how long it is valid.
+fn decide(settings: &Settings, reader: &dyn CatalogReader) -> Duration {
+    let fresh_for = fresh_for(settings, reader);
     settings.staleness.needs_leader.store(fresh_for.is_zero(), Relaxed);
+
     let LeaderContact { has_leader, age } = reader.contact();
     let age_s = if has_leader { 0 } else { u32::try_from(age.as_secs()).unwrap_or(u32::MAX) };
     settings.staleness.age_s.store(age_s, Relaxed);
+
     if age_s > 0 { PERIOD } else { fresh_for.clamp(PERIOD, MAX_PERIOD) }
 }

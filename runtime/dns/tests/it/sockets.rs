@@ -12,6 +12,7 @@ use serde_json::json;
 use std::io::Write;
 use std::net::UdpSocket;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 use testkit::dns::{packet, query};
 
@@ -306,27 +307,43 @@ fn rows_that_are_not_held_are_obtained_and_returned() {
     );
 }
 
-/// A reader that never obtains any rows.
-struct Stuck(Arc<FakeCatalog>);
+/// The reader of a node that is cut off: it obtains neither rows nor the leader's confirmation.
+struct Stuck {
+    catalog: Arc<FakeCatalog>,
+    is_complete: AtomicBool,
+    /// Whether it finishes applying the catalog while a query waits for the leader.
+    completes_meanwhile: bool,
+}
+
+impl Stuck {
+    fn of(world: &World) -> Stuck {
+        let catalog = Arc::clone(&world.catalog);
+        Stuck { catalog, is_complete: true.into(), completes_meanwhile: false }
+    }
+}
 
 impl CatalogReader for Stuck {
     fn view(&self) -> Arc<catalog::View> {
-        self.0.view()
+        self.catalog.view()
     }
 
-    fn current(
-        &self,
-        consistency: Consistency,
-    ) -> BoxFuture<'_, Result<Arc<catalog::View>, ReadError>> {
-        self.0.current(consistency)
+    fn is_complete(&self) -> bool {
+        self.is_complete.load(Relaxed)
+    }
+
+    fn current(&self, _: Consistency) -> BoxFuture<'_, Result<Arc<catalog::View>, ReadError>> {
+        if self.completes_meanwhile {
+            self.is_complete.store(true, Relaxed);
+        }
+        Box::pin(std::future::pending())
     }
 
     fn subscribe(&self, watches: &[catalog::Watch]) -> Subscription {
-        self.0.subscribe(watches)
+        self.catalog.subscribe(watches)
     }
 
     fn consumers(&self) -> &rutter_core::Consumers {
-        self.0.consumers()
+        self.catalog.consumers()
     }
 
     fn hold(
@@ -338,11 +355,29 @@ impl CatalogReader for Stuck {
     }
 
     fn leadership(&self) -> Leadership {
-        self.0.leadership()
+        self.catalog.leadership()
     }
 
     fn log_position(&self) -> rutter_core::LogPosition {
-        self.0.log_position()
+        self.catalog.log_position()
+    }
+}
+
+#[test]
+fn a_new_server_that_is_cut_off_answers_as_soon_as_it_has_the_catalog() {
+    for (completes_before, completes_meanwhile, rcode) in
+        [(true, false, "NOERROR"), (false, true, "NOERROR"), (false, false, "SERVFAIL")]
+    {
+        let limits = Limits { hold: Duration::from_millis(300), ..Limits::default() };
+        let world = small_world(Config { limits, ..Config::default() });
+        let new = Stuck { is_complete: false.into(), completes_meanwhile, ..Stuck::of(&world) };
+        let reader = Arc::new(new);
+        let running = serve(world, Arc::<Stuck>::clone(&reader));
+
+        reader.is_complete.store(completes_before, Relaxed);
+        let answer = running.udp(&query("web.service.consul", "A")).expect("an answer");
+
+        assert_eq!(answer["rcode"], rcode, "{completes_before}, {completes_meanwhile}");
     }
 }
 
@@ -358,7 +393,7 @@ fn an_address_that_cannot_be_looked_up_in_the_catalog_is_not_denied() {
     let catalog = FakeCatalog::new(catalog::Acl::Off);
     let world = World { table: dns::table(&config), catalog, config };
     world.catalog.hold_nothing();
-    let stuck = Arc::new(Stuck(Arc::clone(&world.catalog)));
+    let stuck = Arc::new(Stuck::of(&world));
     let running = serve(world, stuck);
 
     let answer = running.udp(&query("1.0.0.10.in-addr.arpa", "PTR")).expect("an answer");
@@ -375,7 +410,7 @@ fn a_query_that_takes_too_long_fails_and_the_slow_path_is_bounded() {
     let config = Config { limits, threads: 1, ..Config::default() };
     let world = World { table: dns::table(&config), catalog, config };
     world.catalog.hold_nothing();
-    let stuck = Arc::new(Stuck(Arc::clone(&world.catalog)));
+    let stuck = Arc::new(Stuck::of(&world));
     let running = serve(world, stuck);
     let begun = Instant::now();
     let answer = running.udp(&packet(

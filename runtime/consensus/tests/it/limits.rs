@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use consensus::{Limits, ProposeError, ReadError};
+use futures_util::future::join_all;
 
 use crate::machine::{eventually, limits, set, start};
 
@@ -22,28 +23,23 @@ async fn too_large_an_entry_is_rejected_and_the_largest_is_kept() {
     server.shutdown().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// With one thread, the engine cannot empty the queue before all proposals have been made.
+#[tokio::test]
 async fn a_full_queue_rejects_proposals_which_change_nothing() {
     let limits = Limits { queue_entries: 4, ..limits() };
     let (server, view) = start(None, limits).await.unwrap();
-    let tasks: Vec<_> = (0..200)
-        .map(|number| {
-            let server = server.clone();
-            tokio::spawn(async move { server.propose(Bytes::from(format!("k{number}=1"))).await })
-        })
-        .collect();
-    let mut taken = 0;
-    let mut refused = 0;
-    for task in tasks {
-        match task.await.unwrap() {
-            Ok(_) => taken += 1,
-            Err(ProposeError::QueueFull) => refused += 1,
-            Err(other) => panic!("{other}"),
-        }
-    }
-    let status = server.status();
-    assert_eq!((taken + refused, status.refused), (200, refused));
-    assert_eq!(view.lock().unwrap().count, taken as u64);
+
+    let proposals = (0..10).map(|number| server.propose(Bytes::from(format!("k{number}=1"))));
+    let results = join_all(proposals).await;
+
+    let (taken, refused) = results.split_at(4);
+    assert!(taken.iter().all(Result::is_ok), "{taken:?}");
+    assert_eq!(refused, vec![Err(ProposeError::QueueFull); 6]);
+    assert_eq!(server.status().refused, 6);
+
+    let keys = Vec::from_iter(view.lock().unwrap().keys.keys().cloned());
+    assert_eq!(keys, ["k0", "k1", "k2", "k3"]);
+
     eventually("the queue is empty again", || server.status().queued == 0).await;
     set(&server, "after", "1").await;
     server.shutdown().await;

@@ -7,6 +7,7 @@ use crate::leases::PERIOD;
 use crate::leases::board::{Ages, Expired};
 use catalog::Command;
 use catalog::ageing::{self, Age};
+use futures_util::future::join_all;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
@@ -28,17 +29,20 @@ impl Runner {
         loop {
             let expired = self.board.expire(&self.access.reader.view(), Instant::now());
 
-            for Expired { owner, vacancy } in expired {
-                // `vacancy` is the write that marks the lease as vacant. It still names the last holder.
-                let holder = vacancy.holder.clone().unwrap_or_default();
-                warn!(lease = %owner, %holder, "lease was not renewed, another node may take it");
-
-                // If this fails, the next round repeats it.
-                let _ = self.write_as(owner, vec![Command::TakeLease(vacancy)]).await;
-            }
-
-            sleep(PERIOD).await;
+            // A node that dies loses all its leases at once. Concurrent writes share a sync, so that on a slow disk the last
+            // takeover begins as early as the first. The pause runs meanwhile, for leases that expire a moment later.
+            let vacancies = join_all(expired.into_iter().map(|lease| self.vacate(lease)));
+            tokio::join!(vacancies, sleep(PERIOD));
         }
+    }
+
+    async fn vacate(&self, Expired { owner, vacancy }: Expired) {
+        // `vacancy` is the write that marks the lease as vacant. It still names the last holder.
+        let holder = vacancy.holder.clone().unwrap_or_default();
+        warn!(lease = %owner, %holder, "lease was not renewed, another node may take it");
+
+        // If this fails, the next round repeats it.
+        let _ = self.write_as(owner, vec![Command::TakeLease(vacancy)]).await;
     }
 
     /// Corrects the rows whenever the age of a source changes, and periodically while any source is

@@ -2,13 +2,16 @@
 
 use super::members::ServerRow;
 use super::*;
-use catalog::{Acl, View};
+use catalog::{Acl, TakeLease, Tenure, View};
 use doubles::{FakeCatalog, entry};
 use model::{Check, CheckDefinition, Index, Instance, Nanos, Node, Status};
-use rutter_core::CatalogReader;
+use rutter_core::{BoxFuture, CatalogReader, Committed, WriteError, Writer};
 
 fn start(catalog: &Arc<FakeCatalog>, leadership: watch::Receiver<Leadership>) -> Duties {
-    let access = catalog.access();
+    start_with(catalog.access(), leadership)
+}
+
+fn start_with(access: CatalogAccess, leadership: watch::Receiver<Leadership>) -> Duties {
     let sessions = Arc::new(SessionTimers::default());
     let node = Node { name: "n1".into(), ..Node::default() };
     let server = ServerRow { node, port: 8300, version: "1.22.0".into() };
@@ -116,5 +119,43 @@ async fn a_new_leader_waits_a_minute_and_then_removes_instances_held_for_too_lon
     assert_eq!(instances(&catalog), ["kept", "lost"]);
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(instances(&catalog), ["kept"]);
+    duties.stop().await;
+}
+
+const SLOW_WRITE: Duration = Duration::from_secs(2);
+
+/// A log on a slow disk, where concurrent writes share a sync.
+struct SlowLog(Arc<FakeCatalog>);
+
+impl Writer for SlowLog {
+    fn propose(&self, proposal: Proposal) -> BoxFuture<'_, Result<Committed, WriteError>> {
+        Box::pin(async move {
+            tokio::time::sleep(SLOW_WRITE).await;
+            self.0.propose(proposal).await
+        })
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn all_leases_of_a_dead_node_are_vacant_after_one_slow_write() {
+    let catalog = FakeCatalog::new(Acl::Off);
+    for number in 0..6 {
+        let tenure =
+            Tenure { is_vacant: false, last_success: None, stale_after: Nanos(0), system: None };
+        let take = TakeLease { holder: Some("dead".into()), expected: None, tenure: Some(tenure) };
+        let owner = Owner::source("marathon", &number.to_string());
+        catalog.write_as(owner, vec![Command::TakeLease(take)]);
+    }
+
+    let (_lead, leadership) = watch::channel(Leadership { is_leader: true, ..Default::default() });
+    let writer = Arc::new(SlowLog(Arc::clone(&catalog)));
+    let duties = start_with(CatalogAccess { writer, ..catalog.access() }, leadership);
+
+    let changes = catalog.subscribe(&[Watch::Leases(Tenant::DEFAULT)]);
+    tokio::time::timeout(Duration::from_secs(60), changes.changed()).await.expect("one expires");
+    tokio::time::sleep(SLOW_WRITE / 2).await;
+
+    let view = catalog.view();
+    assert_eq!(view.leases(Tenant::DEFAULT).filter(|(_, lease)| lease.is_vacant()).count(), 6);
     duties.stop().await;
 }

@@ -11,13 +11,9 @@
 //!
 //! Cancelling a task is always expected. No task is restarted, because a panic may have left its state half changed.
 //! Decision 0064.
-//!
-//! Tasks that mostly pass messages to each other can share a thread as a [`Group`].
 
-mod group;
 mod process;
 mod task;
 
-pub use group::Group;
 pub use process::{Failure, Supervision, TaskNames, failed_tasks};
 pub use task::Task;

@@ -125,6 +125,24 @@ impl Machine {
         format::decode_entry(&command.bytes)
             .map_err(|error| FsmError(format!("log entry {}: {error}", command.index)))
     }
+
+    /// Applies entries and publishes the new view. Returns the responses to `batch`, from which they were decoded.
+    fn apply_and_publish(&self, batch: &[Command], entries: Vec<(Index, Entry)>) -> Vec<Bytes> {
+        self.metrics.batch.observe(entries.len() as f64);
+        let began = Instant::now();
+
+        let sets_time = entries.iter().any(|(_, entry)| entry.new_time().is_some());
+        let applied = apply(&self.published.view.load(), entries);
+
+        if sets_time {
+            self.published.clock.begin_again(applied.view.time());
+        }
+        self.published.publish(applied.view, &applied.touched);
+        self.metrics.publish.observe(began.elapsed().as_secs_f64());
+        self.published.waiters.wake(&applied.touched);
+
+        responses(batch, &applied.outcomes)
+    }
 }
 
 impl Fsm for Machine {
@@ -139,29 +157,11 @@ impl Fsm for Machine {
             return Ok(responses(&batch, &outcomes));
         }
 
-        self.metrics.batch.observe(entries.len() as f64);
-        let began = Instant::now();
-
-        // The restore of a backup may take seconds, which must not stall the runtime.
-        let is_restore = |command: &_| matches!(command, catalog::Command::Restore(_));
-        let is_long =
-            entries.iter().any(|(_, entry)| entry.commands.first().is_some_and(is_restore));
-        if !is_quick(&entries) {
-            wake_another_worker();
+        // Handing this thread's tasks to another thread costs more than a lone write does.
+        if is_quick(&entries) {
+            return Ok(self.apply_and_publish(&batch, entries));
         }
-
-        let sets_time = entries.iter().any(|(_, entry)| entry.new_time().is_some());
-        let run = || apply(&self.published.view.load(), entries);
-        let applied = if is_long { without_runtime(run) } else { run() };
-
-        if sets_time {
-            self.published.clock.begin_again(applied.view.time());
-        }
-        self.published.publish(applied.view, &applied.touched);
-        self.metrics.publish.observe(began.elapsed().as_secs_f64());
-        self.published.waiters.wake(&applied.touched);
-
-        Ok(responses(&batch, &applied.outcomes))
+        Ok(without_runtime(|| self.apply_and_publish(&batch, entries)))
     }
 
     fn snapshot(&self) -> Box<dyn FsmSnapshot> {
@@ -234,19 +234,10 @@ fn single_changes(command: &catalog::Command) -> Option<usize> {
     }
 }
 
-/// Makes sure that heartbeats go on while this thread computes.
+/// Runs work that may take long, while another thread takes over this thread's tasks.
 ///
-/// In a quiet server, the thread that applies a batch is also the only one that watches sockets and timers. tokio wakes
-/// another worker to take that over only if two more tasks are ready. This is much cheaper than [`without_runtime`].
-fn wake_another_worker() {
-    if let Ok(runtime) = Handle::try_current() {
-        runtime.spawn(async {});
-        runtime.spawn(async {});
-    }
-}
-
-/// Runs work that may take seconds. This thread's other tasks, such as Raft heartbeats, move to other threads
-/// meanwhile.
+/// Idle workers are not enough: in a quiet server, the thread that applies a batch is also the only one that watches sockets
+/// and timers, so no heartbeat would be sent or answered meanwhile.
 fn without_runtime<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
         Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
@@ -273,6 +264,7 @@ mod tests {
     use catalog::Command as Change;
     use model::{Node, Tenant, Timestamp};
     use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::time::Duration;
 
     #[derive(Default)]
     struct Counted(AtomicUsize);
@@ -320,6 +312,41 @@ mod tests {
             });
             applies(index);
         }
+    }
+
+    /// A projection that is busy until a timer of the runtime has fired.
+    #[derive(Default)]
+    struct Slow {
+        saw_timer: AtomicBool,
+    }
+
+    impl Projection for Slow {
+        fn publish(&self, _: &Arc<View>, _: &Touched) {
+            let (fired, has_fired) = std::sync::mpsc::channel();
+            tokio::spawn(async move {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+                fired.send(())
+            });
+
+            let saw_timer = has_fired.recv_timeout(Duration::from_secs(20)).is_ok();
+            self.saw_timer.store(saw_timer, Ordering::Relaxed);
+        }
+    }
+
+    /// The runtime has one worker, so no idle one can step in by chance.
+    #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
+    async fn timers_fire_while_a_large_batch_is_applied() {
+        let slow = Arc::new(Slow::default());
+        let published =
+            Published::new(Acl::default(), vec![Arc::clone(&slow) as _], Waiters::default());
+        let published = Arc::new(Published { replay: Mutex::new(None), ..published });
+        let mut machine =
+            Machine { published, in_flight: Arc::default(), metrics: Metrics::default() };
+
+        let batch = (1..=QUICK_CHANGES as u64 + 1).map(put_node).collect();
+        tokio::spawn(async move { machine.apply(batch) }).await.unwrap().expect("readable");
+
+        assert!(slow.saw_timer.load(Ordering::Relaxed));
     }
 
     #[test]

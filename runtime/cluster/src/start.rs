@@ -112,10 +112,8 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
     };
     identity.store(Arc::new(stated.clone()));
 
-    // The log shares a thread with its connections, because each of its steps ends in a message.
-    let group = supervisor::Group::default();
     let messenger = network.as_ref().map(|network| {
-        let peers = Peers::in_group(secrets(&network.keys, &network.tls, &identity), group.clone());
+        let peers = Peers::new(secrets(&network.keys, &network.tls, &identity));
         let inner = Arc::new(Direct { peers, identity: Arc::clone(&identity) });
         Arc::new(Located { inner, addresses: Arc::clone(&addresses) }) as Arc<dyn Messenger>
     });
@@ -138,7 +136,7 @@ async fn open_log(options: &mut Options) -> Result<Opened, StartError> {
         timing: multiplier.map_or_else(Timing::default, Timing::multiplied),
         limits: below_dedup(limits.clone()),
     };
-    let consensus = group.scope(consensus::start(settings, Box::new(core.machine()))).await?;
+    let consensus = consensus::start(settings, Box::new(core.machine())).await?;
     core.published.end_replay();
 
     // Only the log knows the rest of this server's identity.

@@ -10,7 +10,6 @@
 //! | what the caller implements | `fsm` |
 //! | the interface to a running server | `handle` |
 //! | starting and stopping a server | `engine` |
-//! | which tasks share a thread | `runtime` |
 //! | proposals and reads | `requests` |
 //! | batching of proposals | `batch` |
 //! | creating a cluster, and becoming a member of one | `founding` |
@@ -54,7 +53,6 @@ pub mod planted;
 mod queue;
 mod recover;
 mod requests;
-mod runtime;
 mod shared;
 mod snapshot;
 mod space;

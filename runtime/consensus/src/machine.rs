@@ -17,7 +17,6 @@ use futures_util::future::BoxFuture;
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{AsyncRuntime, EntryPayload, OptionalSend};
-use supervisor::Group;
 
 use crate::engine::Host;
 use crate::error::StartError;
@@ -185,9 +184,6 @@ impl<H: Host> RaftStateMachine<Types<H::Runtime>> for Machine<H> {
     where
         S: Stream<Item = io::Result<EntryResponder<Types<H::Runtime>>>> + Unpin + OptionalSend,
     {
-        // A large batch must not delay heartbeats, and the next batch is replicated while this one is applied.
-        Group::leave().await;
-
         let mut batch = Batch::new();
         while let Some((entry, responder)) = entries.try_next().await? {
             batch.push(entry, responder);

@@ -7,7 +7,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use supervisor::Group;
+use openraft::TokioRuntime;
 use tokio::sync::Notify;
 
 use crate::data_directory::{Identity, IdentityFile, claim, identify};
@@ -18,7 +18,6 @@ use crate::fsm::Fsm;
 use crate::handle::Consensus;
 use crate::log::{Chunks, Mark, Memory, inspect};
 use crate::options::{MAX_ENTRY_BYTES, Options, Origin};
-use crate::runtime::Grouped;
 use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 use crate::space::Space;
@@ -27,7 +26,7 @@ use crate::space::Space;
 pub(crate) struct Tokio;
 
 impl Host for Tokio {
-    type Runtime = Grouped;
+    type Runtime = TokioRuntime;
 
     async fn offload<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
         match tokio::task::spawn_blocking(work).await {
@@ -42,7 +41,7 @@ impl Host for Tokio {
 /// Starts a server: restores the snapshot, applies the log, and becomes the leader if it is the
 /// only voter.
 ///
-/// Must be called within a tokio runtime with timers enabled. Its tasks join the current [`Group`], or a new one.
+/// Must be called within a tokio runtime with timers enabled.
 pub fn start(
     options: Options,
     fsm: Box<dyn Fsm>,
@@ -58,7 +57,7 @@ pub fn start(
         });
         let parts = parts.await?;
 
-        Group::current().unwrap_or_default().scope(run::<Tokio>(parts)).await
+        run::<Tokio>(parts).await
     })
 }
 

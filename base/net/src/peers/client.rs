@@ -13,7 +13,6 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use supervisor::Group;
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -52,8 +51,6 @@ struct Shared {
     /// Whether failed attempts are logged.
     logs: bool,
     next_request: AtomicU64,
-    /// Where the connections run, unless each has a task of its own.
-    group: Option<Group>,
 }
 
 /// The task of a server.
@@ -106,24 +103,18 @@ impl Drop for Waiting<'_> {
 impl Peers {
     /// Connections that prove knowledge of a key, if there are any.
     pub fn new(secrets: Secrets) -> Peers {
-        Peers::with(secrets, true, None)
-    }
-
-    /// Connections that run in the group of the tasks that use them most.
-    pub fn in_group(secrets: Secrets, group: Group) -> Peers {
-        Peers::with(secrets, true, Some(group))
+        Peers::with(secrets, true)
     }
 
     /// The same for servers that are usually not there: failed attempts are not logged.
     pub fn quiet(secrets: Secrets) -> Peers {
-        Peers::with(secrets, false, None)
+        Peers::with(secrets, false)
     }
 
-    fn with(secrets: Secrets, logs: bool, group: Option<Group>) -> Peers {
+    fn with(secrets: Secrets, logs: bool) -> Peers {
         Peers(Arc::new(Shared {
             secrets,
             logs,
-            group,
             connect_ms: AtomicU64::new(0),
             peers: Mutex::default(),
             next_request: AtomicU64::new(1),
@@ -206,11 +197,7 @@ impl Shared {
         let task =
             Task { shared: Arc::clone(self), target, address, commands: received, last: None };
 
-        let supervised = supervisor::Task::reported("server-connection").may_finish();
-        match &self.group {
-            Some(group) => group.spawn(supervised.supervise(task.run())),
-            None => drop(supervised.spawn(task.run())),
-        }
+        supervisor::Task::reported("server-connection").may_finish().spawn(task.run());
         peer
     }
 }

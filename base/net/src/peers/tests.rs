@@ -363,7 +363,7 @@ async fn an_urgent_request_ends_the_rest() {
 #[tokio::test]
 async fn every_notice_reaches_its_handler() {
     let (server, mut count) = start(any(), Secrets::default());
-    let peers = Peers::in_group(Secrets::default(), supervisor::Group::default());
+    let peers = Peers::new(Secrets::default());
     check(&peers, server.address(), vec![1]).await;
 
     for _ in 0..500 {

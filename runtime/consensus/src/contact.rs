@@ -32,6 +32,13 @@ impl<Rt: AsyncRuntime> Contact<Rt> {
         self.last_message_us.store(self.started.elapsed().as_micros() as u64, Relaxed);
     }
 
+    /// Notes the leader's own last contact with a majority, which openraft forgets when the leader steps down. Without it, a
+    /// former leader would seem to have heard nothing since its election.
+    pub(crate) fn record_as_leader(&self, silence: Duration) {
+        let at = self.started.elapsed().saturating_sub(silence);
+        self.last_message_us.store(at.as_micros() as u64, Relaxed);
+    }
+
     /// The time since the last message; `None` without one.
     pub(crate) fn silence(&self) -> Option<Duration> {
         let last_us = self.last_message_us.load(Relaxed);

@@ -191,6 +191,10 @@ impl<H: Host> Observer<H> {
         // The leader is reported only while the last contact is so recent that no other leader is likely to have been
         // elected.
         let silence = last_contact::<H>(&self.raft, &self.contact);
+        if now.is_leader {
+            self.contact.record_as_leader(silence);
+        }
+
         let had_contact = now.is_leader || self.contact.silence().is_some();
         let longest = self.timing.silence();
         match longest.checked_sub(silence) {

@@ -17,6 +17,7 @@ use tracing::{debug, info};
 use crate::engine::{Host, Node, Running};
 use crate::error::ChangeError;
 use crate::handle::{Progress, Server};
+use crate::leadership::last_contact;
 use crate::types::{StoredMembership, Types, term_of};
 
 /// The delay before a change is tried again while another one is in progress.
@@ -217,6 +218,8 @@ impl<H: Host> Running<H> {
         let none = || ChangeError::Refused("no other server with a vote responds".into());
         let to = to.ok_or_else(none)?;
         self.until_caught_up(to, limit).await?;
+        self.contact.record_as_leader(last_contact::<H>(&self.raft, &self.contact));
+
         info!(to = format!("{to:016x}"), "handing over the leader's role");
         self.raft.trigger().transfer_leader(to).await.map_err(|_| ChangeError::Stopped)?;
         let has_ended = |seen: &RaftMetrics<Config<H>>| seen.state != ServerState::Leader;

@@ -188,6 +188,21 @@ fn a_leader_that_stops_hands_over_its_role_at_once() {
 }
 
 #[test]
+fn a_leader_that_has_handed_over_remembers_its_last_contact() {
+    for seed in 0..5 {
+        with_cluster(seed, async |fleet| {
+            let leader = fleet.leader().expect("the servers agree on one").0;
+            sleep(Duration::from_secs(5)).await;
+
+            leader.hand_over().await.unwrap();
+
+            let silence = leader.last_contact();
+            assert!(silence < Timing::default().shortest_election, "{silence:?} with seed {seed}");
+        });
+    }
+}
+
+#[test]
 fn a_leader_with_a_full_disk_makes_another_server_the_leader() {
     with_cluster(7, async |fleet| {
         let leader = fleet.leader().expect("the servers agree on one").0;

@@ -89,8 +89,8 @@ pub use proxies::{
 };
 pub use reader::Following;
 pub use reader::{
-    CatalogReader, Consistency, LeaderContact, Leadership, LogPosition, ReadError, evaluate,
-    evaluate_async, introduce, with_tokens,
+    CatalogReader, Consistency, LeaderContact, Leadership, LogPosition, ReadError, await_election,
+    evaluate, evaluate_async, introduce, with_tokens,
 };
 pub use reconciler::{Reconciled, Reconciler};
 pub use registrar::{ExistingChecks, GuestId, RegisterError, Registrar};

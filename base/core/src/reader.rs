@@ -235,6 +235,23 @@ pub async fn with_tokens(
     }
 }
 
+/// Waits briefly for the next leader if the last one was heard a moment ago, as during a transfer of the leadership.
+///
+/// It is for requests that go on without a leader, so that they do not mistake such a gap for an outage. During a real outage
+/// it returns at once.
+pub async fn await_election(reader: &dyn CatalogReader) {
+    const ELECTION: Duration = Duration::from_secs(1);
+
+    // The age is zero on a client agent that has never had a server.
+    let LeaderContact { has_leader, age } = reader.contact();
+    if has_leader || age.is_zero() || age >= ELECTION {
+        return;
+    }
+
+    let _else_without_leader =
+        tokio::time::timeout(ELECTION, reader.current(Consistency::Default)).await;
+}
+
 /// Has a client agent fetch a token before its first use, unless there is no leader.
 pub async fn introduce(reader: &dyn CatalogReader, token: &Token) {
     let view = reader.view();

@@ -71,6 +71,8 @@ pub(super) fn run_for_ever(shared: Arc<HttpState>) -> BoxFuture<'static, ()> {
 /// Examines the servers, and collects what they see.
 pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     let context = viewer.context;
+    rutter_core::await_election(&*context.datacenters.here().reader).await;
+
     let members = members::of_datacenter(context);
     let (examined, seen, leases, silences) = tokio::join!(
         servers::examine(viewer, &members),

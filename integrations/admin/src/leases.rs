@@ -12,6 +12,7 @@ use rutter_http::call::Call;
 ///
 /// If the leader does not respond, the holders in this node's catalog count as silent. Unknown is not healthy.
 pub(super) async fn reports(call: &Call) -> Vec<LeaseReport> {
+    rutter_core::await_election(&*call.here().reader).await;
     reports_for(&Viewer::of(call)).await
 }
 

@@ -73,6 +73,7 @@ pub async fn files(call: Call) -> Result<Answer, Problem> {
 /// A failure is no error: only a reinstalled host needs the voucher, and a repair must work without a leader.
 async fn store_voucher(call: &Call) -> Option<String> {
     let access = call.here();
+    rutter_core::await_election(&*access.reader).await;
     if !access.reader.contact().has_leader {
         return None;
     }

@@ -39,6 +39,8 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     let datacenter = call.context.identity.datacenter.clone();
     let mut status = ClusterStatus { datacenter, ..ClusterStatus::default() };
 
+    rutter_core::await_election(&*call.here().reader).await;
+
     // The route is open, so that a token which cannot be confirmed still learns that there is no leader.
     match call.act_as(None).await {
         Ok(()) => {}

@@ -234,6 +234,8 @@ pub async fn token(mut call: Call) -> Result<Answer, Problem> {
 /// For `force-leave`: lets another machine get certificates for a name. Without a leader, it stays taken.
 async fn free_name(call: &Call, node: &str) {
     let reader = &call.here().reader;
+    rutter_core::await_election(&**reader).await;
+
     let commands = vec![Command::Acl(Change::Remove(Kind::Enrolment.key(node)).into())];
     let view = reader.view();
     // An agent has no enrolments, and has the authority only if it has a certificate of it.

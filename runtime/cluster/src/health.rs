@@ -14,14 +14,11 @@ use tokio::time::timeout;
 /// How long a server may take to report its state, besides the round trip. One that takes longer is shown without contact.
 const LIMIT: Duration = Duration::from_secs(1);
 
-/// The servers of the log with their state; an error if there is no leader.
+/// The servers of the log with their state; an error if no leader is elected in time.
 pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, MembershipError> {
+    let leader = members.leader().await?;
     let status = members.consensus.status();
-    let has_leader = members.consensus.leadership().borrow().leader.is_some();
-    let cluster = match status.cluster_id {
-        Some(cluster) if has_leader => cluster,
-        _ => return Err(MembershipError::NoLeader),
-    };
+    let cluster = status.cluster_id.ok_or(MembershipError::NoLeader)?;
 
     let request = Bytes::from(state_request(cluster));
     let requests = all(&status).map(|server| {
@@ -51,7 +48,11 @@ pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, Memb
 
     // Only the leader's state says since when the servers have been stable.
     let stable: BTreeMap<_, _> = states.iter().flatten().flat_map(|state| &state.stable).collect();
-    let servers = members.list(&status).into_iter().zip(all(&status)).zip(&states);
+    let servers = members
+        .list_with_leader(&status, Some(leader.id))
+        .into_iter()
+        .zip(all(&status))
+        .zip(&states);
     let health = servers.map(|((server, in_log), state)| {
         let state = state.as_ref();
         let contact = state.map(|state| state.last_contact);

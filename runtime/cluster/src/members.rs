@@ -14,6 +14,7 @@ use crate::autopilot::Settings;
 use crate::autopilot::has_majority_without;
 use crate::clock::Clock;
 use crate::clones::Clones;
+use crate::forward::route;
 use crate::joining::SearchState;
 use crate::local_state::LocalState;
 use crate::log::{all, established_cluster};
@@ -149,6 +150,17 @@ impl Members {
         match &self.gossip {
             Some(gossip) => Arc::clone(&gossip.members().borrow()),
             None => Arc::new(vec![self.own.clone()]),
+        }
+    }
+
+    /// The leader. Like a read, this waits for an election, so that clients do not notice a transfer of the leadership.
+    pub async fn leader(&self) -> Result<Server, MembershipError> {
+        let mut leadership = self.consensus.leadership();
+
+        match timeout(route::TIMEOUT, leadership.wait_for(|now| now.leader.is_some())).await {
+            Ok(Ok(now)) => now.leader.clone().ok_or(MembershipError::NoLeader),
+            // The log has stopped, or the time is over.
+            Ok(Err(_)) | Err(_) => Err(MembershipError::NoLeader),
         }
     }
 
@@ -309,6 +321,11 @@ impl Members {
     /// The servers of the log as operators see them, first those with a vote.
     pub fn list(&self, status: &Status) -> Vec<LogServer> {
         let leader = self.consensus.leadership().borrow().leader.as_ref().map(|server| server.id);
+        self.list_with_leader(status, leader)
+    }
+
+    /// The servers of the log as operators see them, with a leader that the caller has determined.
+    pub fn list_with_leader(&self, status: &Status, leader: Option<u64>) -> Vec<LogServer> {
         let voters = status.voters.iter().map(|server| self.shown(server, leader, true));
         let learners = status.learners.iter().map(|server| self.shown(server, leader, false));
         voters.chain(learners).collect()

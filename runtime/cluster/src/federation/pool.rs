@@ -6,7 +6,6 @@ use super::forgotten::Forgotten;
 use super::{Datacenters, learning, order, own_servers, replication, search};
 use crate::error::FatalError;
 use crate::joining::{self, SearchState, join};
-use crate::log::all;
 use crate::members::Members;
 use crate::network::Kind;
 use crate::protocol::agents::{self, Cause, Response, RpcFailure};
@@ -345,13 +344,15 @@ impl ServerWan {
 
     /// Asks the leader for the state of ACL replication.
     async fn replication_at_leader(&self) -> Result<Response, RpcFailure> {
-        let address = self.access.reader.leadership().leader;
-        let leader = all(&self.members.consensus.status())
-            .find(|it| Some(&it.address) == address.as_ref())
-            .cloned();
+        let leader = self.members.leader().await?;
+        if leader.id == self.members.consensus.status().node_id {
+            // This server has won the election for which the request waited.
+            let bytes = Replicated::from(lock(&self.replication).clone()).encode_to_vec().into();
+            return Ok(Response { bytes, ..Response::default() });
+        }
 
-        let call = async { self.request(leader?, Operation::Replication(true)).await };
-        let mut response = call.await.ok_or_else(|| RpcFailure::new(Cause::NoLeader, ""))?;
+        let response = self.request(leader, Operation::Replication(true)).await;
+        let mut response = response.ok_or_else(|| RpcFailure::new(Cause::NoLeader, ""))?;
         match response.failure.take() {
             Some(failure) => Err(failure),
             None => Ok(response),

@@ -383,3 +383,30 @@ async fn a_server_that_an_operator_removed_stays_out_also_after_a_restart() {
         server.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_request_for_the_servers_waits_for_the_next_leader_after_a_transfer() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let servers = three(&directory).await;
+    for server in &servers {
+        until("servers", "a b c", || server.servers().replace('*', "")).await;
+    }
+
+    // The old leader's call returns when it has stepped down, which is before the next one is elected.
+    for _ in 0..5 {
+        let leader = servers.iter().find(|server| server.cluster.status().is_leader);
+        let leader = leader.unwrap_or(&servers[0]).cluster.membership();
+        let _may_be_refused = leader.transfer_leadership(Credential::OWN, None).await;
+
+        let all = servers.each_ref().map(|server| server.cluster.membership());
+        let requests = all.iter().map(|one| one.servers_at_leader(Credential::OWN));
+        for listed in futures_util::future::join_all(requests).await {
+            let listed = listed.expect("the request waits");
+            assert_eq!(listed.iter().filter(|one| one.server.is_leader).count(), 1);
+        }
+    }
+
+    for server in servers {
+        server.stop().await;
+    }
+}

@@ -109,7 +109,7 @@ pub(crate) async fn search(
         let has_leader = leadership.borrow_and_update().leader.is_some();
 
         // A lone server can be its own leader, but still searches if it knows addresses to try.
-        if has_leader && (now.len() > 1 || !has_addresses) {
+        if has_leader && (has_met_others(&this.own.name, &now) || !has_addresses) {
             this.search.end();
             drop(now);
             if leadership.wait_for(|now| now.leader.is_none()).await.is_err() {
@@ -124,8 +124,10 @@ pub(crate) async fn search(
         }
 
         let mut attempt = Attempt::default();
-        let is_unknown = |address: &SocketAddr| now.iter().all(|member| member.address != *address);
-        attempt.add_remembered(remembered.iter().copied().filter(is_unknown));
+        let is_missing = |address: &SocketAddr| {
+            now.iter().all(|member| member.address != *address || member.status == Status::Failed)
+        };
+        attempt.add_remembered(remembered.iter().copied().filter(is_missing));
         let known_servers = servers(&now).map(|(member, _)| member);
         attempt.add_members(known_servers.filter(|member| member.status == Status::Failed));
         drop(now);
@@ -146,6 +148,11 @@ pub(crate) async fn search(
             return;
         }
     }
+}
+
+/// Whether gossip has reached another node. Failed members are no proof, because they may only have been recalled.
+fn has_met_others(own: &str, members: &[Member]) -> bool {
+    members.iter().any(|member| member.name != own && member.status != Status::Failed)
 }
 
 /// What an operator must change before a cluster can be created.
@@ -204,7 +211,7 @@ pub(crate) struct Remembered(Option<Vec<SocketAddr>>);
 
 impl Remembered {
     /// Returns the addresses to store, servers first. Returns `None` if they have not changed, or
-    /// if this node knows only itself, so that a restart does not erase the stored addresses.
+    /// if this node has met no other, so that a restart does not erase the stored addresses.
     pub fn update(&mut self, own: &str, members: &[Member]) -> Option<Vec<SocketAddr>> {
         let others = members.iter().filter(|member| {
             member.name != own && matches!(member.status, Status::Alive | Status::Failed)
@@ -213,7 +220,7 @@ impl Remembered {
         let agents = others.filter(|one| ServerTags::of(one).is_none());
         let new: Vec<_> = servers.chain(agents).take(MEMBERS_MAX).map(|it| it.address).collect();
 
-        if members.len() <= 1 || self.0.as_ref() == Some(&new) {
+        if !has_met_others(own, members) || self.0.as_ref() == Some(&new) {
             return None;
         }
 

@@ -10,6 +10,7 @@
 //! | how a cluster is created, and how nodes are joined | `bootstrap`, `joining` |
 //! | the members of the datacenter and the servers of the log, for operators | `membership` |
 //! | what a server does with the members: as the leader, and otherwise | `leader/servers`, `leader/member_sync`; `following` |
+//! | how a restarted server knows the members that have failed | `recall` |
 //! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
 //! | two servers with one identity; faults between nodes, for operators | `clones`; `findings` |
 //! | which nodes report to a server; tokens that expire | `liveness`; `tokens_in_use` |
@@ -68,6 +69,7 @@ mod port;
 mod protocol;
 mod proxies;
 mod reader;
+mod recall;
 #[cfg(test)]
 mod sim;
 mod sizes;

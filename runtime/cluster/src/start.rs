@@ -328,6 +328,11 @@ fn follow_nodes(
             .may_finish()
             .spawn(crate::liveness::follow(Arc::clone(members), reader())),
     );
+    tasks.push(
+        Task::reported("failed-members")
+            .may_finish()
+            .spawn(crate::recall::recall_failed(Arc::clone(members), reader())),
+    );
     tasks.push(Task::reported("disk-space").may_finish().spawn(room::follow(Arc::clone(members))));
 
     surroundings

@@ -169,6 +169,17 @@ fn last_backup(member: &Member) -> Option<CompletedBackup> {
     Some(CompletedBackup { time_s: time.parse().ok()?, is_scheduled: origin == "scheduled" })
 }
 
+/// The tags of a client agent that is known only from the catalog of this server.
+pub(crate) fn of_recalled_client(id: model::NodeId, server: &Member) -> Tags {
+    let mut tags =
+        Tags::from([("role".to_owned(), CLIENT.to_owned()), ("id".to_owned(), id.to_string())]);
+    if let Some(datacenter) = server.tags.get("dc") {
+        tags.insert("dc".to_owned(), datacenter.clone());
+    }
+
+    tags
+}
+
 /// Whether a member is a client agent.
 pub(crate) fn is_client(member: &Member) -> bool {
     member.tags.get("role").is_some_and(|role| role == CLIENT)

@@ -1,10 +1,11 @@
 //! Several servers in one process, connected over loopback.
 
 use super::{put, value, write};
-use catalog::{Acl, NodeKey};
+use catalog::why::LIVENESS;
+use catalog::{Acl, Command, NodeKey};
 use cluster::{Cluster, Expect, Join, Network, Options, ServerRow};
-use model::{Node, NodeId, Status, Tenant};
-use rutter_core::{Consistency, Credential, MemberStatus, MembershipError, ServerRef};
+use model::{Author, Check, Node, NodeId, Owner, Status, Tenant};
+use rutter_core::{Consistency, Credential, MemberStatus, MembershipError, Proposal, ServerRef};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -409,4 +410,36 @@ async fn a_request_for_the_servers_waits_for_the_next_leader_after_a_transfer() 
     for server in servers {
         server.stop().await;
     }
+}
+
+/// Writes the rows of a client agent, as the leader does.
+async fn put_agent(server: &Server, name: &str, id: u128, status: Status) {
+    let id = Some(NodeId::from_u128(id));
+    let node = Node { name: name.into(), id, address: "127.0.0.2".into(), ..Node::default() };
+    let liveness = Check { node: name.into(), id: LIVENESS.into(), status, ..Check::default() };
+
+    let commands = vec![Command::PutNode(node), Command::PutCheck(Box::new(liveness))];
+    let proposal = Proposal::reconcile(Author::default(), Owner::leader(), commands);
+    server.cluster.access().writer.propose(proposal).await.expect("written");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restarted_server_lists_the_failed_agents_and_can_remove_them() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let a = start("a", directory.path(), Expect::Alone, None).await;
+    a.ready().await;
+    put_agent(&a, "dead", 1, Status::Critical).await;
+    put_agent(&a, "late", 2, Status::Passing).await;
+
+    let (data, expect) = a.stop().await;
+    let a = start("a", &data, expect, None).await;
+    until("members after the restart", "a Alive, dead Failed", || a.members()).await;
+
+    // The leader does this after 30 s for an agent that has not returned.
+    put_agent(&a, "late", 2, Status::Critical).await;
+    until("members", "a Alive, dead Failed, late Failed", || a.members()).await;
+
+    a.cluster.membership().force_leave("dead".into(), false).await.expect("it is known");
+    until("nodes", "a passing, late critical without meta", || a.nodes()).await;
+    a.stop().await;
 }

@@ -110,6 +110,7 @@ fn execute(
     // These two are not rows, so a rollback cannot find their old values in `Tx::before`.
     let tables = state.tables;
     let limits = state.history.limits;
+    let lone_tasks = state.lone_tasks.checks();
     let mut tx = Tx {
         state,
         index,
@@ -128,8 +129,9 @@ fn execute(
         tx.state.history.limits = limits;
     }
 
-    let Tx { state, touched: changed, mut before, .. } = tx;
+    let Tx { state, touched: mut changed, mut before, .. } = tx;
     let replies = replies?;
+    lone_tasks.touch_changed(state, &mut changed);
     touched.add(changed);
 
     // The old rows that were kept for a rollback become the entry's history.

@@ -117,6 +117,7 @@ impl Assessment {
                 CheckRole::Flapping => self.add(Reason::Flapping),
                 CheckRole::SourceStale => self.add(Reason::SourceStale),
                 CheckRole::Unconfirmed(_) => self.add(Reason::Unconfirmed),
+                CheckRole::UnconfirmedByMarathon => self.add(Reason::UnconfirmedByMarathon),
                 CheckRole::AgentDown => self.add(Reason::AgentDown),
                 CheckRole::NotReady => self.add(Reason::NotReady),
                 CheckRole::Phase => results.is_phase_critical |= health == Health::Critical,
@@ -201,12 +202,8 @@ pub struct NodeAssessor<'v> {
 }
 
 impl NodeAssessor<'_> {
-    /// Assesses an instance of this node. `mesos_row` is the result of [`View::withheld_for`] for it.
-    pub fn assess(
-        &self,
-        instance: &Instance,
-        mesos_row: Option<&Arc<Row<Instance>>>,
-    ) -> Assessment {
+    /// Assesses an instance of this node.
+    pub fn assess(&self, instance: &Instance) -> Assessment {
         let of_node = if self.has_failing_check && instance.is_agentless() {
             Assessment::of_node(self.state.node_checks_for(self.tenant, instance))
         } else {
@@ -217,7 +214,9 @@ impl NodeAssessor<'_> {
         let results = self.add_checks_of(instance, &mut assessment);
         assessment.add_own_row(instance.phase, results);
 
-        if let Some(row) = mesos_row {
+        if self.state.lone_tasks.check_of(self.tenant, instance).is_some() {
+            assessment.add(Reason::UnconfirmedByMarathon);
+        } else if let Some(row) = self.state.withheld_for(self.tenant, instance) {
             let results = self.add_checks_of(row, &mut assessment);
             assessment.add_mesos_row(row.phase, results);
         }
@@ -236,7 +235,7 @@ impl NodeAssessor<'_> {
 }
 
 impl View {
-    /// Assesses an instance. For a task that Marathon and Mesos both list, pass Marathon's row; both rows then count.
+    /// Assesses an instance. For a task that Marathon and Mesos both list, both rows count.
     pub fn assess(&self, tenant: Tenant, instance: &Instance) -> Assessment {
         self.state().assess(tenant, instance)
     }
@@ -249,7 +248,7 @@ impl View {
 
 impl State {
     pub(crate) fn assess(&self, tenant: Tenant, instance: &Instance) -> Assessment {
-        self.assessor(tenant, &instance.node).assess(instance, self.withheld_for(tenant, instance))
+        self.assessor(tenant, &instance.node).assess(instance)
     }
 
     fn assessor(&self, tenant: Tenant, node: &NodeName) -> NodeAssessor<'_> {

@@ -10,8 +10,8 @@
 //! Begin with `apply`; `tables/` has a file for each table, `keys` their keys, and `view` the read access.
 //! `transaction` applies several operations atomically, or evaluates them on a view; its `weight` is part of the
 //! format. `format` encodes log entries and snapshots, with golden files in its tests. `watch` lists the keys that a
-//! change touched; `same_task` finds the two rows of a task that Marathon and Mesos both list, of
-//! which clients get one; `acl` has rules and the permissions of a token (decision 0028); `past` restores past states from
+//! change touched; `same_task` decides which row stands for a task of Marathon and Mesos, and
+//! whether it is confirmed; `acl` has rules and the permissions of a token (decision 0028); `past` restores past states from
 //! `tables/history`, and `timeline` lists their changes. `cloud_map` has the changes and
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
 //! `query` finds and executes a prepared query, for DNS and HTTP alike. `ending` reads how a program has ended, and
@@ -39,7 +39,7 @@ pub mod query;
 mod rejection;
 mod replica;
 mod restore;
-mod same_task;
+pub mod same_task;
 mod service_names;
 pub mod silence;
 mod state;

@@ -95,7 +95,7 @@ impl View {
             return table.get(key).cloned().unwrap_or_default();
         }
         let rows = self.state().instances_of_service(key);
-        let served = rows.filter(|row| self.served_instead(key.tenant, row).is_none());
+        let served = rows.filter(|row| self.state().stands_for_itself(key.tenant, row));
 
         // Further instances of a variant add nothing, so the search mostly ends at the first instance.
         let mut seen = BTreeSet::new();

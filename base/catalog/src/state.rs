@@ -9,6 +9,7 @@
 use crate::entry::HistoryLimits;
 use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 use crate::restore::Restores;
+use crate::same_task::lone::LoneTasks;
 use crate::tables::Before;
 use crate::tables::addresses::ByAddress;
 use crate::tables::apps::AppKey;
@@ -54,6 +55,7 @@ pub struct State {
     pub(crate) holds: OrdMap<InstanceKey, Timestamp>,
     pub(crate) leases: OrdMap<(Tenant, Owner), Lease>,
     pub(crate) apps: OrdMap<AppKey, Arc<Row<DefinedApp>>>,
+    pub(crate) lone_tasks: LoneTasks,
     pub(crate) task_ends: OrdMap<InstanceKey, Owner>,
     pub(crate) steering: OrdMap<ServiceKey, Arc<Row<crate::steering::Steering>>>,
     pub(crate) guests: OrdMap<InstanceKey, Arc<crate::Guest>>,
@@ -167,18 +169,18 @@ impl State {
         &self.holds
     }
 
-    /// The indexes of all services.
-    pub fn services(&self) -> &OrdMap<ServiceKey, ServiceMark> {
-        &self.services
-    }
-
     /// A check.
     pub(crate) fn check(&self, key: &CheckKey) -> Option<&Arc<Row<Check>>> {
         self.checks.get(key.tenant, key.sort_key())
     }
 
-    /// The instances of a node, by folded id.
-    pub fn instances_of(&self, node: &NodeKey) -> impl Iterator<Item = &Arc<Row<Instance>>> {
+    /// The instances of a node, by folded id, with one row for each task.
+    pub fn listed_on(&self, node: &NodeKey) -> impl Iterator<Item = &Arc<Row<Instance>>> {
+        self.instances_of(node).filter(|row| self.stands_for_itself(node.tenant, row))
+    }
+
+    /// The stored rows of the instances of a node, by folded id.
+    pub(crate) fn instances_of(&self, node: &NodeKey) -> impl Iterator<Item = &Arc<Row<Instance>>> {
         let name = node.node.as_str();
         let rows = self.instances.from(node.tenant, SortKey([name, "", ""]));
         rows.take_while(move |row| Folded::same(row.node.as_str(), name))

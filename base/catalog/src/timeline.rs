@@ -201,7 +201,7 @@ impl View {
                 }
             }
             Subject::Node(node) => {
-                let instances = self.instances_on(node)?;
+                let instances = self.stored_on(node)?;
                 let checks = self.checks_on(node)?.value;
                 keys.push(RowKey::Node(node.clone()));
                 keys.extend(instances.iter().map(|row| RowKey::Instance(node.instance(&row.id))));

@@ -66,7 +66,7 @@ pub fn doubts(
     }
 
     let mut commands = Vec::new();
-    for instance in view.instances_on(&key)? {
+    for instance in view.stored_on(&key)? {
         if !is_confirmed(view, instance, &is_current) {
             let id = id_for_leader(view, instance, doubt.suffix())?;
             commands.push(Command::PutCheck(Box::new(doubt.check(id, instance))));

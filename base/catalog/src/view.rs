@@ -3,6 +3,9 @@
 //! A lookup has three possible results: found, absent, and *not held here*. A server holds all rows. A
 //! client agent holds only the rows that were requested from it (invariant 5), so every lookup can return
 //! [`NotCached`]; the caller then fetches the rows with `CatalogReader::hold`.
+//!
+//! Lists of instances have one row for each task, even if two sources store one (`same_task`). Only lookups by key or
+//! owner, and those with `stored` in their names, return the other row.
 
 mod kv;
 
@@ -276,6 +279,12 @@ impl View {
     /// The instances on a node, by folded id. For the index, see [`View::node`].
     pub fn instances_on(&self, key: &NodeKey) -> IfCached<Vec<&Arc<Row<Instance>>>> {
         self.holds(|| Interest::Node(key.clone()))?;
+        Ok(self.state.listed_on(key).collect())
+    }
+
+    /// The rows of the instances on a node, with both rows of a task. This is for writers.
+    pub fn stored_on(&self, key: &NodeKey) -> IfCached<Vec<&Arc<Row<Instance>>>> {
+        self.holds(|| Interest::Node(key.clone()))?;
         Ok(self.state.instances_of(key).collect())
     }
 
@@ -301,7 +310,8 @@ impl View {
     /// The instances of all services, by folded service name. The index is that of the services table.
     pub fn services(&self, tenant: Tenant) -> IfCached<Indexed<Vec<&Arc<Row<Instance>>>>> {
         self.holds(|| Interest::Services(tenant))?;
-        let rows = self.state.service_instances.of(tenant).collect();
+        let stored = self.state.service_instances.of(tenant);
+        let rows = stored.filter(|row| self.state.stands_for_itself(tenant, row)).collect();
         Ok(at(rows, self.state.tables.services))
     }
 
@@ -321,6 +331,12 @@ impl View {
         Ok(rows.filter_map(|row| self.offer(key.tenant, row)).collect())
     }
 
+    /// The rows of the instances of a service, with both rows of a task. This is for writers, and for the history.
+    pub fn stored_of(&self, key: &ServiceKey) -> IfCached<Vec<&Arc<Row<Instance>>>> {
+        self.holds(|| Interest::Service(key.clone()))?;
+        Ok(self.state.instances_of_service(key).collect())
+    }
+
     /// The instances of a service on a node.
     pub fn service_on(&self, key: &ServiceKey, node: &NodeName) -> IfCached<Vec<Offer<'_>>> {
         self.holds(|| Interest::Service(key.clone()))?;
@@ -328,12 +344,16 @@ impl View {
         Ok(rows.filter_map(|row| self.offer(key.tenant, row)).collect())
     }
 
-    /// An instance of this view with its node.
+    /// An instance of this view with its node; `None` if another row stands for its task.
     pub fn offer<'v>(
         &'v self,
         tenant: Tenant,
         instance: &'v Arc<Row<Instance>>,
     ) -> Option<Offer<'v>> {
+        if !self.state.stands_for_itself(tenant, instance) {
+            return None;
+        }
+
         let node = self.state.nodes.get(&NodeKey::new(tenant, &instance.node));
         // `apply` guarantees that the node of every instance exists.
         debug_assert!(node.is_some(), "instance {} without node", instance.id);
@@ -344,15 +364,31 @@ impl View {
     /// last lost its last instance, or if that never happened, the index of the services table.
     pub fn service_mark(&self, key: &ServiceKey) -> IfCached<ServiceMark> {
         self.holds(|| Interest::Service(key.clone()))?;
+        if let Some(mark) = self.state.services.get(key) {
+            return Ok(self.with_index_of_apps(key, *mark));
+        }
+
         let tables = &self.state.tables;
-        Ok(self.state.services.get(key).copied().unwrap_or_else(|| {
-            let index = match tables.service_extinct {
-                Index(0) => tables.services,
-                extinct => extinct,
-            };
-            let index = index.max(Index(1));
-            ServiceMark { instances: index, health: index, count: 0 }
-        }))
+        let index = match tables.service_extinct {
+            Index(0) => tables.services,
+            extinct => extinct,
+        };
+        let index = index.max(Index(1));
+        Ok(ServiceMark { instances: index, health: index, count: 0 })
+    }
+
+    /// The indexes of all services that have instances, in the order of their keys.
+    pub fn service_marks(&self) -> impl Iterator<Item = (&ServiceKey, ServiceMark)> {
+        self.state.services.iter().map(|(key, mark)| (key, self.with_index_of_apps(key, *mark)))
+    }
+
+    /// A new app can make tasks unconfirmed, without a write to their service.
+    #[inline]
+    fn with_index_of_apps(&self, key: &ServiceKey, mark: ServiceMark) -> ServiceMark {
+        match self.state.lone_tasks.unconfirmed_since(key) {
+            Some(index) => ServiceMark { health: mark.health.max(index), ..mark },
+            None => mark,
+        }
     }
 
     /// The checks of an instance, by folded id.
@@ -366,7 +402,7 @@ impl View {
     }
 
     /// All checks that determine the health of an instance: those of its node that count for it, then
-    /// [its own](View::own_checks).
+    /// its own.
     pub fn checks_for<'v>(
         &'v self,
         tenant: Tenant,
@@ -376,36 +412,55 @@ impl View {
         of_node.chain(self.own_checks(tenant, instance))
     }
 
-    /// The checks of an instance, then those of the row that is withheld because both stand for the same
-    /// task.
+    /// The checks of an instance. For a task, those of its other row follow, or the check that it is unconfirmed.
     pub(crate) fn own_checks<'v>(
         &'v self,
         tenant: Tenant,
         instance: &Instance,
     ) -> impl Iterator<Item = &'v Arc<Row<Check>>> {
-        let state = &self.state;
-        // Boxed, because few instances have such a row, and the others would move the room for its iterator.
-        let of = move |row: &'v Arc<Row<Instance>>| -> Box<dyn Iterator<Item = _>> {
-            Box::new(state.checks_of_instance(tenant, row.node.as_str(), row.id.as_str()))
-        };
-        let own = state.checks_of_instance(tenant, instance.node.as_str(), instance.id.as_str());
-        own.chain(state.withheld_for(tenant, instance).into_iter().flat_map(of))
+        let node = instance.node.as_str();
+        let own = self.state.checks_of_instance(tenant, node, instance.id.as_str());
+        let of_task = if instance.is_task() { self.checks_of_task(tenant, instance) } else { None };
+
+        own.chain(of_task.into_iter().flatten())
     }
 
-    /// The row that is served instead of this one, because both stand for the same task.
-    #[inline]
-    pub fn served_instead(&self, tenant: Tenant, row: &Instance) -> Option<&Arc<Row<Instance>>> {
-        self.state.served_instead(tenant, row)
+    /// Boxed, because few instances are tasks, and the others would move the room for this iterator.
+    fn checks_of_task<'v>(
+        &'v self,
+        tenant: Tenant,
+        instance: &Instance,
+    ) -> Option<Box<dyn Iterator<Item = &'v Arc<Row<Check>>> + 'v>> {
+        if let Some(check) = self.unconfirmed_check(tenant, instance) {
+            return Some(Box::new(std::iter::once(check)));
+        }
+
+        let other = self.state.withheld_for(tenant, instance)?;
+        let node = other.node.as_str();
+        Some(Box::new(self.state.checks_of_instance(tenant, node, other.id.as_str())))
     }
 
-    /// The row that is withheld because this one is served: both stand for the same task.
-    #[inline]
-    pub fn withheld_for(&self, tenant: Tenant, row: &Instance) -> Option<&Arc<Row<Instance>>> {
-        self.state.withheld_for(tenant, row)
+    /// The stored checks of a service's instances, without those of their nodes. A task has those of both its rows.
+    pub fn service_checks(&self, key: &ServiceKey) -> IfCached<Vec<&Arc<Row<Check>>>> {
+        let mut checks = Vec::new();
+
+        for offer in self.service(key)? {
+            let rows = self.state.withheld_for(key.tenant, offer.instance).into_iter();
+            for row in rows.chain([offer.instance]) {
+                let node = row.node.as_str();
+                checks.extend(self.state.checks_of_instance(key.tenant, node, row.id.as_str()));
+            }
+        }
+
+        Ok(checks)
     }
 
     /// The health of an instance: the worst of its node's checks and its own.
     pub fn health(&self, tenant: Tenant, instance: &Instance) -> Health {
+        if self.unconfirmed_check(tenant, instance).is_some() {
+            return Health::Critical;
+        }
+
         // Nearly all checks pass, so this small index saves two searches in the large table.
         if !self.state.has_failing_check_on(tenant, instance.node.as_str()) {
             return Health::Passing;

@@ -6,18 +6,17 @@
 //!
 //! | stage | withheld because of | causes |
 //! |---|---|---|
-//! | 1 | another row for the same task is served | [`Cause::SameTask`], alone |
-//! | 2 | maintenance of the node or the instance | [`Cause::NodeMaintenance`], [`Cause::Maintenance`] |
-//! | 2 | an operator drains the instance | [`Cause::Draining`] |
-//! | 2 | the instance flaps | [`Cause::Flapping`] |
-//! | 3 | health of the node, then of the instance | [`Cause::NodeCheck`], [`Cause::Check`] |
-//! | 4 | the phase that its source reports | [`Cause::Phase`] |
-//! | 5 | the requested tag or named port | [`Cause::Tag`], [`Cause::Port`] |
-//! | 5 | the other conditions of a prepared query | [`Cause::Unselected`] |
-//! | 6 | the requested record type | [`Cause::Address`], [`Cause::NodeAddress`], [`Cause::HostName`] |
-//! | 7 | enough instances are in the preferred availability zone | [`Cause::Far`] |
+//! | 1 | maintenance of the node or the instance | [`Cause::NodeMaintenance`], [`Cause::Maintenance`] |
+//! | 1 | an operator drains the instance | [`Cause::Draining`] |
+//! | 1 | the instance flaps | [`Cause::Flapping`] |
+//! | 2 | health of the node, then of the instance | [`Cause::NodeCheck`], [`Cause::Check`] |
+//! | 3 | the phase that its source reports | [`Cause::Phase`] |
+//! | 4 | the requested tag or named port | [`Cause::Tag`], [`Cause::Port`] |
+//! | 4 | the other conditions of a prepared query | [`Cause::Unselected`] |
+//! | 5 | the requested record type | [`Cause::Address`], [`Cause::NodeAddress`], [`Cause::HostName`] |
+//! | 6 | enough instances are in the preferred availability zone | [`Cause::Far`] |
 //!
-//! The first four are evaluated when a row changes, the others for each request.
+//! The first three are evaluated when a row changes, the others for each request.
 
 mod cause;
 mod judge;
@@ -60,9 +59,6 @@ impl Terms {
     pub fn admit(&self, view: &View, tenant: Tenant, instance: &Instance) -> Option<Health> {
         let runs = !self.running || instance.phase == Phase::Running;
         if !runs || !self.tags.iter().all(|tag| has_tag(instance, tag)) {
-            return None;
-        }
-        if view.served_instead(tenant, instance).is_some() {
             return None;
         }
         if self.worst == Health::Critical {

@@ -39,10 +39,7 @@ pub fn examine(view: &View, permissions: &Authorizer, now: Timestamp) -> IfCache
     let mut findings = Vec::new();
     for key in view.service_keys(tenant)? {
         let mut offers = view.service(key)?;
-        offers.retain(|offer| {
-            permissions.instance_read(offer.instance)
-                && view.served_instead(tenant, offer.instance).is_none()
-        });
+        offers.retain(|offer| permissions.instance_read(offer.instance));
         for offer in &offers {
             let found = [address(offer, is_one_machine), port(offer.instance)];
             findings.extend(found.into_iter().flatten().map(|it| about_row(it, offer.instance)));

@@ -174,7 +174,7 @@ impl<'v, 'w> Comparison<'v, 'w> {
         if self.lookups == Lookups::Rows {
             return Ok(OnNode::default());
         }
-        let instances = Marked::new(self.view.instances_on(key)?);
+        let instances = Marked::new(self.view.stored_on(key)?);
         Ok(OnNode { instances, checks: Marked::new(self.view.checks_on(key)?.value) })
     }
 

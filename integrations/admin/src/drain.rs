@@ -16,6 +16,7 @@ pub use subject::TAG_ROUTE;
 pub use uses::uses;
 
 use api::{Drain, DrainedInstance};
+use catalog::assessment::CheckRole;
 use catalog::drain::Scope;
 use catalog::why::{Judge, Terms};
 use catalog::{Command, ServiceKey, View, drain};
@@ -119,7 +120,8 @@ pub async fn end(mut call: Call) -> Result<Answer, Problem> {
     let remove =
         |check: &Arc<Row<Check>>| Command::RemoveCheck(check.node.clone(), check.id.clone());
     write_for_subject(&call, |view, row| {
-        Vec::from_iter(view.draining(Tenant::DEFAULT, row).map(remove))
+        let checks = view.checks_for(Tenant::DEFAULT, row);
+        checks.filter(|check| CheckRole::of(check) == CheckRole::Drain).map(remove).collect()
     })
     .await?;
 

@@ -249,7 +249,7 @@ pub(crate) fn health_counts<'v>(
     let mut counts = [0; 3];
     let mut spelled = None;
     for row in offers.iter().map(|offer| offer.instance) {
-        if permissions.instance_read(row) && view.served_instead(tenant, row).is_none() {
+        if permissions.instance_read(row) {
             counts[view.health(tenant, row) as usize] += 1;
             spelled.get_or_insert(row.service.as_str());
         }

@@ -83,15 +83,13 @@ pub(crate) fn count(view: &View, permissions: &Authorizer) -> IfCached<Vec<Servi
 
     let mut services: Vec<ServiceCounts> = Vec::new();
     for row in view.services(tenant)?.value {
-        if !permissions.instance_read(row) || view.served_instead(tenant, row).is_some() {
+        if !permissions.instance_read(row) {
             continue;
         }
 
-        let mut health =
-            if row.is_agentless() { view.health(tenant, row) } else { failures.health(row) };
-        if let Some(same_task) = view.withheld_for(tenant, row) {
-            health = health.max(failures.health(same_task));
-        }
+        // The shortcut knows only the checks of the node and of the row itself.
+        let is_plain = !row.is_agentless() && !row.is_task();
+        let health = if is_plain { failures.health(row) } else { view.health(tenant, row) };
 
         // The instances of a service follow each other.
         let name = row.service.as_str();

@@ -5,6 +5,7 @@
 
 use crate::response::of_view;
 use api::{Trend, TrendPoint};
+use catalog::same_task::common_id;
 use catalog::timeline::Version;
 use catalog::{Health, IfCached, Interest, NodeKey, ServiceKey};
 use model::{Folded, Index, Phase, ServiceName};
@@ -19,11 +20,12 @@ const INTERVALS: u64 = 200;
 /// Instances or checks that are passing, warning and critical.
 type Counts = [i64; 3];
 
-/// An instance on a node.
+/// An instance on a node. A task can have two rows, and counts once.
 #[derive(Default)]
 struct Tracked {
-    /// Its phase; `None` while it is no instance of the service.
-    phase: Option<Phase>,
+    /// The number of its rows in the service, and how many of them are not running.
+    rows: i64,
+    not_running: i64,
     is_agentless: bool,
     checks: Counts,
 }
@@ -53,10 +55,10 @@ impl OnNode {
         let mut count = |instance: &Tracked, sign| {
             let counts =
                 if instance.is_agentless { &mut self.agentless } else { &mut self.by_own_health };
-            match instance.phase {
-                Some(Phase::Running) => counts[worst(instance.checks)] += sign,
-                Some(_) => counts[Health::Critical as usize] += sign,
-                None => {}
+            if instance.not_running > 0 {
+                counts[Health::Critical as usize] += sign;
+            } else if instance.rows > 0 {
+                counts[worst(instance.checks)] += sign;
             }
         };
 
@@ -102,13 +104,7 @@ impl Tally<'_, '_> {
     fn count(&mut self, version: &Version, sign: i64) {
         let name = match version {
             Version::Check(row) => &row.node,
-            // Two rows for the same task count once.
-            Version::Instance(row)
-                if self.is_of_service(version)
-                    && self.input.view.served_instead(self.service.tenant, row).is_none() =>
-            {
-                &row.node
-            }
+            Version::Instance(row) if self.is_of_service(version) => &row.node,
             _ => return,
         };
         let Some(node) = self.nodes.get_mut(&name.fold()) else { return };
@@ -118,11 +114,15 @@ impl Tally<'_, '_> {
                 node.checks[Health::of(row) as usize] += sign;
             }
             Version::Check(row) => {
-                node.change(row.instance.fold(), |it| it.checks[Health::of(row) as usize] += sign);
+                let health = Health::of(row) as usize;
+                node.change(common_id(&row.instance), |it| it.checks[health] += sign);
             }
             Version::Instance(row) => {
-                node.change(row.id.fold(), |it| {
-                    it.phase = (sign > 0).then_some(row.phase);
+                node.change(common_id(&row.id), |it| {
+                    it.rows += sign;
+                    if row.phase != Phase::Running {
+                        it.not_running += sign;
+                    }
                     it.is_agentless = row.is_agentless();
                 });
             }
@@ -148,9 +148,13 @@ pub fn trend(input: &ReadInput) -> Result<ReadOutput, Stop> {
     // The changes of a service lack those of its nodes while it has no instance there.
     let changes = Vec::from_iter(view.changes_near(service, since)?);
     let mut tally = Tally { input, service, nodes: BTreeMap::new(), total: [0; 3] };
-    for offer in view.service(service)? {
-        tally.track(offer.instance.node.fold())?;
-        tally.count(&Version::Instance(offer.instance.clone()), 1);
+    for row in view.stored_of(service)? {
+        tally.track(row.node.fold())?;
+        tally.count(&Version::Instance(row.clone()), 1);
+
+        if let Some(check) = view.unconfirmed_check(tenant, row) {
+            tally.count(&Version::Check(check.clone()), 1);
+        }
     }
     for version in changes.iter().filter_map(|change| change.before.as_ref()) {
         match version {

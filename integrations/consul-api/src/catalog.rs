@@ -81,9 +81,7 @@ pub fn services(input: &ReadInput) -> Result<ReadOutput, Stop> {
         let on = on.transpose()?.unwrap_or_default();
         let mut kept = Vec::new();
         for row in found.value {
-            if nodes.as_ref().is_some_and(|nodes| !nodes.contains(&row.node.fold()))
-                || input.view.served_instead(input.tenant(), row).is_some()
-            {
+            if nodes.as_ref().is_some_and(|nodes| !nodes.contains(&row.node.fold())) {
                 continue;
             }
             // A hidden row is removed below, whether or not the filter matches it.

@@ -206,12 +206,7 @@ pub fn node(input: &ReadInput) -> Result<ReadOutput, Stop> {
 /// `GET checks/:service`: the checks of the service's instances.
 pub fn checks(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let key = service_key(input)?;
-    let mut checks: Checks = Vec::new();
-    for offer in input.view.service(&key)? {
-        let node = NodeKey::new(input.tenant(), &offer.node.name);
-        checks.extend(input.view.instance_checks(&node.instance(&offer.instance.id)));
-    }
-
+    let mut checks = input.view.service_checks(&key)?;
     checks.sort_by_cached_key(|row| (row.node.fold(), row.id.fold()));
     list_checks(input, checks, vec![Watch::Service(key)])
 }

@@ -252,9 +252,6 @@ pub fn services(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let mut filtered = false;
     input.view.require(Interest::Registry(input.tenant()))?;
     for row in input.view.services(input.tenant())?.value {
-        if input.view.served_instead(input.tenant(), row).is_some() {
-            continue;
-        }
         let name = row.service.as_str();
         if !input.auth.instance_read(row) {
             filtered = true;

@@ -5,7 +5,7 @@
 //! | an app of Marathon, or one of its tasks | that app in its source |
 //! | a labelled container of a pod | the service of the pod |
 //! | any other instance with a service port, or with a label in its tags (`HAPROXY_GROUP=external`) or metadata | its service |
-//! | a task of Mesos that Marathon lists too, or is about to; a sidecar proxy, which inherits the tags of its service | none |
+//! | a task that Marathon has not confirmed; a sidecar proxy, which inherits the tags of its service | none |
 //!
 //! The tasks of an app can have different definitions, for example during a deployment. Among those with a task that
 //! gets traffic, the present one counts for all, or else the newest. An app without tasks has its present definition.
@@ -19,13 +19,13 @@ pub mod listed;
 pub mod namesakes;
 mod pods;
 mod standing;
-mod unlisted;
 mod variants;
 
 use super::app::{App, Condition, Definition, Kind, Task};
 use super::labels;
 use super::settings::Options;
 use crate::diagnostic::EdgeDiagnostic;
+use catalog::assessment::Reason;
 use catalog::steering::MAX_WEIGHT;
 use catalog::{IfCached, NodeKey, View};
 use endpoints::Host;
@@ -58,28 +58,26 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
     let mut drafts: BTreeMap<Key, Draft<'_>> = BTreeMap::new();
     let mut diagnostics = Vec::new();
     let mut others = Vec::new();
-    let known = unlisted::KnownApps::of(view);
 
     for node in view.nodes(tenant)?.value {
         let key = NodeKey::new(tenant, &node.name);
         let host = Host::of(node);
         let mut assessor = None;
-        let rows = view.instances_on(&key)?;
-        // Only then can Mesos list the same task, which takes a while to find out.
-        let has_others = rows.iter().any(|row| row.mesos.is_some() && marathon_app(row).is_none());
-        for row in rows {
-            let Some(id) = app_id(view, row, options) else {
+        for row in view.instances_on(&key)? {
+            let Some(id) = app_id(row, options) else {
                 others.push(&**row);
                 continue;
             };
-            if known.will_list(row) {
+
+            let assessor = assessor.get_or_insert_with(|| view.assessor(tenant, &node.name));
+            let assessment = assessor.assess(row);
+            // The task has the labels of its app. As a service of its own, it would compete for the app's ports and hosts.
+            if assessment.has(Reason::UnconfirmedByMarathon) {
                 continue;
             }
 
-            let assessor = assessor.get_or_insert_with(|| view.assessor(tenant, &node.name));
             let key = key.instance(&row.id);
-            let other = has_others.then(|| view.withheld_for(tenant, row)).flatten();
-            let standing = standing::of(assessor.assess(row, other), options);
+            let standing = standing::of(assessment, options);
             let endpoints = match standing {
                 Standing::Out => Vec::new(),
                 _ => host.endpoints(row),
@@ -157,7 +155,7 @@ fn without_tasks<'v>(
 }
 
 /// The id of the app that an instance belongs to; `None` if no router publishes it.
-fn app_id(view: &View, row: &Instance, options: &Options) -> Option<Text> {
+fn app_id(row: &Instance, options: &Options) -> Option<Text> {
     let is_labelled = || own_labels(row).next().is_some();
     if let Some(Mesos::Task(task)) = row.mesos.as_deref()
         && let Some(app) = &task.app
@@ -165,7 +163,7 @@ fn app_id(view: &View, row: &Instance, options: &Options) -> Option<Text> {
         return (is_for_all(options) || is_labelled()).then(|| app.id.clone());
     }
     let is_service = row.kind.is_empty() && (row.steered.service_port.is_some() || is_labelled());
-    (is_service && view.served_instead(Tenant::DEFAULT, row).is_none())
+    is_service
         .then(|| pods::app_of_sidecar(row).unwrap_or_else(|| row.service.fold().text().clone()))
 }
 

@@ -174,7 +174,7 @@ fn service(reading: &Reading, query: &Query<'_>, is_mesh: bool) -> Result<Value,
             tag.is_empty() || instance.tags.iter().any(|own| own.eq_ignore_ascii_case(tag));
         let has_status =
             || requested.contains(&"any") || requested.contains(&status(view, instance));
-        has_tag && view.served_instead(TENANT, instance).is_none() && has_status()
+        has_tag && has_status()
     });
     offers.sort_by_key(|offer| (offer.node.name.as_str(), offer.instance.id.as_str()));
     sort_near(reading, query.near, &mut offers, |offer| &offer.node.name);
@@ -311,8 +311,7 @@ fn node(reading: &Reading, name: &str) -> Value {
     reading.holds(Interest::Node(key.clone()));
     let node = reading.view.node(&key).ok().and_then(|found| found.value).cloned();
     let rows = reading.view.instances_on(&key).into_iter().flatten();
-    let mut rows: Vec<_> =
-        rows.filter(|row| reading.view.served_instead(TENANT, row).is_none()).cloned().collect();
+    let mut rows: Vec<_> = rows.cloned().collect();
     rows.sort_by_cached_key(|row| (row.service.to_string(), row.id.to_string()));
     let datacenter = Text::new(&reading.identity.datacenter);
     let on_node = |row: Arc<Row<Instance>>| {

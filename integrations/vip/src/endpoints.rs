@@ -80,7 +80,7 @@ impl Service {
             let task = offer.instance.task().filter(|task| service_ports && task.app.is_some());
             let own_port = if service_ports { offer.instance.steered.service_port } else { None };
             let has_nothing = declared.is_empty() && task.is_none() && own_port.is_none();
-            if has_nothing || view.served_instead(tenant, offer.instance).is_some() {
+            if has_nothing {
                 continue;
             }
             let judged = judge(view, tenant, offer.instance);

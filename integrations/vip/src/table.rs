@@ -73,15 +73,15 @@ impl Table {
         let mut changed = Vec::new();
         let mut known = std::mem::take(&mut self.marks).into_iter().peekable();
         self.marks.reserve(known.len());
-        for (key, mark) in view.state().services().iter().filter(|(key, _)| key.tenant == tenant) {
+        for (key, mark) in view.service_marks().filter(|(key, _)| key.tenant == tenant) {
             while let Some((gone, _)) = known.next_if(|(old, _)| old < key) {
                 changed.push(gone);
             }
             let old = known.next_if(|(old, _)| old == key);
-            if old.as_ref().is_none_or(|(_, old)| old != mark) {
+            if old.as_ref().is_none_or(|(_, old)| *old != mark) {
                 changed.push(key.clone());
             }
-            self.marks.push((old.map_or_else(|| key.clone(), |(key, _)| key), *mark));
+            self.marks.push((old.map_or_else(|| key.clone(), |(key, _)| key), mark));
         }
         changed.extend(known.map(|(gone, _)| gone));
         changed

@@ -28,7 +28,7 @@ impl Census {
 
         for offer in view.service(key).unwrap_or_default() {
             let row = offer.instance;
-            if !permissions.instance_read(row) || view.served_instead(key.tenant, row).is_some() {
+            if !permissions.instance_read(row) {
                 continue;
             }
             census.registered += 1;

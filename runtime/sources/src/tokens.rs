@@ -106,9 +106,9 @@ impl Gate<'_> {
 
     fn is_registered(&self, service: &ServiceName) -> bool {
         let key = ServiceKey { tenant: Tenant::DEFAULT, service: service.fold() };
-        let offers = self.view.service(&key).unwrap_or_default();
+        let rows = self.view.stored_of(&key).unwrap_or_default();
 
-        offers.iter().any(|offer| offer.instance.owner == *self.owner)
+        rows.iter().any(|row| row.owner == *self.owner)
     }
 }
 

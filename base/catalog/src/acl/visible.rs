@@ -137,6 +137,8 @@ fn hide_registry(whole: &State, permissions: &Authorizer, state: &mut State) {
         left.declaring(*tenant, model::vip::Host::Name(name.clone())).next().is_some()
     });
 
+    state.lone_tasks.follow(&whole.lone_tasks);
+
     // The id of a task names its app, which may be hidden.
     state.task_ends.clear();
     hide_steering(permissions, state);

@@ -6,7 +6,8 @@
 use super::Reason::{
     self, AgentDown, Critical, Drained, DrainingInMesos, Flapping, HostDraining, Killing,
     Maintenance, NoAddress, NodeCritical, NodeMaintenance, NodeWarning, NotReady, PartlyCritical,
-    SourceStale, Staging, Unconfirmed, UnhealthyInMesos, Unreachable, Warning,
+    SourceStale, Staging, Unconfirmed, UnconfirmedByMarathon, UnhealthyInMesos, Unreachable,
+    Warning,
 };
 use super::{Assessment, Workload};
 use Treatment::{Drain, LastResort, Omit, Serve};
@@ -93,6 +94,7 @@ fn consul_dns(reason: Reason, _: Workload) -> Treatment {
         NodeMaintenance | Maintenance | Drained => Omit,
         Staging | Unreachable | Killing | HostDraining => Omit,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => Omit,
+        UnconfirmedByMarathon => Omit,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => Omit,
         DrainingInMesos | NodeWarning | Warning => Serve,
     }
@@ -109,6 +111,7 @@ fn consul_passing(reason: Reason, workload: Workload) -> Treatment {
         Unreachable | HostDraining if !workload.is_task() => Serve,
         Staging | Unreachable | Killing | HostDraining => Omit,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => Omit,
+        UnconfirmedByMarathon => Omit,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => Omit,
         DrainingInMesos | NodeWarning | Warning => Omit,
     }
@@ -122,6 +125,7 @@ fn mesos_dns(reason: Reason, _: Workload) -> Treatment {
         NodeMaintenance | Maintenance | Drained => Omit,
         Staging | Unreachable | Killing => Omit,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => LastResort,
+        UnconfirmedByMarathon => LastResort,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => LastResort,
         HostDraining | DrainingInMesos | NodeWarning | Warning => Serve,
     }
@@ -145,6 +149,7 @@ fn task_names(reason: Reason, _: Workload) -> Treatment {
         NodeMaintenance | Maintenance | Drained => Omit,
         Staging | Unreachable | Killing => Omit,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => Serve,
+        UnconfirmedByMarathon => Serve,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => Serve,
         HostDraining | DrainingInMesos | NodeWarning | Warning => Serve,
     }
@@ -165,6 +170,7 @@ fn cloud_map(reason: Reason, _: Workload) -> Treatment {
         Staging | Killing => Omit,
         Unreachable | HostDraining | DrainingInMesos => Serve,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => LastResort,
+        UnconfirmedByMarathon => LastResort,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => LastResort,
         NodeWarning | Warning => Serve,
     }
@@ -189,6 +195,7 @@ fn consul_namespace(reason: Reason, _: Workload) -> Treatment {
         NodeMaintenance | Maintenance | Drained => Omit,
         Staging | Unreachable | Killing | HostDraining => LastResort,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => LastResort,
+        UnconfirmedByMarathon => LastResort,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => LastResort,
         DrainingInMesos | NodeWarning | Warning => Serve,
     }
@@ -207,6 +214,8 @@ fn haproxy(reason: Reason, workload: Workload) -> Treatment {
         // A task has health checks of its own, and outlives the agent of its node.
         AgentDown | Unconfirmed | NodeCritical if workload.is_task() => LastResort,
         AgentDown | Unconfirmed | NodeCritical => Omit,
+        // Only Marathon knows which service port leads to which port of the task.
+        UnconfirmedByMarathon => Omit,
         Flapping | SourceStale | Critical | PartlyCritical | NotReady => Omit,
         HostDraining | DrainingInMesos => LastResort,
         NodeWarning | Warning => Serve,
@@ -226,7 +235,7 @@ pub const HAPROXY_UNCHECKED: Policy = Policy { rule: haproxy_unchecked, ..HAPROX
 fn haproxy_unchecked(reason: Reason, _: Workload) -> Treatment {
     match reason {
         NodeMaintenance | Maintenance | Drained | Killing => Drain,
-        Staging => Omit,
+        Staging | UnconfirmedByMarathon => Omit,
         HostDraining | DrainingInMesos => LastResort,
         Unreachable | Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => Serve,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => Serve,
@@ -244,6 +253,7 @@ fn virtual_ip(reason: Reason, workload: Workload) -> Treatment {
         // A task has health checks of its own, and outlives the agent of its node.
         AgentDown | Unconfirmed | NodeCritical if workload.is_task() => LastResort,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => Drain,
+        UnconfirmedByMarathon => LastResort,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => Drain,
         HostDraining | DrainingInMesos => LastResort,
         NodeWarning | Warning => Serve,
@@ -261,6 +271,7 @@ fn kubernetes(reason: Reason, _: Workload) -> Treatment {
         Killing => LastResort,
         Staging | Unreachable | HostDraining => Omit,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => Omit,
+        UnconfirmedByMarathon => Omit,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => Omit,
         DrainingInMesos | NodeWarning | Warning => Serve,
     }
@@ -276,6 +287,7 @@ fn nixy(reason: Reason, _: Workload) -> Treatment {
         Flapping | SourceStale | Critical | PartlyCritical | NotReady | Warning => Omit,
         // The death of an agent does not empty an app, so its return must not either.
         Unconfirmed => LastResort,
+        UnconfirmedByMarathon => Omit,
         AgentDown | NodeCritical | NodeWarning => Serve,
         NoAddress | UnhealthyInMesos | HostDraining | DrainingInMesos => Serve,
     }
@@ -289,6 +301,7 @@ fn bamboo(reason: Reason, _: Workload) -> Treatment {
         NodeMaintenance | Maintenance | Drained => Omit,
         Staging | Unreachable | Killing => Serve,
         Flapping | SourceStale | AgentDown | Unconfirmed | NodeCritical => Serve,
+        UnconfirmedByMarathon => Omit,
         Critical | PartlyCritical | NotReady | NoAddress | UnhealthyInMesos => Serve,
         HostDraining | DrainingInMesos | NodeWarning | Warning => Serve,
     }

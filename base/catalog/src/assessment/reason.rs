@@ -45,6 +45,7 @@ reasons! {
     SourceStale, "source_stale", "its source is stale";
     AgentDown, "agent_down", "its node's agent has died";
     Unconfirmed, "unconfirmed", "its source has not confirmed it since its node failed";
+    UnconfirmedByMarathon, "unconfirmed_by_marathon", "only Mesos lists it, and Marathon has not confirmed it";
     NodeCritical, "node_critical", "a check of its node is critical";
     Critical, "critical", "all its health checks are critical";
     PartlyCritical, "partly_critical", "some of its health checks are critical";

@@ -4,6 +4,7 @@
 //! node that this id names, and the owner that writes such checks. Nothing else is stored, so rows of older versions have
 //! their roles too.
 
+use crate::same_task::lone;
 use crate::unconfirmed::Doubt;
 use crate::why::is_agent_down;
 use crate::{IfCached, NodeKey, View, ageing, damping, drain};
@@ -35,6 +36,8 @@ pub enum CheckRole {
     SourceStale,
     /// The leader withholds the instance until its source confirms that it has survived the failure of its node.
     Unconfirmed(Doubt),
+    /// Only Mesos lists the task, although a Marathon source knows its app. The view derives this check.
+    UnconfirmedByMarathon,
     /// The node's agent has died.
     AgentDown,
     /// The task's readiness check has not succeeded.
@@ -52,6 +55,7 @@ impl CheckRole {
             Some(":phase") if is_orchestrator(&check.owner) => CheckRole::Phase,
             _ if !is_critical => CheckRole::Health,
             Some(":readiness") if is_orchestrator(&check.owner) => CheckRole::NotReady,
+            Some(lone::SUFFIX) if is_orchestrator(&check.owner) => CheckRole::UnconfirmedByMarathon,
             _ if check.instance.is_empty() => CheckRole::of_node(check),
             _ if check.owner == Owner::leader() => CheckRole::of_leader(check),
             _ if is_named(check, MAINTENANCE_PREFIX) => CheckRole::Maintenance,
@@ -96,6 +100,7 @@ impl CheckRole {
             CheckRole::Flapping => "flapping",
             CheckRole::SourceStale => "source_stale",
             CheckRole::Unconfirmed(_) => "unconfirmed",
+            CheckRole::UnconfirmedByMarathon => "unconfirmed_by_marathon",
             CheckRole::AgentDown => "agent_down",
             CheckRole::NotReady => "not_ready",
             CheckRole::Phase => "phase",

@@ -125,6 +125,7 @@ impl Condition {
                 CheckRole::Health
                 | CheckRole::SourceStale
                 | CheckRole::Unconfirmed(_)
+                | CheckRole::UnconfirmedByMarathon
                 | CheckRole::NotReady
                 | CheckRole::Phase => condition.checks.push(Arc::clone(check)),
             }

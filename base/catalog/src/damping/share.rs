@@ -44,7 +44,7 @@ pub(super) fn grant(
         }
         let is_stable = row.phase == Phase::Running
             && !unstable.contains(&key(row))
-            && view.served_instead(service.tenant, row).is_none()
+            && view.state().stands_for_itself(service.tenant, row)
             && view.health(service.tenant, row) == Health::Passing;
         if is_stable {
             stable += 1;

@@ -291,6 +291,13 @@ impl<'c> Collector<'c> {
         {
             self.add_instance(key.tenant, new);
         }
+
+        // An agent that began to follow the service with an older version lacks its apps.
+        if let Before::Service(key, _) = &now
+            && state.lone_tasks.unconfirmed_since(key).is_some()
+        {
+            self.add_apps(key);
+        }
         self.rows.insert(now.key(), now);
     }
 
@@ -302,6 +309,7 @@ impl<'c> Collector<'c> {
             Interest::Service(key) => {
                 self.add(Before::Service(key.clone(), state.services.get(key).copied()));
                 state.instances_of_service(key).for_each(|row| self.add_instance(key.tenant, row));
+                self.add_apps(key);
             }
             Interest::Owner(tenant, owner) if owner.is_source() => {
                 for (node, _) in state.by_source.nodes(*tenant, owner) {
@@ -324,6 +332,12 @@ impl<'c> Collector<'c> {
                 self.add(state.row_now(&Before::Session((*tenant, *id), None)));
             }
             _ => interest.tables().flat_map(|it| (it.rows)(state)).for_each(|row| self.add(row)),
+        }
+    }
+
+    fn add_apps(&mut self, service: &ServiceKey) {
+        for (key, app) in self.needs.state.lone_tasks.apps_of(service) {
+            self.add(Before::App(key.clone(), Some(Arc::clone(app))));
         }
     }
 

@@ -112,6 +112,7 @@ impl Replica {
         // Clients wait for the index of the list too. A server wakes no agent for that alone, but its heartbeats have it.
         let is_relisted = is_renamed || tables.services != self.state.tables.services;
         let begins_to_hide = self.hides_instances() && !hid_instances;
+        let lone_tasks = self.state.lone_tasks.checks();
         let mut writing = Writing::new(&mut self.state, &mut self.bytes);
         if begins_to_hide {
             // Readers that have derived the names of services from the instances must fetch the names now.
@@ -134,6 +135,7 @@ impl Replica {
         rows.into_iter().for_each(|row| writing.write(row));
         writing.remove_unneeded_on_nodes(&self.interests);
         near.into_iter().for_each(|prefix| writing.changes.touch(Watch::Kv(prefix)));
+        lone_tasks.touch_changed(writing.state, &mut writing.changes);
         let touched = writing.touched();
         // The indexes of rows that do not exist have changed too.
         let is_restored = tables.restored != self.state.tables.restored;

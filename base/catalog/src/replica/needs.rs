@@ -1,7 +1,7 @@
 //! Which rows belong to a set of interests. Servers decide by it what to send, and agents what to keep.
 //!
-//! Some rows are needed only because of others: the node and the checks of an instance whose service is held, and the
-//! other row of the same task (`same_task`).
+//! Some rows are needed only because of others: the node and the checks of an instance whose service is held, the other
+//! row of the same task, and the apps of a service (`same_task`).
 
 use crate::interest::{Interest, Interests};
 use crate::keys::{NodeKey, ServiceKey};
@@ -52,14 +52,11 @@ impl Needs<'_> {
             || self.has_instances_of(node)
             || self.has_owner(tenant, &row.owner)
             || self.has_address(tenant, &row.address)
-            || self
-                .state
-                .served_instead(tenant, row)
-                .is_some_and(|it| self.has_service(tenant, it) && gets(it))
-            || self
-                .state
-                .withheld_for(tenant, row)
-                .is_some_and(|it| self.has_service(tenant, it) && gets(it))
+            || self.state.other_row(tenant, row).is_some_and(|other| {
+                let is_listed =
+                    self.has_service(tenant, other) || self.has_address(tenant, &other.address);
+                is_listed && gets(other)
+            })
     }
 
     pub fn check(self, node: &NodeKey, row: &Row<Check>, gets: Gets) -> bool {

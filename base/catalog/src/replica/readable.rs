@@ -9,7 +9,7 @@ use crate::cloud_map::Directory;
 use crate::state::State;
 use crate::tables::Before;
 use crate::{Authorizer, InstanceKey, Interest, Interests, KvRowKey, NodeKey, ServiceKey, mesh};
-use model::{Check, Folded, Instance, Tenant};
+use model::{Check, Folded, Instance, ServiceName, Tenant};
 use std::collections::BTreeSet;
 
 /// A visibility in a state.
@@ -122,6 +122,14 @@ impl<'r> Readable<'r> {
         self.to.executions.iter().any(|(service, permissions)| {
             (Folded::same(row.service.as_str(), service.as_str()) || mesh::serves(row, service))
                 && permissions.instance_read(row)
+        })
+    }
+
+    /// Whether a prepared query shows this service beyond the agent's tokens.
+    pub fn executes(self, service: &ServiceName) -> bool {
+        self.to.executions.iter().any(|(executed, permissions)| {
+            Folded::same(service.as_str(), executed.as_str())
+                && permissions.service_read(service.as_str())
         })
     }
 

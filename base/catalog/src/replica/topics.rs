@@ -6,8 +6,8 @@
 use super::collect::node_of;
 use super::{Exposure, Visibility};
 use crate::state::State;
-use crate::tables::Before;
 use crate::tables::history::PastRow;
+use crate::tables::{Before, apps};
 use crate::{Interest, Interests, ServiceKey, View};
 use imbl::ordset::DiffItem;
 use model::acl::{Key, Kind, SecretDigest};
@@ -186,6 +186,11 @@ fn of_addresses_and_owners(state: &State, row: &Before, changed: &mut impl FnMut
         Before::Instance(key, old) => {
             for instance in old.iter().chain(state.instance(key)) {
                 report(key.tenant, &instance.owner, &instance.address);
+
+                // This row decides whether the other row of its task is listed at its address.
+                if let Some(other) = state.other_row(key.tenant, instance) {
+                    report(key.tenant, &instance.owner, &other.address);
+                }
             }
         }
         Before::Check(key, old) => {
@@ -212,6 +217,12 @@ fn of_row(state: &State, row: &Before, changed: &mut impl FnMut(Topic)) {
                 changed(Topic::Everybody);
             } else if !key.is_of_nodes() {
                 changed(Topic::Objects);
+            }
+            None
+        }
+        Before::App(key, old) => {
+            for app in old.iter().chain(state.apps.get(key)) {
+                changed(Topic::Rows(Interest::Service(apps::service_of(key, app))));
             }
             None
         }

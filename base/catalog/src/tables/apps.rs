@@ -3,34 +3,60 @@
 //! A task's row has the definition that started the task. This table has the present definition, so that an app keeps
 //! its ports and host names while it has no task. Its key includes the source, because two Marathons can use one id.
 
-use super::rows::{Name, Rows, Visible, stored_in};
+use super::rows::{Name, Needed, Rows, Touch, Visible, stored_in};
 use crate::state::{State, Tx};
-use crate::{IfCached, Interest, View, Watch};
+use crate::{IfCached, Interest, ServiceKey, View, Watch};
 use model::{DefinedApp, Owner, Row, Tenant, Text};
 use std::sync::Arc;
 
 /// The source of an app in its tenant, and the app's id.
 pub(crate) type AppKey = ((Tenant, Owner), Text);
 
-/// The apps by source and id.
+/// The apps by source and id; maintains the lone tasks of their services.
 pub(crate) struct Apps;
 
 impl Rows for Apps {
-    stored_in!(plain apps: AppKey => Arc<Row<DefinedApp>>);
+    stored_in!(apps: AppKey => Arc<Row<DefinedApp>>);
     const COUNTED: Option<&'static str> = Some("apps");
     const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    // An app decides whether the tasks of its service are confirmed.
+    const NEEDED: Needed<Self> = |needs, key, row, _| {
+        let service = service_of(key, row);
+        needs.has(Interest::Services(service.tenant)) || needs.has(Interest::Service(service))
+    };
     const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    const TOUCH: Touch<Self> = |to, key, old, new| {
+        for row in old.iter().chain(new) {
+            to.touch(Watch::Service(service_of(key, row)));
+        }
+    };
     const VISIBLE: Visible<Self> = |by, _, row| {
         by.in_registry(|permissions| {
             row.is_some_and(|row| permissions.service_read(row.service.as_str()))
-        })
+        }) || row.is_some_and(|row| by.executes(&row.service))
     };
     const NAME: Name<Self> = |((_, source), id)| Some(format!("app/{source}{id}"));
+
+    fn put(state: &mut State, key: &AppKey, row: Option<Self::Row>) {
+        let old = super::rows::replace(&mut state.apps, key, row.clone());
+
+        if let Some(old) = old {
+            state.follow_app(&service_of(key, &old), key, None);
+        }
+        if let Some(new) = row {
+            state.follow_app(&service_of(key, &new), key, Some(new));
+        }
+    }
 
     fn weight(_: &AppKey, row: Option<&Self::Row>) -> u64 {
         let labels = row.into_iter().flat_map(|row| row.labels.iter());
         labels.map(|(name, value)| (name.len() + value.len()) as u64).sum()
     }
+}
+
+/// The service of an app's tasks.
+pub(crate) fn service_of(((tenant, _), _): &AppKey, app: &DefinedApp) -> ServiceKey {
+    ServiceKey::new(*tenant, &app.service)
 }
 
 impl View {
@@ -79,8 +105,7 @@ impl Tx<'_> {
         }
 
         let row = Arc::new(self.row(app, old.as_deref()));
-        self.replace::<Apps>(&key, old, Some(row));
-        self.touched.touch(Watch::Services(self.tenant));
+        self.replace_app(&key, old, Some(row));
     }
 
     /// Removes an app of the entry's owner, if it exists.
@@ -88,8 +113,32 @@ impl Tx<'_> {
         let key = ((self.tenant, self.owner.clone()), id);
         let Some(old) = Apps::get(self.state, &key) else { return };
 
-        self.replace::<Apps>(&key, Some(old), None);
+        self.replace_app(&key, Some(old), None);
+    }
+
+    /// While a service has unconfirmed tasks, [`View::service_mark`] includes the index of its apps. So the stored index is
+    /// written only if that one would fall. Servers of older versions do not write it, and mostly keep the same state.
+    fn replace_app(
+        &mut self,
+        key: &AppKey,
+        old: Option<Arc<Row<DefinedApp>>>,
+        new: Option<Arc<Row<DefinedApp>>>,
+    ) {
+        let services = old.iter().chain(&new).map(|row| service_of(key, row));
+        let had_unconfirmed = Vec::from_iter(
+            services.filter(|service| self.state.lone_tasks.unconfirmed_since(service).is_some()),
+        );
+
+        self.replace::<Apps>(key, old, new);
         self.touched.touch(Watch::Services(self.tenant));
+
+        for service in had_unconfirmed {
+            if self.state.lone_tasks.unconfirmed_since(&service) == Some(self.index) {
+                self.touched.touch(Watch::Service(service));
+            } else {
+                self.service_changed(&service, false, 0);
+            }
+        }
     }
 }
 

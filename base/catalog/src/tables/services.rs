@@ -60,6 +60,10 @@ impl Rows for Instances {
         let in_mesh = row.as_ref().filter(is_in_mesh).cloned();
         state.mesh_instances.replace(key.tenant, was_in_mesh, in_mesh);
 
+        if old_claim.into_iter().chain(new_claim).any(Instance::is_task) {
+            state.follow_task(key, old.as_ref());
+        }
+
         state.variants.replace(key.tenant, old_claim, new_claim);
         state.by_address.replace_instance(key.tenant, old.as_ref(), row.as_ref());
         state.service_instances.replace(key.tenant, old, row);

@@ -12,8 +12,6 @@ use std::sync::Arc;
 /// A reason for which an instance is withheld from a response.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Cause {
-    /// Another row for the same task is served: this one.
-    SameTask(Arc<Row<Instance>>),
     /// Its node is in maintenance.
     NodeMaintenance(Arc<Row<Check>>),
     /// The instance is in maintenance.
@@ -109,6 +107,7 @@ impl Cause {
             CheckRole::Health
             | CheckRole::SourceStale
             | CheckRole::Unconfirmed(_)
+            | CheckRole::UnconfirmedByMarathon
             | CheckRole::NotReady
             | CheckRole::Phase => Cause::Check(check),
         }
@@ -117,7 +116,6 @@ impl Cause {
     /// The name for programs.
     pub fn name(&self) -> &'static str {
         match self {
-            Cause::SameTask(_) => "same_task",
             Cause::NodeMaintenance(_) => "node_maintenance",
             Cause::Maintenance(_) => "maintenance",
             Cause::Draining(_) => "draining",
@@ -137,11 +135,6 @@ impl Cause {
         }
     }
 
-    /// Whether another instance is served for the same task.
-    pub fn is_same_task(&self) -> bool {
-        matches!(self, Cause::SameTask(_))
-    }
-
     /// The check that is the cause, if it is one.
     pub fn check(&self) -> Option<&Arc<Row<Check>>> {
         match self {
@@ -158,7 +151,6 @@ impl Cause {
     /// What has to be done for the instance to be served again.
     pub fn remedy(&self) -> Remedy {
         match self {
-            Cause::SameTask(served) => Remedy::SameTask(served.id.text().clone()),
             Cause::NodeMaintenance(check) | Cause::Maintenance(check) => {
                 Remedy::of_maintenance(check)
             }
@@ -187,9 +179,6 @@ fn warns(check: &Check) -> bool {
 impl fmt::Display for Cause {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Cause::SameTask(served) => {
-                write!(f, "{} lists the same task: {}", served.owner, served.id)
-            }
             Cause::NodeMaintenance(check) => write!(f, "node {} is in maintenance", check.node),
             Cause::Maintenance(_) => f.write_str("it is in maintenance"),
             Cause::Draining(_) => f.write_str("it is draining"),

@@ -135,9 +135,6 @@ impl<'v> Judge<'v> {
 
     /// The health of an instance that is served; the first cause for one that is withheld.
     pub fn judge(&self, instance: &Instance) -> Result<Health, Box<Cause>> {
-        if let Some(served) = self.view.served_instead(self.tenant, instance) {
-            return Err(Box::new(Cause::SameTask(Arc::clone(served))));
-        }
         let node = self.node(instance);
         let own = self.own(instance);
         let by_checks = [&node.maintenance, &own.maintenance, &node.others, &own.others];
@@ -153,10 +150,6 @@ impl<'v> Judge<'v> {
     /// All causes for which an instance is withheld; none if it is served.
     pub fn causes(&self, instance: &Instance) -> Causes {
         let mut causes = Causes::default();
-        if let Some(served) = self.view.served_instead(self.tenant, instance) {
-            causes.push(Cause::SameTask(Arc::clone(served)));
-            return causes;
-        }
         let node = self.node(instance);
         let own = self.own(instance);
         for found in [&node.maintenance, &own.maintenance, &node.others, &own.others] {

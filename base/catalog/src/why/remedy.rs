@@ -4,16 +4,17 @@
 //! directly in the catalog, and no agent can end their maintenance.
 
 use super::Family;
+use crate::assessment::CheckRole;
 use crate::ending::Ending;
-use model::{Check, Row, Text, cloud_map};
+use model::{Check, Owner, Row, Text, cloud_map};
 use std::sync::Arc;
 
 /// What has to be done for an instance to be served again. Each API has its own texts and requests
 /// for it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Remedy {
-    /// None: the instance with this id represents the same task.
-    SameTask(Text),
+    /// This Marathon source must list the task.
+    Confirm(Owner),
     /// Register the check again as passing, because no agent runs it.
     Register(Arc<Row<Check>>),
     /// Remove the maintenance check from the catalog, because no agent manages it.
@@ -65,6 +66,9 @@ impl Remedy {
     pub(super) fn of_check(check: &Arc<Row<Check>>) -> Remedy {
         if Ending::of(check).is_some() {
             return Remedy::Restart;
+        }
+        if CheckRole::of(check) == CheckRole::UnconfirmedByMarathon {
+            return Remedy::Confirm(check.owner.clone());
         }
         if check.kind == cloud_map::CHECK_KIND {
             return Remedy::Run(Arc::clone(check));

@@ -121,7 +121,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
                 answer.checks.extend(view.checks_for(key.tenant, offer.instance).cloned());
             }
             let mark = view.service_mark(key).expect(HELD);
-            assert_eq!(mark.count, answer.instances.len() as u64, "{key:?}");
+            assert_eq!(mark.count, view.stored_of(key).expect(HELD).len() as u64, "{key:?}");
             answer.indexes = vec![mark.instances, mark.health];
         }
         Watch::Checks(tenant) => {

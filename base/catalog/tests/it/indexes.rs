@@ -43,8 +43,7 @@ fn check_statuses(view: &View) {
 
 fn check_service_names(view: &View) {
     let instances = view.services(TENANT).expect("held").value.into_iter();
-    let served = instances.filter(|row| view.served_instead(TENANT, row).is_none());
-    let expected = ServiceTags::of(served.map(|row| &row.claim));
+    let expected = ServiceTags::of(instances.map(|row| &row.claim));
     assert_eq!(view.service_names(TENANT).expect("held").value, expected);
 }
 

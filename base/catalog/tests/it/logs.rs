@@ -10,8 +10,8 @@ use catalog::{
 };
 use model::{
     App, Author, Behavior, Check, CheckId, DefinedApp, Index, Instance, InstanceId, KvKey, Mesos,
-    Nanos, Node, NodeName, Origin, Owner, RequestKey, ServiceCheck, ServiceName, Session,
-    SessionId, Status, Tenant, Text, Timestamp,
+    MesosTask, Nanos, Node, NodeName, Origin, Owner, RequestKey, ServiceCheck, ServiceName,
+    Session, SessionId, Status, Tenant, Text, Timestamp,
 };
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -272,7 +272,8 @@ impl Writer {
     fn task(&mut self) -> Instance {
         let id = self.dice.pick(&TASK_ROWS).into();
         let mut task = Instance { id, service: "web".into(), ..self.instance() };
-        task.mesos = Some(Arc::new(Mesos::Task(Box::default())));
+        let facts = MesosTask { id: "web.t".into(), ..MesosTask::default() };
+        task.mesos = Some(Arc::new(Mesos::Task(Box::new(facts))));
         task
     }
 

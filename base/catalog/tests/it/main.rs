@@ -16,6 +16,7 @@ mod invitations;
 mod judging;
 mod laws;
 mod logs;
+mod lone_tasks;
 mod memory;
 mod ownership;
 mod permits;

@@ -64,8 +64,7 @@ fn answer(view: &View, interest: &Interest) -> String {
         Interest::Service(key) => {
             let offers = view.service(key).expect(HELD).into_iter().map(|offer| {
                 let checks: Vec<_> = view.checks_for(TENANT, offer.instance).map(unowned).collect();
-                let is_served = view.served_instead(TENANT, offer.instance).is_none();
-                (unowned(offer.node), unowned(offer.instance), checks, is_served)
+                (unowned(offer.node), unowned(offer.instance), checks)
             });
             let mark = Some(view.service_mark(key).expect(HELD)).filter(|mark| mark.count > 0);
             format!("{:?}", (offers.collect::<Vec<_>>(), mark))

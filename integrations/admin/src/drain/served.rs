@@ -25,21 +25,25 @@ pub async fn served(call: Call) -> Result<Answer, Problem> {
     let key = NodeKey::new(Tenant::DEFAULT, &node.into()).instance(&id.into());
     let holds = |view: &View| {
         view.node(&key.node_key())?;
-        view.instance(&key)?;
+        view.instance_for(&key)?;
         Ok(view.clone())
     };
     let mut view = call.evaluate(call.here().reader.view(), holds).await?;
 
     // The leader ends a drain in the entry after the registration that has dropped the drained tag. This node may have
     // seen only the registration so far.
-    if view.state().instance(&key).is_some_and(|row| view.is_draining(Tenant::DEFAULT, row))
+    if view
+        .instance_for(&key)
+        .ok()
+        .flatten()
+        .is_some_and(|row| view.is_draining(Tenant::DEFAULT, row))
         && let Ok(current) = call.here().reader.current(Consistency::Default).await
     {
         view = call.evaluate(current, holds).await?;
     }
 
-    let row =
-        view.state().instance(&key).filter(|row| Folded::same(row.service.as_str(), &service));
+    let row = view.instance_for(&key).ok().flatten();
+    let row = row.filter(|row| Folded::same(row.service.as_str(), &service));
     let row =
         row.ok_or_else(|| Problem::Absent(format!("{service} has no instance {id:?} on {node}")))?;
     let mut serving = Serving {
@@ -58,22 +62,21 @@ pub async fn served(call: Call) -> Result<Answer, Problem> {
         let question = ProxyQuestion {
             goal: ProxyGoal::Served,
             index,
-            instances: vec![key],
+            instances: vec![key.node_key().instance(&row.id)],
             services: vec![row.service.to_string()],
         };
         let report = Survey::default().ask(&call, question).await;
-        add_verdict(&mut serving, report, asks_for_proxy(&view, row));
+        add_verdict(&mut serving, report, asks_for_proxy(row));
     }
 
     Ok(Answer::json(&serving))
 }
 
 /// Whether an instance says by its service port or its labels that clients reach it through a proxy.
-fn asks_for_proxy(view: &View, row: &Instance) -> bool {
-    // A sidecar inherits the labels of its service, and of two rows for one task only one is published.
-    let is_publishable = row.kind.is_empty() && view.served_instead(Tenant::DEFAULT, row).is_none();
-
-    is_publishable && (row.steered.service_port.is_some() || crate::why::has_haproxy_label(row))
+fn asks_for_proxy(row: &Instance) -> bool {
+    // A sidecar inherits the labels of its service.
+    row.kind.is_empty()
+        && (row.steered.service_port.is_some() || crate::why::has_haproxy_label(row))
 }
 
 /// Turns the responses of the proxies into what a wait must wait for, and what it only warns of.

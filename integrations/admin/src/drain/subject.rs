@@ -114,8 +114,8 @@ pub(super) fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Pr
     }
 }
 
-/// Finds `SERVICE@NODE`, or an instance by its id, among those that the token may read. Of two rows for the same task,
-/// only the served one is used. With `by-id`, the name is never that of a service.
+/// Finds `SERVICE@NODE`, or an instance by its id, among those that the token may read. With `by-id`, the name is never
+/// that of a service.
 fn on_node<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
     let name = call.name();
     let lacks = |part| Problem::Bad(format!("{name:?} has no {part}; use SERVICE@NODE"));
@@ -136,13 +136,12 @@ fn on_node<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
 
     let mut on_node = view.instances_on(&key).unwrap_or_default();
     on_node.retain(|row| authorizer.service_read(row.service.as_str()));
-    let is_served =
-        |row: &&&Arc<Row<Instance>>| view.served_instead(Tenant::DEFAULT, row).is_none();
     let requested = Folded::new(service);
     let of_service = on_node.iter().filter(|row| row.service.fold() == requested);
-    let mut rows: Vec<_> = of_service.filter(is_served).copied().collect();
+    let mut rows: Vec<_> = of_service.copied().collect();
     if rows.is_empty() || call.query.has("by-id") {
-        rows = on_node.iter().filter(|row| row.id.fold() == requested).copied().collect();
+        let row = view.instance_for(&key.instance(&service.into())).ok().flatten();
+        rows = Vec::from_iter(row.filter(|row| authorizer.service_read(row.service.as_str())));
     }
 
     if rows.is_empty() {

@@ -40,8 +40,7 @@ impl<'i, 'c> Policies<'i, 'c> {
     pub fn decisions(&self, instance: &Instance) -> Vec<PolicyDecision> {
         let view = self.input.view;
         let tenant = self.input.tenant();
-        let is_limited = self.input.call.query.given("as").is_some();
-        if is_limited || view.served_instead(tenant, instance).is_some() {
+        if self.input.call.query.given("as").is_some() {
             return Vec::new();
         }
 

@@ -11,7 +11,9 @@ use reconcile::doctor::Symptom;
 /// The description of a remedy.
 pub fn text(remedy: &Remedy) -> String {
     match remedy {
-        Remedy::SameTask(id) => format!("see instance {id}, which is used for this task"),
+        Remedy::Confirm(source) => {
+            format!("wait until {source} lists the task; `rutter sources` shows why it does not")
+        }
         Remedy::Register(check) if is_external(check) => repair_target(check),
         Remedy::Register(_) => "no agent runs it: register it again with Status passing".to_owned(),
         Remedy::Deregister(check) => {

@@ -45,7 +45,7 @@ pub fn request(input: &ReadInput, remedy: &Remedy, row: &Row<Instance>) -> Optio
             to_agent(check.node.as_str(), path, Value::Null)
         }
         Remedy::Tag { asked, .. } => tagged(input, row, asked)?,
-        Remedy::SameTask(_)
+        Remedy::Confirm(_)
         | Remedy::Follow { .. }
         | Remedy::Run(_)
         | Remedy::Restart

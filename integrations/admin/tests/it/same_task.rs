@@ -2,14 +2,15 @@
 
 use crate::support::{TestServer, start};
 use catalog::Command;
-use model::{Check, Instance, Mesos, Node, Owner, Status};
-use serde_json::Value;
+use model::{App, Check, DefinedApp, Instance, Mesos, MesosTask, Node, Owner, Status};
+use serde_json::{Value, json};
 use std::sync::Arc;
 
 fn task(id: &str) -> Command {
+    let facts = MesosTask { id: "web.t1".into(), ..MesosTask::default() };
     let mut instance =
         Instance { node: "n7".into(), id: id.into(), service: "web".into(), ..Instance::default() };
-    instance.mesos = Some(Arc::new(Mesos::Task(Box::default())));
+    instance.mesos = Some(Arc::new(Mesos::Task(Box::new(facts))));
     Command::PutInstance(Box::new(instance))
 }
 
@@ -57,14 +58,10 @@ async fn a_task_of_two_sources_is_listed_once_and_explained() {
     assert_eq!(face.json("/v1/health/service/web?passing").await.as_array().map(Vec::len), Some(1));
 
     let why = face.json("/v1/rutter/why/web?as=http").await;
-    let of = |id: &str| {
-        let instances = why["Instances"].as_array().expect("a list").iter();
-        instances.clone().find(|one| one["ID"] == id).expect("all rows are explained")
-    };
-    assert_eq!(of("marathon:t1")["Verdicts"][0]["Served"], true);
-    let cause = &of("mesos:t1")["Verdicts"][0]["Causes"][0];
-    assert_eq!(cause["Name"], "same_task");
-    assert_eq!(cause["Text"], "source/marathon/main lists the same task: marathon:t1");
+    assert_eq!(why["Instances"].as_array().map(Vec::len), Some(1));
+    assert_eq!(why["Instances"][0]["ID"], "marathon:t1");
+    assert_eq!(why["Instances"][0]["Verdicts"][0]["Served"], true);
+    assert_eq!(face.json("/v1/catalog/node/n7").await["Services"].as_object().unwrap().len(), 1);
 
     face.catalog.write(vec![check(Status::Critical)]);
     assert_eq!(face.json("/v1/health/service/web?passing").await.as_array().map(Vec::len), Some(0));
@@ -75,4 +72,36 @@ async fn a_task_of_two_sources_is_listed_once_and_explained() {
 
     face.catalog.write(vec![Command::RemoveInstance("n7".into(), "marathon:t1".into())]);
     assert_eq!(listed(&face).await, ["mesos:t1"]);
+}
+
+#[tokio::test]
+async fn clients_see_a_critical_check_until_marathon_confirms_a_task() {
+    let face = start();
+    let node = Node { name: "n7".into(), address: "10.0.0.7".into(), ..Node::default() };
+    let [marathon, mesos] = ["marathon", "mesos"].map(|kind| Owner::source(kind, "main"));
+    face.catalog.write(vec![Command::PutNode(node)]);
+    face.catalog.write_as(mesos, vec![task("mesos:t1")]);
+    let before = face.get("/v1/health/service/web?passing").await.index();
+
+    let app = Arc::new(App { id: "/web".into(), ..App::default() });
+    let app = DefinedApp { app, service: "web".into(), ..DefinedApp::default() };
+    face.catalog.write_as(marathon.clone(), vec![Command::PutApp(Box::new(app))]);
+
+    let path = format!("/v1/health/service/web?passing&index={before}&wait=60s");
+    assert_eq!(face.json(&path).await, json!([]));
+
+    let check = &face.json("/v1/health/service/web").await[0]["Checks"][0];
+    assert_eq!(check["CheckID"], "mesos:t1:unconfirmed");
+    assert_eq!(check["ServiceID"], "mesos:t1");
+    assert_eq!(check["Status"], "critical");
+
+    let counts = async || {
+        let trend = face.json("/v1/rutter/trend?service=web").await;
+        trend["Rows"].as_array().and_then(|rows| rows.last()).expect("a point")[2].clone()
+    };
+    assert_eq!(counts().await, json!([0, 0, 1]));
+
+    face.catalog.write_as(marathon, vec![task("marathon:t1")]);
+    assert_eq!(face.json(&path).await[0]["Service"]["ID"], "marathon:t1");
+    assert_eq!(counts().await, json!([1, 0, 0]));
 }

@@ -88,13 +88,10 @@ fn offers<'s>(
     service: &Service,
 ) -> impl Iterator<Item = Offer<'s>> + use<'s> {
     let view = scope.view;
-    let tenant = scope.tenant;
     let permissions = scope.permissions;
     let all = view.service(&key(scope, service)).unwrap_or_default().into_iter();
     all.filter(move |Offer { instance, .. }| {
-        permissions.node_read(instance.node.as_str())
-            && instance.cloud_map.is_none()
-            && view.served_instead(tenant, instance).is_none()
+        permissions.node_read(instance.node.as_str()) && instance.cloud_map.is_none()
     })
 }
 

@@ -508,8 +508,10 @@ fn a_task_that_mesos_reports_first_does_not_compete_with_its_app() {
             is_suspended: false,
         };
         let task = model::MesosTask { id: task_id.into(), ..Default::default() };
-        let row =
-            instance("mesos:t", |row| row.mesos = Some(Arc::new(Mesos::Task(Box::new(task)))));
+        let row = instance("mesos:t", |row| {
+            row.meta = Some([("HAPROXY_GROUP".into(), "external".into())].into_iter().collect());
+            row.mesos = Some(Arc::new(Mesos::Task(Box::new(task))));
+        });
 
         let found = found(vec![Command::PutApp(defined.into()), row], &options());
 

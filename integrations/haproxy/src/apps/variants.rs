@@ -88,7 +88,7 @@ pub(super) fn note_unlabelled(
             continue;
         }
 
-        let assessment = view.assessor(tenant, &row.node).assess(row, None);
+        let assessment = view.assess(tenant, row);
         if standing::of(assessment, options) == Standing::In(Condition::Ready) {
             apps[at].unlabelled = Some(NodeKey::new(tenant, &row.node).instance(&row.id));
         }

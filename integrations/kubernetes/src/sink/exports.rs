@@ -111,13 +111,11 @@ pub struct Rules<'r> {
 }
 
 impl Rules<'_> {
-    /// Whether an instance is exported. It must not come from a skipped source, must not be the withheld duplicate of a
-    /// task that is registered twice, and must match the filter.
+    /// Whether an instance is exported. It must not come from a skipped source, and must match the filter.
     fn selects(&self, view: &View, offer: Offer<'_>) -> bool {
         let filter = self.config.filter.as_ref();
 
         !self.skipped.contains(&offer.instance.owner)
-            && view.served_instead(Tenant::DEFAULT, offer.instance).is_none()
             && filter.is_none_or(|filter| filter.matches(view, offer, self.datacenter))
     }
 }

@@ -95,7 +95,7 @@ impl FormerName {
         let is_removed = |owner: &Owner| {
             [Owner::leader(), self.agent()].contains(owner) || self.is_local_source(owner)
         };
-        let is_empty = view.instances_on(&key)?.iter().all(|row| is_removed(&row.owner))
+        let is_empty = view.stored_on(&key)?.iter().all(|row| is_removed(&row.owner))
             && view.checks_on(&key)?.value.iter().all(|row| is_removed(&row.owner));
         let is_ours = [Owner::leader(), Owner::nobody()].contains(&row.owner);
         let is_renamed = renamed.is_some_and(|server| server.node.id == row.id);

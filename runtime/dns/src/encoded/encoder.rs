@@ -54,16 +54,13 @@ pub(super) struct ReadableView<'v> {
     pub view: &'v View,
     pub authorizer: Authorizer,
     judge: Judge<'v>,
-    /// Whether an instance has rows although another instance is served for the same task. They are needed only
-    /// to explain a response.
-    with_same_task: bool,
 }
 
 impl<'v> ReadableView<'v> {
     fn new(view: &'v View, encoder: &Encoder) -> ReadableView<'v> {
         let judge = Judge::new(encoder.terms.clone(), view, TENANT);
         let authorizer = encoder.permissions(view);
-        ReadableView { view, authorizer, judge, with_same_task: false }
+        ReadableView { view, authorizer, judge }
     }
 }
 
@@ -216,7 +213,7 @@ impl Encoder {
         key: &str,
         on: Option<&str>,
     ) -> impl Iterator<Item = (&'v Row<Instance>, Vec<Draft>)> {
-        let readable = ReadableView { with_same_task: true, ..ReadableView::new(view, self) };
+        let readable = ReadableView::new(view, self);
         let key = Folded::new(key);
         let entities = self.entities(view, scheme, &key, on).unwrap_or_default();
         entities.into_iter().filter_map(move |entity| {
@@ -333,8 +330,7 @@ impl Encoder {
         rows.into_drafts().map(|(_, draft)| draft).collect()
     }
 
-    /// The input for an entity's rows; `None` if it has none, because DNS clients may not read it or get another
-    /// instance for its task.
+    /// The input for an entity's rows; `None` if it has none, because DNS clients may not read it.
     fn input<'s>(
         &'s self,
         readable: &ReadableView<'s>,
@@ -349,12 +345,6 @@ impl Encoder {
             return None;
         }
         let judged = instance.map(|row| (&row.claim, readable.judge.judge(row)));
-        let is_same_task = matches!(&judged, Some((_, Err(cause))) if cause.is_same_task());
-        (readable.with_same_task || !is_same_task).then(|| RowInput {
-            view: readable.view,
-            node: facts,
-            hasher: &self.hasher,
-            judged,
-        })
+        Some(RowInput { view: readable.view, node: facts, hasher: &self.hasher, judged })
     }
 }

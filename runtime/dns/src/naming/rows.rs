@@ -255,11 +255,7 @@ impl<'e> Entry<'e> {
         draft.row.id = instance.id.fold();
         draft.weigh(instance, input.health());
         draft.ports = port_drafts(self.ports, &draft, identity);
-        let served = match verdict {
-            // The other instance of the task is served, whatever its health.
-            Err(cause) if cause.is_same_task() => Served::Healthy,
-            _ => self.served,
-        };
+        let served = self.served;
         if let Some(missing) = self.missing {
             let cause = match verdict {
                 Err(cause) if served == Served::Healthy => cause,

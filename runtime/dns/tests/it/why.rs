@@ -231,9 +231,6 @@ pub fn undo(cause: &Cause, instance: &mut Instance, commands: &mut Vec<Command>)
         false => format!("10.2.0.{}", instance.port - 1000),
     };
     match cause {
-        Cause::SameTask(served) => {
-            commands.push(Command::RemoveInstance(served.node.clone(), served.id.clone()));
-        }
         Cause::Tag { asked, .. } => {
             instance.tags = instance.tags.iter().chain([asked]).cloned().collect();
         }

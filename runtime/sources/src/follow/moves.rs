@@ -84,7 +84,7 @@ impl SetWriter {
         let mut pairs = BTreeMap::new();
         for command in removals {
             if let Some(row) = removed_row(view, command)
-                && view.withheld_for(Tenant::DEFAULT, row).is_some()
+                && view.rows_of_task(Tenant::DEFAULT, row).mesos.is_some_and(|it| it.id != row.id)
             {
                 pairs.insert(&row.id, (row, command));
             }
@@ -116,8 +116,8 @@ pub(super) fn wait_for_marathon(
 ) -> IfCached<BTreeSet<InstanceId>> {
     // Without a tenure, no source would ever move that row.
     let has_marathon = |row: &&Row<Instance>| {
-        let served = view.served_instead(Tenant::DEFAULT, row);
-        served.is_some_and(|served| view.has_tenure(Tenant::DEFAULT, &served.owner))
+        let marathon = view.rows_of_task(Tenant::DEFAULT, row).marathon;
+        marathon.is_some_and(|it| it.id != row.id && view.has_tenure(Tenant::DEFAULT, &it.owner))
     };
     let leaving = removals.iter().filter_map(|command| removed_row(view, command));
     let present = BTreeMap::from_iter(leaving.filter(has_marathon).map(|row| (&row.id, row)));

@@ -35,6 +35,7 @@ impl Origin {
             // The node of a service of Cloud Map is no machine.
             Reason::AgentDown | Reason::NodeCritical | Reason::NodeWarning => !self.is_ecs(),
             Reason::Unconfirmed | Reason::NoAddress => self.is_task(),
+            Reason::UnconfirmedByMarathon => self == Origin::Mesos,
             Reason::HostDraining => self == Origin::Mesos || self.is_ecs(),
             Reason::UnhealthyInMesos | Reason::DrainingInMesos => self == Origin::Marathon,
         }

@@ -12,8 +12,8 @@ use model::cloud_map::{
     DnsConfig, HealthConfig, Namespace, NamespaceKind, RecordType, Routing, Service, attribute,
 };
 use model::{
-    App, Check, Index, Instance, Mesos, MesosTask, Node, Owner, Phase, PortScope, Row, Status,
-    TaskPort, Tenant, Text, TextMap, Timestamp,
+    App, Check, DefinedApp, Index, Instance, Mesos, MesosTask, Node, Owner, Phase, PortScope, Row,
+    Status, TaskPort, Tenant, Text, TextMap, Timestamp,
 };
 
 use crate::cases::{Case, Condition, Origin, Place};
@@ -160,6 +160,7 @@ impl Catalog {
             Reason::Flapping => self.add_check(leader, flapping(row)),
             Reason::SourceStale => self.add_check(leader, critical(row, "ID:stale")),
             Reason::Unconfirmed => self.add_check(leader, critical(row, "ID:machine-gone")),
+            Reason::UnconfirmedByMarathon => self.define_app(row),
             // An import writes it in this way. The leader would remove its own check from a node that is no member.
             Reason::AgentDown => self.add_check(user, of_node(row, "serfHealth")),
 
@@ -173,6 +174,19 @@ impl Catalog {
                 self.add_check(source, passing);
             }
         }
+    }
+
+    /// Lets a Marathon source know the app of a task, but not the task.
+    fn define_app(&mut self, row: &Instance) {
+        let (path, _) = row.task().and_then(|task| task.id.split_once('.')).expect("a task's id");
+        let app = DefinedApp {
+            app: Arc::new(App { id: format!("/{path}").into(), ..App::default() }),
+            service: row.service.clone(),
+            labels: row.meta.clone().unwrap_or_default(),
+            is_suspended: false,
+        };
+
+        self.write(Owner::source("marathon", "main"), Command::PutApp(Box::new(app)));
     }
 
     fn set_phase(&mut self, row: &Row<Instance>, phase: Phase) {
@@ -191,8 +205,8 @@ impl Catalog {
         }
     }
 
-    fn mesos_row(&self, row: &Instance) -> Arc<Row<Instance>> {
-        Arc::clone(self.view.withheld_for(Tenant::DEFAULT, row).expect("Mesos lists the task"))
+    fn mesos_row(&self, row: &Row<Instance>) -> Arc<Row<Instance>> {
+        self.current(self.view.rows_of_task(Tenant::DEFAULT, row).mesos.expect("Mesos lists it"))
     }
 
     fn put(&mut self, owner: Owner, instance: Instance) -> Arc<Row<Instance>> {
@@ -244,7 +258,7 @@ fn task(plain: &Instance, case: Case, place: Place, app: Option<App>) -> Instanc
         ..TaskPort::default()
     };
     let task = MesosTask {
-        id: plain.id.text().clone(),
+        id: format!("{}.1", plain.id).into(),
         name: plain.service.text().clone(),
         framework: framework.into(),
         agent: "agent-S1".into(),

@@ -41,13 +41,12 @@ fn every_reason_has_a_remedy() {
     let past_agents = |kind: &str| Cause::NodeCheck(owned("http", "c", kind, "10s", "db"));
     let register = "no agent runs it: register it again with Status passing";
     let instance = Instance { tags: ["v1".into()].into(), ..Instance::default() };
-    let task = Instance { id: "marathon:web.1".into(), ..Instance::default() };
-    let owner = Owner::source("marathon", "main");
-    let created = Index(1);
-    let modified = Index(1);
-    let task = Arc::new(Row { claim: task, owner, created, modified });
+    let unconfirmed = owned("source/marathon/main", "it's a:unconfirmed", "", "", "");
     for (cause, expected) in [
-        (Cause::SameTask(task), "see instance marathon:web.1, which is used for this task"),
+        (
+            Cause::Check(unconfirmed),
+            "wait until source/marathon/main lists the task; `rutter sources` shows why it does not",
+        ),
         (
             agents("c", "ttl", "", ""),
             "report it as passing: `PUT /v1/agent/check/pass/c` to the agent on n1",

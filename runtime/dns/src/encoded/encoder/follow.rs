@@ -39,7 +39,7 @@ impl<'v> Change<'v> {
     fn of_node(key: &NodeKey, before: &'v View, now: &'v View) -> Change<'v> {
         let entities = |view: &'v View| {
             let Some(node) = view.state().node(key) else { return Vec::new() };
-            let instances = view.state().instances_of(key).map(Some);
+            let instances = view.state().listed_on(key).map(Some);
             let instances = std::iter::once(None).chain(instances);
             instances.map(|instance| Entity { node: Some(node), instance }).collect()
         };

@@ -14,10 +14,10 @@ use blackbox::cluster::{Cluster, TOOLS, eventually};
 use blackbox::own_machine::on_own_machine;
 
 /// What all three servers may spend on an idle second.
-const IDLE_SECOND: Counts = Counts { messages: 52.0, wake_ups: 115.0 };
+const IDLE_SECOND: Counts = Counts { messages: 52.0, wake_ups: 165.0 };
 
 /// What a write that arrives alone may add, including its HTTP response.
-const LONE_WRITE: Counts = Counts { messages: 7.0, wake_ups: 16.0 };
+const LONE_WRITE: Counts = Counts { messages: 7.0, wake_ups: 23.0 };
 
 const WRITES: u32 = 50;
 

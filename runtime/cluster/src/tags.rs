@@ -173,6 +173,10 @@ fn last_backup(member: &Member) -> Option<CompletedBackup> {
 pub(crate) fn of_recalled_client(id: model::NodeId, server: &Member) -> Tags {
     let mut tags =
         Tags::from([("role".to_owned(), CLIENT.to_owned()), ("id".to_owned(), id.to_string())]);
+
+    // A member without this tag would be shown as one of the oldest versions.
+    tags.insert(VERSION_TAG.to_owned(), "unknown".to_owned());
+
     if let Some(datacenter) = server.tags.get("dc") {
         tags.insert("dc".to_owned(), datacenter.clone());
     }

@@ -434,6 +434,7 @@ async fn a_restarted_server_lists_the_failed_agents_and_can_remove_them() {
     let (data, expect) = a.stop().await;
     let a = start("a", &data, expect, None).await;
     until("members after the restart", "a Alive, dead Failed", || a.members()).await;
+    assert_eq!(a.cluster.membership().members()[1].version.as_deref(), Some("unknown"));
 
     // The leader does this after 30 s for an agent that has not returned.
     put_agent(&a, "late", 2, Status::Critical).await;

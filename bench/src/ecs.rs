@@ -5,13 +5,13 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use fakes::Ecs;
 use fakes::ecs::{ACCESS_KEY_ID, REGION, SECRET_ACCESS_KEY};
 
+use crate::http::Connection;
 use crate::measure::{self, Spread};
 use crate::process::{Server, free_port, private_directory, program};
-use crate::sources::last_index;
 
 const TASKS: usize = 5_000;
 const SERVICES: usize = 100;
@@ -59,6 +59,14 @@ fn measured(ecs: &Ecs, server: &Server, change: impl Fn(usize)) -> Result<Spread
         polls.push((measure::cpu_seconds(server.pid())? - before) * 1e3);
     }
     Ok(Spread::of(polls))
+}
+
+/// The index of the last entry in a server's log.
+fn last_index(server: &Server) -> Result<String> {
+    let (_, body) = Connection::open(server.http_port)?.get("/v1/agent/self")?;
+    let body = String::from_utf8_lossy(&body).into_owned();
+    let (_, after) = body.split_once("\"last_log_index\":").context("no index")?;
+    Ok(after.split([',', '}']).next().unwrap_or_default().to_owned())
 }
 
 /// Waits until the next poll has begun.

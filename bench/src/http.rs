@@ -57,18 +57,6 @@ impl<S: Read + Write> Connection<S> {
         Ok((status, &self.answer[body..]))
     }
 
-    /// The index in the response to a `GET`, which must have status 200.
-    pub fn index(&mut self, path: &str) -> Result<u64> {
-        let (status, body) = self.get(path)?;
-        let end = self.answer.len() - body.len();
-        let head = std::str::from_utf8(&self.answer[..end])?.to_ascii_lowercase();
-        let line = head.lines().find_map(|line| line.strip_prefix("x-consul-index:"));
-        if status != 200 {
-            bail!("{status} {}", String::from_utf8_lossy(&body));
-        }
-        Ok(line.context("a response without an index")?.trim().parse()?)
-    }
-
     /// Sends a `PUT`; the response must have status 200.
     pub fn put(&mut self, path: &str, body: &[u8]) -> Result<()> {
         self.request.clear();

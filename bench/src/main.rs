@@ -12,7 +12,6 @@ mod churn;
 mod cloud_map;
 mod cluster;
 mod contest;
-mod datacenters;
 mod dns;
 mod dns_large;
 mod dns_load;
@@ -44,14 +43,10 @@ mod process;
 mod queries;
 mod register;
 mod rollouts;
-mod shared;
-mod sources;
-mod storm;
 mod streams;
 mod templates;
 mod tls;
 mod training;
-mod turns;
 mod vip;
 mod waiters;
 mod watchers;
@@ -94,7 +89,6 @@ const BENCHES: &[Bench] = &[
     Bench { name: "health", run: health::run, seconds: 150, needs: &[NGINX] },
     Bench { name: "acl", run: acl::run, seconds: 190, needs: &[] },
     Bench { name: "tls", run: tls::run, seconds: 120, needs: &[NGINX] },
-    Bench { name: "datacenters", run: datacenters::run, seconds: 60, needs: &[] },
     Bench { name: "memory", run: memory::run, seconds: 240, needs: &[] },
     Bench { name: "pauses", run: pauses::run, seconds: 180, needs: &[] },
     Bench { name: "idle", run: idle::run, seconds: 100, needs: &[ETCD] },
@@ -102,12 +96,9 @@ const BENCHES: &[Bench] = &[
     Bench { name: "streams", run: streams::run, seconds: 30, needs: &[] },
     Bench { name: "xds", run: xds::run, seconds: 90, needs: &[] },
     Bench { name: "pages", run: pages::run, seconds: 130, needs: &[] },
-    Bench { name: "shared", run: shared::run, seconds: 60, needs: &[] },
     Bench { name: "gauges", run: gauges::run, seconds: 20, needs: &[] },
     Bench { name: "wrapper", run: wrapper::run, seconds: 30, needs: &[] },
     Bench { name: "checks", run: checks::run, seconds: 60, needs: &[] },
-    Bench { name: "storm", run: storm::run, seconds: 60, needs: &[] },
-    Bench { name: "sources", run: sources::run, seconds: 150, needs: &[] },
     Bench { name: "source-changes", run: rollouts::changes, seconds: 150, needs: &[] },
     Bench { name: "rollouts", run: rollouts::run, seconds: 30, needs: &[] },
     Bench { name: "mesos", run: mesos::run, seconds: 60, needs: &[] },
@@ -130,11 +121,9 @@ const BENCHES: &[Bench] = &[
     Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
     Bench { name: "quiet-servers", run: fleet::quiet::run, seconds: 150, needs: &[] },
     Bench { name: "day", run: fleet::day::run, seconds: 300, needs: &[] },
-    Bench { name: "ordinary-day", run: fleet::day::run_ordinary, seconds: 210, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
     Bench { name: "liveness", run: liveness::run, seconds: 600, needs: &[IP, NFT] },
     Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
-    Bench { name: "turns", run: turns::run, seconds: 60, needs: &[] },
     Bench { name: "vip", run: vip::run, seconds: 160, needs: &[HAPROXY, IP] },
 ];
 

@@ -39,8 +39,6 @@ pub struct Answered {
     pub at: Instant,
     /// Whether its body differs from the previous one.
     pub differs: bool,
-    /// The length of its body.
-    pub length: usize,
 }
 
 /// The clients, which end when this value is dropped.
@@ -141,7 +139,7 @@ async fn watch(
         index = answer.index;
         ensure!(index > 0, "a response without an index");
         turn.take();
-        let answered = Answered { client, at: Instant::now(), differs, length: answer.length };
+        let answered = Answered { client, at: Instant::now(), differs };
         if responses.send(Ok(answered)).is_err() {
             return Ok(());
         }

@@ -50,14 +50,13 @@ impl Bench {
         generator.args(&self.names).env("RUTTER_BIN", program);
         generator.env("RUTTER_BESIDE", std::env::join_paths(&self.beside)?);
 
-        let has_day = self.includes("day") || self.includes("ordinary-day");
-        let beside_consul = ["fleet", "liveness", "quiet-servers"];
-        if has_day || beside_consul.into_iter().any(|name| self.includes(name)) {
+        let beside_consul = ["day", "fleet", "liveness", "quiet-servers"];
+        if beside_consul.into_iter().any(|name| self.includes(name)) {
             let programs = full_tier::programs("stack")?;
             generator.env("CONSUL_BIN", programs.join("consul"));
             generator.env("TRAEFIK_BIN", programs.join("traefik"));
         }
-        if has_day {
+        if self.includes("day") {
             // Debian's Prometheus is built without the discovery for Consul.
             generator.env("PROMETHEUS_BIN", full_tier::programs("prometheus")?.join("prometheus"));
         }

@@ -10,8 +10,8 @@
 //! | `rollout` | all 500 instances of a service change, while all agents and 25 readers watch it |
 //! | `failure` | a check fails, and each agent's DNS must stop serving its instance |
 //!
-//! The benchmark `ordinary-day` runs only the first part. `RUTTER_DAY_DIVISOR` divides the full size of 200 agents and 100,000
-//! instances: use 1 on a large machine, or 40 to try the benchmark itself.
+//! `RUTTER_DAY_DIVISOR` divides the full size of 200 agents and 100,000 instances: use 1 on a large machine, or 40 to try
+//! the benchmark itself.
 
 mod failure;
 mod ordinary;
@@ -129,11 +129,6 @@ fn start_clusters() -> Result<Both<Cluster>> {
 
     let systems = Both { rutter: System::Rutter, consul: System::Consul };
     systems.try_map(|system| Cluster::start(*system, size).context("start the cluster"))
-}
-
-/// Runs only the ordinary day.
-pub fn run_ordinary() -> Result<()> {
-    ordinary::compare(&start_clusters()?)
 }
 
 /// Runs all parts.

@@ -19,6 +19,8 @@ permissions:
 env:
   # This overrides rust-toolchain.toml, so that a new compiler cannot fail an unrelated change.
   RUSTUP_TOOLCHAIN: "1.95.0"
+  # A test that cannot run fails the job.
+  REQUIRE_ALL: "1"
 
 jobs:
   # Each program is built on its own architecture, where it can run the load by which it is optimised.

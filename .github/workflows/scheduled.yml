@@ -12,6 +12,8 @@ permissions:
 env:
   # This overrides rust-toolchain.toml, so that a new compiler cannot fail an unrelated change.
   RUSTUP_TOOLCHAIN: "1.95.0"
+  # A test that cannot run fails the job.
+  REQUIRE_ALL: "1"
 
 jobs:
   check:
@@ -38,13 +40,13 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: rust:1-bookworm
-      options: --privileged
-    env:
-      REQUIRE_ALL: "0"
+      options: --privileged --sysctl net.ipv6.conf.all.disable_ipv6=0
     steps:
       - uses: actions/checkout@v5
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/prepare
+      - uses: mamba-org/setup-micromamba@v2
+        with: { init-shell: none }
       - run: make test-scheduled
 
   # The HAProxy sink with the newest HAProxy in Debian. The job `tests` has the oldest, which is that of this container.
@@ -52,13 +54,13 @@ jobs:
     runs-on: ubuntu-24.04
     container:
       image: rust:1-bookworm
-      options: --privileged
-    env:
-      REQUIRE_ALL: "0"
+      options: --privileged --sysctl net.ipv6.conf.all.disable_ipv6=0
     steps:
       - uses: actions/checkout@v5
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/prepare
+      - uses: mamba-org/setup-micromamba@v2
+        with: { init-shell: none }
       # The container comes without apt's lists, from which the mirror is taken.
       - run: apt-get update
       - run: make test-haproxy

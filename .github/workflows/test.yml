@@ -11,6 +11,8 @@ permissions:
 env:
   # This overrides rust-toolchain.toml, so that a new compiler cannot fail an unrelated change.
   RUSTUP_TOOLCHAIN: "1.95.0"
+  # A test that cannot run fails the job.
+  REQUIRE_ALL: "1"
 
 concurrency:
   group: test-${{ github.ref }}
@@ -36,15 +38,12 @@ jobs:
       - uses: ./.github/actions/prepare
       - run: make test
 
-  # The full tier needs Debian's packages, and root for namespaces. It lists the tests whose programs it cannot install
-  # as skipped.
+  # The full tier needs Debian's packages, root for namespaces, the address ::1, and micromamba for the programs from conda-forge.
   full:
     runs-on: ubuntu-24.04
     container:
       image: rust:1-bookworm
-      options: --privileged
-    env:
-      REQUIRE_ALL: "0"
+      options: --privileged --sysctl net.ipv6.conf.all.disable_ipv6=0
     steps:
       - uses: actions/checkout@v5
         with:
@@ -52,6 +51,8 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/prepare
+      - uses: mamba-org/setup-micromamba@v2
+        with: { init-shell: none }
       - run: make test-full
       - name: Keep the times of the tests
         if: always()

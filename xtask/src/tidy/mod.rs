@@ -16,6 +16,7 @@ mod protocols;
 mod purity;
 mod tiers;
 mod walk;
+mod workflows;
 
 use std::fmt;
 
@@ -77,6 +78,7 @@ fn all_rules(checkout: &Checkout) -> Vec<Diagnostic> {
         links::decisions_in_the_index,
         walk::walks_name_definitions,
         tiers::each_test_has_a_tier,
+        workflows::workflows_skip_no_test,
         protocols::rows_have_a_test,
     ];
     rules.iter().flat_map(|rule| rule(checkout)).collect()

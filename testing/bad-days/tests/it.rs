@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::{Command, Output};
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, ensure};
 use blackbox::binary::rutter;
 use blackbox::expect::contains;
 use blackbox::tools::require;
@@ -17,9 +17,6 @@ const DAYS: [&str; 2] = [
     "--mishaps=kill-server,rotate-root,delete-dns-token,orchestrator-down",
     "--mishaps=reload,cut,disk-full,stuck-port",
 ];
-
-/// How often the days are tried on a machine that is too busy for a verdict.
-const TRIES: usize = 3;
 
 fn bad_days(arguments: &[&str]) -> Result<Output> {
     Ok(Command::new(env!("CARGO_BIN_EXE_bad-days")).args(arguments).output()?)
@@ -55,26 +52,19 @@ fn two_bad_days_show_no_new_failure_and_the_judge_can_fail() -> Result<()> {
     let output = format!("--output={}", directory.path().display());
     let program = format!("--binary={}", rutter().display());
 
-    for _ in 0..TRIES {
-        let run = bad_days(&[&program, &output, "--keep", SEED, DAYS[0], DAYS[1]])?;
-        if text(&run).contains("because the machine was too busy") {
-            continue;
-        }
-        ensure!(run.status.success(), "{}", text(&run));
+    let run = bad_days(&[&program, &output, "--keep", SEED, DAYS[0], DAYS[1]])?;
+    ensure!(run.status.success(), "{}", text(&run));
 
-        // Without the troubles, the judge must object to what the clients have seen.
-        forget_troubles(directory.path())?;
-        let again = bad_days(&[&output, "--again"])?;
-        ensure!(!again.status.success(), "{}", text(&again));
+    // Without the troubles, the judge must object to what the clients have seen.
+    forget_troubles(directory.path())?;
+    let again = bad_days(&[&output, "--again"])?;
+    ensure!(!again.status.success(), "{}", text(&again));
 
-        let objections = [
-            "an answer was wrong although all mishaps were over",
-            "replay: cargo xtask soak bad-days --seed",
-        ];
-        return contains(&text(&again), &objections);
-    }
-
-    bail!("the machine was too busy for a verdict, {TRIES} times")
+    let objections = [
+        "an answer was wrong although all mishaps were over",
+        "replay: cargo xtask soak bad-days --seed",
+    ];
+    contains(&text(&again), &objections)
 }
 
 #[test]

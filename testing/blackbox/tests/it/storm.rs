@@ -2,9 +2,8 @@
 //! rejected.
 //!
 //! The clients share the machine with the server, so the latency of heartbeats is compared with that of lists under the
-//! same load: heartbeats have priority. `cargo xtask bench storm` measures it in milliseconds. If the machine was too
-//! slow to send heartbeats in time, the run proves nothing and is repeated; if the server delayed heartbeats longer
-//! than lists, the test fails.
+//! same load: heartbeats have priority. The test fails if the server delayed heartbeats longer than lists. It also fails
+//! if the machine was too slow to send heartbeats in time, because the run then proves nothing.
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpStream};
@@ -32,8 +31,6 @@ const LOOKERS: usize = 16;
 const RENEWED_EVERY: Duration = Duration::from_secs(3);
 /// A check may expire if its renewal is sent later than this after the last one.
 const IN_TIME: Duration = Duration::from_secs(9);
-/// The number of attempts at a run in which renewals are sent in time.
-const STORMS: usize = 4;
 /// Long enough for each wait of this test.
 const LIMIT: Duration = Duration::from_secs(180);
 
@@ -274,7 +271,7 @@ fn a_storm_of_lists_loses_no_heartbeat() -> Result<()> {
         let senders: Vec<_> = (0..BEATERS)
             .map(|first| scope.spawn(move || beats.send(server.http, first, over)))
             .collect();
-        let raged = rage_until_it_counts(server, beats);
+        let raged = rage(server, beats);
         over.store(true, Ordering::SeqCst);
         let sent = senders.into_iter().map(|sender| sender.join().expect("sending does not panic"));
         sent.collect::<Result<Vec<()>>>().context("a heartbeat").and(raged)
@@ -293,23 +290,8 @@ fn a_storm_of_lists_loses_no_heartbeat() -> Result<()> {
     server.stop()
 }
 
-/// Repeats the load until all heartbeats were sent in time in one run, with fewer readers each time.
-fn rage_until_it_counts(server: &Server, beats: &Beats) -> Result<()> {
-    for storm in 1..=STORMS {
-        let gaps = rage(server, beats, READERS / storm)?;
-        if gaps.longest <= IN_TIME {
-            return Ok(());
-        }
-        println!(
-            "run {storm} proves nothing: {:?} between two heartbeats of a check, which took no longer than lists",
-            gaps.longest
-        );
-    }
-    bail!("in none of {STORMS} runs were all heartbeats sent in time, so nothing is proven")
-}
-
-/// Measures without and with load. The load must not change any status, unless the senders were late themselves.
-fn rage(server: &Server, beats: &Beats, readers: usize) -> Result<Gaps> {
+/// Measures without and with load. The load must not change any status.
+fn rage(server: &Server, beats: &Beats) -> Result<()> {
     // A registration that was acknowledged may not be in the catalog yet.
     until_at_ease("all checks to pass", LIMIT, Duration::from_millis(200), || {
         let rows = server.client().get_json("/v1/health/state/passing")?;
@@ -323,7 +305,7 @@ fn rage(server: &Server, beats: &Beats, readers: usize) -> Result<Gaps> {
     let calm = beats.took();
     let before = index(server)?;
     beats.gaps();
-    let Crowd { lists, looks } = storm(server, beats, readers, 6)?;
+    let Crowd { lists, looks } = storm(server, beats, READERS, 6)?;
     let [made, kept] = lists.map(Reads::seen);
     let looks = looks.seen();
     let lost = lost(server)?;
@@ -335,12 +317,14 @@ fn rage(server: &Server, beats: &Beats, readers: usize) -> Result<Gaps> {
     // The same factor as in `compare`: both wait in the same queue, so either may be a little slower.
     let stalled = gaps.by_server > IN_TIME.max(2 * slow);
     ensure!(!stalled, "the server delayed heartbeats longer than lists: {gaps:?}, {slow:?}");
-    if gaps.longest <= IN_TIME {
-        ensure!(lost.is_empty(), "{} lost, such as {:?}", lost.len(), lost[0]);
-        ensure!(after == before, "a status changed: index {before} to {after}");
-        compare(&calm, &beats.took(), [made, kept, looks])?;
-    }
-    Ok(gaps)
+    ensure!(
+        gaps.longest <= IN_TIME,
+        "the heartbeats were sent too late to prove anything: {gaps:?}"
+    );
+
+    ensure!(lost.is_empty(), "{} lost, such as {:?}", lost.len(), lost[0]);
+    ensure!(after == before, "a status changed: index {before} to {after}");
+    compare(&calm, &beats.took(), [made, kept, looks])
 }
 
 fn compare(calm: &[Duration], stormy: &[Duration], crowd: [Seen; 3]) -> Result<()> {

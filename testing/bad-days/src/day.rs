@@ -23,7 +23,7 @@ use crate::plan::Plan;
 use crate::site::Site;
 use crate::stage::Stage;
 use crate::world::World;
-use crate::{operator, starvation};
+use crate::{operator, stalls};
 
 /// The name of the file that a day leaves for the judge.
 pub const CHRONICLE_FILE: &str = "chronicle.json";
@@ -58,7 +58,7 @@ pub fn live(plan: &Plan, directory: &Path) -> Result<()> {
     let world = for_the_day(World::start(site, kubernetes, plan.seed, diary)?);
     let stage = Stage { site, world, diary };
 
-    spawn("starvation", move || starvation::watch(diary));
+    spawn("starvation", move || stalls::watch(diary));
     let lived = match dawn(stage) {
         Ok(()) => go_through(plan, stage),
         Err(error) => blame_failed_dawn(diary, error),
@@ -93,7 +93,7 @@ fn dawn(stage: Stage) -> Result<()> {
 
 /// Passes the error on, unless the machine was too busy for a cluster. Such a day counts as not judged.
 fn blame_failed_dawn(diary: &Diary, error: anyhow::Error) -> Result<()> {
-    if diary.chronicle().stalls.len() < starvation::STALLS_OF_A_STARVED_DAWN {
+    if diary.chronicle().stalls.len() < stalls::STALLS_OF_A_STARVED_DAWN {
         return Err(error);
     }
 

@@ -3,7 +3,7 @@
 //! | to find | look in |
 //! |---|---|
 //! | the command line, and a run of many days | `campaign`, `runner`, `plan`, `reduction`, `verdict` |
-//! | the course of one day | `day`, `operator`, `starvation` |
+//! | the course of one day | `day`, `operator`, `stalls` |
 //! | the cluster, and the applications on it | `site`, `world`, `cast` |
 //! | what goes wrong | `mishaps` |
 //! | the clients, and what they record | `observers`, `diary`, `chronicle` |
@@ -28,7 +28,7 @@ mod reduction;
 mod runner;
 mod site;
 mod stage;
-mod starvation;
+mod stalls;
 mod verdict;
 mod world;
 

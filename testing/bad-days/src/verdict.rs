@@ -12,7 +12,7 @@ use crate::day::CHRONICLE_FILE;
 use crate::judge::{Finding, Rule, Subject, judge};
 use crate::known::{self, KnownFailure};
 use crate::plan::{Pairs, Plan};
-use crate::starvation::{LONGEST_STALL, has_unsettled_the_servers};
+use crate::stalls::has_unsettled_the_servers;
 
 /// A day that was judged.
 pub struct Verdict {
@@ -57,7 +57,7 @@ impl Verdict {
 
         // A cluster that has kept its promises despite the elections has passed.
         let is_starved = chronicle.is_starved_at_dawn
-            || chronicle.longest_stall > LONGEST_STALL
+            || chronicle.longest_stall > starvation::LONGEST_STALL
             || (!symptoms.is_empty() && has_unsettled_the_servers(&chronicle));
         if is_starved {
             symptoms.clear();
@@ -196,7 +196,7 @@ mod tests {
         };
 
         assert_eq!(verdict(Duration::ZERO, 0, 0).failures(false).count(), 1);
-        assert_eq!(verdict(2 * LONGEST_STALL, 0, 0).failures(true).count(), 0);
+        assert_eq!(verdict(2 * starvation::LONGEST_STALL, 0, 0).failures(true).count(), 0);
 
         assert!(verdict(Duration::ZERO, 31, 3).is_starved);
         assert!(!verdict(Duration::ZERO, 30, 9).is_starved);

@@ -1,17 +1,36 @@
 //! A short summary of the tests that failed, for the end of the output: continuous integration keeps only that.
 
 use std::fmt;
+use std::ops::Range;
+use std::time::SystemTime;
+
+use starvation::{Verdict, Watch};
 
 /// The first line of the summary, which `.ci/run` searches for.
 const HEADING: &str = "==== failed tests";
 
 /// How many of the last lines of a test's output are repeated, and how many characters of each.
-const LINES: usize = 12;
+const LINES: usize = 8;
 const LINE_LENGTH: usize = 240;
 
-/// The tests that failed, each with the end of its output.
+/// How many lines are repeated from the beginning of an error. A failed `assert_eq!` has four.
+const ERROR_LINES: usize = 4;
+
+/// How many errors and causes are repeated besides the first. The last one is the root cause.
+const CAUSES: usize = 3;
+
+/// The tests that failed.
 #[derive(Debug, Default)]
-pub struct Failures(Vec<(String, Vec<String>)>);
+pub struct Failures(Vec<Failure>);
+
+#[derive(Debug)]
+pub struct Failure {
+    pub name: String,
+    lines: Vec<String>,
+    /// When the test ran; unknown for a failure of the whole run.
+    pub time: Option<Range<SystemTime>>,
+    starvation: Option<Verdict>,
+}
 
 impl Failures {
     /// Reads the output of a test executable, in which libtest begins a section with `---- NAME stdout ----`.
@@ -25,7 +44,7 @@ impl Failures {
                     failures.push(name, text);
                 }
                 // The test itself has printed such a line.
-                (_, Some((_, lines))) => lines.extend(messages(section)),
+                (_, Some(failure)) => failure.lines.extend(messages(section)),
                 (_, None) => {}
             }
         }
@@ -33,8 +52,28 @@ impl Failures {
     }
 
     /// Adds a test with its output.
-    pub fn push(&mut self, name: &str, output: &str) {
-        self.0.push((name.to_owned(), messages(output).collect()));
+    pub fn push(&mut self, name: &str, output: &str) -> &mut Failure {
+        let lines = messages(output).collect();
+        self.0.push(Failure { name: name.to_owned(), lines, time: None, starvation: None });
+
+        self.0.last_mut().expect("it was just added")
+    }
+
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = &mut Failure> {
+        self.0.iter_mut()
+    }
+
+    /// Notes for each test whether the machine was starved while it ran.
+    pub fn judge_the_machine(&mut self, watch: Watch) {
+        if self.failed().next().is_none() {
+            // A good run should not wait for the last probe.
+            return;
+        }
+
+        let record = watch.finish();
+        for failure in &mut self.0 {
+            failure.starvation = failure.time.as_ref().map(|time| record.verdict(time));
+        }
     }
 
     pub fn is_empty(&self) -> bool {
@@ -43,12 +82,12 @@ impl Failures {
 
     /// Those that could not run, each with the reason.
     pub fn skipped(&self) -> impl Iterator<Item = (&String, &str)> {
-        self.0.iter().filter_map(|(name, lines)| Some((name, reason_to_skip(lines)?)))
+        self.0.iter().filter_map(|failure| Some((&failure.name, reason_to_skip(&failure.lines)?)))
     }
 
     /// The others.
-    pub fn failed(&self) -> impl Iterator<Item = &(String, Vec<String>)> {
-        self.0.iter().filter(|(_, lines)| reason_to_skip(lines).is_none())
+    pub fn failed(&self) -> impl Iterator<Item = &Failure> {
+        self.0.iter().filter(|failure| reason_to_skip(&failure.lines).is_none())
     }
 
     /// Adds other failures.
@@ -73,6 +112,58 @@ fn messages(text: &str) -> impl Iterator<Item = String> {
     text.lines().filter(is_message).map(|line| line.chars().take(LINE_LENGTH).collect())
 }
 
+/// The lines at which a panic, an error or one of its causes begins, in the formats of libtest and anyhow.
+fn beginnings_of_errors(lines: &[String]) -> Vec<usize> {
+    let mut beginnings = Vec::new();
+    let mut next_cause = None;
+
+    for (index, line) in lines.iter().enumerate() {
+        if line == "Caused by:" {
+            // A single cause has no number.
+            beginnings.push(index + 1);
+            next_cause = Some(1);
+        } else if let Some(number) = next_cause
+            && line.starts_with(&format!("{number:5}: "))
+        {
+            beginnings.push(index);
+            next_cause = Some(number + 1);
+        } else if line.starts_with("Error: ") || line.contains(" panicked at ") {
+            beginnings.push(index);
+        }
+    }
+    beginnings
+}
+
+/// Shows the beginnings of the errors as well as the end of the output, which is often only the log of a server.
+impl fmt::Display for Failure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut errors = beginnings_of_errors(&self.lines);
+        if errors.len() > 1 + CAUSES {
+            errors.drain(1..errors.len() - CAUSES);
+        }
+
+        writeln!(f, "---- {}", self.name)?;
+        let mut was_shown = true;
+        for (index, line) in self.lines.iter().enumerate() {
+            let is_error =
+                errors.iter().any(|first| (*first..first + ERROR_LINES).contains(&index));
+            let is_shown = is_error || index + LINES >= self.lines.len();
+
+            if is_shown {
+                writeln!(f, "  {line}")?;
+            } else if was_shown {
+                writeln!(f, "  …")?;
+            }
+            was_shown = is_shown;
+        }
+
+        match &self.starvation {
+            Some(verdict) => writeln!(f, "  {verdict}"),
+            None => Ok(()),
+        }
+    }
+}
+
 impl fmt::Display for Failures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.skipped().try_for_each(|(name, why)| writeln!(f, "skipped: {name}: {why}"))?;
@@ -80,12 +171,8 @@ impl fmt::Display for Failures {
             return Ok(());
         }
         writeln!(f, "{HEADING}")?;
-        for (name, lines) in self.failed() {
-            writeln!(f, "---- {name}")?;
-            let last = &lines[lines.len().saturating_sub(LINES)..];
-            last.iter().try_for_each(|line| writeln!(f, "  {line}"))?;
-        }
-        self.failed().try_for_each(|(name, _)| writeln!(f, "failed: {name}"))
+        self.failed().try_for_each(|failure| write!(f, "{failure}"))?;
+        self.failed().try_for_each(|failure| writeln!(f, "failed: {}", failure.name))
     }
 }
 
@@ -102,12 +189,44 @@ mod tests {
              failures:\n    a::one\n    two\n\ntest result: FAILED. 1 passed; 2 failed\n"
         );
         let expected = format!(
-            "{HEADING}\n---- a::one\n  Error: 503\n  n1\n  its log\n---- two\n{}  {}\n\
+            "{HEADING}\n---- a::one\n  Error: 503\n  n1\n  its log\n---- two\n  …\n{}  {}\n\
              failed: a::one\nfailed: two\n",
             "  line\n".repeat(LINES - 1),
             "x".repeat(LINE_LENGTH),
         );
         assert_eq!(Failures::read(&output).to_string(), expected);
+    }
+
+    #[test]
+    fn the_cause_is_repeated_wherever_the_logs_of_servers_are() {
+        let log = "a line of a server\n".repeat(60);
+        let causes: String = (0..9).map(|number| format!("{number:5}: context\n{log}")).collect();
+
+        for output in [
+            format!("Error: the cause\n{log}"),
+            format!(
+                "{log}thread 'a' panicked at a.rs:1:1:\nunequal\n left: 1\n right: the cause\n{log}"
+            ),
+            format!("Error: its output:\n{log}\nCaused by:\n    the cause\n{log}"),
+            format!("Error: its output:\n{log}\nCaused by:\n{causes}    9: the cause\n{log}"),
+        ] {
+            let summary = Failures::default().push("a", &output).to_string();
+
+            assert!(summary.contains("the cause"), "{summary}");
+            assert!(summary.lines().count() < 30, "{summary}");
+        }
+    }
+
+    #[test]
+    fn a_failed_test_ends_with_whether_the_machine_was_starved() {
+        let began = SystemTime::now();
+        let watch = Watch::start();
+        let mut failures = Failures::default();
+        failures.push("a", "why").time = Some(began..SystemTime::now());
+
+        failures.judge_the_machine(watch);
+
+        assert!(failures.to_string().contains("---- a\n  why\n  The machine was "), "{failures}");
     }
 
     #[test]

@@ -1,13 +1,19 @@
 //! Runs tests by `cargo test`, and reads the results from its output.
 
+use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};
 use std::process::{Command, Stdio};
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
+use starvation::Watch;
 
 use super::failures::Failures;
 use super::results::Results;
 use crate::shell::cargo;
+
+/// libtest does not tell when a test began, so the machine is judged for this time before the test's end.
+const ASSUMED_DURATION: Duration = Duration::from_secs(30);
 
 /// Runs the tests that `prepare` selects, and prints their output at once.
 pub fn run(threads: usize, prepare: impl FnOnce(&mut Command)) -> Result<Results> {
@@ -16,17 +22,37 @@ pub fn run(threads: usize, prepare: impl FnOnce(&mut Command)) -> Result<Results
     if std::env::var_os("RUST_TEST_THREADS").is_none() {
         test.arg(format!("--test-threads={threads}"));
     }
+
+    let watch = Watch::start();
     let mut child =
         test.stdin(Stdio::null()).stdout(Stdio::piped()).spawn().context("start cargo test")?;
+
     let mut output = String::new();
+    let mut failed_at = BTreeMap::new();
     for line in BufReader::new(child.stdout.take().expect("stdout is piped")).split(b'\n') {
         let line = String::from_utf8_lossy(&line.context("read the output of cargo test")?)
             .into_owned()
             + "\n";
         print!("{line}");
         output += &line;
+
+        if let Some(name) = failed_test(&line) {
+            failed_at.insert(name.to_owned(), SystemTime::now());
+        }
     }
-    Ok(read(&output).ended(child.wait().context("wait for cargo test")?))
+    let status = child.wait().context("wait for cargo test")?;
+
+    let mut results = read(&output);
+    for failure in results.failures.iter_mut() {
+        failure.time = failed_at.get(&failure.name).map(|end| *end - ASSUMED_DURATION..*end);
+    }
+    results.failures.judge_the_machine(watch);
+    Ok(results.ended(status))
+}
+
+/// The name in a line such as `test NAME ... FAILED`, or `test NAME - should panic ... FAILED`.
+fn failed_test(line: &str) -> Option<&str> {
+    line.strip_prefix("test ")?.strip_suffix(" ... FAILED\n")?.split(' ').next()
 }
 
 /// The output of each executable begins with `running N tests`, and ends with `test result: ok. N passed; …`.

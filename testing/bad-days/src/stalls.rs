@@ -1,28 +1,16 @@
-//! Notices when the machine is too busy for the product to keep its bounds.
+//! Records the stalls of a day, and tells when they explain what went wrong.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Result;
-use blackbox::wait::let_pass;
-use nix::time::{ClockId, clock_gettime};
+use starvation::HEARTBEAT;
 
 use crate::background::repeat;
 use crate::chronicle::Chronicle;
 use crate::diary::Diary;
 
-/// A day with a longer stall is not judged. Servers begin an election after one second of silence.
-pub const LONGEST_STALL: Duration = Duration::from_secs(1);
-
-/// `cluster.md`: "A round trip between servers must be shorter than a heartbeat."
-const HEARTBEAT: Duration = Duration::from_millis(100);
-
 /// So many stalls of a heartbeat explain why a cluster has not got ready. The probe runs about 180 times in that wait.
 pub const STALLS_OF_A_STARVED_DAWN: usize = 20;
-
-/// The scheduler prefers a thread that has just slept, so the probe must also work for a while to feel the load.
-const WORK: Duration = Duration::from_millis(5);
-
-const PAUSE: Duration = Duration::from_millis(500);
 
 /// Whether the machine delayed a quarter of the probes by a heartbeat, and the servers kept losing their leader.
 ///
@@ -34,17 +22,14 @@ pub fn has_unsettled_the_servers(chronicle: &Chronicle) -> bool {
     let stalls = chronicle.stalls.iter().filter(|at| watched.contains(**at)).count();
     let elections = chronicle.store.terms.values().filter(|at| watched.contains(**at)).count();
 
-    elections >= MANY_ELECTIONS && PAUSE * stalls as u32 > (watched.to - watched.from) / 4
+    elections >= MANY_ELECTIONS && starvation::are_frequent(stalls, watched.to - watched.from)
 }
 
 /// Records for the rest of the day how late a small, regular piece of work gets done.
 pub fn watch(diary: &Diary) -> Result<()> {
     repeat(Duration::ZERO, || {
-        let began = Instant::now();
-        let_pass(PAUSE);
-        work()?;
+        let stall = starvation::probe();
 
-        let stall = began.elapsed().saturating_sub(PAUSE + WORK);
         let mut chronicle = diary.chronicle();
         chronicle.longest_stall = chronicle.longest_stall.max(stall);
         if stall > HEARTBEAT {
@@ -52,12 +37,4 @@ pub fn watch(diary: &Diary) -> Result<()> {
         }
         Ok(())
     })
-}
-
-fn work() -> Result<()> {
-    let used = || clock_gettime(ClockId::CLOCK_THREAD_CPUTIME_ID).map(Duration::from);
-
-    let goal = used()? + WORK;
-    while used()? < goal {}
-    Ok(())
 }

@@ -85,14 +85,14 @@ impl Cluster {
     fn start(has_tokens: bool, questions: &Queries) -> Result<Cluster> {
         let gossip = free_port()?;
         let ports = ["-bind=127.0.0.1".to_owned(), format!("-serf-lan-port={gossip}")];
-        let mut server = if has_tokens {
+        let server = if has_tokens {
             protected(&ports)?
         } else {
             Server::rutter_with(|_| Ok(ports.to_vec()))?
         };
 
         load::fill_at(server.http_port, "/v1/catalog/register?token=root", SERVICES * 3, instance)?;
-        dns_load::until_ready(&mut server, questions, &RECORDS)?;
+        dns_load::until_ready(&server, questions, &RECORDS)?;
 
         Ok(Cluster { server, agent: start_agent(gossip)?, has_tokens })
     }
@@ -157,7 +157,7 @@ fn health_path(token: u64) -> String {
 /// Starts an agent, and uses each token there once, because the first use waits for the server.
 fn start_agent(gossip: u16) -> Result<Server> {
     let join = format!("-retry-join=127.0.0.1:{gossip}");
-    let (mut agent, _) = member("agent", &["-serf-lan-port=0", &join])?;
+    let (agent, _) = member("agent", &["-serf-lan-port=0", &join])?;
     agent.wait(|agent| Ok(Connection::open(agent.http_port)?.get(&health_path(0))?.0 == 200))?;
 
     let mut connection = Connection::open(agent.http_port)?;

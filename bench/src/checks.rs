@@ -3,13 +3,12 @@
 //! Their target is a server in this program that responds at once and records the time of each request. There is no
 //! peer: the limits are 15 % of a core, 80 MB, and an even distribution.
 
-use std::io::{Read, Write};
-use std::net::{Shutdown, TcpListener};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use testkit::stand_in::{ANY_PORT, Background, response};
 
 use crate::load;
 use crate::measure::{self, Spread};
@@ -21,9 +20,6 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const LIMIT_CPU: f64 = 0.15;
 const LIMIT_BYTES: f64 = 80e6;
 const ROUNDS: usize = 5;
-
-/// Threads that respond to checks.
-const ANSWERERS: usize = 4;
 
 /// The number of requests in each second since the start.
 struct Target {
@@ -77,39 +73,18 @@ pub fn run() -> Result<()> {
 
 impl Target {
     fn start() -> Result<(Arc<Self>, u16)> {
-        let listener = Arc::new(TcpListener::bind("127.0.0.1:0")?);
-        let port = listener.local_addr()?.port();
         let target = Arc::new(Self {
             began: Instant::now(),
             seconds: Mutex::default(),
             requested: AtomicU64::new(0),
         });
-        for _ in 0..ANSWERERS {
-            let listener = Arc::clone(&listener);
-            let target = Arc::clone(&target);
-            // These threads end with the process.
-            std::thread::spawn(move || while target.answer(&listener).is_ok() {});
-        }
-        Ok((target, port))
-    }
 
-    /// Serves one connection; an error ends only this connection.
-    fn answer(&self, listener: &TcpListener) -> Result<()> {
-        let (mut stream, _) = listener.accept()?;
-        self.note();
-        let mut request = [0; 4096];
-        let mut read = 0;
-        while !request[..read].ends_with(b"\r\n\r\n") {
-            match stream.read(&mut request[read..]) {
-                Ok(more) if more > 0 => read += more,
-                _ => return Ok(()),
-            }
-        }
-        let answer = b"HTTP/1.1 200 OK\r\nContent-Length: 3\r\nConnection: close\r\n\r\nup\n";
-        if stream.write_all(answer).is_ok() {
-            drop(stream.shutdown(Shutdown::Write));
-        }
-        Ok(())
+        let counting = Arc::clone(&target);
+        let server = Background::answering(ANY_PORT, move |_| {
+            counting.note();
+            response("200 OK", "up\n")
+        })?;
+        Ok((target, server.detach().port()))
     }
 
     fn note(&self) {

@@ -12,6 +12,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use testkit::rng::Rng;
 
 use crate::entrants::Entrant;
 use crate::measure::CpuClock;
@@ -151,7 +152,7 @@ impl<'a> Contest<'a> {
     pub fn run(mut self) -> Result<()> {
         let warm_up = self.rounds.div_ceil(WARM_UP_SHARE);
         let mut players: Vec<_> = self.rutters.iter_mut().chain(&mut self.peers).collect();
-        let mut random = fastrand::Rng::with_seed(1);
+        let mut random = Rng::new(1);
 
         for _ in 0..warm_up + self.rounds {
             // A side inherits the caches and the unfinished work of the side before it, so the order must vary.

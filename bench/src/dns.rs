@@ -45,8 +45,8 @@ pub fn run() -> Result<()> {
     let questions = questions();
     let fleets = entrants::rutters(|| filled(&questions))?;
     let knots = entrants::peers("knot", peers::KNOT, |settings| {
-        let mut knot = Server::knot("consul", &zone(), settings)?;
-        dns_load::until_ready(&mut knot, &questions, &RECORDS)?;
+        let knot = Server::knot("consul", &zone(), settings)?;
+        dns_load::until_ready(&knot, &questions, &RECORDS)?;
         Ok(knot)
     })?;
 

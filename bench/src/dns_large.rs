@@ -41,9 +41,9 @@ const PUBLISH: &str = "rutter_publish_seconds";
 pub fn run() -> Result<()> {
     let questions = Queries::mixed(QUESTIONS, 1, |_| "large".into());
     let filled = || {
-        let mut server = Server::rutter()?;
+        let server = Server::rutter()?;
         load::fill(server.http_port, INSTANCES, registration)?;
-        dns_load::until_ready(&mut server, &questions, &RECORDS)?;
+        dns_load::until_ready(&server, &questions, &RECORDS)?;
         Ok(server)
     };
     let changing = entrants::rutters(filled)?;

@@ -101,7 +101,7 @@ impl<'a> Querier<'a> {
 
 /// Waits until a server returns records.
 pub fn until_ready(
-    server: &mut Server,
+    server: &Server,
     questions: &Queries,
     records: &RangeInclusive<u16>,
 ) -> Result<()> {

@@ -3,11 +3,12 @@
 //! ECS is the fake of the tests, in this process and without TLS. There is no peer: the limit is what a server may spend
 //! every ten seconds beside its queries.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use fakes::Ecs;
 use fakes::ecs::{ACCESS_KEY_ID, REGION, SECRET_ACCESS_KEY};
+use testkit::wait::poll;
 
 use crate::http::Connection;
 use crate::measure::{self, Spread};
@@ -73,12 +74,8 @@ fn last_index(server: &Server) -> Result<String> {
 fn next_poll(ecs: &Ecs) -> Result<()> {
     let begun = || ecs.account().calls_of("ListTasks").div_ceil(PAGES);
     let before = begun();
-    let began = Instant::now();
-    while begun() == before {
-        ensure!(began.elapsed() < TIMEOUT, "the source does not poll");
-        std::thread::sleep(Duration::from_millis(1));
-    }
-    Ok(())
+
+    poll("the next poll of the source", TIMEOUT, Duration::from_millis(1), || Ok(begun() != before))
 }
 
 fn start(ecs: &Ecs) -> Result<Server> {

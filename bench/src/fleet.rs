@@ -22,7 +22,8 @@ use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result};
+use testkit::wait::poll;
 
 use crate::measure::Spread;
 use servers::{Servers, System};
@@ -59,12 +60,11 @@ impl Versions {
     }
 
     fn until_all_have(&self, version: u32) -> Result<()> {
-        let began = Instant::now();
         for (agent, has) in self.0.iter().enumerate() {
-            while has.load(Relaxed) < version {
-                ensure!(began.elapsed() < LIMIT, "agent {agent} did not get version {version}");
-                sleep(Duration::from_millis(1));
-            }
+            poll("the version", LIMIT, Duration::from_millis(1), || {
+                Ok(has.load(Relaxed) >= version)
+            })
+            .with_context(|| format!("agent {agent} did not get version {version}"))?;
         }
         Ok(())
     }

@@ -6,12 +6,13 @@ use crate::http::Connection;
 use crate::lookup::Resolver;
 use crate::measure::{self, Spread, exact_seconds};
 use crate::process::Server;
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use fakes::kubernetes::{ControlPlane, path_of, service, slice};
 use serde_json::Value;
 use std::net::Ipv4Addr;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
+use testkit::wait::poll;
 
 const SERVICES: u32 = 10_000;
 const PODS: u32 = 15;
@@ -81,13 +82,12 @@ fn get(server: &Server, path: &str) -> Result<Value> {
 }
 
 fn until_read(server: &Server) -> Result<()> {
-    let began = Instant::now();
     let is_read = |it: Value| it[0]["State"] == "current" && it[0]["InCatalog"] == SERVICES * PODS;
-    while !get(server, "/v1/rutter/sources").is_ok_and(is_read) {
-        ensure!(began.elapsed() < LIMIT, "the cluster was not read: {}", server.log()?);
-        sleep(Duration::from_millis(500));
-    }
-    Ok(())
+
+    let read = poll("the read of the cluster", LIMIT, Duration::from_millis(500), || {
+        Ok(get(server, "/v1/rutter/sources").is_ok_and(is_read))
+    });
+    read.with_context(|| server.log())
 }
 
 /// What one change has taken.

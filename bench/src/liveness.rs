@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use nix::sys::signal::Signal;
+use testkit::rng::Rng;
 
 use crate::entrants::further_programs;
 use crate::measure::Spread;
@@ -66,10 +67,11 @@ fn measure(program: &Path) -> Result<()> {
     println!("  {name}: living nodes failed: {under_loss} with loss, {with_pauses} with pauses");
     sleep(SETTLE);
 
+    let mut random = Rng::new(1);
     let mut single = Vec::new();
     for _ in 0..SINGLE {
         // A death should fall anywhere between two heartbeats.
-        sleep(Duration::from_millis(fastrand::u64(1000..5000)));
+        sleep(Duration::from_millis(1000 + random.below(4000)));
         single.push(time_to_leave(&mut site, 1)?);
     }
     println!("  {name}: one dead machine leaves all answers: {} s", Spread::of(single).show(1));
@@ -108,12 +110,15 @@ fn failed_within(site: &Site, time: Duration) -> BTreeSet<String> {
 fn failed_with_pauses(site: &Site) -> Result<BTreeSet<String>> {
     let began = Instant::now();
     let mut failed = BTreeSet::new();
+    let mut random = Rng::new(1);
+    let mut nodes = Vec::from_iter(1..NODES);
 
     while began.elapsed() < PHASE {
-        let paused = fastrand::choose_multiple(1..NODES, 3);
-        site.signal(&paused, Signal::SIGSTOP)?;
+        random.shuffle(&mut nodes);
+        let paused = &nodes[..3];
+        site.signal(paused, Signal::SIGSTOP)?;
         sleep(PAUSE);
-        site.signal(&paused, Signal::SIGCONT)?;
+        site.signal(paused, Signal::SIGCONT)?;
 
         failed.extend(failed_within(site, PAUSE / 2));
     }

@@ -79,7 +79,7 @@ const NFT: (&str, &str) = ("nft", "nftables");
 const WRK: (&str, &str) = ("wrk", "wrk");
 const ETCD: (&str, &str) = ("etcd", "etcd-server");
 
-/// All benchmarks. To add one: a file next to this one, and a line here.
+/// All benchmarks. To add one: a file next to this one, a line here, and its figures in `bench/FURTHER.md`.
 const BENCHES: &[Bench] = &[
     Bench { name: "dns", run: dns::run, seconds: 130, needs: &[KNOT] },
     Bench { name: "dns-large", run: dns_large::run, seconds: 60, needs: &[] },
@@ -172,7 +172,7 @@ fn refuse_without_peers(chosen: &[&Bench]) -> Result<()> {
     let mut packages: Vec<&str> = chosen
         .iter()
         .flat_map(|held| held.needs)
-        .filter(|(program, _)| !is_there(program))
+        .filter(|(program, _)| testkit::find(program).is_none())
         .map(|(_, package)| *package)
         .collect();
     packages.sort_unstable();
@@ -183,11 +183,4 @@ fn refuse_without_peers(chosen: &[&Bench]) -> Result<()> {
         packages.join(" ")
     );
     Ok(())
-}
-
-/// Whether a program is in a directory of `PATH`, or where Debian installs servers.
-fn is_there(program: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let mut directories = std::env::split_paths(&path).chain(["/usr/sbin".into()]);
-    directories.any(|directory| directory.join(program).is_file())
 }

@@ -4,13 +4,13 @@
 //! is no peer: the limits are what an agent may cost beside the services that it is there for.
 
 use std::fmt::Write as _;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
+use testkit::stand_in::{ANY_PORT, Background, Exchange};
+use testkit::wait::poll;
 
 use crate::http::Connection;
 use crate::measure::{self, Spread};
@@ -95,16 +95,11 @@ impl Master {
             sent: AtomicU64::new(0),
             sent_at: Mutex::new(Instant::now()),
         });
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let url = format!("http://{}", listener.local_addr()?);
+
         let serving = Arc::clone(&master);
-        std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
-                // The source is not affected by a connection that fails here: it reads again.
-                let _ = serving.answer(stream);
-            }
-        });
-        Ok((master, url))
+        let server =
+            Background::start(ANY_PORT, move |request| Arc::clone(&serving).answer(request))?;
+        Ok((master, format!("http://{}", server.detach())))
     }
 
     /// Replaces the state.
@@ -115,38 +110,25 @@ impl Master {
     /// Waits until so many more states were sent.
     fn next(&self, count: u64) -> Result<()> {
         let target = self.sent.load(Ordering::SeqCst) + count;
-        let began = Instant::now();
-        while self.sent.load(Ordering::SeqCst) < target {
-            ensure!(began.elapsed() < TIMEOUT, "the source does not read the state");
-            std::thread::sleep(Duration::from_millis(1));
-        }
-        Ok(())
+
+        poll("a read of the state", TIMEOUT, Duration::from_millis(1), || {
+            Ok(self.sent.load(Ordering::SeqCst) >= target)
+        })
     }
 
-    fn answer(&self, stream: TcpStream) -> std::io::Result<()> {
-        let mut reader = BufReader::new(stream);
-        let mut first = String::new();
-        let mut line = String::new();
-        let mut length = 0;
-        reader.read_line(&mut first)?;
-        while reader.read_line(&mut line)? > 2 {
-            let header = line.to_ascii_lowercase();
-            if let Some(value) = header.strip_prefix("content-length:") {
-                length = value.trim().parse().unwrap_or_default();
-            }
-            line.clear();
+    async fn answer(self: Arc<Self>, mut request: Exchange) {
+        if request.method != "GET" || request.path != "/master/state" {
+            return request.respond("404 Not Found", "", "").await;
         }
-        reader.read_exact(&mut vec![0; length])?;
-        let stream = reader.get_mut();
-        if !first.starts_with("GET /master/state ") {
-            return stream.write_all(b"HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n");
-        }
+
+        // The state is not copied into a response, because it can be large.
         let state = Arc::clone(&self.state.lock().expect("no holder panics"));
-        write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", state.len())?;
-        stream.write_all(&state)?;
-        *self.sent_at.lock().expect("no holder panics") = Instant::now();
-        self.sent.fetch_add(1, Ordering::SeqCst);
-        Ok(())
+        let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", state.len());
+
+        if request.send(head).await && request.send(&*state).await {
+            *self.sent_at.lock().expect("no holder panics") = Instant::now();
+            self.sent.fetch_add(1, Ordering::SeqCst);
+        }
     }
 }
 

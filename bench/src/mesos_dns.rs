@@ -33,8 +33,8 @@ pub fn run() -> Result<()> {
         (Err(absent), _) => format!("absent-{absent}.marathon.mesos"),
     });
 
-    let when_ready = |mut server: Server| {
-        dns_load::until_ready(&mut server, &queries, &RECORDS)?;
+    let when_ready = |server: Server| {
+        dns_load::until_ready(&server, &queries, &RECORDS)?;
         Ok(server)
     };
     let rutters = entrants::rutters(|| {

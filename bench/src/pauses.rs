@@ -4,6 +4,7 @@
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
 
@@ -69,7 +70,7 @@ fn longest_write(server: &Server, act: &Act) -> Result<Duration> {
         let mut longest = Duration::ZERO;
         while !acting.is_finished() {
             let began = Instant::now();
-            connection.put("/v1/kv/probe?token=root", &fastrand::u64(..).to_be_bytes())?;
+            connection.put("/v1/kv/probe?token=root", &new_number().to_be_bytes())?;
             longest = longest.max(began.elapsed());
             sleep(PERIOD);
         }
@@ -77,6 +78,12 @@ fn longest_write(server: &Server, act: &Act) -> Result<Duration> {
         acting.join().expect("an act does not panic")?;
         Ok(longest)
     })
+}
+
+/// A number that differs from all earlier ones, so that a write always changes something.
+fn new_number() -> u64 {
+    static NEXT: AtomicU64 = AtomicU64::new(0);
+    NEXT.fetch_add(1, Ordering::Relaxed)
 }
 
 fn reload(server: &Server) -> Result<()> {
@@ -89,7 +96,7 @@ fn edit_policy(server: &Server) -> Result<()> {
     let mut policy: Value = serde_json::from_slice(&body)?;
 
     let rules = policy["Rules"].as_str().context("the policy has no rules")?;
-    let unused = fastrand::u64(..);
+    let unused = new_number();
     policy["Rules"] = format!("{rules}\nnode \"{unused}\" {{ policy = \"deny\" }}").into();
 
     let id = policy["ID"].as_str().context("the policy has no id")?;

@@ -3,13 +3,13 @@
 use std::cell::RefCell;
 use std::net::{TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
-use std::time::{Duration, Instant};
+use std::process::Command;
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use anyhow::{Context, Result, bail, ensure};
+use nix::sys::signal::Signal;
 use tempfile::TempDir;
+use testkit::process::Process;
 
 use crate::http::Connection;
 use crate::measure::CpuClock;
@@ -18,16 +18,12 @@ use crate::peers;
 /// How long a server may take to become ready.
 const READY_LIMIT: Duration = Duration::from_secs(30);
 
-/// The pause between two probes of a server that is not ready.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
-
-/// The peers, and their Debian packages.
-const PACKAGES: [(&str, &str); 3] =
-    [("knotd", "knot"), ("etcd", "etcd-server"), ("nginx", "nginx-light")];
+/// How long an instrumented server may take to end and to write its profile.
+const EXIT_LIMIT: Duration = Duration::from_secs(300);
 
 /// A measured server, with its directory.
 pub struct Server {
-    child: Child,
+    process: Process,
     directory: TempDir,
     /// Its HTTP or gRPC port (0 for a DNS server).
     pub http_port: u16,
@@ -65,8 +61,8 @@ impl Server {
             .arg(format!("-http-port={http_port}"))
             .arg(format!("-dns-port={dns_port}"))
             .args(arguments);
-        let child = start(&mut command, directory.path())?;
-        let mut server = Self { child, directory, http_port, dns_port };
+        let process = start(&mut command, directory.path())?;
+        let server = Self { process, directory, http_port, dns_port };
         server.wait(|server| has_leader(server.http_port))?;
         Ok(server)
     }
@@ -86,8 +82,8 @@ impl Server {
         std::fs::write(&configuration, text).context("write knot.conf")?;
         let mut command = Command::new(found_in_sbin("knotd"));
         command.arg("-c").arg(&configuration);
-        let child = start(&mut command, directory.path())?;
-        Ok(Self { child, directory, http_port: 0, dns_port })
+        let process = start(&mut command, directory.path())?;
+        Ok(Self { process, directory, http_port: 0, dns_port })
     }
 
     /// nginx with these files, given by path and content, this number of workers, and more directives for its server.
@@ -122,8 +118,8 @@ impl Server {
         std::fs::write(&configuration, text).context("write nginx.conf")?;
         let mut command = Command::new(found_in_sbin("nginx"));
         command.arg("-p").arg(directory.path()).arg("-c").arg(&configuration);
-        let child = start(&mut command, directory.path())?;
-        let mut server = Self { child, directory, http_port, dns_port: 0 };
+        let process = start(&mut command, directory.path())?;
+        let server = Self { process, directory, http_port, dns_port: 0 };
         server.wait(|server| Ok(Connection::open(server.http_port)?.get("/").is_ok()))?;
         Ok(server)
     }
@@ -145,8 +141,8 @@ impl Server {
             .arg(format!("--listen-peer-urls={peer}"))
             .arg(format!("--initial-advertise-peer-urls={peer}"))
             .arg(format!("--initial-cluster=bench={peer}"));
-        let child = start(&mut command, directory.path())?;
-        let mut server = Self { child, directory, http_port, dns_port: 0 };
+        let process = start(&mut command, directory.path())?;
+        let server = Self { process, directory, http_port, dns_port: 0 };
         server.wait(|server| is_healthy(server.http_port))?;
         Ok(server)
     }
@@ -158,13 +154,13 @@ impl Server {
         http_port: u16,
         dns_port: u16,
     ) -> Result<Self> {
-        let child = start(command, directory.path())?;
-        Ok(Self { child, directory, http_port, dns_port })
+        let process = start(command, directory.path())?;
+        Ok(Self { process, directory, http_port, dns_port })
     }
 
     /// Starts the program again after [`end`](Self::end), with the same directory.
     pub fn run_again(&mut self, command: &mut Command) -> Result<()> {
-        self.child = start(command, self.directory.path())?;
+        self.process = start(command, self.directory.path())?;
         Ok(())
     }
 
@@ -174,13 +170,13 @@ impl Server {
     }
 
     /// What it has logged.
-    pub fn log(&self) -> Result<String> {
-        std::fs::read_to_string(self.directory.path().join("log")).context("read the log")
+    pub fn log(&self) -> String {
+        self.process.output()
     }
 
     /// Its process id.
     pub fn pid(&self) -> u32 {
-        self.child.id()
+        self.process.pid()
     }
 
     /// The clock that shows its CPU time, with that of its workers.
@@ -190,33 +186,22 @@ impl Server {
 
     /// Kills it and its workers, and waits until they are gone.
     pub fn end(&mut self) {
-        let path = format!("/proc/{0}/task/{0}/children", self.child.id());
+        let path = format!("/proc/{0}/task/{0}/children", self.pid());
         let workers = std::fs::read_to_string(path).unwrap_or_default();
-        // First the master, which would replace a worker. It is no error if it has already ended.
-        drop(self.child.kill());
+        // First the master, which would replace a worker.
+        self.process.kill();
         // Workers notice only at the next request that their master was killed.
         if !workers.trim().is_empty() {
             drop(Command::new("kill").arg("-KILL").args(workers.split_whitespace()).status());
         }
-        drop(self.child.wait());
     }
 
-    /// Waits until `ready` returns true. A server that ends meanwhile is an error with the end of its log.
-    pub fn wait(&mut self, ready: impl Fn(&Self) -> Result<bool>) -> Result<()> {
-        let began = Instant::now();
-        let mut last = String::new();
-        while began.elapsed() < READY_LIMIT {
-            match ready(self) {
-                Ok(true) => return Ok(()),
-                Ok(false) => last = "not yet".into(),
-                Err(error) => last = format!("{error:#}"),
-            }
-            if let Some(status) = self.child.try_wait()? {
-                bail!("the server ended ({status}): {}", last_words(self.directory.path()));
-            }
-            std::thread::sleep(LOOK_AGAIN);
-        }
-        bail!("the server was not ready in {READY_LIMIT:?}: {last}")
+    /// Waits until `ready` returns true. A server that ends meanwhile is an error with its log.
+    pub fn wait(&self, ready: impl Fn(&Self) -> Result<bool>) -> Result<()> {
+        self.process.wait_until("a ready server", READY_LIMIT, || {
+            ensure!(ready(self)?, "not yet");
+            Ok(())
+        })
     }
 }
 
@@ -224,10 +209,10 @@ impl Drop for Server {
     fn drop(&mut self) {
         // An instrumented program writes its profile when it exits.
         if std::env::var_os("LLVM_PROFILE_FILE").is_some()
-            && let (Ok(None), Ok(pid)) = (self.child.try_wait(), i32::try_from(self.pid()))
-            && kill(Pid::from_raw(pid), Signal::SIGTERM).is_ok()
+            && matches!(self.process.ended(), Ok(None))
+            && self.process.signal(Signal::SIGTERM).is_ok()
         {
-            drop(self.child.wait());
+            drop(self.process.wait_end(EXIT_LIMIT));
         }
         self.end();
     }
@@ -264,24 +249,8 @@ pub fn is_healthy(port: u16) -> Result<bool> {
     Ok(status == 200 && body.windows(4).any(|part| part == b"true"))
 }
 
-fn start(command: &mut Command, directory: &Path) -> Result<Child> {
-    let log = std::fs::File::create(directory.join("log")).context("create a log")?;
-    let program = Path::new(command.get_program());
-    let name = program.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let package = PACKAGES.iter().find(|(peer, _)| *peer == name);
-    let hint = package.map_or(String::new(), |(_, package)| format!(" (of Debian's {package})"));
-    command
-        .stdin(Stdio::null())
-        .stdout(log.try_clone()?)
-        .stderr(log)
-        .spawn()
-        .with_context(|| format!("start {name}{hint}"))
-}
-
-fn last_words(directory: &Path) -> String {
-    let log = std::fs::read_to_string(directory.join("log")).unwrap_or_default();
-    let lines: Vec<&str> = log.lines().collect();
-    lines[lines.len().saturating_sub(5)..].join("\n")
+fn start(command: &mut Command, directory: &Path) -> Result<Process> {
+    Process::log_to(command, &directory.join("log"))
 }
 
 /// A directory next to rutter's binary, so that all servers write to the same disk.

@@ -5,6 +5,7 @@
 use std::ops::RangeInclusive;
 
 use anyhow::ensure;
+use testkit::rng::Rng;
 
 /// `A`, RFC 1035 §3.2.2.
 pub const A: u16 = 1;
@@ -53,16 +54,16 @@ impl Queries {
         services: u64,
         name: impl Fn(Result<u64, u64>, u16) -> String,
     ) -> Self {
-        let mut chance = Chance(1);
+        let mut random = Rng::new(1);
         let packets = (0..count).map(|number| {
-            let service = chance.below(services);
+            let service = random.below(services);
             let id = (number & 0xffff) as u16;
-            let (service, kind) = match chance.below(100) {
+            let (service, kind) = match random.below(100) {
                 kind if kind < A_SHARE => (Ok(service), A),
                 kind if kind < A_SHARE + SRV_SHARE => (Ok(service), SRV),
                 _ => (Err(service), A),
             };
-            let name = chance.mix_case(name(service, kind));
+            let name = mix_case(&mut random, name(service, kind));
             let labels: Vec<String> = name.split('.').map(str::to_owned).collect();
             question(id, &labels, kind)
         });
@@ -129,23 +130,13 @@ pub fn question(id: u16, labels: &[String], kind: u16) -> Vec<u8> {
     packet
 }
 
-/// Pseudo-random numbers, the same in every run (Knuth's multiplier; the high bits are the good ones).
-struct Chance(u64);
-
-impl Chance {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (self.0 >> 33) % limit
-    }
-
-    /// Puts each letter in upper or lower case, as resolvers do to detect forged responses.
-    fn mix_case(&mut self, label: String) -> String {
-        let mixed = label.chars().map(|letter| match self.below(2) {
-            0 => letter,
-            _ => letter.to_ascii_uppercase(),
-        });
-        mixed.collect()
-    }
+/// Puts each letter in upper or lower case, as resolvers do to detect forged responses.
+fn mix_case(random: &mut Rng, label: String) -> String {
+    let mixed = label.chars().map(|letter| match random.below(2) {
+        0 => letter,
+        _ => letter.to_ascii_uppercase(),
+    });
+    mixed.collect()
 }
 
 #[cfg(test)]

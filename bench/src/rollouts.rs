@@ -5,13 +5,14 @@ use crate::contest::{Contest, Side};
 use crate::entrants;
 use crate::http::Connection;
 use crate::process::Server;
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use fakes::systems::State::{Ready, Starting, Stopped};
 use fakes::systems::{self, System, Task, tasks};
 use serde_json::Value;
 use std::cell::RefCell;
 use std::thread::{scope, sleep};
 use std::time::{Duration, Instant};
+use testkit::wait::poll;
 
 /// The tasks of a service, and how many of them a step of a rollout replaces.
 const TASKS: u32 = 20;
@@ -44,11 +45,11 @@ pub fn changes() -> Result<()> {
 fn start(kind: &str, system: &dyn System, interval_s: u32, instances: u32) -> Result<Server> {
     let block = format!(r#"-hcl=source "{kind}" "bench" {{ {} }}"#, system.keys(interval_s));
     let server = Server::rutter_with(|_| Ok(vec![block.clone()]))?;
-    let began = Instant::now();
-    while get(&server, "/v1/rutter/sources")?[0]["InCatalog"].as_u64() < Some(instances.into()) {
-        ensure!(began.elapsed() < LIMIT, "{kind} was not read: {}", server.log()?);
-        sleep(Duration::from_millis(500));
-    }
+
+    let read = poll(&format!("the read of {kind}"), LIMIT, Duration::from_millis(500), || {
+        Ok(get(&server, "/v1/rutter/sources")?[0]["InCatalog"].as_u64() >= Some(instances.into()))
+    });
+    read.with_context(|| server.log())?;
     Ok(server)
 }
 
@@ -85,18 +86,16 @@ impl Followed {
 
     /// A turn lasts from the event about the end of one task until the catalog has it, with the reads that follow.
     fn side(&self) -> Result<Side<'_>> {
-        let synced = || anyhow::Ok(self.server.log()?.matches("source synced").count());
+        let synced = || self.server.log().matches("source synced").count();
         let mut unannounced = self.stopped.iter();
 
         Ok(Side::new(self.server.cpu_clock()?, move |_| {
-            let before = synced()?;
+            let before = synced();
             self.system.borrow_mut().announce(unannounced.next().context("too few tasks")?);
 
-            let began = Instant::now();
-            while synced()? == before {
-                ensure!(began.elapsed() < LIMIT / 10, "the source did not apply an event");
-                sleep(Duration::from_millis(10));
-            }
+            poll("an applied event", LIMIT / 10, Duration::from_millis(10), || {
+                Ok(synced() != before)
+            })?;
             Ok(1)
         }))
     }

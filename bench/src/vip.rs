@@ -96,7 +96,7 @@ fn sink(keys: &str) -> String {
 
 /// A server whose sink has these keys, and leads `front` to `endpoint`.
 fn serve(keys: &str, front: SocketAddr, endpoint: &Endpoint) -> Result<Server> {
-    let mut server = Server::rutter_with(|_| Ok(vec![sink(keys)]))?;
+    let server = Server::rutter_with(|_| Ok(vec![sink(keys)]))?;
     let body = registration(front, 0, endpoint.address);
     Connection::open(server.http_port)?.put("/v1/catalog/register", body.as_bytes())?;
     server.wait(|_| traffic::exchange(front).map(|()| true))?;
@@ -125,7 +125,7 @@ fn haproxy(endpoint: &Endpoint, settings: peers::Haproxy) -> Result<(Server, Soc
     let file = directory.path().join("haproxy.cfg");
     std::fs::write(&file, text).context("write haproxy.cfg")?;
     let mut command = Command::new(found_in_sbin("haproxy"));
-    let mut server = Server::run(command.arg("-db").arg("-f").arg(file), directory, 0, 0)?;
+    let server = Server::run(command.arg("-db").arg("-f").arg(file), directory, 0, 0)?;
     server.wait(|_| traffic::exchange(front).map(|()| true))?;
     Ok((server, front))
 }

@@ -2,15 +2,14 @@
 //!
 //! The wrapped program only sleeps. The benchmark answers the check in its place, and so knows when it passed.
 
-use std::io::{Read, Write};
-use std::net::TcpListener;
 use std::process::Command;
-use std::thread::sleep;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use testkit::stand_in::{ANY_PORT, Inbox, response};
+use testkit::wait::poll;
 
 use crate::agents::fleet::Fleet;
 use crate::http::Connection;
@@ -36,17 +35,17 @@ fn starts() -> Result<()> {
 
     for number in 0..STARTS {
         let name = format!("app-{number}");
-        let listener = TcpListener::bind("127.0.0.1:0")?;
+        let checks = Inbox::start(ANY_PORT)?;
 
         let mut command = program()?;
         command.args(["run", "-port=0", &format!("-name={name}")]);
         command.arg(format!("-http-addr=127.0.0.1:{}", server.http_port));
-        command.arg(format!("-check-http=http://{}/", listener.local_addr()?));
+        command.arg(format!("-check-http=http://{}/", checks.addr()));
         let wrapper = Server::run(command.args(["--", "sleep", "60"]), private_directory()?, 0, 0)?;
 
-        let passed = pass_check(&listener)?;
-        wait_for_addresses(&resolver, &name, 1)
-            .with_context(|| wrapper.log().unwrap_or_default())?;
+        checks.receive(LIMIT)?.finish(response("200 OK", ""))?;
+        let passed = Instant::now();
+        wait_for_addresses(&resolver, &name, 1).with_context(|| wrapper.log())?;
 
         times.push(passed.elapsed().as_secs_f64() * 1e3);
         megabytes.push(own_bytes(&wrapper)? / 1e6);
@@ -97,13 +96,10 @@ fn exits() -> Result<()> {
 }
 
 fn wait_for_addresses(resolver: &Resolver, name: &str, count: u32) -> Result<()> {
-    let began = Instant::now();
-
-    while resolver.addresses(name)? != count {
-        ensure!(began.elapsed() < LIMIT, "{name} does not get {count} addresses");
-        sleep(Duration::from_micros(500));
-    }
-    Ok(())
+    poll("the addresses", LIMIT, Duration::from_micros(500), || {
+        Ok(resolver.addresses(name)? == count)
+    })
+    .with_context(|| format!("{name} does not get {count} addresses"))
 }
 
 /// The anonymous memory of the wrapper, with that of its witness. Earlier versions have no witness.
@@ -116,15 +112,4 @@ fn child_named(parent: &Server, name: &str) -> Result<Option<u32>> {
     let found =
         Command::new("pgrep").args(["-P", &parent.pid().to_string(), "-x", name]).output()?;
     Ok(String::from_utf8_lossy(&found.stdout).trim().parse().ok())
-}
-
-/// Answers the next request, and returns the time of the response.
-fn pass_check(listener: &TcpListener) -> Result<Instant> {
-    loop {
-        let (mut connection, _) = listener.accept()?;
-        if connection.read(&mut [0; 4096])? > 0 {
-            connection.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n")?;
-            return Ok(Instant::now());
-        }
-    }
 }

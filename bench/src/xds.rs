@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use testkit::process::Process;
 
 use crate::contest::{Contest, Side};
 use crate::entrants;
@@ -73,11 +74,12 @@ pub fn run() -> Result<()> {
 
     // The peer prints its port, reads the new port of an instance from each line, and ends with its input.
     let program = std::env::var_os("XDS_PEER").context("XDS_PEER names no program")?;
-    let mut process = Command::new(program).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-    let mut input = process.stdin.take().context("the input is piped")?;
-    let output = process.stdout.take().context("the output is piped")?;
+    let mut process =
+        Process::spawn(Command::new(program).stdin(Stdio::piped()).stdout(Stdio::piped()))?;
+    let mut input = process.take_stdin()?;
+    let output = process.take_stdout()?;
     let port = BufReader::new(output).lines().next().context("the peer has ended")??.parse()?;
-    let peer = Followed::connect(process.id(), port)?;
+    let peer = Followed::connect(process.pid(), port)?;
 
     Contest::new("change for one stream")
         .in_rounds(ROUNDS)
@@ -90,8 +92,6 @@ pub fn run() -> Result<()> {
     let (server, ours) = &rutters[0].process;
     print_delays_and_memory(ours, &peer)?;
 
-    drop(input);
-    process.wait()?;
     check_counters(server, ours.delays.borrow().len())
 }
 

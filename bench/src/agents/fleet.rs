@@ -2,9 +2,10 @@
 
 use std::net::UdpSocket;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
+use testkit::wait::poll;
 
 use crate::http::Connection;
 use crate::process::{Server, free_port, private_directory, program};
@@ -49,13 +50,13 @@ impl Fleet {
         let gossip = free_port()?.to_string();
         let port = free_port()?.to_string();
         let of_server = ["-server", "-bootstrap", "-serf-lan-port", &gossip, "-server-port", &port];
-        let (mut server, command) = member("server", &of_server)?;
+        let (server, command) = member("server", &of_server)?;
         server.wait(|server| is_alive(server, "server"))?;
         let join = format!("-retry-join=127.0.0.1:{gossip}");
         let arguments = [&["-serf-lan-port=0", &join], arguments].concat();
         let agent = |number: usize| {
             let name = format!("agent-{number}");
-            let (mut agent, _) = member(&name, &arguments)?;
+            let (agent, _) = member(&name, &arguments)?;
             agent.wait(|agent| is_alive(agent, &name))?;
             Ok(agent)
         };
@@ -87,12 +88,11 @@ pub fn until_all_have(all: &[Server], number: u16) -> Result<()> {
     let question = queries::question(1, &["web", "service", "consul"].map(String::from), A);
     let [high, low] = number.to_be_bytes();
     let data = [0, 4, 10, 1, high, low];
-    let began = Instant::now();
+    let what = format!("the address 10.1.{high}.{low}");
+
     for one in all {
-        while !ask(one, &question)?.windows(data.len()).any(|part| part == data) {
-            ensure!(began.elapsed() < LIMIT, "10.1.{high}.{low} did not arrive:\n{}", one.log()?);
-            std::thread::sleep(Duration::from_micros(200));
-        }
+        let has_it = || Ok(ask(one, &question)?.windows(data.len()).any(|part| part == data));
+        poll(&what, LIMIT, Duration::from_micros(200), has_it).with_context(|| one.log())?;
     }
     Ok(())
 }

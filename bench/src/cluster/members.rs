@@ -1,9 +1,9 @@
 //! Starts clusters of three servers: rutter and etcd.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 
 use crate::http::Connection;
 use crate::peers;
@@ -78,7 +78,7 @@ impl Members {
             let server = Server::run(&mut command, directory, http, 0)?;
             all.push(Member { server, command, peer_port: *peer });
         }
-        for member in &mut all {
+        for member in &all {
             member.server.wait(|server| is_healthy(server.http_port))?;
         }
         Ok(Self { all, gossip: Vec::new() })
@@ -104,7 +104,7 @@ impl Members {
             place.with_context(|| format!("{leaders:?}"))
         });
         found.with_context(|| {
-            let logs = self.all.iter().map(|member| member.server.log().unwrap_or_default());
+            let logs = self.all.iter().map(|member| member.server.log());
             logs.collect::<Vec<_>>().join("\n--\n")
         })
     }
@@ -148,13 +148,6 @@ fn leader_port(http_port: u16) -> Result<u16> {
 }
 
 /// Repeats `probe` until it succeeds.
-pub fn until<T>(what: &str, mut probe: impl FnMut() -> Result<T>) -> Result<T> {
-    let began = Instant::now();
-    loop {
-        match probe() {
-            Ok(found) => return Ok(found),
-            Err(error) if began.elapsed() > LIMIT => bail!("{what}: not in {LIMIT:?}: {error:#}"),
-            Err(_) => std::thread::sleep(LOOK_AGAIN),
-        }
-    }
+pub fn until<T>(what: &str, probe: impl FnMut() -> Result<T>) -> Result<T> {
+    testkit::wait::until_every(what, LIMIT, LOOK_AGAIN, probe)
 }

@@ -72,7 +72,7 @@ fn joined(servers: &Servers, agent: u64, dns_port: Option<u16>) -> Result<Server
     let (process, _) =
         servers.system.start(&format!("agent-{agent}"), &tokens, dns_port, &arguments)?;
     until("an agent", || get(process.http_port, "/v1/catalog/service/consul"))
-        .with_context(|| process.log().unwrap_or_default())?;
+        .with_context(|| process.log())?;
     Ok(process)
 }
 

@@ -142,7 +142,7 @@ impl Servers {
         };
         let servers =
             Servers { system, all: (0..3).map(member).collect::<Result<_>>()?, version: 1 };
-        servers.fill(agents).with_context(|| servers.all[0].server.log().unwrap_or_default())?;
+        servers.fill(agents).with_context(|| servers.all[0].server.log())?;
         Ok(servers)
     }
 

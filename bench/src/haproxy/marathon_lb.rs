@@ -1,13 +1,14 @@
 //! One run of `rutter marathon-lb`, from its start to its end, with the read of thousands of apps.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use fakes::fixtures;
 use serde_json::{Value, json};
+use testkit::stand_in::{ANY_PORT, Background, response};
 
 use crate::measure::{ROUNDS, Spread};
 use crate::process::{private_directory, program};
@@ -89,16 +90,13 @@ fn apps() -> Result<String> {
 
 /// Answers each request with this body, in one piece. The fake Marathon would cut it into many.
 fn serve(body: String) -> Result<SocketAddr> {
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    let address = listener.local_addr()?;
-    let response = format!("HTTP/1.1 200 OK\r\ncontent-length: {}\r\n\r\n{body}", body.len());
-    std::thread::spawn(move || {
-        for mut client in listener.incoming().flatten() {
-            let head = BufReader::new(&client).lines().map_while(Result::ok);
-            head.take_while(|line| !line.is_empty()).for_each(drop);
-            // The command reports a response that it does not get.
-            let _ = client.write_all(response.as_bytes());
+    let answer = Arc::<[u8]>::from(response("200 OK", body));
+
+    let server = Background::start(ANY_PORT, move |mut request| {
+        let answer = Arc::clone(&answer);
+        async move {
+            request.send(answer).await;
         }
-    });
-    Ok(address)
+    })?;
+    Ok(server.detach())
 }

@@ -4,9 +4,10 @@
 //! Only HAProxy's CPU time counts, so a debug build of rutter gives the same figures as an optimised one.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use testkit::wait::until_every;
 
 use super::router::Router;
 use crate::contest::{Contest, Side};
@@ -146,15 +147,9 @@ impl Balancer {
     }
 
     fn wait_until_ready(&self) -> Result<()> {
-        let began = Instant::now();
-
-        while let Err(error) = self.network.within(|| self.ensure_ready()) {
-            if began.elapsed() > TIMEOUT {
-                return Err(error.context("HAProxy did not get ready"));
-            }
-            std::thread::sleep(PROBE_PAUSE);
-        }
-        Ok(())
+        until_every("a ready HAProxy", TIMEOUT, PROBE_PAUSE, || {
+            self.network.within(|| self.ensure_ready())
+        })
     }
 
     fn ensure_ready(&self) -> Result<()> {

@@ -2,10 +2,11 @@
 
 use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
+use testkit::wait::until_every;
 
 use crate::http::Connection;
 use crate::load;
@@ -77,16 +78,13 @@ impl Router {
     /// Waits until HAProxy matches the catalog.
     pub fn settle(&self) -> Result<()> {
         let mut connection = Connection::open(self.server.http_port)?;
-        let began = Instant::now();
-        loop {
+
+        until_every("a current HAProxy", TIMEOUT, Duration::from_millis(20), || {
             let (status, body) = connection.get("/v1/rutter/sinks")?;
             let state = String::from_utf8(body)?;
-            if status == 200 && state.contains("\"State\":\"current\"") {
-                return Ok(());
-            }
-            ensure!(began.elapsed() < TIMEOUT, "HAProxy does not follow: {state}");
-            std::thread::sleep(Duration::from_millis(20));
-        }
+            ensure!(status == 200 && state.contains("\"State\":\"current\""), "{state}");
+            Ok(())
+        })
     }
 
     /// The process id of HAProxy's master.

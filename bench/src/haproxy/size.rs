@@ -1,9 +1,10 @@
 //! What a change costs with thousands of apps. The peer is HAProxy itself, which validates the same file.
 
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use testkit::wait::poll;
 
 use super::router::Router;
 use crate::contest::{Contest, Side};
@@ -81,12 +82,10 @@ fn changes(router: &Router) -> Result<Side<'_>> {
         port += 1;
         router.register(&mut Connection::open(router.server.http_port)?, 7, 0, port)?;
 
-        let began = Instant::now();
         let line = format!(" 127.0.0.1:{port}");
-        while !router.file()?.contains(&line) {
-            ensure!(began.elapsed() < FILE_LIMIT, "the file does not follow");
-            std::thread::sleep(Duration::from_millis(50));
-        }
+        poll("the new port in the file", FILE_LIMIT, Duration::from_millis(50), || {
+            Ok(router.file()?.contains(&line))
+        })?;
 
         std::thread::sleep(SETTLE);
         Ok(1)

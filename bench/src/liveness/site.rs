@@ -4,13 +4,14 @@ use std::io::Write;
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
+use testkit::wait::poll;
 
 use crate::measure::exact_seconds;
 use crate::process::{Server, found_in_sbin, private_directory};
@@ -51,17 +52,9 @@ impl Site {
 
     /// Waits until exactly the living agents are served. An error, as during an election, counts as a wrong answer.
     pub fn wait_until_right(&self) -> Result<()> {
-        let began = Instant::now();
-
-        while !self.serves_the_living().unwrap_or(false) {
-            ensure!(
-                began.elapsed() < WAIT_LIMIT,
-                "the answers stay wrong: {}",
-                self.nodes[0].log()?
-            );
-            std::thread::sleep(super::POLL);
-        }
-        Ok(())
+        let is_right = || Ok(self.serves_the_living().unwrap_or(false));
+        poll("right answers", WAIT_LIMIT, super::POLL, is_right)
+            .with_context(|| self.nodes[0].log())
     }
 
     fn start(&self, index: usize) -> Result<Server> {

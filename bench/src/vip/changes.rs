@@ -6,7 +6,8 @@
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result};
+use testkit::wait::poll;
 
 use super::namespace::Namespace;
 use super::traffic::{Endpoint, exchange};
@@ -35,7 +36,7 @@ struct Node {
 
 /// Fills a server, and measures agents that join it.
 pub fn run(endpoint: &Endpoint) -> Result<()> {
-    let mut server = member("server", HUB, &["-server", "-bootstrap"])?;
+    let server = member("server", HUB, &["-server", "-bootstrap"])?;
     server.wait(|_| Ok(Connection::open(HTTP_PORT)?.get("/v1/status/leader")?.1.len() > 2))?;
     load::fill(HTTP_PORT, VIPS * ENDPOINTS, |number| {
         let slot = number % ENDPOINTS;
@@ -117,12 +118,9 @@ impl Node {
 
     /// Waits until `condition` holds in its namespace.
     fn until(&self, condition: impl Fn() -> Result<bool>) -> Result<()> {
-        let began = Instant::now();
-        while !self.namespace.within(&condition)? {
-            ensure!(began.elapsed() < TIMEOUT, "the table does not follow:\n{}", self.agent.log()?);
-            std::thread::sleep(Duration::from_micros(500));
-        }
-        Ok(())
+        let holds = || self.namespace.within(&condition);
+        poll("the table", TIMEOUT, Duration::from_micros(500), holds)
+            .with_context(|| self.agent.log())
     }
 }
 

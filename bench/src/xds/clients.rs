@@ -5,15 +5,16 @@
 //! resources, and another line whenever all have received one more response.
 
 use std::io::{BufRead, BufReader, Lines};
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdout, Command, Stdio};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result};
 use bytes::{Buf, BytesMut};
 use prost::Message;
+use testkit::process::Process;
+use testkit::wait::poll;
 use tokio::net::TcpStream;
 
 /// The argument before the server's port.
@@ -46,7 +47,7 @@ struct Exchanged {
 
 /// The process of the clients. It is killed when this is dropped.
 pub struct Clients {
-    process: Child,
+    _process: Process,
     progress: Lines<BufReader<ChildStdout>>,
 }
 
@@ -54,10 +55,11 @@ impl Clients {
     /// Starts the clients, and waits until all have their resources.
     pub fn start(port: u16) -> Result<Clients> {
         let mut command = Command::new(std::env::current_exe()?);
-        let mut process = command.arg(FLAG).arg(port.to_string()).stdout(Stdio::piped()).spawn()?;
-        let output = process.stdout.take().context("the output is piped")?;
+        let mut process =
+            Process::spawn(command.arg(FLAG).arg(port.to_string()).stdout(Stdio::piped()))?;
+        let output = process.take_stdout()?;
 
-        let mut clients = Clients { process, progress: BufReader::new(output).lines() };
+        let mut clients = Clients { _process: process, progress: BufReader::new(output).lines() };
         clients.wait_for_all()?;
         Ok(clients)
     }
@@ -69,26 +71,16 @@ impl Clients {
     }
 }
 
-impl Drop for Clients {
-    fn drop(&mut self) {
-        // It is no error if the process has already ended.
-        drop(self.process.kill());
-        drop(self.process.wait());
-    }
-}
-
 /// Runs the clients in this process, until no further response arrives.
 pub fn run(port: u16) -> Result<()> {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let received = Arc::new(AtomicU64::new(0));
     let wait_for = |count: u64| {
-        let began = Instant::now();
-        while received.load(Relaxed) < count {
-            ensure!(began.elapsed() < LIMIT, "{received:?} of {count} responses have arrived");
-            sleep(Duration::from_millis(1));
-        }
-        Ok(())
+        poll("the responses", LIMIT, Duration::from_millis(1), || {
+            Ok(received.load(Relaxed) >= count)
+        })
+        .with_context(|| format!("{received:?} of {count} responses have arrived"))
     };
 
     let kinds = KINDS.len() as u64;

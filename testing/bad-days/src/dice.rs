@@ -1,6 +1,6 @@
 //! Random choices that repeat with the seed of a day.
 
-use std::ops::Range;
+use std::ops::{Deref, DerefMut, Range};
 use std::time::Duration;
 
 use blackbox::rng::Rng;
@@ -17,21 +17,44 @@ impl Dice {
         Dice(Rng::new(mixed))
     }
 
-    pub fn below(&mut self, limit: u64) -> u64 {
-        self.0.below(limit)
-    }
-
-    /// True in one of so many cases.
-    pub fn one_in(&mut self, cases: u64) -> bool {
-        self.below(cases) == 0
-    }
-
-    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
-        choices[self.below(choices.len() as u64) as usize]
-    }
-
     pub fn seconds(&mut self, range: Range<u64>) -> Duration {
         let milliseconds = self.below((range.end - range.start) * 1000);
         Duration::from_secs(range.start) + Duration::from_millis(milliseconds)
+    }
+}
+
+impl Deref for Dice {
+    type Target = Rng;
+
+    fn deref(&self) -> &Rng {
+        &self.0
+    }
+}
+
+impl DerefMut for Dice {
+    fn deref_mut(&mut self) -> &mut Rng {
+        &mut self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    #[ignore = "full tier: bad days"]
+    fn recorded_days_keep_their_choices() {
+        for (seed, purpose, choice, milliseconds) in [
+            (671995, "protection", 3, 46481),
+            (671995, "kill-server", 1, 53140),
+            (986078, "protection", 4, 49878),
+            (986078, "takeover", 3, 39549),
+            (986078, "disks-slow", 0, 14954),
+        ] {
+            let mut dice = Dice::new(seed, purpose);
+
+            assert_eq!(dice.pick(&[0, 1, 2, 3, 4]), choice);
+            assert_eq!(dice.seconds(5..60), Duration::from_millis(milliseconds));
+        }
     }
 }

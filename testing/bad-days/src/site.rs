@@ -11,13 +11,14 @@ mod secondary;
 mod tokens;
 
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use blackbox::cluster::CLIENT;
 use blackbox::netns::Network;
+use blackbox::server::Process;
 use blackbox::wait::until_at_ease;
 use serde_json::Value;
 
@@ -53,7 +54,7 @@ pub struct Site {
     machines: Vec<Machine>,
     management_token: Mutex<String>,
     pub diary: &'static Diary,
-    _dns_server: Child,
+    _dns_server: Process,
 }
 
 impl Site {
@@ -236,7 +237,7 @@ impl Site {
 }
 
 /// Starts a real dnsmasq, which knows only the site's own domain and denies every other name.
-fn start_dns_server() -> Result<Child> {
+fn start_dns_server() -> Result<Process> {
     let mut dnsmasq = Command::new("dnsmasq");
     dnsmasq.args(["--no-daemon", "--conf-file=/dev/null", "--no-resolv", "--no-hosts"]);
     dnsmasq.arg("--bind-interfaces").arg(format!("--listen-address={CLIENT}"));
@@ -246,5 +247,5 @@ fn start_dns_server() -> Result<Child> {
         dnsmasq.arg(format!("--host-record={}.{DOMAIN},{CLIENT}", orchestrator.name()));
     }
 
-    dnsmasq.stdout(Stdio::null()).stderr(Stdio::null()).spawn().context("start dnsmasq")
+    Process::capture(&mut dnsmasq)
 }

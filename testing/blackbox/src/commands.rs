@@ -1,16 +1,18 @@
 //! Runs commands of the binary against a server and checks their output and exit code.
 
 use std::io::{Read, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::process::{Command, Stdio};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use algorithms::sync::lock;
 use anyhow::{Context, Result, anyhow, ensure};
 
 use crate::binary::rutter;
 use crate::server::{Launch, Server};
+use crate::stand_in::{ANY_PORT, Background, response};
 use crate::wait::until;
 
 /// The longest that a command may take, on a busy machine too.
@@ -190,43 +192,30 @@ pub fn without_ids(text: &str) -> String {
     out
 }
 
-/// A server that records the head of each request and always returns the same response.
+/// A server that records the head of the last request and always returns the same response.
 #[derive(Debug)]
 pub struct Recorder {
     /// Where it listens.
     pub addr: SocketAddr,
-    heads: Arc<Mutex<Vec<String>>>,
+    last: Arc<Mutex<String>>,
 }
 
 impl Recorder {
     /// Returns this status and body for each request.
     pub fn start(status: &'static str, body: &'static str) -> Result<Recorder> {
-        let listener = TcpListener::bind("127.0.0.1:0")?;
-        let heads = Arc::new(Mutex::new(Vec::new()));
-        let recorder = Recorder { addr: listener.local_addr()?, heads: heads.clone() };
-        std::thread::spawn(move || {
-            for mut stream in listener.incoming().flatten() {
-                let mut head = Vec::new();
-                let mut byte = [0];
-                while !head.ends_with(b"\r\n\r\n") && stream.read(&mut byte).is_ok_and(|n| n == 1) {
-                    head.push(byte[0]);
-                }
-                let text = String::from_utf8_lossy(&head).into_owned();
-                heads.lock().expect("no thread panics while it holds this").push(text);
-                let length = body.len();
-                let answer = format!(
-                    "HTTP/1.1 {status}\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-                );
-                let _ = stream.write_all(answer.as_bytes());
-            }
-        });
-        Ok(recorder)
+        let last = Arc::<Mutex<String>>::default();
+
+        let recorded = Arc::clone(&last);
+        let server = Background::answering(ANY_PORT, move |request| {
+            lock(&recorded).clone_from(&request.head);
+            response(status, body)
+        })?;
+        Ok(Recorder { addr: server.detach(), last })
     }
 
     /// The head of the last request.
     pub fn last(&self) -> String {
-        let heads = self.heads.lock().expect("no thread panics while it holds this");
-        heads.last().cloned().unwrap_or_default()
+        lock(&self.last).clone()
     }
 }
 

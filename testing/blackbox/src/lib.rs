@@ -29,7 +29,6 @@ pub mod own_machine;
 pub mod packet;
 mod registration;
 pub mod relay;
-pub mod rng;
 pub mod server;
 pub mod setup;
 pub mod shim;
@@ -40,6 +39,7 @@ pub mod tmpfs;
 pub mod tools;
 pub mod traffic;
 mod trio;
-pub mod wait;
 pub mod web;
 pub mod wrk;
+
+pub use testkit::{rng, stand_in, wait};

@@ -3,27 +3,25 @@
 //! The binary prints `ports: http=… dns=… server=…` on stdout once it listens; the ports are read from that line.
 
 use std::ffi::OsString;
-use std::io::{BufRead, BufReader, Read};
 use std::net::{SocketAddr, UdpSocket};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::process::{Command, ExitStatus};
+use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use anyhow::{Context, Result, bail, ensure};
+use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
+pub use testkit::process::{Died, Process, is_running};
 
 use crate::addresses::keep_from_dig;
 use crate::binary::rutter;
 use crate::cluster::eventually;
-use crate::expect::contains;
 use crate::http::Http;
 use crate::tools::{self, Dug};
 use crate::trio::Company;
-use crate::wait::{SOON, until};
+use crate::wait::SOON;
 
 /// The longest time that a start may take: with a full log, on a busy machine.
 pub(crate) const START: Duration = Duration::from_secs(60);
@@ -161,17 +159,12 @@ impl Launch {
         let mut words = words.into_iter().chain([&program]).chain(&self.args);
         let mut command = Command::new(words.next().expect("the program is among the words"));
         command.args(words).envs(self.env.iter().map(|(n, v)| (n, v))).current_dir(self.dir());
-        command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().with_context(|| format!("{command:?}"))?;
-        let output = Said::default();
-        let readers = [output.listen(child.stdout.take()), output.listen(child.stderr.take())];
-        Ok(Process {
-            child,
-            output,
-            readers: readers.into_iter().flatten().collect(),
-            _dir: self.dir.clone(),
-            _company: self.company.clone(),
-        })
+
+        let mut process = Process::capture(&mut command)?;
+        process.keep(self.dir.clone());
+        process.keep(self.company.clone());
+
+        Ok(process)
     }
 
     /// Runs the program until it ends, which must be soon. Returns its status and all output.
@@ -213,16 +206,10 @@ impl Launch {
 
     /// Starts a server and waits until it has printed its ports.
     pub fn listen(&self) -> Result<Server> {
-        let mut process = self.spawn()?;
-        let found =
-            until("the line with its ports", START, || match Listening::read(&process.output()) {
-                Ok(ports) => Ok(Ok(ports)),
-                Err(nothing) => process.ended()?.map(|status| Err(Died(status))).ok_or(nothing),
-            });
-        let found = found.and_then(|ports| Ok(ports?));
-        let ports = found.with_context(|| {
-            format!("its threads:\n{}its output:\n{}", process.threads(), process.output())
-        })?;
+        let process = self.spawn()?;
+        let ports = process
+            .wait_until("the line with its ports", START, || Listening::read(&process.output()))?;
+
         let Listening { http, dns, server, gossip } = ports;
         Ok(Server { http, dns, server, gossip, process, _dns_port: keep_from_dig(dns) })
     }
@@ -268,145 +255,6 @@ fn address(line: &str, name: &str) -> Result<SocketAddr> {
     let word = line.split_whitespace().find_map(|w| w.strip_prefix(name));
     let word = word.with_context(|| format!("no {name} in {line:?}"))?;
     word.trim_end_matches(',').parse().with_context(|| format!("{name}{word}"))
-}
-
-/// All output of a process, line by line, stdout and stderr together.
-#[derive(Debug, Clone, Default)]
-struct Said(Arc<Mutex<String>>);
-
-impl Said {
-    fn listen<R: Read + Send + 'static>(
-        &self,
-        from: Option<R>,
-    ) -> Option<std::thread::JoinHandle<()>> {
-        let all = self.0.clone();
-        let from = from?;
-        Some(std::thread::spawn(move || {
-            for line in BufReader::new(from).split(b'\n').map_while(Result::ok) {
-                let mut all = all.lock().expect("no thread panics while it holds this");
-                all.push_str(&String::from_utf8_lossy(&line));
-                all.push('\n');
-            }
-        }))
-    }
-}
-
-/// A process that ended before it responded.
-#[derive(Debug, Clone, Copy)]
-pub struct Died(pub ExitStatus);
-
-impl std::fmt::Display for Died {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "the process ended: {}", self.0)
-    }
-}
-
-impl std::error::Error for Died {}
-
-impl Died {
-    /// Whether it was killed by a signal.
-    pub fn killed(error: &anyhow::Error) -> bool {
-        error.downcast_ref::<Died>().is_some_and(|died| died.0.code().is_none())
-    }
-}
-
-/// Whether a process exists and has not ended; it need not be a child of the test.
-pub fn is_running(pid: impl std::fmt::Display) -> bool {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
-    stat.rsplit_once(") ").is_some_and(|(_, rest)| !rest.starts_with(['Z', 'X']))
-}
-
-/// A started process, which is killed when this value is dropped.
-#[derive(Debug)]
-pub struct Process {
-    child: Child,
-    output: Said,
-    readers: Vec<std::thread::JoinHandle<()>>,
-    _dir: Arc<TempDir>,
-    _company: Option<Company>,
-}
-
-impl Process {
-    /// Its process id.
-    pub fn pid(&self) -> u32 {
-        self.child.id()
-    }
-
-    /// All output so far.
-    pub fn output(&self) -> String {
-        self.output.0.lock().expect("no thread panics while it holds this").clone()
-    }
-
-    /// Waits until the output contains all these texts, and returns it. Output may arrive later than the event that it
-    /// describes, because other threads read the pipes.
-    pub fn wait_for_output(&self, words: &[&str]) -> Result<String> {
-        until("its output", SOON, || {
-            let output = self.output();
-            contains(&output, words).map(|()| output)
-        })
-    }
-
-    /// Its status, if it has ended.
-    pub fn ended(&mut self) -> Result<Option<ExitStatus>> {
-        Ok(self.child.try_wait()?)
-    }
-
-    /// Sends a signal to this process alone.
-    pub fn signal(&self, signal: Signal) -> Result<()> {
-        Ok(kill(Pid::from_raw(self.pid().try_into()?), signal)?)
-    }
-
-    /// Whether a signal (SIGSTOP) has stopped it.
-    pub fn is_stopped(&self) -> bool {
-        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid()));
-        stat.is_ok_and(|stat| stat.rsplit_once(") ").is_some_and(|(_, rest)| rest.starts_with('T')))
-    }
-
-    /// Waits until it has ended and all its output was read.
-    pub fn wait_end(&mut self, limit: Duration) -> Result<ExitStatus> {
-        let ended = until("the end of the process", limit, || {
-            self.child.try_wait()?.ok_or_else(|| anyhow!("it is still running"))
-        });
-        let status = ended.with_context(|| format!("its output:\n{}", self.output()))?;
-        for reader in self.readers.drain(..) {
-            let _ = reader.join();
-        }
-        Ok(status)
-    }
-
-    /// Each thread's name, state and processor time, to distinguish a thread that hangs from one that is starved.
-    fn threads(&self) -> String {
-        let tasks = std::fs::read_dir(format!("/proc/{}/task", self.pid())).into_iter().flatten();
-        let stat = |task: std::fs::DirEntry| std::fs::read_to_string(task.path().join("stat")).ok();
-        let stats = tasks.flatten().filter_map(stat);
-        let lines = stats.filter_map(|stat| {
-            let (name, rest) = stat.split_once('(')?.1.rsplit_once(") ")?;
-            let fields: Vec<&str> = rest.split(' ').collect();
-            let state = fields.first()?;
-            let user = fields.get(11)?;
-            let system = fields.get(12)?;
-            Some(format!("  {name}: {state}, {user} and {system} ticks in user and system mode\n"))
-        });
-        lines.collect()
-    }
-
-    /// A value of `/proc/PID/status` in KiB, such as `VmRSS`.
-    pub fn memory_kib(&self, name: &str) -> Result<u64> {
-        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid()))?;
-        let line = status.lines().find_map(|l| l.strip_prefix(name)?.strip_prefix(':'));
-        let words = line.with_context(|| format!("no {name}"))?;
-        Ok(words.trim().trim_end_matches(" kB").parse()?)
-    }
-}
-
-impl Drop for Process {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-        if std::thread::panicking() || std::env::var_os("RUTTER_SAID").is_some() {
-            eprintln!("---- process {} output:\n{}----", self.pid(), self.output());
-        }
-    }
 }
 
 /// A server that listens.
@@ -461,27 +309,22 @@ impl Server {
     }
 
     /// Waits until it leads and shows itself as alive. Other checks of its node may be critical.
-    pub fn ready(mut self) -> Result<Server> {
-        let ready = until("a server that answers", START, || {
-            if let Some(status) = self.process.ended()? {
-                return Ok(Err(Died(status)));
-            }
+    pub fn ready(self) -> Result<Server> {
+        self.process.wait_until("a server that answers", START, || {
             let rows = Http::new(self.http).get_json("/v1/health/service/consul")?;
             let checks =
                 rows.as_array().into_iter().flatten().filter_map(|row| row["Checks"].as_array());
             let is_alive =
                 |check: &Value| check["CheckID"] == "serfHealth" && check["Status"] == "passing";
             ensure!(checks.flatten().any(is_alive), "no living server: {rows}");
-            Ok(Ok(()))
-        });
-        let ready = ready.and_then(|ready| Ok(ready?));
-        ready.with_context(|| format!("its output:\n{}", self.process.output()))?;
+            Ok(())
+        })?;
         Ok(self)
     }
 
     /// Kills it with SIGKILL and waits until it is gone.
     pub fn kill(mut self) -> Result<()> {
-        self.process.child.kill()?;
+        self.process.kill();
         self.process.wait_end(SOON).map(drop)
     }
 

@@ -1,10 +1,10 @@
 //! Secured clusters as users make them: with `rutter init` and `rutter join`, on machines that each have their own
 //! network, host name and home directory.
 
-use std::fs::{self, File};
+use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use tempfile::TempDir;
@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use crate::binary::rutter;
 use crate::cluster::eventually;
 use crate::netns::{Host, Network};
+use crate::server::Process;
 use crate::tools::{printed, require};
 
 /// What `init` and `join` print when the node is a full member.
@@ -46,10 +47,11 @@ impl Site {
 
 /// A machine with at most one node, which is killed when the machine is dropped.
 pub struct Machine {
+    /// Comes first, so that it ends before its host and its files are removed.
+    agent: Option<Process>,
     /// Runs other programs there.
     pub host: Host,
     home: TempDir,
-    agent: Option<Child>,
 }
 
 impl Machine {
@@ -94,18 +96,17 @@ impl Machine {
     pub fn spawn(&mut self, arguments: &[&str]) -> Result<()> {
         self.kill();
 
-        let log = File::create(self.home().join("rutter.log"))?;
         let mut command = self.command(arguments);
-        command.arg("-dir=node").stdout(log.try_clone()?).stderr(log);
+        command.arg("-dir=node");
 
-        self.agent = Some(command.spawn()?);
+        self.agent = Some(Process::log_to(&mut command, &self.home().join("rutter.log"))?);
         Ok(())
     }
 
     /// Waits until the command of [`Machine::spawn`] is ready. If it ends instead, the error has its output.
     pub fn wait_until_ready(&mut self) -> Result<()> {
         let status = eventually("a ready node", || {
-            let status = self.agent.as_mut().context("nothing was started")?.try_wait()?;
+            let status = self.agent.as_mut().context("nothing was started")?.ended()?;
             ensure!(status.is_some() || self.log().contains(READY), "{}", self.log());
             Ok(status)
         })?;
@@ -118,26 +119,17 @@ impl Machine {
 
     /// The process id of the node.
     pub fn pid(&self) -> Result<u32> {
-        Ok(self.agent.as_ref().context("no node runs")?.id())
+        Ok(self.agent.as_ref().context("no node runs")?.pid())
     }
 
     /// Ends the node with SIGKILL.
     pub fn kill(&mut self) {
-        if let Some(mut agent) = self.agent.take() {
-            let _ = agent.kill();
-            let _ = agent.wait();
-        }
+        self.agent = None;
     }
 
     /// All that the last `init` or `join` and its agent have printed.
     pub fn log(&self) -> String {
         fs::read_to_string(self.home().join("rutter.log")).unwrap_or_default()
-    }
-}
-
-impl Drop for Machine {
-    fn drop(&mut self) {
-        self.kill();
     }
 }
 

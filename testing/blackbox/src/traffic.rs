@@ -1,9 +1,7 @@
 //! Web servers in threads of the test, and a client that requires a response to each request.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
@@ -11,6 +9,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 
 use crate::http::Http;
+use crate::stand_in::{ANY_PORT, Background, response};
 use crate::wait::until;
 
 /// For changes that a proxy makes after a few seconds, on a busy machine.
@@ -26,43 +25,26 @@ pub struct Backend {
     pub name: String,
     /// Where it listens.
     pub addr: SocketAddr,
-    ended: Arc<AtomicBool>,
-    thread: Option<JoinHandle<()>>,
+    server: Option<Background>,
 }
 
 impl Backend {
     /// Starts it on a free port.
     pub fn start(name: &str) -> Result<Backend> {
-        Backend::start_at(name, ([127, 0, 0, 1], 0).into())
+        Backend::start_at(name, ANY_PORT)
     }
 
     /// Starts it at this address.
     pub fn start_at(name: &str, addr: SocketAddr) -> Result<Backend> {
-        let listener = TcpListener::bind(addr).with_context(|| addr.to_string())?;
-        let addr = listener.local_addr()?;
-        let ended = Arc::new(AtomicBool::new(false));
+        let answer = response("200 OK", name);
+        let server = Background::answering(addr, move |_| answer.clone())?;
 
-        let flag = ended.clone();
-        let body = name.to_owned();
-        let serve = move || {
-            for stream in listener.incoming().flatten() {
-                let _ = answer(&stream, &body);
-                if flag.load(Ordering::SeqCst) {
-                    return;
-                }
-            }
-        };
-
-        Ok(Backend { name: name.to_owned(), addr, ended, thread: Some(std::thread::spawn(serve)) })
+        Ok(Backend { name: name.to_owned(), addr: server.addr, server: Some(server) })
     }
 
     /// Ends it as a crash would: its port then refuses connections.
     pub fn die(&mut self) {
-        self.ended.store(true, Ordering::SeqCst);
-        let _ = TcpStream::connect(self.addr);
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        self.server = None;
     }
 }
 
@@ -70,26 +52,6 @@ impl AsRef<str> for Backend {
     fn as_ref(&self) -> &str {
         &self.name
     }
-}
-
-impl Drop for Backend {
-    fn drop(&mut self) {
-        self.die();
-    }
-}
-
-/// Responds to one request. HAProxy's own probes connect without sending one.
-fn answer(mut stream: &TcpStream, body: &str) -> Result<()> {
-    stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-    let mut lines = BufReader::new(stream).lines();
-    ensure!(lines.next().transpose()?.is_some(), "there is no request");
-    while lines.next().transpose()?.is_some_and(|line| !line.is_empty()) {}
-    let length = body.len();
-    write!(
-        stream,
-        "HTTP/1.1 200 OK\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{body}"
-    )?;
-    Ok(())
 }
 
 /// A client that sends one request after another, each with a time limit.

@@ -1,16 +1,17 @@
 //! No fake: the real control plane of Kubernetes, without a kubelet. Calls go through `kubectl proxy`, as an administrator.
 
 use anyhow::{Context, Result, bail, ensure};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use std::io::{Read, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicU16, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
+use testkit::process::Process;
+use testkit::wait::until_at_ease;
 
 /// How long a start or a call may take on a busy machine.
 const LIMIT: Duration = Duration::from_secs(120);
@@ -22,7 +23,7 @@ pub struct ControlPlane {
     /// Where it is reached without TLS and credentials.
     pub proxy: SocketAddr,
     /// The API server is the first.
-    processes: Vec<Child>,
+    processes: Vec<Process>,
     directory: TempDir,
 }
 
@@ -89,7 +90,7 @@ impl ControlPlane {
         let proxy = (ip, port + 3).into();
         let mut own =
             ControlPlane { address, proxy, processes: Vec::new(), directory: TempDir::new()? };
-        ensure!(own.step("prepare")?.wait()?.success(), "{}", own.log());
+        ensure!(own.step("prepare")?.wait_end(LIMIT)?.success(), "{}", own.log());
         for step in ["api", "etcd"] {
             own.processes.push(own.step(step)?);
         }
@@ -100,7 +101,7 @@ impl ControlPlane {
             &format!("--port={}", port + 3),
             "--accept-hosts=.*",
         ]);
-        own.processes.push(proxy.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?);
+        own.processes.push(Process::spawn(proxy.stdout(Stdio::null()).stderr(Stdio::null()))?);
         own.wait()?;
         Ok(own)
     }
@@ -123,12 +124,12 @@ impl ControlPlane {
         command
     }
 
-    fn step(&self, step: &str) -> Result<Child> {
+    fn step(&self, step: &str) -> Result<Process> {
         let log = std::fs::File::options().create(true).append(true).open(self.file("log"))?;
         let mut command =
             self.command(workspace().join("testing/clients/kubernetes/control-plane"));
         command.args([step, &self.address.ip().to_string(), &self.address.port().to_string()]);
-        Ok(command.stdout(log.try_clone()?).stderr(log).spawn()?)
+        Process::spawn(command.stdout(log.try_clone()?).stderr(log))
     }
 
     fn log(&self) -> String {
@@ -137,12 +138,11 @@ impl ControlPlane {
     }
 
     fn wait(&self) -> Result<()> {
-        let began = Instant::now();
-        while self.get("/readyz").and_then(|_| self.get("/api/v1/namespaces/default")).is_err() {
-            ensure!(began.elapsed() < LIMIT, "the API server is not ready: {}", self.log());
-            std::thread::sleep(Duration::from_millis(100));
-        }
-        Ok(())
+        let ready = until_at_ease("a ready API server", LIMIT, Duration::from_millis(100), || {
+            self.get("/readyz")?;
+            self.get("/api/v1/namespaces/default").map(drop)
+        });
+        ready.with_context(|| self.log())
     }
 
     /// Starts the controllers for EndpointSlices, StatefulSets, Deployments and owners, and adds the Node `n1` in the zone `a`.
@@ -160,8 +160,8 @@ impl ControlPlane {
 
     /// Kills the API server.
     pub fn kill(&mut self) -> Result<()> {
-        self.processes[0].kill()?;
-        Ok(self.processes[0].wait().map(drop)?)
+        self.processes[0].kill();
+        Ok(())
     }
 
     /// Starts it again.
@@ -172,8 +172,7 @@ impl ControlPlane {
 
     /// Makes it hang, or go on.
     pub fn hang(&self, hangs: bool) -> Result<()> {
-        let pid = Pid::from_raw(self.processes[0].id().try_into()?);
-        Ok(kill(pid, if hangs { Signal::SIGSTOP } else { Signal::SIGCONT })?)
+        self.processes[0].signal(if hangs { Signal::SIGSTOP } else { Signal::SIGCONT })
     }
 
     /// The output of kubectl with these arguments, which spaces separate.
@@ -288,14 +287,6 @@ impl ControlPlane {
                 Ok(serde_json::from_str(body).unwrap_or_default())
             }
             _ => bail!("{method} {path}: {response}"),
-        }
-    }
-}
-
-impl Drop for ControlPlane {
-    fn drop(&mut self) {
-        for process in &mut self.processes {
-            let _ = process.kill().and_then(|()| process.wait());
         }
     }
 }

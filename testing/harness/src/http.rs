@@ -9,6 +9,7 @@ use serde_json::Value;
 use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
+pub use testkit::wait::soon as until;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
@@ -219,17 +220,5 @@ fn decode_chunks(mut chunks: &[u8]) -> Vec<u8> {
             assert!(chunks.is_empty(), "more than one answer");
             return body;
         }
-    }
-}
-
-/// Waits until a condition holds.
-pub async fn until(what: &str, holds: impl Fn() -> bool) {
-    let waiting = async {
-        while !holds() {
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
-    };
-    if tokio::time::timeout(Duration::from_secs(10), waiting).await.is_err() {
-        panic!("waited in vain until {what}");
     }
 }

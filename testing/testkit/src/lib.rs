@@ -1,11 +1,14 @@
-//! What the tests of several crates share: other programs, ports, seeds, DNS messages, and an HTTP server.
+//! What tests and benchmarks share: a launcher, a stand-in HTTP server, a way to wait, random numbers, ports and DNS messages.
 //!
 //! A test may share its process with others (`cargo test`) or have its own (nextest), so nothing here relies on either.
 
 pub mod alloc;
 pub mod dns;
+pub mod process;
+pub mod rng;
 pub mod scheduled;
 pub mod stand_in;
+pub mod wait;
 
 use std::fmt::Display;
 use std::net::{TcpListener, UdpSocket};

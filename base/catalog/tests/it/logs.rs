@@ -34,20 +34,16 @@ const HELD: &str = "a server holds everything";
 /// How often each command, reply or refusal occurred, by name.
 pub type Counts = BTreeMap<String, usize>;
 
-/// A small random number generator (splitmix64).
-pub struct Dice(u64);
+/// Random choices. Tests name the seeds of particular logs, so the sequence must not change.
+pub struct Dice(testkit::rng::Rng);
 
 impl Dice {
     pub fn new(seed: u64) -> Dice {
-        Dice(seed)
+        Dice(testkit::rng::Rng::split_mix(seed))
     }
 
     pub fn below(&mut self, limit: usize) -> usize {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mut z = self.0;
-        z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        z = (z ^ (z >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        ((z ^ (z >> 31)) % limit as u64) as usize
+        self.0.below(limit as u64) as usize
     }
 
     pub fn one_in(&mut self, n: usize) -> bool {

@@ -94,19 +94,19 @@ impl Clients {
     fn check(&self, instances: u64) -> Result<()> {
         let Clients { prometheus, traefik } = self;
 
-        let (_, overview) = get(traefik.http_port, "/api/overview")
-            .with_context(|| traefik.log().unwrap_or_default())?;
+        let (_, overview) =
+            get(traefik.http_port, "/api/overview").with_context(|| traefik.log())?;
         let routed = overview["http"]["services"]["total"].as_u64().unwrap_or_default();
         ensure!(
             routed >= instances / 1000,
             "Traefik has only {routed} services: {}",
-            traefik.log()?
+            traefik.log()
         );
 
         ensure!(
             discovered(prometheus)? >= instances,
             "Prometheus lacks targets: {}",
-            prometheus.log()?
+            prometheus.log()
         );
         Ok(())
     }
@@ -193,7 +193,7 @@ pub fn compare(clusters: &Both<Cluster>) -> Result<()> {
 /// The number of targets that Prometheus has found.
 fn discovered(prometheus: &Server) -> Result<u64> {
     let metrics = get_text(prometheus.http_port, "/metrics");
-    let (_, metrics) = metrics.with_context(|| prometheus.log().unwrap_or_default())?;
+    let (_, metrics) = metrics.with_context(|| prometheus.log())?;
     let lines = metrics.lines().filter(|line| line.starts_with("prometheus_sd_discovered_targets"));
     Ok(lines.filter_map(|line| line.rsplit(' ').next()?.parse::<u64>().ok()).sum())
 }

@@ -5,9 +5,10 @@ use std::net::TcpStream;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread::sleep;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use testkit::wait::poll;
 
 use super::Cluster;
 use super::rows::{self, Instance, ROLLED_OUT};
@@ -65,16 +66,10 @@ impl Watcher {
 /// Waits until all watchers have the present state of the service.
 fn until_current(cluster: &Cluster, watchers: &[Watcher]) -> Result<()> {
     let index = read(cluster.leader, "consistent", &secret(0))?;
-    let began = Instant::now();
 
-    while watchers.iter().any(|watcher| watcher.0.load(Relaxed) < index) {
-        ensure!(
-            began.elapsed() < LIMIT,
-            "a watcher has not reached the index {index} in {LIMIT:?}"
-        );
-        sleep(Duration::from_millis(20));
-    }
-    Ok(())
+    poll(&format!("the index {index} at all watchers"), LIMIT, Duration::from_millis(20), || {
+        Ok(watchers.iter().all(|watcher| watcher.0.load(Relaxed) >= index))
+    })
 }
 
 /// The CPU seconds of all servers and agents.

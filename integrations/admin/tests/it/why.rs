@@ -10,18 +10,7 @@ use rutter_core::{Meaning, NameAnswer, NameQuestion, Names, Proposal, ZoneRecord
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-
-/// Reproducible random numbers.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 11) % bound
-    }
-}
+use testkit::rng::Rng;
 
 fn check(node: &str, instance: &str, id: &str, status: &str) -> Command {
     Command::PutCheck(Box::new(Check {
@@ -33,7 +22,7 @@ fn check(node: &str, instance: &str, id: &str, status: &str) -> Command {
     }))
 }
 
-fn catalog(random: &mut Random, service: &str) -> Vec<Command> {
+fn catalog(random: &mut Rng, service: &str) -> Vec<Command> {
     let statuses = ["passing", "passing", "passing", "warning", "critical"];
     let mut commands = Vec::new();
     for number in 0..2 {
@@ -141,7 +130,7 @@ async fn why_and_http_agree_on_served_instances() {
     let mut reached: BTreeMap<String, usize> = BTreeMap::new();
     let mut mended = 0;
     for seed in 1..=120u64 {
-        let mut random = Random(0x9E37_79B9_7F4A_7C15 ^ (seed << 20 | seed));
+        let mut random = Rng::new(seed);
         let service = format!("web{seed}");
         face.catalog.write(catalog(&mut random, &service));
         let query = ["", "passing", "passing", "tag=v1", "passing&tag=v2"];

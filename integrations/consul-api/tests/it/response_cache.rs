@@ -13,6 +13,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use testkit::rng::Rng;
 
 const READS: &[&str] = &[
     "/v1/health/service/web",
@@ -46,32 +47,18 @@ fn without_cache(face: &TestServer) -> TestServer {
     })
 }
 
-/// Reproducible random numbers (Knuth's multiplier; the high bits are the good ones).
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, limit: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (self.0 >> 33) % limit
-    }
-
-    fn of<'a>(&mut self, words: &[&'a str]) -> &'a str {
-        words[usize::try_from(self.below(words.len() as u64)).unwrap()]
-    }
-}
-
-fn node(random: &mut Random, name: &str) -> Command {
-    let zone = random.of(&["a", "b"]);
+fn node(random: &mut Rng, name: &str) -> Command {
+    let zone = random.pick(&["a", "b"]);
     Command::PutNode(Node {
         name: name.into(),
-        address: random.of(&["10.0.0.1", "10.0.0.2"]).into(),
+        address: random.pick(&["10.0.0.1", "10.0.0.2"]).into(),
         meta: Some([("zone".into(), zone.into())].into()),
         ..Node::default()
     })
 }
 
-fn instance(random: &mut Random, node: &str, service: &str) -> Command {
-    let tag = random.of(&["v1", "v2"]);
+fn instance(random: &mut Rng, node: &str, service: &str) -> Command {
+    let tag = random.pick(&["v1", "v2"]);
     Command::PutInstance(Box::new(Instance {
         node: node.into(),
         id: service.into(),
@@ -82,7 +69,7 @@ fn instance(random: &mut Random, node: &str, service: &str) -> Command {
     }))
 }
 
-fn check(random: &mut Random, node: &str, service: &str) -> Command {
+fn check(random: &mut Rng, node: &str, service: &str) -> Command {
     let status = [Status::Passing, Status::Warning, Status::Critical];
     let of_node = random.below(3) == 0;
     Command::PutCheck(Box::new(Check {
@@ -91,14 +78,14 @@ fn check(random: &mut Random, node: &str, service: &str) -> Command {
         instance: if of_node { "" } else { service }.into(),
         service: if of_node { "" } else { service }.into(),
         status: status[usize::try_from(random.below(3)).unwrap()].clone(),
-        output: random.of(&["fine", "slow", "down"]).into(),
+        output: random.pick(&["fine", "slow", "down"]).into(),
         ..Check::default()
     }))
 }
 
-fn change(random: &mut Random) -> Vec<Command> {
-    let on = random.of(&["a", "b", "c"]);
-    let service = random.of(&["web", "db"]);
+fn change(random: &mut Rng) -> Vec<Command> {
+    let on = random.pick(&["a", "b", "c"]);
+    let service = random.pick(&["web", "db"]);
     match random.below(10) {
         0 => vec![Command::RemoveNode(on.into())],
         1 => vec![Command::RemoveInstance(on.into(), service.into())],
@@ -114,7 +101,7 @@ async fn a_cached_response_equals_a_new_one() {
     let cached = start_with(Acl::Off, with_metrics);
     let uncached = without_cache(&cached);
     for seed in 1..=2 {
-        let mut random = Random(seed);
+        let mut random = Rng::new(seed);
         for step in 0..40 {
             cached.catalog.write(change(&mut random));
             for path in READS {
@@ -143,7 +130,7 @@ async fn a_cached_response_equals_a_new_one() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_read_sees_earlier_writes_under_concurrency() {
     let face = start();
-    face.catalog.write(vec![node(&mut Random(1), "a")]);
+    face.catalog.write(vec![node(&mut Rng::new(1), "a")]);
     let written = AtomicU64::new(0);
     let put = |port: u64| {
         let instance = Instance {

@@ -2,7 +2,6 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream, UdpSocket};
-use std::time::Instant;
 
 use socket2::SockRef;
 
@@ -134,12 +133,8 @@ fn assert_reset(mut stream: TcpStream) {
 }
 
 #[track_caller]
-fn wait_until(mut condition: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < TIMEOUT, "the condition never held");
-        std::thread::park_timeout(Duration::from_millis(2));
-    }
+fn wait_until(condition: impl FnMut() -> bool) {
+    testkit::wait::until_true("the condition", TIMEOUT, condition).unwrap();
 }
 
 #[test]

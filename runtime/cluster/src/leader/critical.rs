@@ -282,11 +282,7 @@ mod tests {
 
     fn history(seed: u64) {
         const LIMIT: u64 = 90;
-        let mut random = seed;
-        let mut next = |below: u64| {
-            random = random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-            (random >> 33) % below
-        };
+        let mut random = testkit::rng::Rng::new(seed);
         let mut rows = Rows::new();
         let mut critical = Critical::default();
         // Since when each instance is critical without a reconciler, in seconds.
@@ -297,11 +293,12 @@ mod tests {
         let start = rows.now;
         for second in 0..2_000 {
             rows.now = start + Duration::from_secs(second);
-            if next(40) == 0 {
-                let at = next(3) as usize;
+            if random.below(40) == 0 {
+                let at = random.below(3) as usize;
                 let id = at.to_string();
-                let owner = ["http", "http", "agent/n"][next(3) as usize];
-                let status = ["passing", "critical", "critical", "critical"][next(4) as usize];
+                let owner = ["http", "http", "agent/n"][random.below(3) as usize];
+                let status =
+                    ["passing", "critical", "critical", "critical"][random.below(4) as usize];
                 rows.write("http", Command::RemoveInstance("n".into(), id.as_str().into()));
                 critical.forget_recovered(&rows.view);
                 rows.instance(owner, &id);

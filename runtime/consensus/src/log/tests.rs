@@ -380,7 +380,7 @@ fn a_copy_of_a_live_log_with_a_torn_tail_has_all_acknowledged_entries() {
             }
         }
     });
-    let mut seed = 1_u64;
+    let mut random = testkit::rng::Rng::new(1);
     let mut checked = 0;
     while checked < 60 {
         let promised = acknowledged.load(SeqCst);
@@ -389,8 +389,7 @@ fn a_copy_of_a_live_log_with_a_torn_tail_has_all_acknowledged_entries() {
         let names = files(copied.path());
         let tail = copied.path().join(&names[names.len() - 2]);
         let mut bytes = fs::read(&tail).unwrap();
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        bytes.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 0][..(seed >> 61) as usize]);
+        bytes.extend_from_slice(&[0, 0, 0, 1, 0, 0, 0, 0][..random.below(8) as usize]);
         fs::write(&tail, bytes).unwrap();
         let (log, _) = open(copied.path()).unwrap_or_else(|error| panic!("{error}"));
         let (state, texts) = contents(&log);

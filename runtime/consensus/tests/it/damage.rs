@@ -5,8 +5,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use consensus::{Limits, StartError};
+use testkit::wait::soon;
 
-use crate::machine::{State, eventually, limits, set, start};
+use crate::machine::{State, limits, set, start};
 
 /// Limits for frequent snapshots and small files.
 fn small() -> Limits {
@@ -29,7 +30,7 @@ async fn with_snapshots(directory: &Path) -> (State, Vec<PathBuf>) {
             taken += 1;
         }
     }
-    eventually("the log was purged", || server.status().first_log_index > 0).await;
+    soon("the log was purged", || server.status().first_log_index > 0).await;
     server.shutdown().await;
     let files = fs::read_dir(directory.join("snapshots")).unwrap();
     let mut files: Vec<_> = files.map(|entry| entry.unwrap().path()).collect();

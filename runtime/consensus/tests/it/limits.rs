@@ -5,8 +5,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use consensus::{Limits, ProposeError, ReadError};
 use futures_util::future::join_all;
+use testkit::wait::soon;
 
-use crate::machine::{eventually, limits, set, start};
+use crate::machine::{limits, set, start};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn too_large_an_entry_is_rejected_and_the_largest_is_kept() {
@@ -40,7 +41,7 @@ async fn a_full_queue_rejects_proposals_which_change_nothing() {
     let keys = Vec::from_iter(view.lock().unwrap().keys.keys().cloned());
     assert_eq!(keys, ["k0", "k1", "k2", "k3"]);
 
-    eventually("the queue is empty again", || server.status().queued == 0).await;
+    soon("the queue is empty again", || server.status().queued == 0).await;
     set(&server, "after", "1").await;
     server.shutdown().await;
 }
@@ -85,7 +86,7 @@ async fn killed_by(command: &'static str, message: &str) {
     assert_eq!(server.consistent().await.unwrap_err(), ReadError::Stopped);
     assert!(!server.has_lease());
     assert_eq!(view.lock().unwrap().count, 1, "nothing later is applied");
-    eventually("there is no leader", || !server.leadership().borrow().is_leader).await;
+    soon("there is no leader", || !server.leadership().borrow().is_leader).await;
     server.shutdown().await;
     // The command is committed, so the next start fails with the same error.
     let Err(refused) = start(Some(directory.path()), limits()).await else { panic!("started") };

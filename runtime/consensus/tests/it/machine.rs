@@ -117,16 +117,3 @@ pub async fn set(server: &Consensus, key: &str, value: &str) -> u64 {
     let command = Bytes::from(format!("{key}={value}"));
     server.propose(command).await.unwrap_or_else(|error| panic!("{key}={value}: {error}")).index
 }
-
-/// Waits until a condition is true, for at most ten seconds.
-#[track_caller]
-pub fn eventually(what: &str, mut holds: impl FnMut() -> bool) -> impl Future<Output = ()> {
-    let what = what.to_owned();
-    async move {
-        let limit = std::time::Instant::now() + Duration::from_secs(10);
-        while !holds() {
-            assert!(std::time::Instant::now() < limit, "not in ten seconds: {what}");
-            tokio::time::sleep(Duration::from_millis(5)).await;
-        }
-    }
-}

@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use consensus::{Limits, Options, ProposeError, StartError};
+use testkit::wait::soon;
 
-use crate::machine::{eventually, limits, options, set, start};
+use crate::machine::{limits, options, set, start};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_single_server_is_the_leader_immediately_after_each_start() {
@@ -113,7 +114,7 @@ async fn while_a_snapshot_is_written_the_mark_advances_and_a_stop_aborts_it() {
     for number in 0..10 {
         set(&server, "a", &number.to_string()).await;
     }
-    eventually("a snapshot is being written", || {
+    soon("a snapshot is being written", || {
         snapshots(root).iter().any(|name| name.ends_with(".tmp"))
     })
     .await;
@@ -121,7 +122,7 @@ async fn while_a_snapshot_is_written_the_mark_advances_and_a_stop_aborts_it() {
     for number in 0..3 {
         let before = marked();
         set(&server, "b", &number.to_string()).await;
-        eventually("the mark moved on", || marked() > before).await;
+        soon("the mark moved on", || marked() > before).await;
     }
     assert!(snapshots(root).iter().any(|name| name.ends_with(".tmp")), "it is still written");
 

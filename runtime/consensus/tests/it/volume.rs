@@ -7,8 +7,9 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use consensus::{Consensus, Limits};
+use testkit::wait::soon;
 
-use crate::machine::{eventually, limits, start};
+use crate::machine::{limits, start};
 
 /// Sets keys from `writers` concurrent tasks until `total` writes are acknowledged.
 async fn load(server: &Consensus, writers: usize, total: u64) {
@@ -64,10 +65,10 @@ async fn overwriting_the_same_keys_uses_limited_disk_space() {
     let limits = Limits { snapshot_log_bytes: 1 << 20, chunk_bytes: 64 << 10, ..limits() };
     let (server, view) = start(Some(directory.path()), limits.clone()).await.unwrap();
     load(&server, 64, 60_000).await;
-    eventually("the log was purged", || server.status().first_log_index > 30_000).await;
+    soon("the log was purged", || server.status().first_log_index > 30_000).await;
     let status = server.status();
     assert!(status.last_snapshot_index >= status.first_log_index, "{status:?}");
-    eventually("the disk holds less than 5 MiB", || bytes_in(directory.path()) < 5 << 20).await;
+    soon("the disk holds less than 5 MiB", || bytes_in(directory.path()) < 5 << 20).await;
     let before = view.lock().unwrap().clone();
     server.shutdown().await;
 
@@ -118,9 +119,9 @@ async fn memory_use_is_limited_at_full_size() {
     load(&server, 64, total).await;
     let rate = total as f64 / begun.elapsed().as_secs_f64();
     // At full size, a snapshot is due every quarter million writes.
-    eventually("the log was purged", || server.status().first_log_index > total / 4).await;
+    soon("the log was purged", || server.status().first_log_index > total / 4).await;
     let small = || bytes_in(directory.path()) < disk_bytes;
-    eventually("the disk holds little", small).await;
+    soon("the disk holds little", small).await;
     let added = peak_memory() - before;
     let bytes = bytes_in(directory.path());
     println!("{total} overwrites, {rate:.0}/s: {added} KiB more memory, {bytes} bytes on disk");
@@ -139,6 +140,6 @@ async fn a_log_in_memory_is_purged_too() {
     let limits = Limits { snapshot_log_bytes: 1 << 20, ..limits() };
     let (server, _) = start(None, limits).await.unwrap();
     load(&server, 64, 60_000).await;
-    eventually("the log was purged", || server.status().first_log_index > 30_000).await;
+    soon("the log was purged", || server.status().first_log_index > 30_000).await;
     server.shutdown().await;
 }

@@ -1,12 +1,12 @@
 //! Responses that prefer an availability zone, and their explanations, against a model of random, changing catalogs.
 
-use crate::why::Random;
 use catalog::why::{Cause, Nearness};
 use dns::{Channel, Config, Live, Outcome, Prefer, Responder};
 use harness::dns::world::World;
 use rutter_core::{CatalogReader, NameQuestion, Names};
 use std::collections::BTreeSet;
 use testkit::dns::{qtype, query, read};
+use testkit::rng::Rng;
 
 /// An instance of `web`. Its port is its number.
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +20,7 @@ struct Member {
 }
 
 impl Member {
-    fn new(port: u64, hosts: u64, random: &mut Random) -> Member {
+    fn new(port: u64, hosts: u64, random: &mut Rng) -> Member {
         let host = random.below(hosts);
         let is_near = random.below(3) == 0;
         let is_healthy = random.below(4) > 0;
@@ -119,7 +119,7 @@ fn preferring(enough: u64) -> World {
 fn near_instances_come_first_and_far_ones_only_where_they_are_needed() {
     let mut outcomes = [0; 2];
     for seed in 1..=24u64 {
-        let random = &mut Random(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15));
+        let random = &mut Rng::new(seed);
         // Large services have several chunks, and more repeated addresses than are tried one by one.
         let count = if seed % 4 == 0 { 300 } else { 1 + random.below(12) };
         let hosts = if seed % 8 == 0 { 5 } else { 200 };

@@ -6,7 +6,7 @@
 mod additional;
 
 use self::additional::{AdditionalLimits, lacks_addresses, lacks_texts, share_addresses};
-use crate::why::{Random, STATUSES, details, undo};
+use crate::why::{STATUSES, details, undo};
 use catalog::Command;
 use catalog::why::{Causes, sentence};
 use dns::{Channel, Config, Cut, Live, Outcome, Reply, Responder, Why};
@@ -17,6 +17,7 @@ use rutter_core::{NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use testkit::dns::{packet, qtype, read};
+use testkit::rng::Rng;
 
 /// The number of catalogs, and of queries for each.
 const SEEDS: u64 = 100;
@@ -28,7 +29,7 @@ const DRAWS: usize = 2_000;
 /// How often each kind of reason must occur at least.
 const ENOUGH: usize = 3;
 
-fn node(random: &mut Random, number: u64) -> Vec<Command> {
+fn node(random: &mut Rng, number: u64) -> Vec<Command> {
     let pad = ["", "-with-a-name-that-takes-as-much-room-as-there-is", "_x"]
         [random.below(6).saturating_sub(3) as usize];
     let name = format!("n{number}{pad}");
@@ -53,7 +54,7 @@ fn node(random: &mut Random, number: u64) -> Vec<Command> {
     };
     let mut commands = vec![Command::PutNode(node)];
     if random.below(6) == 0 {
-        commands.push(check(&name, "", "disk", random.of(&STATUSES)));
+        commands.push(check(&name, "", "disk", random.pick(&STATUSES)));
     }
     commands
 }
@@ -70,7 +71,7 @@ fn put(node: &str, id: &str, service: &str, address: &str, port: u64) -> Instanc
 }
 
 /// Nodes, instances of `web`, CNAMEs to them, a chain of CNAMEs, and servers.
-fn catalog(random: &mut Random) -> Vec<Command> {
+fn catalog(random: &mut Rng) -> Vec<Command> {
     let nodes: Vec<Vec<Command>> = (0..1 + random.below(9)).map(|n| node(random, n)).collect();
     let names: Vec<String> = nodes.iter().map(|commands| name_of(&commands[0])).collect();
     let mut commands: Vec<Command> = nodes.into_iter().flatten().collect();
@@ -99,7 +100,7 @@ fn catalog(random: &mut Random) -> Vec<Command> {
         let id = instance.id.as_str().to_owned();
         commands.push(Command::PutInstance(Box::new(instance)));
         if random.below(3) == 0 {
-            commands.push(check(on, &id, &format!("c{number}"), random.of(&STATUSES)));
+            commands.push(check(on, &id, &format!("c{number}"), random.pick(&STATUSES)));
         }
     }
     let on = &names[0];
@@ -123,7 +124,7 @@ fn catalog(random: &mut Random) -> Vec<Command> {
     ] {
         commands.push(Command::PutInstance(Box::new(put(on, service, service, address, 1))));
     }
-    commands.push(check(on, "c5", "of-c5", random.of(&STATUSES)));
+    commands.push(check(on, "c5", "of-c5", random.pick(&STATUSES)));
     for number in 0..random.below(4) {
         let id = format!("few{number}");
         let address = format!("10.6.0.{number}");
@@ -205,7 +206,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new(random: &mut Random) -> Fixture {
+    fn new(random: &mut Rng) -> Fixture {
         let config = Config {
             only_passing: random.below(2) == 0,
             enable_truncate: random.below(2) == 0,
@@ -232,7 +233,7 @@ impl Fixture {
     }
 
     /// A random query. Often the size that it accepts is close to that of the whole response.
-    fn question(&mut self, random: &mut Random) -> Query {
+    fn question(&mut self, random: &mut Rng) -> Query {
         let long = ["a", "b", "c"].map(|letter| letter.repeat(63)).join(".");
         let longest = format!("{}.{long}.consul", "d".repeat(random.below(50) as usize + 1));
         let services = [
@@ -247,14 +248,17 @@ impl Fixture {
         let others =
             ["n0.node.consul", "n1.node.consul", "nope.service.consul", "0.0.0.10.in-addr.arpa"];
         let (name, qtype) = match random.below(10) {
-            0 => (longest.as_str(), random.of(&["NS", "SOA"])),
-            1 => ("consul", random.of(&["NS", "NS", "SOA", "A"])),
-            2 => (random.of(&others), random.of(&["A", "AAAA", "SRV", "ANY", "TXT", "SOA"])),
-            3 => (random.of(&services), random.of(&["TXT", "CNAME", "MX", "AAAA", "ANY"])),
-            4..6 => ("web.service.consul", random.of(&["A", "SRV"])),
-            6 => (random.of(&["n0.node.consul", "n1.node.consul"]), random.of(&["A", "A", "AAAA"])),
+            0 => (longest.as_str(), random.pick(&["NS", "SOA"])),
+            1 => ("consul", random.pick(&["NS", "NS", "SOA", "A"])),
+            2 => (random.pick(&others), random.pick(&["A", "AAAA", "SRV", "ANY", "TXT", "SOA"])),
+            3 => (random.pick(&services), random.pick(&["TXT", "CNAME", "MX", "AAAA", "ANY"])),
+            4..6 => ("web.service.consul", random.pick(&["A", "SRV"])),
+            6 => (
+                random.pick(&["n0.node.consul", "n1.node.consul"]),
+                random.pick(&["A", "A", "AAAA"]),
+            ),
             7 => ("few.service.consul", "SRV"),
-            _ => (random.of(&services), random.of(&["A", "AAAA", "SRV", "ANY"])),
+            _ => (random.pick(&services), random.pick(&["A", "AAAA", "SRV", "ANY"])),
         };
         let name = name.to_owned();
         let tcp = random.below(6) == 0;
@@ -502,7 +506,7 @@ fn exactly_the_empty_and_incomplete_responses_have_a_reason_and_why_gives_the_sa
     for seed in 1..=SEEDS {
         // A failure prints the seed.
         println!("seed {seed}");
-        let mut random = Random(0x9E37_79B9_7F4A_7C15 ^ (seed << 20 | seed));
+        let mut random = Rng::new(seed);
         let mut fixture = Fixture::new(&mut random);
         for _ in 0..QUESTIONS {
             let query = fixture.question(&mut random);

@@ -10,28 +10,13 @@ use rutter_core::{Meaning, NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use testkit::dns::{packet, read};
+use testkit::rng::Rng;
 use testkit::scheduled;
-
-/// Reproducible random numbers.
-pub struct Random(pub u64);
-
-impl Random {
-    pub fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 11) % bound
-    }
-
-    pub fn of<'t>(&mut self, texts: &[&'t str]) -> &'t str {
-        texts[self.below(texts.len() as u64) as usize]
-    }
-}
 
 pub const STATUSES: [&str; 6] = ["passing", "passing", "passing", "warning", "critical", "odd"];
 
 /// Three nodes and some instances of `web`, each with its own port, with random faults.
-fn catalog(random: &mut Random) -> Vec<Command> {
+fn catalog(random: &mut Rng) -> Vec<Command> {
     let mut commands = Vec::new();
     for number in 0..3 {
         let name = format!("n{number}");
@@ -46,7 +31,7 @@ fn catalog(random: &mut Random) -> Vec<Command> {
         commands.push(Command::PutNode(node));
         match random.below(8) {
             0 => commands.push(check(&name, "", "_node_maintenance", "critical")),
-            1..4 => commands.push(check(&name, "", "disk", random.of(&STATUSES))),
+            1..4 => commands.push(check(&name, "", "disk", random.pick(&STATUSES))),
             _ => {}
         }
     }
@@ -87,7 +72,7 @@ fn catalog(random: &mut Random) -> Vec<Command> {
         }
         commands.push(Command::PutInstance(Box::new(instance)));
         for count in 0..random.below(3) {
-            commands.push(check(&node, &id, &format!("c{number}-{count}"), random.of(&STATUSES)));
+            commands.push(check(&node, &id, &format!("c{number}-{count}"), random.pick(&STATUSES)));
         }
         if random.below(8) == 0 {
             commands.push(check(&node, &id, &format!("_service_maintenance:{id}"), "critical"));
@@ -105,7 +90,7 @@ struct Fixture {
 }
 
 impl Fixture {
-    fn new(random: &mut Random) -> Fixture {
+    fn new(random: &mut Rng) -> Fixture {
         let config = Config { only_passing: random.below(2) == 0, ..Config::default() };
         let world = World::new(config);
         world.write(catalog(random));
@@ -117,8 +102,8 @@ impl Fixture {
             "_WEB._v2.service.dc1.consul",
             "hTTp.port.web.service.consul",
         ];
-        let name = random.of(&names);
-        let qtype = random.of(&["A", "AAAA", "SRV", "ANY", "CNAME"]);
+        let name = random.pick(&names);
+        let qtype = random.pick(&["A", "AAAA", "SRV", "ANY", "CNAME"]);
         Fixture { world, live, responder, name, qtype }
     }
 
@@ -270,7 +255,7 @@ fn explanations_match_responses_and_an_instance_is_served_once_its_causes_are_un
     let mut served = 0;
     let mut mended = 0;
     for seed in scheduled::seeds(1..151, 1_200) {
-        let mut random = Random(0x9E37_79B9_7F4A_7C15 ^ (seed << 20 | seed));
+        let mut random = Rng::new(seed);
         let mut fixture = Fixture::new(&mut random);
         let out = fixture.compare();
         served += fixture.returned().len();

@@ -1,6 +1,6 @@
 //! The servers that a story needs besides its node: a target of HTTP checks, and a recursor.
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{Read, Write};
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener, TcpStream, UdpSocket};
 use std::thread::spawn;
 
@@ -10,6 +10,7 @@ use testkit::dns::{RCODES, qtype};
 
 use super::{items, text};
 use crate::packet;
+use crate::stand_in::{Background, Exchange, response};
 
 /// The ports of stubs in the recordings, and those at which nothing listened.
 const RECORDED_PORTS: [&str; 5] = ["18911", "18919", "18990", "18991", "18999"];
@@ -27,36 +28,29 @@ pub fn with_own_ports(story: String) -> String {
 /// Starts a stub, which runs until the process ends.
 pub fn start(stub: &Value) -> Result<()> {
     let address = format!("127.0.0.1:{}", stub["port"]);
+    let Some(zone) = stub.get("zone").cloned() else {
+        Background::answering(address.parse()?, status_of_path)?.detach();
+        return Ok(());
+    };
+
+    let socket = UdpSocket::bind(&address)?;
+    let udp_zone = zone.clone();
+    spawn(move || serve_udp(&udp_zone, &socket));
+
     let listener = TcpListener::bind(&address)?;
-    let zone = stub.get("zone").cloned();
-    if let Some(zone) = zone.clone() {
-        let socket = UdpSocket::bind(&address)?;
-        spawn(move || serve_udp(&zone, &socket));
-    }
     spawn(move || {
-        for (stream, zone) in listener.incoming().flatten().zip(std::iter::repeat(zone)) {
-            spawn(move || match zone {
-                Some(zone) => serve_tcp(&zone, &stream),
-                None => serve_http(&stream),
-            });
+        for stream in listener.incoming().flatten() {
+            let zone = zone.clone();
+            spawn(move || serve_tcp(&zone, &stream));
         }
     });
     Ok(())
 }
 
 /// Responds to `/STATUS` with that status.
-fn serve_http(mut stream: &TcpStream) -> Result<()> {
-    let mut lines = BufReader::new(stream).lines().map_while(Result::ok);
-    let head: Vec<String> = lines.by_ref().take_while(|line| !line.is_empty()).collect();
-    let words: Vec<&str> = head.first().context("no request")?.split(' ').collect();
-    let [method, path, _] = words[..] else { bail!("no HTTP") };
-    let status = path.trim_matches('/').parse().unwrap_or(::http::StatusCode::OK);
-    let body = format!("{method} says {}\n", status.as_u16());
-    let response = format!("HTTP/1.0 {status}\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    stream.write_all(response.as_bytes())?;
-    // Closing with an unread body would reset the connection.
-    lines.for_each(drop);
-    Ok(())
+fn status_of_path(request: &Exchange) -> Vec<u8> {
+    let status = request.path.trim_matches('/').parse().unwrap_or(::http::StatusCode::OK);
+    response(status, format!("{} says {}\n", request.method, status.as_u16()))
 }
 
 fn serve_udp(zone: &Value, socket: &UdpSocket) -> Result<()> {

@@ -1,11 +1,11 @@
 //! The command `lock`: a program runs only while its lock is held.
 
-use std::process::{Child, Stdio};
+use std::process::Stdio;
 
 use anyhow::{Result, ensure};
 use blackbox::commands::{Cli, dev_agent};
 use blackbox::relay::Relay;
-use blackbox::server::{Server, is_running};
+use blackbox::server::{Process, Server, is_running};
 use blackbox::wait::{SOON, until};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
@@ -21,26 +21,16 @@ fn sessions(server: &Server) -> Result<Value> {
 }
 
 /// A command in the background, killed when this value is dropped.
-struct Running(Child);
+struct Running(Process);
 
 impl Running {
     fn start(cli: &Cli, words: &[&str]) -> Result<Running> {
         let mut command = cli.command(words);
-        Ok(Running(command.stdout(Stdio::null()).stderr(Stdio::null()).spawn()?))
+        Ok(Running(Process::spawn(command.stdout(Stdio::null()).stderr(Stdio::null()))?))
     }
 
     fn end(&mut self) -> Result<i32> {
-        let status = until("the end of the command", SOON, || {
-            self.0.try_wait()?.ok_or_else(|| anyhow::anyhow!("it is still running"))
-        })?;
-        Ok(status.code().unwrap_or(-1))
-    }
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
+        Ok(self.0.wait_end(SOON)?.code().unwrap_or(-1))
     }
 }
 
@@ -172,7 +162,7 @@ fn a_lost_lock_ends_the_program() -> Result<()> {
             let session = row[0]["Session"].as_str().unwrap_or_default().to_owned();
             server.client().put_ok(&format!("/v1/session/destroy/{session}"), "")?;
         } else {
-            kill(Pid::from_raw(running.0.id().try_into()?), Signal::SIGTERM)?;
+            running.0.signal(Signal::SIGTERM)?;
         }
         appears(&ended)?;
         running.end()?;
@@ -210,7 +200,7 @@ fn a_program_that_ignores_term_is_killed() -> Result<()> {
     appears(&held)?;
     let pid =
         until("the program's id", SOON, || Ok(std::fs::read_to_string(&held)?.trim().parse()?))?;
-    kill(Pid::from_raw(running.0.id().try_into()?), Signal::SIGTERM)?;
+    running.0.signal(Signal::SIGTERM)?;
     running.end()?;
     ensure!(kill(Pid::from_raw(pid), None).is_err(), "the program is gone");
     server.stop()
@@ -261,7 +251,7 @@ fn a_lock_command_that_is_stopped_or_killed_leaves_no_program_behind() -> Result
         server.client().delete("/v1/kv/a/.lock")?;
         let running = Running::start(&cli, &["lock", "a", &stubborn(dir.path())])?;
         appears(&dir.path().join("ids"))?;
-        kill(Pid::from_raw(running.0.id().try_into()?), signal)?;
+        running.0.signal(signal)?;
         ends_while_held(&server, dir.path())?;
     }
     server.stop()

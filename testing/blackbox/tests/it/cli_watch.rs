@@ -1,12 +1,11 @@
 //! The command `watch`: it prints one result, or runs a program for each change.
 
 use std::path::Path;
-use std::process::{Child, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::addresses::own_loopback;
 use blackbox::commands::{Cli, dev_agent};
-use blackbox::server::Launch;
+use blackbox::server::{Launch, Process};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 
@@ -17,7 +16,7 @@ fn seen(cli: &Cli, words: &[&str]) -> Result<Value> {
 
 /// A watch in the background whose program adds a line to a file at each run.
 struct Watching {
-    child: Child,
+    _process: Process,
     dir: tempfile::TempDir,
 }
 
@@ -27,8 +26,7 @@ impl Watching {
         let file = dir.path().join("lines");
         let program = format!("(echo -n \"$CONSUL_INDEX \"; cat) >> {}", file.display());
         let words = [&["watch"], words, &[&program]].concat();
-        let child = cli.command(&words).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
-        Ok(Watching { child, dir })
+        Ok(Watching { _process: Process::capture(&mut cli.command(&words))?, dir })
     }
 
     fn file(&self) -> std::path::PathBuf {
@@ -43,13 +41,6 @@ impl Watching {
             let (index, json) = lines[times - 1].split_once(' ').context("an index")?;
             Ok((index.parse()?, serde_json::from_str(json)?))
         })
-    }
-}
-
-impl Drop for Watching {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

@@ -1,11 +1,9 @@
 //! The watches of the configuration, with programs and HTTP servers as handlers.
 
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{TcpListener, TcpStream};
-
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
 use blackbox::server::{Launch, is_running};
+use blackbox::stand_in::{ANY_PORT, Exchange, Inbox, response};
 use blackbox::wait::{SOON, until, until_true};
 use serde_json::{Value, json};
 
@@ -72,32 +70,23 @@ fn a_watch_needs_no_http_port() -> Result<()> {
     last_has(&launch, "seen", "web").map(drop)
 }
 
-/// Accepts a request, and returns its text with the connection.
-fn accept(listener: &TcpListener) -> Result<(String, TcpStream)> {
-    let (stream, _) = until("a request", SOON, || Ok(listener.accept()?))?;
-    stream.set_read_timeout(Some(SOON))?;
-    let mut reader = BufReader::new(&stream);
-    let mut text = String::new();
-    while !text.ends_with("\r\n\r\n") {
-        ensure!(reader.read_line(&mut text)? > 0, "{text}");
-    }
-    let mut text = text.to_lowercase();
-    let length = text.lines().find_map(|line| line.strip_prefix("content-length: "));
-    reader.take(length.context("no length")?.parse()?).read_to_string(&mut text)?;
-    Ok((text, stream))
+/// Waits for a request, and returns its text, with the head in lower case.
+fn accept(inbox: &Inbox) -> Result<(String, Exchange)> {
+    let exchange = inbox.receive(SOON)?;
+    let text = exchange.head.to_lowercase() + &String::from_utf8_lossy(&exchange.body);
+    Ok((text, exchange))
 }
 
 #[test]
 fn an_http_handler_gets_later_results_after_a_timeout_and_an_error() -> Result<()> {
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    listener.set_nonblocking(true)?;
+    let inbox = Inbox::start(ANY_PORT)?;
     let handler = json!({
-        "path": format!("http://{}/changed?x=1", listener.local_addr()?),
+        "path": format!("http://{}/changed?x=1", inbox.addr()),
         "method": "PUT", "timeout": "2s", "header": { "x-foo": ["bar", "baz"] },
     });
     let watch = json!({ "type": "key", "key": "k", "handler_type": "http", "http_handler_config": handler });
     let server = Launch::dev().config(&json!({ "watches": [watch] })).start()?;
-    let (request, _silent) = accept(&listener)?;
+    let (request, _silent) = accept(&inbox)?;
     ensure!(request.starts_with("put /changed?x=1 ") && request.ends_with("\nnull\n"), "{request}");
     for header in ["x-foo: bar", "x-foo: baz", "content-type: application/json"] {
         ensure!(request.contains(header), "{request}");
@@ -105,13 +94,13 @@ fn an_http_handler_gets_later_results_after_a_timeout_and_an_error() -> Result<(
 
     let mut http = server.client();
     http.put_ok("/v1/kv/k", "1")?;
-    let (request, mut stream) = accept(&listener)?;
-    stream.write_all(b"HTTP/1.1 503 Busy\r\nContent-Length: 5\r\n\r\nlater")?;
+    let (request, exchange) = accept(&inbox)?;
+    exchange.finish(response("503 Busy", "later"))?;
     let index = format!("x-consul-index: {}\r", http.get("/v1/kv/k")?.index()?);
     ensure!(request.contains(&index) && request.contains(r#""Value":"MQ==""#), "{request}");
     server.process.wait_for_output(&["watch handler failed", "503", "output=later"])?;
     http.put_ok("/v1/kv/k", "2")?;
-    ensure!(accept(&listener)?.0.contains(r#""Value":"Mg==""#));
+    ensure!(accept(&inbox)?.0.contains(r#""Value":"Mg==""#));
     Ok(())
 }
 

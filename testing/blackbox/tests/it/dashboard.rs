@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{SocketAddr, TcpListener};
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::addresses::own_loopback;
 use blackbox::binary::workspace;
 use blackbox::http::Http;
+use blackbox::server::Process;
 use blackbox::server::Server;
 use blackbox::tools::{dig, require};
 use blackbox::wait::until;
@@ -136,7 +137,7 @@ fn names_and_labels_are_found_in_a_query() {
 
 /// A Prometheus that scrapes servers, ended when this value is dropped.
 struct Prometheus {
-    child: Child,
+    _process: Process,
     at: SocketAddr,
 }
 
@@ -151,17 +152,14 @@ impl Prometheus {
              {{job_name: rutter, metrics_path: {path}, static_configs: [{{targets: {targets}}}]}}\n"
         );
         std::fs::write(&config, text)?;
-        let log = std::fs::File::create(directory.join("prometheus.log"))?;
-        let child = Command::new("prometheus")
+
+        let mut command = Command::new("prometheus");
+        command
             .arg(format!("--config.file={}", config.display()))
             .arg(format!("--storage.tsdb.path={}", directory.join("data").display()))
             .arg(format!("--web.listen-address={at}"))
-            .current_dir(directory)
-            .stdout(Stdio::null())
-            .stderr(log)
-            .spawn()
-            .context("prometheus")?;
-        Ok(Prometheus { child, at })
+            .current_dir(directory);
+        Ok(Prometheus { _process: Process::capture(&mut command)?, at })
     }
 
     /// The samples of an expression now.
@@ -183,13 +181,6 @@ impl Prometheus {
             );
             Ok(())
         })
-    }
-}
-
-impl Drop for Prometheus {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
     }
 }
 

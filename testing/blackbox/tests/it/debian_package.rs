@@ -7,15 +7,16 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::UnixDatagram;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::{rutter, workspace};
 use blackbox::netns::Host;
+use blackbox::server::Process;
 use blackbox::tools::{printed, require, skip};
 use blackbox::wait::{SOON, until};
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, geteuid};
+use nix::sys::signal::Signal;
+use nix::unistd::geteuid;
 use tempfile::TempDir;
 
 const UNIT: &str = "lib/systemd/system/rutter.service";
@@ -99,7 +100,7 @@ impl Machine {
         );
         let mut service = self.command(&line.split(' ').collect::<Vec<_>>());
         service.env("NOTIFY_SOCKET", "/run/notify").stdin(Stdio::null()).stdout(Stdio::null());
-        let service = Service(service.spawn()?);
+        let service = Service(Process::spawn(&mut service)?);
         let mut message = [0; 64];
         let length = manager.recv(&mut message).context("the service did not become ready")?;
         ensure!(&message[..length] == b"READY=1", "{:?}", String::from_utf8_lossy(&message));
@@ -108,21 +109,14 @@ impl Machine {
 }
 
 /// The service's process, killed when this value is dropped.
-struct Service(Child);
+struct Service(Process);
 
 impl Service {
     fn stop(mut self) -> Result<()> {
-        kill(Pid::from_raw(self.0.id().try_into()?), Signal::SIGTERM)?;
-        let ended = until("its end", SOON, || self.0.try_wait()?.context("it runs"))?;
+        self.0.signal(Signal::SIGTERM)?;
+        let ended = self.0.wait_end(SOON)?;
         ensure!(ended.success(), "{ended}");
         Ok(())
-    }
-}
-
-impl Drop for Service {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
     }
 }
 

@@ -1,12 +1,12 @@
 //! `rutter register-ecs-task` beside a task whose metadata the test serves.
 
-use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::sync::{Arc, Mutex};
 
 use anyhow::{Result, ensure};
 use blackbox::aws::{ACCESS_KEY, CloudMap, SECRET, endpoint, records, with_cloud_map};
 use blackbox::server::{Launch, Server};
+use blackbox::stand_in::{ANY_PORT, Background, response};
 use blackbox::wait::{SOON, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -31,32 +31,22 @@ impl Metadata {
                 { "Name": "sidecar", "Type": "NORMAL", "KnownStatus": "RUNNING", "Networks": networks },
             ],
         })));
-        let listener = TcpListener::bind("127.0.0.1:0")?;
+
         let served = Arc::clone(&task);
-        let url = format!("http://{}", listener.local_addr()?);
-        std::thread::spawn(move || {
-            for mut stream in listener.incoming().flatten() {
-                let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-                let head: Vec<String> = lines.take_while(|line| !line.is_empty()).collect();
-                let has_token = head
-                    .iter()
-                    .any(|line| line.eq_ignore_ascii_case("x-aws-ec2-metadata-token: t"));
-                let task = served.lock().expect("no thread panics").clone();
-                let body = match head.first().and_then(|line| line.strip_suffix(" HTTP/1.1")) {
-                    Some("GET /v4/abc") => task["Containers"][1].to_string(),
-                    Some("GET /v4/abc/task") => task.to_string(),
-                    Some("PUT /latest/api/token") => "t".to_owned(),
-                    Some("GET /latest/meta-data/local-ipv4") if has_token => "10.0.0.9".to_owned(),
-                    _ => String::new(),
-                };
-                let _ = write!(
-                    stream,
-                    "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}",
-                    body.len()
-                );
-            }
-        });
-        Ok(Metadata { url, task })
+        let server = Background::answering(ANY_PORT, move |request| {
+            let has_token = request.header("x-aws-ec2-metadata-token") == "t";
+            let task = served.lock().expect("no thread panics");
+
+            let body = match (request.method.as_str(), request.path.as_str()) {
+                ("GET", "/v4/abc") => task["Containers"][1].to_string(),
+                ("GET", "/v4/abc/task") => task.to_string(),
+                ("PUT", "/latest/api/token") => "t".to_owned(),
+                ("GET", "/latest/meta-data/local-ipv4") if has_token => "10.0.0.9".to_owned(),
+                _ => String::new(),
+            };
+            response("200 OK", body)
+        })?;
+        Ok(Metadata { url: format!("http://{}", server.detach()), task })
     }
 
     fn change(&self, change: impl FnOnce(&mut Value)) {

@@ -9,50 +9,38 @@ use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
+use blackbox::stand_in::{ANY_PORT, Exchange, Inbox, response};
 use blackbox::web::Web;
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Write};
-use std::net::{TcpListener, TcpStream};
+use std::time::Duration;
+
+/// Long enough for a takeover of the webhook, on a busy machine too.
+const DELIVERED: Duration = Duration::from_secs(90);
 
 /// A request of the webhook that has no response yet.
 struct Delivery {
     body: Value,
-    stream: TcpStream,
+    exchange: Exchange,
 }
 
 impl Delivery {
-    /// Waits for the next request. The trial of a node on standby is a connection without one.
-    fn receive(receiver: &TcpListener) -> Result<Delivery> {
-        eventually("a request", || {
-            let (stream, _) = receiver.accept()?;
-            let mut reader = BufReader::new(&stream);
-            (&mut reader)
-                .lines()
-                .map_while(Result::ok)
-                .find(String::is_empty)
-                .context("no request")?;
-
-            let body = serde_json::Deserializer::from_reader(reader)
-                .into_iter()
-                .next()
-                .context("no body")??;
-            Ok(Delivery { body, stream })
-        })
+    /// Waits for the next request.
+    fn receive(receiver: &Inbox) -> Result<Delivery> {
+        let exchange = receiver.receive(DELIVERED)?;
+        Ok(Delivery { body: serde_json::from_slice(&exchange.body)?, exchange })
     }
 
-    fn respond(mut self, status: u16) -> Result<Value> {
-        self.stream
-            .write_all(format!("HTTP/1.1 {status} -\r\nContent-Length: 0\r\n\r\n").as_bytes())?;
+    fn respond(self, status: u16) -> Result<Value> {
+        self.exchange.finish(response(format!("{status} -"), ""))?;
         Ok(self.body)
     }
 }
 
-/// A socket for deliveries, and the block of a webhook with these settings that posts to it.
-fn receiver(settings: &str) -> Result<(TcpListener, String)> {
-    let receiver = TcpListener::bind("127.0.0.1:0")?;
-    receiver.set_nonblocking(true)?;
+/// A server for deliveries, and the block of a webhook with these settings that posts to it.
+fn receiver(settings: &str) -> Result<(Inbox, String)> {
+    let receiver = Inbox::start(ANY_PORT)?;
 
-    let url = format!("http://{}/s3cret", receiver.local_addr()?);
+    let url = format!("http://{}/s3cret", receiver.addr());
     Ok((receiver, format!(r#"sink "webhook" "ops" {{ url = "{url}" {settings} }}"#)))
 }
 

@@ -5,9 +5,9 @@ use blackbox::cluster::eventually;
 use blackbox::commands::{Cli, dev_agent};
 use blackbox::expect::contains;
 use blackbox::server::Launch;
+use blackbox::stand_in::{ANY_PORT, Background, Exchange, response};
 use serde_json::{Value, json};
-use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 
 const ROOT: &str = "11111111-2222-4333-8444-555555555555";
 
@@ -104,14 +104,11 @@ fn a_server_that_waits_for_others_does_not_claim_an_empty_registry() -> Result<(
 }
 
 /// Passes a GET request on to an agent, but responds with 404 for the endpoint that older agents lack.
-fn relay_as_older(mut stream: TcpStream, agent: SocketAddr) -> Result<()> {
-    let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-    let head = Vec::from_iter(lines.take_while(|line| !line.is_empty()));
-    let target = head.first().and_then(|line| line.split(' ').nth(1)).context("no request")?;
+fn relay_as_older(request: &Exchange, agent: SocketAddr) -> Vec<u8> {
+    let target = request.path.replace("/v1/rutter/status", "/v1/rutter/unknown");
+    let answer = blackbox::http::Http::new(agent).get(&target).unwrap();
 
-    let target = target.replace("/v1/rutter/status", "/v1/rutter/unknown");
-    let response = blackbox::http::Http::new(agent).get(&target)?;
-    Ok(write!(stream, "HTTP/1.0 {} -\r\n\r\n{}", response.status, response.text())?)
+    response(format!("{} -", answer.status), answer.text())
 }
 
 #[test]
@@ -120,9 +117,8 @@ fn the_command_makes_the_summary_for_an_older_agent() -> Result<()> {
     let agent = server.http;
     register_down(agent, "db")?;
 
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    let cli = Cli::of(listener.local_addr()?);
-    std::thread::spawn(move || listener.incoming().try_for_each(|it| relay_as_older(it?, agent)));
+    let relay = Background::answering(ANY_PORT, move |request| relay_as_older(request, agent))?;
+    let cli = Cli::of(relay.addr);
 
     shows(&cli, 2, &["leader  alive   unknown", "down: db.", "runs an older version"]).map(drop)
 }

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::io::Read;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use testkit::dns::read;
 use tokio::runtime::Runtime;
 
@@ -90,11 +90,8 @@ impl Running {
     }
 
     pub fn until(&self, what: &str, holds: impl Fn(&Server) -> bool) {
-        let begun = Instant::now();
-        while !holds(self.server()) {
-            assert!(begun.elapsed() < LIMIT, "{what}: {:?}", self.server().counters());
-            std::thread::yield_now();
-        }
+        let waited = testkit::wait::until_true(what, LIMIT, || holds(self.server()));
+        assert!(waited.is_ok(), "{what}: {:?}", self.server().counters());
     }
 }
 

@@ -10,10 +10,14 @@ use blackbox::tools::{find, installed, printed, require};
 use blackbox::wait::{SOON, until};
 use std::io::{BufRead, BufReader, Write};
 use std::path::Path;
-use std::process::{Child, ChildStdout, Command, Stdio};
+use std::process::{ChildStdin, ChildStdout, Command, Stdio};
 
 /// A client that calls `xds:///web` all the time.
-struct Caller(Child, BufReader<ChildStdout>);
+struct Caller {
+    _process: Process,
+    input: ChildStdin,
+    output: BufReader<ChildStdout>,
+}
 
 impl Caller {
     fn both(go: &Path, bootstrap: &str) -> Result<Vec<Caller>> {
@@ -30,18 +34,19 @@ impl Caller {
                 .env("no_proxy", "*")
                 .env_remove("https_proxy")
                 .env_remove("http_proxy");
-            let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
-            let output = BufReader::new(child.stdout.take().context("it is piped")?);
-            Ok(Caller(child, output))
+            let mut process = Process::spawn(command.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
+            let input = process.take_stdin()?;
+            let output = BufReader::new(process.take_stdout()?);
+            Ok(Caller { _process: process, input, output })
         };
         [go, python].into_iter().map(start).collect()
     }
 
     /// How many calls each backend has answered since the last report, which waits for this many. None may have failed.
     fn report(&mut self, least: u32) -> Result<Value> {
-        writeln!(self.0.stdin.as_ref().context("it is piped")?, "{least}")?;
+        writeln!(self.input, "{least}")?;
         let mut line = String::new();
-        self.1.read_line(&mut line)?;
+        self.output.read_line(&mut line)?;
         let mut report: Value = serde_json::from_str(&line).context("the client has ended")?;
         assert_eq!(report["failures"], json!([]), "{report}");
         Ok(report["calls"].take())
@@ -55,12 +60,6 @@ impl Caller {
             ensure!(are_those, "{calls}");
             Ok(())
         })
-    }
-}
-
-impl Drop for Caller {
-    fn drop(&mut self) {
-        let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
 

@@ -15,7 +15,7 @@ use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tempfile::TempDir;
 
 /// How long a condition is waited for.
@@ -300,10 +300,6 @@ pub fn echo(connection: &mut TcpStream) {
 }
 
 #[track_caller]
-pub fn wait(what: &str, mut condition: impl FnMut() -> bool) {
-    let began = Instant::now();
-    while !condition() {
-        assert!(began.elapsed() < LIMIT, "{what}: not within {LIMIT:?}");
-        std::thread::sleep(Duration::from_millis(10));
-    }
+pub fn wait(what: &str, condition: impl FnMut() -> bool) {
+    testkit::wait::until_true(what, LIMIT, condition).unwrap();
 }

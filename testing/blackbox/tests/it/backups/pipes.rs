@@ -1,10 +1,8 @@
 //! `-` in the place of a file.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpListener;
-
 use anyhow::{Result, ensure};
 use blackbox::commands::{Cli, dev_agent};
+use blackbox::stand_in::{ANY_PORT, Background, response};
 
 use super::{has, put, save};
 
@@ -35,14 +33,8 @@ fn a_snapshot_is_saved_to_stdout_and_restored_from_stdin() -> Result<()> {
 fn a_damaged_snapshot_on_stdout_is_a_failure() -> Result<()> {
     let mut archive = save(&dev_agent()?.0)?;
     archive.truncate(archive.len() - 20);
-    let listener = TcpListener::bind("127.0.0.1:0")?;
-    let cli = Cli::of(listener.local_addr()?);
-    std::thread::spawn(move || -> std::io::Result<()> {
-        let (mut stream, _) = listener.accept()?;
-        BufReader::new(&stream).lines().map_while(Result::ok).find(String::is_empty);
-        write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", archive.len())?;
-        stream.write_all(&archive)
-    });
+    let agent = Background::answering(ANY_PORT, move |_| response("200 OK", &archive))?;
+    let cli = Cli::of(agent.addr);
     let saved = cli.command(&["snapshot", "save", "-"]).output()?;
     let text = String::from_utf8(saved.stderr)?;
     ensure!(saved.status.code() == Some(1) && text.starts_with("Error verifying"), "{text}");

@@ -9,13 +9,14 @@ use blackbox::edge::Edge;
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
+use blackbox::stand_in::{Background, Exchange, response};
 use blackbox::traffic::FOLLOWED;
 use blackbox::wait::until;
 use fakes::fixtures;
 use serde_json::{Value, json};
 use std::any::Any;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::io::{Read, Write};
+use std::net::{SocketAddr, TcpStream};
 
 /// The first of the ten ports of tasks. The last is for labels with an address.
 const TASKS: u16 = 31000;
@@ -26,24 +27,17 @@ const PORTS: u16 = 10000;
 /// Starts tasks that return their port, their client and the request. Like many servers they need a header `Host`.
 fn start_tasks() -> Result<()> {
     for port in TASKS..TASKS + 10 {
-        let listener = TcpListener::bind(at(port))?;
-        std::thread::spawn(move || {
-            while let Ok((mut stream, peer)) = listener.accept() {
-                let head = Vec::from_iter(
-                    BufReader::new(&stream)
-                        .lines()
-                        .map_while(Result::ok)
-                        .take_while(|it| !it.is_empty()),
-                )
-                .join("\n");
-                let status =
-                    if head.contains("host: ") && !head.contains("/broken") { 200 } else { 400 };
-                let body = format!("task {port} from {}\n{head}", peer.ip());
-                let _ = stream.write_all(format!("HTTP/1.1 {status} Fine, or not\r\nLocation: /next\r\nContent-Length: {}\r\n\r\n{body}", body.len()).as_bytes());
-            }
-        });
+        Background::answering(at(port), move |request| echo(port, request))?.detach();
     }
     Ok(())
+}
+
+fn echo(port: u16, request: &Exchange) -> Vec<u8> {
+    let head = request.head.trim_end().replace("\r\n", "\n");
+    let status = if head.contains("host: ") && !head.contains("/broken") { 200 } else { 400 };
+
+    let body = format!("task {port} from {}\n{head}", request.peer.ip());
+    response(format!("{status} Fine, or not\r\nLocation: /next"), body)
 }
 
 fn at(port: u16) -> SocketAddr {

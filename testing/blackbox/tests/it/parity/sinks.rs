@@ -6,12 +6,12 @@ use anyhow::{Context, Result, ensure};
 use blackbox::edge::Haproxy;
 use blackbox::expect::contains;
 use blackbox::own_machine::on_own_machine;
+use blackbox::stand_in::{Background, Exchange, response};
 use blackbox::wait::{SOON, until};
 use fakes::kubernetes::{ControlPlane, path_of};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
 
 /// What a sink has written, as lines that do not depend on its node.
@@ -261,40 +261,24 @@ struct Receiver {
 
 impl Receiver {
     fn start(address: SocketAddr) -> Result<Receiver> {
-        let listener = TcpListener::bind(address)?;
         let alerts = Arc::<Mutex<BTreeMap<String, Lines>>>::default();
 
         let received = Arc::clone(&alerts);
-        std::thread::spawn(move || {
-            for stream in listener.incoming().flatten() {
-                // A sink also connects without a request, to see whether the receiver is there.
-                if let Ok((node, alert)) = Receiver::receive(stream) {
-                    received
-                        .lock()
-                        .expect("no holder panics")
-                        .entry(node)
-                        .or_default()
-                        .insert(alert);
-                }
-            }
-        });
-        Ok(Receiver { address, alerts })
+        let server = Background::answering(address, move |request| {
+            let node = request.path.trim_start_matches('/').to_owned();
+            let Ok(alert) = Receiver::alert_in(request) else {
+                return response("400 Bad Request", "");
+            };
+
+            received.lock().expect("no holder panics").entry(node).or_default().insert(alert);
+            response("200 OK", "")
+        })?;
+        Ok(Receiver { address: server.detach(), alerts })
     }
 
-    /// Answers a request, and returns its node and its alert.
-    fn receive(mut stream: TcpStream) -> Result<(String, String)> {
-        let mut reader = BufReader::new(&stream);
-        let lines = (&mut reader).lines().map_while(Result::ok);
-        let head: String = lines.take_while(|line| !line.is_empty()).collect();
-        let node = head.split([' ', '/']).nth(2).unwrap_or_default().to_owned();
-
-        let mut documents = serde_json::Deserializer::from_reader(reader).into_iter::<Value>();
-        let body = documents.next().transpose()?.unwrap_or_default();
-        let alert =
-            format!("{} {}: {}", text(&body["Service"])?, text(&body["Status"])?, body["Cause"]);
-
-        stream.write_all(b"HTTP/1.1 200 OK\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")?;
-        Ok((node, alert))
+    fn alert_in(request: &Exchange) -> Result<String> {
+        let body: Value = serde_json::from_slice(&request.body)?;
+        Ok(format!("{} {}: {}", text(&body["Service"])?, text(&body["Status"])?, body["Cause"]))
     }
 }
 

@@ -7,9 +7,9 @@ use blackbox::expect::contains;
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
+use blackbox::stand_in::{Inbox, response};
 use blackbox::wait::until_at_ease;
 use serde_json::Value;
-use std::io::Write;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -106,8 +106,7 @@ fn alerts_go_through_the_proxy_of_the_environment() -> Result<()> {
         ensure!(program("openssl", &certificate).run()?.0.success());
         let secure =
             program("python3", "-u -c").args(&[HTTPS_RECEIVER]).args(&[files.path()]).spawn()?;
-        let plain = std::net::TcpListener::bind("192.0.2.1:8080")?;
-        plain.set_nonblocking(true)?;
+        let plain = Inbox::start("192.0.2.1:8080".parse()?)?;
 
         std::fs::write(
             files.path().join("proxy"),
@@ -142,9 +141,9 @@ fn slack_gets_one_message_per_second_and_none_during_its_retry_after() -> Result
     set_status(&server, "db", "critical")?;
     set_status(&server, "web", "critical")?;
 
-    let mut limited = Delivery::receive(&receiver)?;
+    let limited = Delivery::receive(&receiver)?;
     let refused_at = Instant::now();
-    limited.stream.write_all(b"HTTP/1.1 429 -\r\nRetry-After: 4\r\nContent-Length: 0\r\n\r\n")?;
+    limited.exchange.finish(response("429 -\r\nRetry-After: 4", ""))?;
 
     // A busy machine only makes these times longer.
     for earliest in [4, 5] {

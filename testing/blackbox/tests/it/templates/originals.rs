@@ -1,7 +1,6 @@
 //! Templates of consul-template, nixy and bamboo give the texts of these programs, and their APIs work.
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::{SocketAddr, TcpListener};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 
@@ -11,6 +10,7 @@ use blackbox::binary::workspace;
 use blackbox::commands::Cli;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Process, Server};
+use blackbox::stand_in::{ANY_PORT, Background, response};
 use blackbox::tools::{curl, find, require};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
@@ -30,19 +30,16 @@ fn with_marathon(launch: Launch, host: Option<&str>) -> Result<Launch> {
     for own in ["10.0.0.1", "10.0.0.2", "10.0.0.3"] {
         apps = apps.replace(own, host.unwrap_or(own));
     }
-    let marathon = TcpListener::bind("127.0.0.1:0")?;
-    let address = marathon.local_addr()?;
-    std::thread::spawn(move || {
-        for stream in marathon.incoming().flatten() {
-            let lines = BufReader::new(&stream).lines().map_while(Result::ok);
-            let head: String = lines.take_while(|line| !line.is_empty()).collect();
-            let is_known = head.contains(" /v2/apps") || head.contains(" /v2/info");
-            let (status, body) = if is_known { ("200 OK", &*apps) } else { ("404 Not Found", "") };
-            let head =
-                format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\nConnection: close", body.len());
-            let _ = write!(&stream, "{head}\r\n\r\n{body}");
+
+    let marathon = Background::answering(ANY_PORT, move |request| {
+        if request.path.starts_with("/v2/apps") || request.path.starts_with("/v2/info") {
+            response("200 OK", &apps)
+        } else {
+            response("404 Not Found", "")
         }
-    });
+    })?;
+    let address = marathon.detach();
+
     let block = format!("source \"marathon\" \"main\" {{ urls = [\"http://{address}\"] }}");
     Ok(launch.hcl(&block))
 }

@@ -7,9 +7,9 @@ use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use blackbox::netns::Host;
+use blackbox::rng::Rng;
 use blackbox::tools::require;
 use blackbox::wait::{SOON, until};
-use fastrand::Rng;
 use serde_json::{Value, json};
 
 use super::super::{dnsmasq, host, put, rutter};
@@ -47,9 +47,9 @@ fn generate(host: &Host, dice: &mut Rng) -> Result<Vec<Query>> {
     for number in 0..NODES {
         let address = match number % 2 {
             0 => format!("10.1.0.{number}"),
-            _ => HOSTS[dice.usize(..HOSTS.len())].to_owned(),
+            _ => dice.pick(&HOSTS).to_owned(),
         };
-        let meta = if dice.bool() { json!({ "rack": "r1" }) } else { json!({}) };
+        let meta = if dice.one_in(2) { json!({ "rack": "r1" }) } else { json!({}) };
         register(
             host,
             &json!({ "Node": format!("m{number}"), "Address": address, "NodeMeta": meta }),
@@ -63,16 +63,16 @@ fn generate(host: &Host, dice: &mut Rng) -> Result<Vec<Query>> {
 
     let mut names: Vec<String> = Vec::new();
     for number in 0..SERVICES {
-        let service = format!("{}-{number}", if dice.bool() { "kept" } else { "brief" });
+        let service = format!("{}-{number}", if dice.one_in(2) { "kept" } else { "brief" });
 
         // With different host names, each response would have another one.
-        let host_name = match dice.u8(..3) {
-            0 if number > 0 => names[dice.usize(..number)].clone(),
-            1 => format!("m{}.node.consul", dice.u8(..NODES)),
-            _ => HOSTS[dice.usize(..HOSTS.len())].to_owned(),
+        let host_name = match dice.below(3) {
+            0 if number > 0 => names[dice.below(number as u64) as usize].clone(),
+            1 => format!("m{}.node.consul", dice.below(NODES.into())),
+            _ => dice.pick(&HOSTS).to_owned(),
         };
-        for port in 1..=dice.u8(1..4) {
-            let address = match dice.u8(..5) {
+        for port in 1..=1 + dice.below(3) {
+            let address = match dice.below(5) {
                 0 => format!("10.2.{number}.{port}"),
                 1 => format!("fd00::{number}:{port}"),
                 _ => host_name.clone(),
@@ -114,7 +114,7 @@ fn check(seed: u64, words: &[&str], configuration: &str) -> Result<()> {
 
     let ttls = r#"-hcl=dns_config { node_ttl = "30s" service_ttl = { "kept-*" = "30s" } }"#;
     let _agent = rutter(&host, &["-recursor=127.0.0.1", ttls])?;
-    let mut dice = Rng::with_seed(seed);
+    let mut dice = Rng::new(seed);
     let mut queries = generate(&host, &mut dice)?;
 
     let _resolver = start(&host, words, configuration)?;

@@ -23,6 +23,39 @@ pub fn until_at_ease<T>(
     what: &str,
     limit: Duration,
     pause: Duration,
+    probe: impl FnMut() -> Result<T>,
+) -> Result<T> {
+    repeat(what, limit, |waited| (waited / 10).min(LONGEST_PAUSE).max(pause), probe)
+}
+
+/// Like [`until`], with a constant pause, for a wait whose length is measured.
+pub fn until_every<T>(
+    what: &str,
+    limit: Duration,
+    pause: Duration,
+    probe: impl FnMut() -> Result<T>,
+) -> Result<T> {
+    repeat(what, limit, |_| pause, probe)
+}
+
+/// Like [`until_every`], for a condition whose evaluation must not fail: an error ends the wait at once.
+pub fn poll(
+    what: &str,
+    limit: Duration,
+    pause: Duration,
+    mut holds: impl FnMut() -> Result<bool>,
+) -> Result<()> {
+    until_every(what, limit, pause, || match holds() {
+        Ok(true) => Ok(Ok(())),
+        Ok(false) => Err(anyhow!("the condition is false")),
+        Err(error) => Ok(Err(error)),
+    })?
+}
+
+fn repeat<T>(
+    what: &str,
+    limit: Duration,
+    pause_after: impl Fn(Duration) -> Duration,
     mut probe: impl FnMut() -> Result<T>,
 ) -> Result<T> {
     let began = Instant::now();
@@ -32,7 +65,7 @@ pub fn until_at_ease<T>(
             Err(seen) if began.elapsed() > limit => {
                 return Err(anyhow!("{what}: not within {limit:?}; last result: {seen:#}"));
             }
-            Err(_) => std::thread::sleep((began.elapsed() / 10).min(LONGEST_PAUSE).max(pause)),
+            Err(_) => std::thread::sleep(pause_after(began.elapsed())),
         }
     }
 }
@@ -40,6 +73,16 @@ pub fn until_at_ease<T>(
 /// Like [`until`], for a condition that is only true or false.
 pub fn until_true(what: &str, limit: Duration, mut holds: impl FnMut() -> bool) -> Result<()> {
     until(what, limit, || if holds() { Ok(()) } else { Err(anyhow!("the condition is false")) })
+}
+
+/// Waits for a condition in an asynchronous test, by tokio's clock. Panics unless it holds [`SOON`].
+pub async fn soon(what: &str, mut holds: impl FnMut() -> bool) {
+    let began = tokio::time::Instant::now();
+
+    while !holds() {
+        assert!(began.elapsed() < SOON, "{what}: not within {SOON:?}");
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    }
 }
 
 /// Sleeps, without waiting for a condition: only for a test in which real time has to pass for another process.

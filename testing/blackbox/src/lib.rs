@@ -31,6 +31,7 @@ mod registration;
 pub mod relay;
 pub mod server;
 pub mod setup;
+mod several_servers;
 pub mod shim;
 pub mod stories;
 pub mod sync_delay;

@@ -19,6 +19,7 @@ use crate::addresses::keep_from_dig;
 use crate::binary::rutter;
 use crate::cluster::eventually;
 use crate::http::Http;
+use crate::several_servers;
 use crate::tools::{self, Dug};
 use crate::trio::Company;
 use crate::wait::SOON;
@@ -164,6 +165,7 @@ impl Launch {
         process.keep(self.dir.clone());
         process.keep(self.company.clone());
 
+        several_servers::note_launch(&self.args, process.pid());
         Ok(process)
     }
 

@@ -13,6 +13,7 @@ use crate::binary::rutter;
 use crate::cluster::eventually;
 use crate::netns::{Host, Network};
 use crate::server::Process;
+use crate::several_servers;
 use crate::tools::{printed, require};
 
 /// What `init` and `join` print when the node is a full member.
@@ -67,6 +68,8 @@ impl Machine {
 
     /// A command of rutter in the user's home directory, with no variables but `HOME` and `PATH`.
     pub fn command(&self, arguments: &[&str]) -> Command {
+        several_servers::note_command(arguments);
+
         let mut command = self.host.command(&["env", "--chdir"]);
         command.arg(self.home()).arg(rutter()).args(arguments).stdin(Stdio::null());
 

@@ -44,9 +44,11 @@ impl EarlierChecks {
         }
 
         for difference in self.0.diff(&now.lone_tasks.checks) {
-            let (DiffItem::Add((service, key), _)
-            | DiffItem::Update { new: ((service, key), _), .. }
-            | DiffItem::Remove((service, key), _)) = difference;
+            let (service, key) = match difference {
+                DiffItem::Add(_, None) | DiffItem::Remove(_, None) => continue,
+                DiffItem::Add(key, _) | DiffItem::Remove(key, _) => key,
+                DiffItem::Update { new: (key, _), .. } => key,
+            };
 
             changes.touch_instance(key, now.instance(key).cloned());
             changes.touch(Watch::Service(service.clone()));

@@ -84,9 +84,10 @@ const HELD: &str = "a server holds everything";
 fn all_services(view: &View, tenant: Tenant) -> Answer {
     let services = view.services(tenant).expect(HELD);
     let settings = view.all_steering(tenant).expect(HELD);
+    let keys = view.service_keys(tenant).expect(HELD);
 
     Answer {
-        instances: services.value.into_iter().cloned().collect(),
+        instances: keys.flat_map(|key| view.stored_of(key).expect(HELD)).cloned().collect(),
         apps: view.apps(tenant).expect(HELD).cloned().collect(),
         service_ports: settings.filter_map(|(_, steering)| steering.port).collect(),
         indexes: vec![services.index],
@@ -109,19 +110,25 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
             let node = view.node(key).expect(HELD);
             let checks = view.checks_on(key).expect(HELD);
             answer.nodes = node.value.into_iter().cloned().collect();
-            answer.instances = view.instances_on(key).expect(HELD).into_iter().cloned().collect();
+            answer.instances = view.stored_on(key).expect(HELD).into_iter().cloned().collect();
             answer.checks = checks.value.into_iter().cloned().collect();
             answer.indexes = vec![node.index, checks.index];
         }
         Watch::Services(tenant) => answer = all_services(view, *tenant),
         Watch::Service(key) => {
-            for offer in view.service(key).expect(HELD) {
-                answer.nodes.push(Arc::clone(offer.node));
-                answer.instances.push(Arc::clone(offer.instance));
-                answer.checks.extend(view.checks_for(key.tenant, offer.instance).cloned());
+            for row in view.stored_of(key).expect(HELD) {
+                let node = view.node(&NodeKey::new(key.tenant, &row.node)).expect(HELD);
+                answer.nodes.extend(node.value.cloned());
+                answer.instances.push(Arc::clone(row));
+                answer.checks.extend(view.checks_for(key.tenant, row).cloned());
+
+                if view.unconfirmed_check(key.tenant, row).is_some() {
+                    let apps = view.apps(key.tenant).expect(HELD);
+                    answer.apps.extend(apps.filter(|it| it.service.fold() == key.service).cloned());
+                }
             }
             let mark = view.service_mark(key).expect(HELD);
-            assert_eq!(mark.count, view.stored_of(key).expect(HELD).len() as u64, "{key:?}");
+            assert_eq!(mark.count, answer.instances.len() as u64, "{key:?}");
             answer.indexes = vec![mark.instances, mark.health];
         }
         Watch::Checks(tenant) => {

@@ -32,11 +32,8 @@ pub async fn served(call: Call) -> Result<Answer, Problem> {
 
     // The leader ends a drain in the entry after the registration that has dropped the drained tag. This node may have
     // seen only the registration so far.
-    if view
-        .instance_for(&key)
-        .ok()
-        .flatten()
-        .is_some_and(|row| view.is_draining(Tenant::DEFAULT, row))
+    if let Ok(Some(row)) = view.instance_for(&key)
+        && view.is_draining(Tenant::DEFAULT, row)
         && let Ok(current) = call.here().reader.current(Consistency::Default).await
     {
         view = call.evaluate(current, holds).await?;

@@ -179,6 +179,8 @@ pub enum Trouble {
     Wiped(Node),
     WrongClock(Node),
     Unreachable(Orchestrator),
+    /// The orchestrator responds, but has no results of its health checks.
+    NoCheckResults(Orchestrator),
     /// The names of the orchestrators do not resolve.
     SiteDnsDown,
     DnsTokenDeleted,
@@ -214,6 +216,7 @@ impl Trouble {
             | Trouble::RolledBack(node)
             | Trouble::WrongClock(node) => Some(node),
             Trouble::Unreachable(_)
+            | Trouble::NoCheckResults(_)
             | Trouble::SiteDnsDown
             | Trouble::DnsTokenDeleted
             | Trouble::ServiceTokenDeleted(_)

@@ -79,6 +79,7 @@ impl Expected {
             // Another server can take over, and open connections need no DNS. So these can be harmless.
             Trouble::CutFromOrchestrators(_) | Trouble::SiteDnsDown => None,
             Trouble::Left(_)
+            | Trouble::NoCheckResults(_)
             | Trouble::RolledBack(_)
             | Trouble::Wiped(_)
             | Trouble::Rebuilding(_)

@@ -96,7 +96,7 @@ impl Situation {
     /// Whether a client can hear the result of an instance's check. Mesos does not know the results of Marathon's checks.
     pub(super) fn can_relay_health(&self, instance: &Instance, observer: Observer) -> bool {
         let is_checked = match instance.service.orchestrators().first() {
-            Some(checker) => self.can_use(*checker),
+            Some(checker) => self.can_use(*checker) && !self.has(Trouble::NoCheckResults(*checker)),
             // `findings.md`: "When the token is gone, its instances stay registered and checked".
             None => instance.host.is_some_and(|host| self.is_connected(host)),
         };

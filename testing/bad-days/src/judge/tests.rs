@@ -266,6 +266,20 @@ fn an_instance_may_be_withheld_while_nobody_can_vouch_for_it() {
 
 #[test]
 #[ignore = "full tier: bad days"]
+fn a_task_that_failed_during_a_cut_may_be_withheld_until_marathon_checks_it_again() {
+    let withheld = || Day::of(Service::Shop).serving(17..55, &[]);
+    let cut = Trouble::CutOff(Node::A1);
+    let no_results = Trouble::NoCheckResults(Orchestrator::Marathon);
+
+    withheld().with(cut, 15..20).with(no_results, 19..50).breaks(&[]);
+    withheld().with(cut, 15..20).with_mishap(19..50).breaks(&[Rule::NeverEmpty]);
+
+    // A task that has not failed keeps its last result.
+    withheld().with(no_results, 15..50).breaks(&[Rule::NeverEmpty]);
+}
+
+#[test]
+#[ignore = "full tier: bad days"]
 fn an_ended_instance_must_leave_within_its_bound() {
     let served_until = |second| Day::of(Service::Shop).serving(0..second, &[STEADY, ENDING]);
 

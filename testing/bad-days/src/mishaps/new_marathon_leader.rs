@@ -3,10 +3,13 @@
 use anyhow::Result;
 
 use super::{Mishap, Scene};
+use crate::cast::Orchestrator;
+use crate::chronicle::Trouble;
 
 pub(super) static MISHAP: Mishap = Mishap::new("new-marathon-leader", befall);
 
 fn befall(scene: &mut Scene) -> Result<()> {
+    let _trouble = scene.begin(Trouble::NoCheckResults(Orchestrator::Marathon));
     scene.world.apps.elect_new_leader();
 
     scene.hold();

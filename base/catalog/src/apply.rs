@@ -1,11 +1,15 @@
 //! Applies log entries: a pure function from a view and a batch of entries to the next view.
 
 use crate::entry::{Claim, Command, Entry, Outcome, Reply};
+use crate::legacy::Encoding;
 use crate::state::{State, Tx};
 use crate::tables::Before;
+use crate::tables::config_entries::ConfigEntries;
 use crate::tables::history::{HistoryEntry, past_rows};
+use crate::tables::minimums::Minimums;
+use crate::tables::silences::Silences;
 use crate::watch::{EntryChanges, Touched};
-use crate::{Rejection, View, restore};
+use crate::{ConfigEntryKey, Rejection, ServiceKey, View, restore};
 use model::{Index, Timestamp};
 
 /// The result of applying a batch of entries.
@@ -54,6 +58,9 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
     state.time = time;
     state.requests.forget(time);
     state.restores.forget(time);
+    if entry.encoding == Encoding::Typed {
+        state.encoding = Encoding::Typed;
+    }
 
     // A retry gets the outcome of the first attempt. `tables::requests` explains why it is never applied twice.
     if let Some(outcome) = entry.request.and_then(|request| state.requests.outcome(&request)) {
@@ -177,10 +184,23 @@ impl Tx<'_> {
             Command::UpdateQuery(query) => return self.update_query(*query),
             Command::RemoveQuery(id) => return Ok(self.remove_query(id)),
             Command::PutConfigEntry(entry, unchanged) => {
-                return Ok(self.put_config_entry(*entry, unchanged));
+                let key = ConfigEntryKey::new(self.tenant, &entry.kind, &entry.name);
+                return Ok(self.set_setting::<ConfigEntries, _>(&key, Some(*entry), unchanged));
             }
             Command::RemoveConfigEntry { kind, name, unchanged } => {
-                return Ok(self.remove_config_entry(&kind, &name, unchanged));
+                let key = ConfigEntryKey::new(self.tenant, &kind, &name);
+                return Ok(self.set_setting::<ConfigEntries, _>(&key, None, unchanged));
+            }
+            Command::SetMinimum(set) => {
+                let key = ServiceKey { tenant: self.tenant, service: set.service };
+                return Ok(self.set_setting::<Minimums, _>(&key, set.minimum, set.unchanged));
+            }
+            Command::PutSilence(silence) => {
+                let key = silence.key(self.tenant);
+                return Ok(self.set_setting::<Silences, _>(&key, Some(*silence), None));
+            }
+            Command::RemoveSilence(silence) => {
+                return Ok(self.set_setting::<Silences, _>(&silence.key(self.tenant), None, None));
             }
             Command::PutCoordinates(coordinates) => self.put_coordinates(coordinates),
             Command::PutVipRange(range, hold) => return Ok(self.put_vip_range(range, hold)),

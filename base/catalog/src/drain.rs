@@ -14,42 +14,32 @@ pub mod succession;
 
 pub use selection::{Ids, Scope, Selection};
 
-use crate::View;
 use crate::assessment::CheckRole;
-use model::{Check, CheckDetails, CheckId, Instance, InstanceId, Row, Status, Tenant, Text};
+use crate::{View, legacy};
+use model::{Check, CheckId, Fact, Instance, InstanceId, Row, Status, Tenant, Text, Timestamp};
 use std::sync::Arc;
 
 /// The start of the id of the check; the instance's id follows.
 pub(crate) const PREFIX: &str = "_drain:";
-
-/// The start of the notes of the check; the time when the draining began follows.
-const SINCE: &str = "draining since ";
 
 /// The id of the check that drains an instance.
 pub fn check_id(instance: &InstanceId) -> CheckId {
     CheckId::new(format!("{PREFIX}{instance}"))
 }
 
-/// The check that drains an instance, to be written with the HTTP API as its owner. Its output is the reason, and its
-/// notes say when the draining began.
-pub fn check(instance: &Instance, reason: &str, began: &str) -> Check {
-    let details =
-        CheckDetails { notes: Text::from(format!("{SINCE}{began}")), ..CheckDetails::default() };
-    Check {
+/// The check that drains an instance, to be written with the HTTP API as its owner. Its output is the reason.
+pub fn check(instance: &Instance, reason: &str, since: Timestamp) -> Check {
+    let check = Check {
         node: instance.node.clone(),
         id: check_id(&instance.id),
         name: Text::new("Draining"),
         status: Status::Critical,
         output: Text::new(reason),
         instance: instance.id.clone(),
-        details: details.into(),
         ..Check::default()
-    }
-}
+    };
 
-/// When the draining with this check began, as in [`check`]; `None` if a client wrote the check itself.
-pub fn began(check: &Check) -> Option<&str> {
-    check.notes.strip_prefix(SINCE)
+    legacy::with_fact(check, Fact::Draining { since })
 }
 
 /// Whether the removal of this check ends the kept drain of its instance.
@@ -87,8 +77,7 @@ mod tests {
 
     fn drain(rig: &mut Rig) {
         let instance = rig.instance("n1", "web-1").expect("written");
-        let check = check(instance, "new kernel", "today");
-        assert_eq!(began(&check), Some("today"));
+        let check = check(instance, "new kernel", Timestamp(0));
         rig.does(Command::PutCheck(Box::new(check)));
     }
 

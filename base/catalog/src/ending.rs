@@ -1,46 +1,16 @@
 //! How the program behind an instance has ended.
 //!
-//! `rutter run` adds a critical check, the *report*, to its instance just before it deregisters it. The history keeps that
-//! check, so the cause outlives the instance, has its permissions, and passes through agents and servers of any version.
-//! Decision 0074.
+//! `rutter run` adds a critical check, the *report*, to its instance just before it deregisters it. The fact of that check
+//! is the ending. The history keeps the check, so the cause outlives the instance and has its permissions. Decision 0074.
+
+pub use model::{Ending, EndingKind};
 
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::{HistoryEntry, InstanceKey, View};
-use model::{Check, Index, Row, Status, Tenant};
+use model::{Check, Index, Row, Tenant};
 use std::collections::BTreeMap;
 use std::sync::Arc;
-
-/// The name of the TTL check that `rutter run` keeps passing.
-pub const HEARTBEAT: &str = "Heartbeat of rutter run";
-
-/// What is known of a program whose wrapper has sent no report.
-pub const LOST: &str = "lost its `rutter run`, which was killed or cannot reach the agent";
-
-/// The most bytes of a cause. Any client of the agent can register a report.
-const MAX_TEXT: usize = 200;
-
-/// The kinds of endings. If an instance has several reports, the first kind in this order counts.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum EndingKind {
-    /// The program has failed, although nobody had asked it to stop.
-    Crashed,
-    /// It was asked to stop.
-    Stopped,
-    /// It has exited successfully by itself.
-    Finished,
-    /// Its wrapper has vanished.
-    Lost,
-}
-
-/// How a program has ended.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Ending {
-    /// Whether that was planned.
-    pub kind: EndingKind,
-    /// Completes "the program …", for example "exited with status 7".
-    pub text: String,
-}
 
 /// An ending in the history.
 #[derive(Debug, Clone)]
@@ -51,54 +21,6 @@ pub struct PastEnding<'v> {
     pub check: &'v Arc<Row<Check>>,
     /// The index of the entry that removed this check.
     pub index: Index,
-}
-
-impl EndingKind {
-    const ALL: [EndingKind; 4] =
-        [EndingKind::Crashed, EndingKind::Stopped, EndingKind::Finished, EndingKind::Lost];
-
-    /// The name of the check that reports it. Nodes of other versions read these names, so they never change.
-    pub fn check_name(self) -> &'static str {
-        match self {
-            EndingKind::Crashed => "Program of rutter run has crashed",
-            EndingKind::Stopped => "Program of rutter run was stopped",
-            EndingKind::Finished => "Program of rutter run has finished",
-            EndingKind::Lost => "Program of rutter run is lost",
-        }
-    }
-
-    /// Whether operators should hear of it.
-    pub fn is_crash(self) -> bool {
-        matches!(self, EndingKind::Crashed | EndingKind::Lost)
-    }
-}
-
-impl Ending {
-    /// The ending of a program whose wrapper has vanished.
-    pub fn lost() -> Ending {
-        Ending { kind: EndingKind::Lost, text: LOST.to_owned() }
-    }
-
-    /// Reads a report; `None` for any other check.
-    pub fn reported_by(check: &Check) -> Option<Ending> {
-        if check.instance.is_empty() {
-            return None;
-        }
-
-        let kind = EndingKind::ALL.into_iter().find(|kind| check.name == kind.check_name())?;
-        let notes = check.notes.as_str();
-        Some(Ending { kind, text: notes[..notes.floor_char_boundary(MAX_TEXT)].to_owned() })
-    }
-
-    /// Reads a report, or a heartbeat that has expired.
-    pub fn of(check: &Check) -> Option<Ending> {
-        // A heartbeat is also critical before its first beat.
-        let has_expired = check.name == HEARTBEAT
-            && check.status == Status::Critical
-            && check.output.starts_with("TTL expired");
-
-        if has_expired { Some(Ending::lost()) } else { Ending::reported_by(check) }
-    }
 }
 
 impl View {
@@ -124,7 +46,7 @@ fn endings_in(tenant: Tenant, index: Index, entry: &HistoryEntry) -> Vec<PastEnd
         let instance = key.node_key().instance(&check.instance);
 
         // If the instance stays, the heartbeat has only resumed.
-        if check.name == HEARTBEAT && !replaces_instance(entry, &instance) {
+        if check.is_heartbeat() && !replaces_instance(entry, &instance) {
             continue;
         }
 
@@ -145,19 +67,24 @@ fn replaces_instance(entry: &HistoryEntry, instance: &InstanceKey) -> bool {
 mod tests {
     use super::EndingKind::{Crashed, Lost, Stopped};
     use super::*;
-    use crate::Command;
     use crate::tables::rig::{Rig, put_instance, put_node};
+    use crate::{Command, legacy};
+    use model::{Fact, Status};
 
-    fn check(name: &str, status: Status, output: &str) -> Command {
-        Command::PutCheck(Box::new(Check {
+    fn put(id: &str, status: Status, fact: Fact) -> Command {
+        let check = Check {
             node: "n1".into(),
-            id: name.into(),
+            id: id.into(),
             instance: "a".into(),
-            name: name.into(),
             status,
-            output: output.into(),
             ..Check::default()
-        }))
+        };
+
+        Command::PutCheck(Box::new(legacy::with_fact(check, fact)))
+    }
+
+    fn report(kind: EndingKind) -> Command {
+        put("end", Status::Critical, Fact::Ended(Ending { kind, text: String::new() }))
     }
 
     fn endings_after(steps: &str) -> Vec<EndingKind> {
@@ -168,11 +95,11 @@ mod tests {
             rig.does(match step {
                 "register" => put_instance("n1", "a", "web"),
                 "deregister" => Command::RemoveInstance("n1".into(), "a".into()),
-                "start" => check(HEARTBEAT, Status::Critical, ""),
-                "beat" => check(HEARTBEAT, Status::Passing, ""),
-                "expire" => check(HEARTBEAT, Status::Critical, "TTL expired"),
-                "crash" => check(Crashed.check_name(), Status::Critical, ""),
-                "stop" => check(Stopped.check_name(), Status::Critical, ""),
+                "start" => put("run", Status::Critical, Fact::Heartbeat { has_expired: false }),
+                "beat" => put("run", Status::Passing, Fact::Heartbeat { has_expired: false }),
+                "expire" => put("run", Status::Critical, Fact::Heartbeat { has_expired: true }),
+                "crash" => report(Crashed),
+                "stop" => report(Stopped),
                 _ => panic!("{step}"),
             });
         }

@@ -4,7 +4,9 @@
 //! a CAS with a stale index) is not a refusal: the reply is [`Reply::ConditionFailed`], and the other
 //! commands are applied.
 
-use crate::{Operation, Rejection, Shown, Tenure, cloud_map};
+use crate::legacy::Encoding;
+use crate::min_healthy::SetMinimum;
+use crate::{Operation, Rejection, Shown, Silence, Tenure, cloud_map};
 use model::{
     Author, Check, CheckId, ConfigEntry, DefinedApp, Index, Instance, InstanceId, KvKey, Node,
     NodeCoordinate, NodeName, Owner, PreparedQuery, QueryId, RequestKey, Session, SessionId,
@@ -32,6 +34,8 @@ pub struct Entry {
     pub first_tried: Option<Timestamp>,
     /// The term of the lease under which a source writes; `None` if its owner has no lease.
     pub fence: Option<Index>,
+    /// How its typed state is stored. The leader decides that when it appends the entry.
+    pub encoding: Encoding,
     /// The commands; either all are applied or none.
     pub commands: Vec<Command>,
 }
@@ -48,6 +52,7 @@ impl Entry {
             request: None,
             first_tried: None,
             fence: None,
+            encoding: Encoding::Legacy,
             commands,
         }
     }
@@ -137,6 +142,12 @@ pub enum Command {
         /// If set, it is removed only if it was last changed at this index.
         unchanged: Option<Index>,
     },
+    /// Write or remove the minimum of a service.
+    SetMinimum(Box<SetMinimum>),
+    /// Write a silence.
+    PutSilence(Box<Silence>),
+    /// Remove the silence that selects the same findings as this one.
+    RemoveSilence(Box<Silence>),
     /// Write the coordinates of nodes; those of unknown nodes are ignored. The first such entry raises
     /// the data directory to format 8, which older programs cannot open.
     PutCoordinates(Vec<NodeCoordinate>),

@@ -139,6 +139,11 @@ impl ConfigEntryKey {
     pub fn new(tenant: Tenant, kind: &str, name: &str) -> ConfigEntryKey {
         ConfigEntryKey { tenant, kind: Folded::new(kind), name: Folded::new(name) }
     }
+
+    /// The name of the entry in the audit.
+    pub(crate) fn path(&self) -> String {
+        format!("config/{}/{}", self.kind, self.name)
+    }
 }
 
 impl KvRowKey {

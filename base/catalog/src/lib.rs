@@ -15,7 +15,8 @@
 //! `tables/history`, and `timeline` lists their changes. `cloud_map` has the changes and
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
 //! `query` finds and executes a prepared query, for DNS and HTTP alike. `ending` reads how a program has ended, and
-//! `min_healthy` how many healthy instances a service needs (decision 0074).
+//! `min_healthy` how many healthy instances a service needs (decision 0074). `legacy` converts typed state from and to the
+//! encodings of older versions (decision 0087).
 //!
 //! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0065.
 
@@ -32,6 +33,7 @@ mod entry;
 pub mod format;
 mod interest;
 mod keys;
+pub mod legacy;
 pub mod mesh;
 pub mod min_healthy;
 mod past;
@@ -41,7 +43,7 @@ mod replica;
 mod restore;
 pub mod same_task;
 mod service_names;
-pub mod silence;
+pub mod silent_agent;
 mod state;
 pub mod steering;
 mod tables;
@@ -74,6 +76,7 @@ pub use tables::leases::{Lease, Tenure};
 pub use tables::owners::Owned;
 pub use tables::requests::{REQUEST_WINDOW, REQUESTS_KEPT, RESULTS_KEPT};
 pub use tables::sessions::MAX_LOCK_DELAY;
+pub use tables::silences::{Silence, SilenceKey};
 pub use transaction::{
     AnyRow, Cause, Condition, Expectation, MAX_SHOWN, Operation, OperationFailure, RowName,
     Selection, Shown,

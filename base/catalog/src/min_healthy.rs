@@ -1,57 +1,49 @@
 //! How many healthy instances a service needs.
 //!
 //! An instance states that in its metadata, which every way of registering can carry. The leader copies the newest statement
-//! into a config entry, so that it outlives the instances. Readers use only these entries. Decision 0074.
+//! into a row of its own, so that it outlives the instances. Readers use only these rows. Decision 0074.
 
 use crate::tables::Before;
 use crate::tables::history::PastRow;
-use crate::{Command, ConfigEntryKey, IfCached, ServiceKey, View};
-use gocompat::json::{Json, parse};
-use model::{ConfigEntry, Folded, Index, Instance, Row, Tenant};
+use crate::{Command, ServiceKey, View};
+use model::{Folded, Index, Instance, Row, Tenant};
 use std::collections::BTreeMap;
 
 /// The key in an instance's metadata. Its value is a whole number, and 0 withdraws an earlier statement.
 pub const META_KEY: &str = "rutter_min_healthy";
-
-/// The kind of the config entries, which Consul's API neither accepts nor lists. Because it begins with `service-`, servers
-/// of all versions protect an entry with the permissions of its service.
-pub const KIND: &str = "service-rutter-min-healthy";
 
 /// The most services with a minimum. The statements of further services have no effect.
 pub const MAX_SERVICES: usize = 50_000;
 
 /// A number that an instance or an operator has stated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub struct Statement {
+pub struct Minimum {
     /// The number of healthy instances; 0 if the minimum is withdrawn.
     pub count: u32,
     /// When it was stated. It overrides all statements up to this index.
-    pub index: Index,
+    pub stated_at: Index,
 }
 
-impl Statement {
-    /// The config entry that stores it.
-    pub fn entry(self, service: &str) -> Box<ConfigEntry> {
-        let body = format!(r#"{{"MinHealthy":"{}","StatedAt":"{}"}}"#, self.count, self.index.0);
+/// Writes or removes the minimum of a service.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SetMinimum {
+    /// The service.
+    pub service: Folded,
+    /// The new row; `None` removes the row.
+    pub minimum: Option<Minimum>,
+    /// If set, the row must have been last changed at this index, where 0 means never.
+    pub unchanged: Option<Index>,
+}
 
-        Box::new(ConfigEntry { kind: KIND.into(), name: service.into(), body: body.into() })
+impl Minimum {
+    /// The command that stores it, whatever the service has now.
+    pub fn command(self, service: Folded) -> Command {
+        set(service, Some(self), None)
     }
+}
 
-    /// An entry that cannot be read states nothing.
-    fn of_entry(entry: &ConfigEntry) -> Statement {
-        let mut statement = Statement::default();
-        let Ok(Json::Object(members)) = &parse(entry.body.as_bytes()) else { return statement };
-
-        for (name, value) in members {
-            let Json::String(number) = value else { continue };
-            match &name[..] {
-                "MinHealthy" => statement.count = number.parse().unwrap_or_default(),
-                "StatedAt" => statement.index = Index(number.parse().unwrap_or_default()),
-                _ => {}
-            }
-        }
-        statement
-    }
+fn set(service: Folded, minimum: Option<Minimum>, unchanged: Option<Index>) -> Command {
+    Command::SetMinimum(Box::new(SetMinimum { service, minimum, unchanged }))
 }
 
 /// What an instance states. The error is a value that is no whole number.
@@ -61,74 +53,52 @@ pub fn stated_by(instance: &Instance) -> Option<Result<u32, &str>> {
     Some(value.trim().parse().map_err(|_| value))
 }
 
-impl View {
-    /// The number of healthy instances that a service needs; 0 if it states none.
-    pub fn min_healthy(&self, key: &ServiceKey) -> IfCached<u32> {
-        let key = ConfigEntryKey::new(key.tenant, KIND, key.service.as_str());
-
-        Ok(self.config_entry(&key)?.value.map_or(0, |row| Statement::of_entry(row).count))
-    }
-
-    /// The services that state a minimum, whether or not they have instances. Permissions are not checked.
-    pub fn all_min_healthy(&self, tenant: Tenant) -> IfCached<impl Iterator<Item = (&str, u32)>> {
-        let rows = self.config_entries(tenant, KIND)?.value.into_iter();
-        let counts = rows.map(|row| (row.name.as_str(), Statement::of_entry(row).count));
-
-        Ok(counts.filter(|(_, count)| *count > 0))
-    }
-}
-
-/// The commands that store what instances have stated after the index `since`.
+/// On a server: the commands that store what instances have stated after the index `since`.
 ///
 /// Each has a condition, so it never replaces what an operator has stated after this view.
-pub fn adoptions(view: &View, since: Index) -> IfCached<Vec<Command>> {
+pub fn adoptions(view: &View, since: Index) -> Vec<Command> {
+    let stored = &view.state().minimums;
     let mut commands = Vec::new();
     let mut additions = Vec::new();
 
     for (service, new) in newest_statements(view, since) {
-        let key = ConfigEntryKey::new(Tenant::DEFAULT, KIND, service.as_str());
-        let row = view.config_entry(&key)?.value;
-        let old = row.map(|row| Statement::of_entry(row)).unwrap_or_default();
-        if new.index <= old.index || new.count == old.count {
+        let key = ServiceKey { tenant: Tenant::DEFAULT, service };
+        let row = stored.get(&key);
+        let old = row.map(|row| row.claim).unwrap_or_default();
+        if new.stated_at <= old.stated_at || new.count == old.count {
             continue;
         }
 
-        let entry = new.entry(service.as_str());
         match row {
-            Some(row) => commands.push(Command::PutConfigEntry(entry, Some(row.modified))),
-            None => additions.push(Command::PutConfigEntry(entry, Some(Index(0)))),
+            Some(row) => commands.push(set(key.service, Some(new), Some(row.modified))),
+            None => additions.push(set(key.service, Some(new), Some(Index(0)))),
         }
     }
 
-    if !additions.is_empty() {
-        let stored = view.config_entries(Tenant::DEFAULT, KIND)?.value.len();
-        commands.extend(additions.into_iter().take(MAX_SERVICES.saturating_sub(stored)));
-    }
-    Ok(commands)
+    commands.extend(additions.into_iter().take(MAX_SERVICES.saturating_sub(stored.len())));
+    commands
 }
 
-/// The commands that remove the entries of withdrawn minimums.
+/// On a server: the commands that remove the rows of withdrawn minimums.
 ///
-/// Such an entry must stay while an instance or the history has an older statement, which a new leader would adopt again.
-pub fn removals(view: &View) -> IfCached<Vec<Command>> {
-    let mut withdrawn = view.config_entries(Tenant::DEFAULT, KIND)?.value;
-    withdrawn.retain(|row| Statement::of_entry(row).count == 0);
+/// Such a row must stay while an instance or the history has an older statement, which a new leader would adopt again.
+pub fn removals(view: &View) -> Vec<Command> {
+    let mut withdrawn = Vec::from_iter(&view.state().minimums);
+    withdrawn.retain(|(key, row)| key.tenant == Tenant::DEFAULT && row.count == 0);
 
     if !withdrawn.is_empty() {
         let stated = newest_statements(view, Index(0));
-        withdrawn.retain(|row| !stated.contains_key(&Folded::new(&row.name)));
+        withdrawn.retain(|(key, _)| !stated.contains_key(&key.service));
     }
 
-    let commands = withdrawn.into_iter().map(|row| Command::RemoveConfigEntry {
-        kind: KIND.into(),
-        name: row.name.clone(),
-        unchanged: Some(row.modified),
-    });
-    Ok(commands.collect())
+    withdrawn
+        .into_iter()
+        .map(|(key, row)| set(key.service.clone(), None, Some(row.modified)))
+        .collect()
 }
 
 /// The newest statement of each service. An instance that is written again with the same number states nothing new.
-fn newest_statements(view: &View, since: Index) -> BTreeMap<Folded, Statement> {
+fn newest_statements(view: &View, since: Index) -> BTreeMap<Folded, Minimum> {
     let state = view.state();
     let mut newest = BTreeMap::new();
 
@@ -157,12 +127,12 @@ fn newest_statements(view: &View, since: Index) -> BTreeMap<Folded, Statement> {
     newest
 }
 
-fn add_statement(newest: &mut BTreeMap<Folded, Statement>, row: &Row<Instance>, index: Index) {
+fn add_statement(newest: &mut BTreeMap<Folded, Minimum>, row: &Row<Instance>, index: Index) {
     let Some(Ok(count)) = stated_by(row) else { return };
 
     let known = newest.entry(row.service.fold()).or_default();
-    if index > known.index {
-        *known = Statement { count, index };
+    if index > known.stated_at {
+        *known = Minimum { count, stated_at: index };
     }
 }
 
@@ -203,15 +173,15 @@ mod tests {
                         ..HistoryLimits::default()
                     }),
                     ("set", count) => {
-                        let statement = Statement { count: count.parse().unwrap(), index };
-                        Command::PutConfigEntry(statement.entry("web"), None)
+                        let minimum = Minimum { count: count.parse().unwrap(), stated_at: index };
+                        minimum.command(Folded::new("web"))
                     }
                     (id, count) => register(id, count, index),
                 });
             }
 
-            rig.run(removals(&rig.view).unwrap());
-            rig.run(adoptions(&rig.view, Index(0)).unwrap());
+            rig.run(removals(&rig.view));
+            rig.run(adoptions(&rig.view, Index(0)));
         }
         rig.view
     }
@@ -240,6 +210,6 @@ mod tests {
 
     #[test]
     fn a_withdrawn_minimum_leaves_nothing_behind() {
-        assert!(after("a=3, remove=a set=0, history=0").state().config_entries.is_empty());
+        assert!(after("a=3, remove=a set=0, history=0").state().minimums.is_empty());
     }
 }

@@ -187,6 +187,11 @@ impl View {
                 state.config_entries.values().any(|row| row.owner != Owner::leader()),
                 "config entries",
             ),
+            (
+                state.minimums.values().any(|row| row.owner != Owner::leader()),
+                "minimums of services",
+            ),
+            (!state.silences.is_empty(), "silences"),
             (has_namespace(), "namespaces of Cloud Map"),
             (is_registered(), "services that were registered in the catalog"),
         ]

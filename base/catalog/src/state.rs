@@ -8,6 +8,8 @@
 
 use crate::entry::HistoryLimits;
 use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
+use crate::legacy::Encoding;
+use crate::min_healthy::Minimum;
 use crate::restore::Restores;
 use crate::same_task::lone::LoneTasks;
 use crate::tables::Before;
@@ -19,6 +21,7 @@ use crate::tables::history::History;
 use crate::tables::leases::Lease;
 use crate::tables::owners::BySource;
 use crate::tables::requests::Requests;
+use crate::tables::silences::{Silence, SilenceKey};
 use crate::tables::sorted::{ByCheckId, ById, ByInstance, ByService, SortKey, Table};
 use crate::tables::variants::Variants;
 use crate::tables::vips::Vips;
@@ -36,6 +39,8 @@ use std::sync::Arc;
 pub struct State {
     pub(crate) index: Index,
     pub(crate) time: Timestamp,
+    /// That of its snapshots. It becomes typed with the first typed entry, which proves that all servers read that.
+    pub(crate) encoding: Encoding,
     pub(crate) tables: TableIndexes,
     pub(crate) nodes: OrdMap<NodeKey, Arc<Row<Node>>>,
     pub(crate) node_marks: OrdMap<NodeKey, Index>,
@@ -76,6 +81,8 @@ pub struct State {
     pub(crate) query_name_ends: OrdSet<(Tenant, Vec<u8>, QueryId)>,
     pub(crate) session_queries: OrdSet<(Tenant, SessionId, QueryId)>,
     pub(crate) config_entries: OrdMap<ConfigEntryKey, Arc<Row<ConfigEntry>>>,
+    pub(crate) minimums: OrdMap<ServiceKey, Arc<Row<Minimum>>>,
+    pub(crate) silences: OrdMap<SilenceKey, Arc<Row<Silence>>>,
     pub(crate) coordinates: OrdMap<(NodeKey, Text), Arc<NodeCoordinate>>,
     /// Behind one pointer, because the state is cloned for each batch and most batches do not change it.
     pub(crate) cloud_map: Arc<CloudMap>,
@@ -111,7 +118,7 @@ pub struct TableIndexes {
     pub sessions: Index,
     /// The last change of a prepared query.
     pub queries: Index,
-    /// The last change of a config entry.
+    /// The last change of a config entry, a minimum or a silence.
     pub config_entries: Index,
     /// The last change of a coordinate.
     pub coordinates: Index,

@@ -4,6 +4,7 @@
 //! (`tables/steering`), so readers need only the rows that they read anyway. Decision 0056.
 
 use crate::Command;
+use crate::drain::kept::KeptDrain;
 use model::{Check, Folded, Instance, NodeName, ServiceName, Steered, Text};
 use std::num::NonZeroU16;
 
@@ -28,8 +29,8 @@ pub struct Steering {
     pub is_http: bool,
     /// Its weights, in the order in which they were set.
     pub weights: Vec<WeightRule>,
-    /// The checks that drain its instances, which are written again when such an instance returns.
-    pub drains: Vec<Check>,
+    /// The drains of its instances and tags, the oldest first.
+    pub drains: Vec<KeptDrain>,
 }
 
 /// The weight of each instance that a selector matches.
@@ -72,10 +73,13 @@ pub enum Change {
     SetPort(Option<NonZeroU16>),
     /// Sets the service port, for HTTP. The condition fails if another service has it.
     SetHttpPort(NonZeroU16),
-    /// Remembers the check that drains an instance, until that check is removed on purpose.
-    KeepDrain(Box<Check>),
+    /// Remembers a drain, in place of an earlier one of the same instance or tag. The drain of an instance ends when its
+    /// check is removed on purpose.
+    KeepDrain(Box<KeptDrain>),
     /// Forgets the drains of the selected instances.
     ForgetDrains(Selector),
+    /// Forgets the drain of exactly this tag and node.
+    ForgetTagDrain(Selector),
 }
 
 impl Selector {
@@ -128,9 +132,14 @@ impl Steering {
             Selector { id: instance.id.fold(), node: instance.node.fold(), ..Selector::default() };
         let mut changes = Vec::new();
 
-        if let Some(check) = self.drains.iter().find(|check| old.matches_check(check)) {
+        if let Some(KeptDrain::Instance(drain)) =
+            self.drains.iter().find(|it| it.is_of_instance(&old))
+        {
+            let mut moved = drain.clone();
+            moved.check.node = to.clone();
+
             changes.push(Change::ForgetDrains(old.clone()));
-            changes.push(Change::KeepDrain(Box::new(Check { node: to.clone(), ..check.clone() })));
+            changes.push(Change::KeepDrain(Box::new(KeptDrain::Instance(moved))));
         }
         if let Some(rule) = self.weights.iter().find(|rule| rule.selector == old) {
             let selector = Selector { node: to.fold(), ..old.clone() };
@@ -158,17 +167,25 @@ impl Steering {
                 self.port = Some(port);
                 self.is_http = true;
             }
-            Change::KeepDrain(check) => {
-                self.apply(Change::ForgetDrains(Selector::of_check(&check)));
+            Change::KeepDrain(drain) => {
+                self.apply(match &*drain {
+                    KeptDrain::Instance(new) => {
+                        Change::ForgetDrains(Selector::of_check(&new.check))
+                    }
+                    KeptDrain::Tag(new) => Change::ForgetTagDrain(new.selector()),
+                });
 
                 // Orchestrators never use an id again, so nobody ends the drains of their tasks.
                 if self.drains.len() >= MAX_DRAINS {
                     self.drains.remove(0);
                 }
-                self.drains.push(*check);
+                self.drains.push(*drain);
             }
             Change::ForgetDrains(selector) => {
-                self.drains.retain(|check| !selector.matches_check(check))
+                self.drains.retain(|drain| !drain.is_of_instance(&selector))
+            }
+            Change::ForgetTagDrain(selector) => {
+                self.drains.retain(|drain| !drain.is_of_tag(&selector))
             }
         }
     }

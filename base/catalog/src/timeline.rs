@@ -102,6 +102,12 @@ impl Subject {
             (Subject::Everything(requested), PastRow::Row(Before::ConfigEntry(key, _))) => {
                 key.tenant == *requested
             }
+            (Subject::Everything(requested), PastRow::Row(Before::Minimum(key, _))) => {
+                key.tenant == *requested
+            }
+            (Subject::Everything(requested), PastRow::Row(Before::Silence(key, _))) => {
+                key.tenant == *requested
+            }
             (
                 Subject::Everything(requested),
                 PastRow::Row(Before::Session((of, _), _) | Before::Query((of, _), _)),

@@ -1,6 +1,8 @@
 //! A check: its definition and its last result. The catalog stores both and runs no check.
 
-use crate::{CheckId, Fields, InstanceId, Nanos, NodeName, Rare, ServiceName, Text, empty_tags};
+use crate::{
+    CheckId, Fact, Fields, InstanceId, Nanos, NodeName, Rare, ServiceName, Text, empty_tags,
+};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::{Deref, DerefMut};
@@ -48,14 +50,16 @@ pub struct CheckDetails {
     pub exposed_port: i64,
     /// The state of flap damping, in the leader's check for it.
     pub damping: Option<Box<crate::damping::Mark>>,
+    /// Its meaning, if rutter has created it.
+    pub fact: Option<Box<Fact>>,
 }
 
 /// The notes show all of `damping`. So a client's copy of such a check equals itself after it was stored.
 impl PartialEq for CheckDetails {
     fn eq(&self, to: &CheckDetails) -> bool {
-        let CheckDetails { notes, kind, interval, timeout, exposed_port, damping: _ } = self;
-        (notes, kind, interval, timeout, exposed_port)
-            == (&to.notes, &to.kind, &to.interval, &to.timeout, &to.exposed_port)
+        let CheckDetails { notes, kind, interval, timeout, exposed_port, damping: _, fact } = self;
+        (notes, kind, interval, timeout, exposed_port, fact)
+            == (&to.notes, &to.kind, &to.interval, &to.timeout, &to.exposed_port, &to.fact)
     }
 }
 
@@ -67,6 +71,7 @@ impl Fields for CheckDetails {
         timeout: Text::EMPTY,
         exposed_port: 0,
         damping: None,
+        fact: None,
     };
 }
 

@@ -20,6 +20,7 @@ pub mod cloud_map;
 mod config_entry;
 mod coordinate;
 pub mod damping;
+mod fact;
 mod in_path;
 mod instance;
 mod kv;
@@ -47,6 +48,7 @@ pub use character::{escaped, escaped_json, escaped_lines, is_printable, is_termi
 pub use check::{Check, CheckDefinition, CheckDetails, Status};
 pub use config_entry::ConfigEntry;
 pub use coordinate::{Coordinate, NodeCoordinate};
+pub use fact::{Ending, EndingKind, Fact};
 pub use in_path::{MAX_IN_PATH, PathError, check_in_path};
 pub use instance::{
     Instance, InstanceDetails, Locality, Opaque, Phase, ServiceAddress, Steered, Weights,

@@ -126,7 +126,7 @@ fn diagnosis(
     let mut silenced = 0;
     for Silenced { silence, findings: listed } in &cluster.silenced {
         silenced += listed.iter().filter(|it| !is_covered(it, of_components)).count();
-        silenced += findings.extract_if(.., |it| silence.matches(it)).count();
+        silenced += findings.extract_if(.., |it| crate::silences::covers(silence, it)).count();
     }
 
     rutter_core::sort_worst_first(&mut findings);

@@ -31,13 +31,13 @@ use subject::{Subject, subject, with_subject, with_writable_subject};
 /// `PUT`: begins to drain the instances. Those that drain already keep their reason.
 pub async fn begin(mut call: Call) -> Result<Answer, Problem> {
     let scope = scope(&call)?;
-    let began = call.now().to_string();
+    let began = call.here().reader.now();
 
     write_for_subject(&call, |view, row| {
         if view.is_draining(Tenant::DEFAULT, row) {
             return Vec::new();
         }
-        vec![Command::PutCheck(Box::new(drain::check(row, reason(&call), &began)))]
+        vec![Command::PutCheck(Box::new(drain::check(row, reason(&call), began)))]
     })
     .await?;
 

@@ -12,7 +12,8 @@ mod visibility;
 pub(super) use servers::name;
 
 use super::leases;
-use super::silences::{self, Silence};
+use super::silences;
+use catalog::Silence;
 use catalog::{Authorizer, View};
 use consul_api::autopilot::Server;
 use consul_api::members;
@@ -96,7 +97,8 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     let visibility = Visibility { servers: &servers, permissions: &viewer.permissions };
     let mut silenced = Vec::new();
     for silence in silences {
-        let covered = findings.extract_if(.., |finding| silence.matches(finding)).collect();
+        let covered =
+            findings.extract_if(.., |finding| silences::covers(&silence, finding)).collect();
         silenced.push(Silenced {
             silence: visibility.silence(silence),
             findings: visibility.findings(covered),

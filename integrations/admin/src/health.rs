@@ -4,7 +4,6 @@
 
 use super::findings::{self, Report, Silenced, Viewer, name};
 use consul_api::autopilot::{Server, tolerance};
-use model::Timestamp;
 use rutter_core::{Finding, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -106,7 +105,7 @@ fn silence(Silenced { silence, findings }: &Silenced) -> api::Silence {
         service: silence.service.clone(),
         component: silence.component.clone(),
         reason: silence.reason.clone(),
-        expires: silence.expires_ms.map(|expiry| time_text(Timestamp(expiry))),
+        expires: silence.expires.map(time_text),
         findings: entries(findings),
     }
 }

@@ -1,8 +1,8 @@
 //! `/v1/rutter/min-healthy/SERVICE`: how many healthy instances a service needs.
 
 use super::weights::writable_service;
-use catalog::min_healthy::{KIND, MAX_SERVICES, Statement};
-use catalog::{Command, ConfigEntryKey, ServiceKey, View};
+use catalog::ServiceKey;
+use catalog::min_healthy::{MAX_SERVICES, Minimum};
 use model::{Folded, Tenant};
 use rutter_core::Consistency;
 use rutter_http::answer::Answer;
@@ -28,17 +28,13 @@ pub async fn put(call: Call) -> Result<Answer, Problem> {
     })?;
 
     let view = call.here().reader.current(Consistency::Default).await?;
-    let statement = Statement { count, index: view.index() };
+    let minimum = Minimum { count, stated_at: view.index() };
 
-    let key = ConfigEntryKey::new(Tenant::DEFAULT, KIND, service.as_str());
-    let has_room = |view: &View| {
-        Ok(view.config_entry(&key)?.value.is_some()
-            || view.config_entries(Tenant::DEFAULT, KIND)?.value.len() < MAX_SERVICES)
-    };
-    if !call.evaluate(view, has_room).await? {
+    let key = ServiceKey { tenant: Tenant::DEFAULT, service };
+    if !call.evaluate(view, |view| Ok(view.has_room_for_minimum(&key)?)).await? {
         return Err(Problem::Bad(format!("at most {MAX_SERVICES} services can have a minimum")));
     }
 
-    let command = Command::PutConfigEntry(statement.entry(service.as_str()), None);
+    let command = minimum.command(key.service);
     Ok(Answer::json(&call.write(call.here(), &call.authorizer(), vec![command], "").await?))
 }

@@ -1,16 +1,11 @@
 //! `/v1/rutter/silences/:kind`: declares findings as intended, so that they raise no alert and no exit code.
-//!
-//! A silence is a config entry of a private kind. So it is replicated and backed up, and older versions store it too.
 
-use catalog::acl::config_entries::SILENCE;
-use catalog::{Command, IfCached, View};
-use model::{ConfigEntry, Folded, Nanos, Tenant, Timestamp};
+use catalog::{Command, Silence, View};
+use model::{Folded, Nanos, Tenant};
 use rutter_core::{CatalogReader, Component, Finding, FindingKind};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use serde::{Deserialize, Serialize};
-use serde_json::json;
 use std::time::Duration;
 
 /// The most silences of a datacenter. Further ones are refused.
@@ -22,72 +17,23 @@ const MAX_TEXT: usize = 256;
 /// How long a client agent waits for the silences.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Selects findings by their kind and subject. An empty name matches every subject.
-#[derive(Debug, Clone, Default, Serialize, Deserialize)]
-#[serde(default, rename_all = "PascalCase")]
-pub(crate) struct Silence {
-    #[serde(rename = "FindingKind")]
-    pub kind: String,
-    pub node: String,
-    pub service: String,
-    pub component: String,
-    pub reason: String,
-    /// In the cluster's time, as milliseconds since 1970.
-    pub expires_ms: Option<u64>,
-}
+/// Whether a silence selects a finding.
+pub(crate) fn covers(silence: &Silence, finding: &Finding) -> bool {
+    let subject = &finding.subject;
 
-impl Silence {
-    /// Whether it selects this finding.
-    pub fn matches(&self, finding: &Finding) -> bool {
-        let subject = &finding.subject;
-
-        self.kind == finding.kind.word()
-            && selects(&self.node, &subject.node)
-            && selects(&self.service, &subject.service)
-            && selects(&self.component, subject.component.as_ref().map_or("", Component::name))
-    }
-
-    fn has_expired(&self, now: Timestamp) -> bool {
-        self.expires_ms.is_some_and(|expiry| expiry <= now.0)
-    }
-
-    /// The name of its entry. A silence replaces an earlier one that selects the same findings.
-    fn name(&self) -> String {
-        let name = json!([self.kind, self.node, self.service, self.component]).to_string();
-        Folded::new(&name).as_str().to_owned()
-    }
-
-    fn put(&self) -> Command {
-        let name = self.name();
-        let mut body = json!(self);
-        body["Kind"] = SILENCE.into();
-        body["Name"] = name.as_str().into();
-
-        let entry =
-            ConfigEntry { kind: SILENCE.into(), name: name.into(), body: body.to_string().into() };
-        Command::PutConfigEntry(Box::new(entry), None)
-    }
-
-    fn remove(&self) -> Command {
-        Command::RemoveConfigEntry {
-            kind: SILENCE.into(),
-            name: self.name().into(),
-            unchanged: None,
-        }
-    }
+    silence.kind == finding.kind.word()
+        && selects(&silence.node, &subject.node)
+        && selects(&silence.service, &subject.service)
+        && selects(&silence.component, subject.component.as_ref().map_or("", Component::name))
 }
 
 fn selects(selector: &str, name: &str) -> bool {
     selector.is_empty() || Folded::same(selector, name)
 }
 
-fn stored(view: &View) -> IfCached<Vec<Silence>> {
-    let entries = view.config_entries(Tenant::DEFAULT, SILENCE)?.value;
-    Ok(entries.iter().filter_map(|entry| serde_json::from_str(&entry.body).ok()).collect())
-}
-
 /// The silences that are in effect. If a client agent cannot fetch them, nothing is silenced.
 pub(crate) async fn active(reader: &dyn CatalogReader) -> Vec<Silence> {
+    let stored = |view: &View| view.silences(Tenant::DEFAULT);
     let fetched = rutter_core::evaluate(reader, reader.view(), FETCH_TIMEOUT, stored).await;
 
     let mut silences = fetched.unwrap_or_default();
@@ -102,7 +48,7 @@ pub async fn put(call: Call) -> Result<Answer, Problem> {
 
     let now = call.here().reader.now();
     let mut silence = requested(&call)?;
-    silence.expires_ms = lifetime(&call)?.map(|lifetime| now.after(lifetime).0);
+    silence.expires = lifetime(&call)?.map(|lifetime| now.after(lifetime));
     if FindingKind::named(&silence.kind).is_none() {
         return Err(Problem::Bad(format!(
             "there is no kind of finding {:?}; `rutter operator silence` lists the kinds of the current findings",
@@ -110,17 +56,18 @@ pub async fn put(call: Call) -> Result<Answer, Problem> {
         )));
     }
 
-    let mut others = call.evaluate_current(|view: &View| Ok(stored(view)?)).await?;
-    others.retain(|other| other.name() != silence.name());
+    let mut others =
+        call.evaluate_current(|view: &View| Ok(view.silences(Tenant::DEFAULT)?)).await?;
+    others.retain(|other| other.key(Tenant::DEFAULT) != silence.key(Tenant::DEFAULT));
     let expired = others.extract_if(.., |other| other.has_expired(now));
-    let mut commands = Vec::from_iter(expired.map(|other| other.remove()));
+    let mut commands = Vec::from_iter(expired.map(|other| Command::RemoveSilence(Box::new(other))));
     if others.len() >= MAX_SILENCES {
         return Err(Problem::Bad(format!(
             "a datacenter has at most {MAX_SILENCES} silences; remove one first"
         )));
     }
 
-    commands.push(silence.put());
+    commands.push(Command::PutSilence(Box::new(silence)));
     call.write(call.here(), &permissions, commands, "").await?;
     Ok(Answer::json(&true))
 }
@@ -131,11 +78,12 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
     Problem::unless(permissions.operator_write(), "operator:write", "")?;
 
     let silence = requested(&call)?;
-    let all = call.evaluate_current(|view: &View| Ok(stored(view)?)).await?;
-    let exists = all.iter().any(|other| other.name() == silence.name());
+    let all = call.evaluate_current(|view: &View| Ok(view.silences(Tenant::DEFAULT)?)).await?;
+    let exists = all.iter().any(|other| other.key(Tenant::DEFAULT) == silence.key(Tenant::DEFAULT));
 
     if exists {
-        call.write(call.here(), &permissions, vec![silence.remove()], "").await?;
+        let command = Command::RemoveSilence(Box::new(silence));
+        call.write(call.here(), &permissions, vec![command], "").await?;
     }
     Ok(Answer::json(&exists))
 }
@@ -147,7 +95,7 @@ fn requested(call: &Call) -> Result<Silence, Problem> {
         service: parameter(call, "service")?,
         component: parameter(call, "component")?,
         reason: parameter(call, "reason")?,
-        expires_ms: None,
+        expires: None,
     })
 }
 
@@ -192,7 +140,7 @@ mod tests {
             let [kind, node, service, component] = names.map(str::to_owned);
             let silence = Silence { kind, node, service, component, ..Silence::default() };
 
-            assert_eq!(silence.matches(&finding), expected, "{names:?}");
+            assert_eq!(covers(&silence, &finding), expected, "{names:?}");
         }
     }
 }

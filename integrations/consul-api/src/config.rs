@@ -78,9 +78,7 @@ fn list(input: &ReadInput, kind: &str, watches: Vec<Watch>) -> Result<ReadOutput
     }
     let search = filter::of(input.call, &filter::SERVICE_DEFAULTS)?;
     let mut all = input.view.config_entries(input.tenant(), kind)?;
-    let own_kinds =
-        [rutter_http::imported::KIND, config_entries::SILENCE, catalog::min_healthy::KIND];
-    all.value.retain(|row| !own_kinds.contains(&row.kind.as_str()));
+    all.value.retain(|row| row.kind != rutter_http::imported::KIND);
     let readable = all.value.iter().filter(|row| may_read(input.auth, &row.kind, &row.name));
     let mut rows: Vec<_> = readable.map(|row| Arc::clone(row)).collect();
     let filtered = rows.len() < all.value.len();

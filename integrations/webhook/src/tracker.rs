@@ -356,35 +356,39 @@ impl Tracked {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use catalog::min_healthy::Statement;
+    use catalog::min_healthy::Minimum;
     use catalog::{Acl, Command, Token};
     use doubles::FakeCatalog;
-    use model::{Check, Instance, Status};
+    use model::{Check, Ending, Fact, Instance, Status};
 
     /// In a second, an instance passes, warns, is critical or is gone. With `x` its program crashes, with `s` it is stopped,
     /// and with `r` it crashes and is back at once.
     fn enter(catalog: &FakeCatalog, node: &str, state: char) {
-        let (status, name) = match state {
-            'p' => (Status::Passing, ""),
-            'w' => (Status::Warning, ""),
-            'x' | 'r' => (Status::Critical, EndingKind::Crashed.check_name()),
-            's' => (Status::Critical, EndingKind::Stopped.check_name()),
-            _ => (Status::Critical, ""),
+        let status = match state {
+            'p' => Status::Passing,
+            'w' => Status::Warning,
+            _ => Status::Critical,
         };
+        let kind = match state {
+            'x' | 'r' => Some(EndingKind::Crashed),
+            's' => Some(EndingKind::Stopped),
+            _ => None,
+        };
+
         let instance = Instance {
             node: node.into(),
             id: "web".into(),
             service: "web".into(),
             ..Instance::default()
         };
-        let check = Check {
+        let mut check = Check {
             node: node.into(),
             id: "c".into(),
-            name: name.into(),
             instance: "web".into(),
             status,
             ..Check::default()
         };
+        check.fact = kind.map(|kind| Box::new(Fact::Ended(Ending { kind, text: String::new() })));
 
         catalog.write(vec![
             Command::EnsureNode(node.into()),
@@ -403,8 +407,8 @@ mod tests {
     /// reported as down, degraded and up, with a delay of two seconds.
     fn reports(min_healthy: u32, instances: &str, seconds: usize) -> String {
         let catalog = FakeCatalog::new(Acl::Off);
-        let statement = Statement { count: min_healthy, index: Index(0) };
-        catalog.write(vec![Command::PutConfigEntry(statement.entry("web"), None)]);
+        let minimum = Minimum { count: min_healthy, stated_at: Index(0) };
+        catalog.write(vec![minimum.command(Folded::new("web"))]);
 
         let mut tracker = Tracker::new(BTreeSet::new(), Duration::from_secs(2));
         let mut reported = None;

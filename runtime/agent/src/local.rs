@@ -6,6 +6,7 @@
 
 use crate::checks::{Kind, Spec};
 use crate::time::WallTime;
+use catalog::legacy;
 use imbl::{OrdMap, OrdSet};
 use model::acl::Secret;
 use model::{
@@ -239,6 +240,8 @@ impl Local {
     }
 
     /// Stores a new result of a check and returns what changed. Unknown checks are ignored.
+    ///
+    /// `expires` comes with each report on a TTL check. A result of such a check without it is the expiry.
     pub fn observe(
         &mut self,
         id: &Folded,
@@ -253,11 +256,20 @@ impl Local {
             status != Status::Passing && held.check.output.is_empty() && !output.is_empty();
         let is_failing_probe = status != Status::Passing && matches!(held.kind(), Kind::Probe(_));
 
+        let before = &held.check;
         let mut held = LocalCheck::clone(held);
-        let changes = if held.check.status != status || held.unproven {
+        held.check.status = status;
+        held.check.output = output;
+        held.check.set_expired(expires.is_none());
+        // The store and other servers keep a result without its fact.
+        legacy::upgrade_check(&mut held.check);
+
+        let changes = if held.check.status != before.status || held.unproven {
             held.new_causes = 0;
             Observed::Status
-        } else if held.check.output == output {
+        } else if held.check.fact != before.fact {
+            Observed::Cause
+        } else if held.check.output == before.output {
             Observed::Nothing
         } else if is_first_cause {
             Observed::Cause
@@ -268,8 +280,6 @@ impl Local {
             Observed::Output
         };
 
-        held.check.status = status;
-        held.check.output = output;
         held.expires = expires.or(held.expires);
         held.unproven = false;
         self.checks.insert(id.clone(), Arc::new(held));
@@ -280,9 +290,7 @@ impl Local {
     pub fn assume(&mut self, id: &Folded, last: &Check) {
         let Some(held) = self.checks.get_mut(id) else { return };
 
-        let check = &mut Arc::make_mut(held).check;
-        check.status = last.status.clone();
-        check.output = last.output.clone();
+        Arc::make_mut(held).check.take_result_of(last);
     }
 
     /// Must be called after the store was read. Checks without a valid result become critical until
@@ -312,6 +320,7 @@ impl Local {
             held.expires = None;
             held.check.status = Status::Critical;
             held.check.output = Text::default();
+            held.check.set_expired(false);
             self.checks.insert(id, Arc::new(held));
         }
     }
@@ -418,8 +427,7 @@ impl Local {
                 let instance = self.instances.get(&held.check.instance.fold());
                 set_service(&mut held.check, instance.map(Arc::as_ref));
             } else if !held.is_maintenance() {
-                held.check.status = earlier.check.status.clone();
-                held.check.output = earlier.check.output.clone();
+                held.check.take_result_of(&earlier.check);
             }
 
             let proves = matches!(held.kind(), Kind::Probe(_) | Kind::Alias);
@@ -446,6 +454,9 @@ impl Local {
         check.node = self.node.clone();
         let definition = check.definition.take().map(|definition| Arc::new(*definition));
         set_service(&mut check, instance);
+
+        // `rutter run` registers through Consul's API, which has no field for a fact.
+        legacy::upgrade_check(&mut check);
 
         LocalCheck {
             check,
@@ -516,7 +527,7 @@ impl LocalCheck {
         Some(TtlState {
             id: self.check.id.clone(),
             status: self.check.status.clone(),
-            output: self.check.output.clone(),
+            output: legacy::output_of(&self.check),
             expires: self.expires?,
         })
     }
@@ -538,10 +549,14 @@ pub enum Observed {
 /// A check with its definition, for the store. The last report on it is a separate operation.
 fn stored_check(held: &LocalCheck) -> Check {
     let definition = held.definition.as_deref().cloned().map(Box::new);
-    let output = if held.expires.is_some() { Text::default() } else { held.check.output.clone() };
 
     // The tags are taken from the instance when the store is read.
-    Check { definition, output, service_tags: empty_tags(), ..held.check.clone() }
+    let mut check = Check { definition, service_tags: empty_tags(), ..held.check.clone() };
+    if held.expires.is_some() {
+        check.output = Text::default();
+        check.set_expired(false);
+    }
+    check
 }
 
 /// The operation that registers a single check.

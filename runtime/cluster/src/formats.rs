@@ -57,6 +57,26 @@ impl ClusterFormat {
             None => Ok(()),
         }
     }
+
+    /// Whether every server is known to read this format.
+    ///
+    /// This is stricter than [`admit`](Self::admit), for writes that have a lower format to fall back on. Nobody asks for
+    /// these, so they must not shut out a server of which a new leader has not heard yet.
+    pub fn is_read_by_all(&self, format: u32) -> bool {
+        let Some(FollowedCluster { log, members, own }) = self.cluster.get() else { return true };
+        if format > *own {
+            return false;
+        }
+
+        let status = log.status();
+        if format <= status.format {
+            return true;
+        }
+
+        let members = Arc::clone(&members.borrow());
+        let reads = |id| servers(&members).any(|(_, tags)| tags.log == id && tags.format >= format);
+        all(&status).all(|server| server.id == status.node_id || reads(server.id))
+    }
 }
 
 /// Why the cluster cannot use a format yet.

@@ -41,7 +41,7 @@ pub async fn report(client: &Client, instance: &str, ending: &Ending) {
     let check = json!({
         "ID": format!("run:{instance}:{suffix}"),
         "ServiceID": instance,
-        "Name": ending.kind.check_name(),
+        "Name": catalog::legacy::report_name(ending.kind),
         "Notes": ending.text,
         "TTL": "24h",
     });

@@ -14,7 +14,8 @@ use crate::output::text;
 use crate::progress::Wait;
 use crate::service_token;
 use crate::services::{host_and_port, warnings};
-use catalog::ending::{Ending, HEARTBEAT};
+use catalog::ending::Ending;
+use catalog::legacy::HEARTBEAT_NAME;
 use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
 use std::cell::{Cell, RefCell};
@@ -346,7 +347,7 @@ impl<'r> Registration<'r> {
             .expect("the start has validated the flags");
         checks.push(json!({
             "CheckID": self.heartbeat,
-            "Name": HEARTBEAT,
+            "Name": HEARTBEAT_NAME,
             "TTL": TTL,
             "DeregisterCriticalServiceAfter": REMOVAL_DELAY,
         }));

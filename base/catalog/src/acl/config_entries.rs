@@ -3,14 +3,12 @@
 //! Source: Consul, "Config HTTP API", and `canWriteDiscoveryChain`.
 
 use super::{Access, Authorizer, Lack, Resource};
+use crate::legacy;
 use gocompat::json::{Json, parse};
 use model::ConfigEntry;
 
 /// The kind of the entries that have intentions.
 pub(crate) const INTENTIONS: &str = "service-intentions";
-
-/// The kind of the entries that silence findings. Consul's API neither accepts nor lists it.
-pub const SILENCE: &str = "rutter-silence";
 
 /// Where the entries that direct traffic name other services; `*` stands for all items of a list or an object.
 const TARGETS: [(&str, &[&str]); 5] = [
@@ -27,7 +25,8 @@ pub fn read(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack
         // Every proxy reads them.
         "proxy-defaults" | "mesh" => Ok(()),
         ConfigEntry::IMPORT => permissions.require(Resource::Acl, "", Access::Write),
-        SILENCE => permissions.require(Resource::Operator, "", Access::Read),
+        // The history shows a silence as a config entry.
+        _ if legacy::is_silence(kind) => permissions.require(Resource::Operator, "", Access::Read),
         // The intentions of `*` concern every service.
         INTENTIONS if name == "*" && permissions.allows_any(Resource::Intention, Access::Read) => {
             Ok(())
@@ -44,7 +43,6 @@ pub fn read(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack
 pub fn write(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack> {
     match kind {
         ConfigEntry::IMPORT => permissions.require(Resource::Acl, "", Access::Write),
-        SILENCE => permissions.require(Resource::Operator, "", Access::Write),
         INTENTIONS if name == "*" => permissions
             .require_all(Resource::Intention, "", Access::Write)
             .map_err(|lack| Lack { name: name.to_owned(), ..lack }),

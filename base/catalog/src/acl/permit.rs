@@ -183,6 +183,7 @@ impl Decision<'_> {
             Command::RemoveConfigEntry { kind, name, .. } => {
                 Ok(config_entries::write(permissions, kind, name)?)
             }
+            Command::SetMinimum(set) => self.require_write(Resource::Service, set.service.as_str()),
             Command::PutApp(app) => self.require_write(Resource::Service, app.service.as_str()),
             Command::Steer(steer) => self.require_write(Resource::Service, steer.service.as_str()),
             // The holder of a lease decides what becomes of all instances of its source. The other two commands remove
@@ -192,6 +193,8 @@ impl Decision<'_> {
             }
             Command::SetHistoryLimits(_)
             | Command::SetTime(_)
+            | Command::PutSilence(_)
+            | Command::RemoveSilence(_)
             | Command::PutAutopilot(..)
             | Command::PutVipRange(..) => self.require_write(Resource::Operator, ""),
             Command::Acl(change) => self.acl(change),

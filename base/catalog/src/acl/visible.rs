@@ -101,6 +101,8 @@ fn drop_other_tables(state: &mut State) {
     state.sessions.clear();
     state.queries.clear();
     state.config_entries.clear();
+    state.minimums.clear();
+    state.silences.clear();
     state.cloud_map = Default::default();
     state.acl = Default::default();
     state.leases.clear();

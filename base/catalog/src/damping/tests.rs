@@ -94,6 +94,7 @@ impl World {
             request: None,
             first_tried: None,
             fence: None,
+            encoding: crate::legacy::Encoding::Legacy,
             commands: plan.changes.into_iter().filter_map(|change| change.command).collect(),
         };
         self.writes += entry.commands.len();
@@ -147,7 +148,7 @@ fn only_failures_of_the_instance_itself_count() {
     let other = [put_check("n1", "other", "a", "critical")];
     check_counts(&other, &down, &up, false);
     let row = Instance { node: "n1".into(), id: "a".into(), ..Instance::default() };
-    let drained = Command::PutCheck(Box::new(drain::check(&row, "", "")));
+    let drained = Command::PutCheck(Box::new(drain::check(&row, "", Timestamp(0))));
     let maintenance = put_check("n1", "_service_maintenance:a", "a", "critical");
     for (begin, id) in [(drained, "_drain:a"), (maintenance, "_service_maintenance:a")] {
         let begin = [begin];

@@ -1,10 +1,7 @@
 //! What an operator has selected for a drain, and which later instances that covers.
 
 use crate::{NodeKey, View};
-use model::{Folded, Instance, Owner, Row, Tenant, Text};
-
-/// Marks a stored selection. The node, the address, the tag and the ids follow it.
-const MARK: &str = "_drain:selection";
+use model::{Folded, Instance, Owner, Row, Tenant};
 
 /// The lengths of a UUID with and without hyphens.
 const UUID_LENGTHS: [usize; 2] = [36, 32];
@@ -131,42 +128,6 @@ impl Selection {
         }
 
         self.node.is_empty() || Folded::same(self.node.as_str(), instance.node.as_str())
-    }
-
-    pub(super) fn encode(&self) -> [Text; 5] {
-        let ids = match &self.ids {
-            Ids::Any => String::new(),
-            Ids::Exactly(id) => format!("={id}"),
-            Ids::Generated(stem) => format!("^{stem}"),
-        };
-
-        [MARK, self.node.as_str(), self.address.as_str(), self.tag.as_str(), &ids].map(Text::new)
-    }
-
-    /// Reads what [`Selection::encode`] has written, and skips anything else.
-    pub(super) fn decode_all(texts: &[Text]) -> Vec<Selection> {
-        texts.chunks(5).filter_map(Selection::decode).collect()
-    }
-
-    fn decode(texts: &[Text]) -> Option<Selection> {
-        let [mark, node, address, tag, ids] = texts else { return None };
-        if mark.as_str() != MARK {
-            return None;
-        }
-
-        let ids = match ids.split_at_checked(1) {
-            Some(("=", id)) => Ids::Exactly(Folded::new(id)),
-            Some(("^", stem)) => Ids::Generated(Folded::new(stem)),
-            _ if ids.is_empty() => Ids::Any,
-            _ => return None,
-        };
-
-        Some(Selection {
-            node: Folded::new(node),
-            address: Folded::new(address),
-            tag: Folded::new(tag),
-            ids,
-        })
     }
 }
 

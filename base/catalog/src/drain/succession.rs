@@ -3,9 +3,9 @@
 //! `apply` resumes a drain only for the same node and id, and must stay so: servers of all versions apply the same log. So the
 //! leader first keeps a drain for the new node and id, and then appends the registration, which is never served.
 
-use super::kept::{self, KeptDrain};
+use super::kept::{self, InstanceDrain, KeptDrain};
 use super::selection::Selection;
-use super::{PREFIX, began, check_id};
+use super::{PREFIX, check_id};
 use crate::assessment::CheckRole;
 use crate::{Claim, Command, Entry, NodeKey, View};
 use model::{Check, Folded, Instance, Owner, Tenant};
@@ -41,7 +41,7 @@ impl Succession {
         for instance in registrations(&entry.commands) {
             let selections = by_service
                 .entry(instance.service.fold())
-                .or_insert_with(|| selections(kept::of_service(view, &instance.service)));
+                .or_insert_with(|| selections(&kept::of_service(view, &instance.service)));
 
             if !selections.is_empty() {
                 succession.add(view, instance, &entry.owner, selections);
@@ -65,7 +65,7 @@ impl Succession {
                 continue;
             }
 
-            let drain = own.get_or_insert_with(|| KeptDrain::like(model, instance));
+            let drain = own.get_or_insert_with(|| InstanceDrain::like(model, instance));
             if !drain.selections.contains(selection) {
                 drain.add(selection.clone());
                 inherited.push(selection.clone());
@@ -108,8 +108,8 @@ fn conclude(view: &View, heirs: &[&Heir]) -> Vec<Command> {
     let own_drains = BTreeMap::from_iter(own_drains);
 
     let mut others = kept::of_service(view, &heirs[0].instance.service);
-    others.retain(|drain| !own_drains.contains_key(&drain.key()));
-    let in_effect = selections(others.clone());
+    others.retain(|drain| drain.of_instance().is_none_or(|it| !own_drains.contains_key(&it.key())));
+    let in_effect = selections(&others);
 
     let mut commands = Vec::new();
     let mut passed_on = BTreeSet::new();
@@ -134,9 +134,9 @@ fn conclude(view: &View, heirs: &[&Heir]) -> Vec<Command> {
     }
 
     // Without this, a crash loop would fill the service's row with drains of ids that never return.
-    for drain in others.iter().filter(|drain| !drain.is_placeholder() && !drain.is_registered(view))
-    {
-        if drain.selections.iter().all(|selection| passed_on.contains(selection)) {
+    for drain in others.iter().filter_map(KeptDrain::of_instance) {
+        let is_passed_on = drain.selections.iter().all(|selection| passed_on.contains(selection));
+        if is_passed_on && !drain.is_registered(view) {
             commands.extend(drain.end(view));
         }
     }
@@ -144,12 +144,12 @@ fn conclude(view: &View, heirs: &[&Heir]) -> Vec<Command> {
     commands
 }
 
-fn selections(drains: Vec<KeptDrain>) -> Selections {
+fn selections(drains: &[KeptDrain]) -> Selections {
     let mut found = Selections::new();
 
     for drain in drains {
-        for selection in drain.selections {
-            found.entry(selection).or_insert_with(|| drain.check.clone());
+        for selection in drain.selections() {
+            found.entry(selection).or_insert_with(|| drain.model());
         }
     }
 
@@ -204,7 +204,7 @@ fn writes_reserved_id(command: &Command) -> bool {
     }
 }
 
-fn disarm(view: &View, resumed: &[KeptDrain], claim: Claim, command: &mut Command) {
+fn disarm(view: &View, resumed: &[InstanceDrain], claim: Claim, command: &mut Command) {
     match command {
         Command::PutCheck(check) => {
             let Some(drain) = overwritten_by(view, resumed, check) else { return };
@@ -226,11 +226,11 @@ fn disarm(view: &View, resumed: &[KeptDrain], claim: Claim, command: &mut Comman
 }
 
 /// The check of the drain that `check` would replace. A client may still change a drain that it has written by itself.
-fn overwritten_by(view: &View, resumed: &[KeptDrain], check: &Check) -> Option<Check> {
+fn overwritten_by(view: &View, resumed: &[InstanceDrain], check: &Check) -> Option<Check> {
     let key = NodeKey::new(Tenant::DEFAULT, &check.node).check(&check.id);
 
     if let Some(row) = view.state().check(&key) {
-        let is_drain = CheckRole::of(row) == CheckRole::Drain && began(row).is_some();
+        let is_drain = CheckRole::of(row) == CheckRole::Drain && row.draining_since().is_some();
         return is_drain.then(|| row.claim.clone());
     }
 

@@ -8,6 +8,7 @@ use super::mesos::named_task;
 use super::wire::{
     self, optional_uuid, shared_tags, strings, text_list, text_map, texts, uuid, uuid_bytes,
 };
+use crate::legacy;
 use model::cloud_map::Membership;
 use model::{
     Behavior, Check, CheckDefinition, CheckDetails, CheckId, Instance, InstanceDetails, InstanceId,
@@ -28,15 +29,22 @@ pub fn decode_instance(bytes: &[u8]) -> Result<Instance, FormatError> {
     message.and_then(Instance::try_from).map_err(|fault| fault.of("instance"))
 }
 
-/// Encodes a single check, as in the log.
+/// Encodes a single check so that every version reads it.
 pub fn encode_check(check: &Check) -> Vec<u8> {
-    wire::Check::from(check).encode_to_vec()
+    check_for_all_versions(check).encode_to_vec()
+}
+
+pub(super) fn check_for_all_versions(check: &Check) -> wire::Check {
+    let mut check = check.clone();
+    legacy::downgrade_check(&mut check);
+
+    wire::Check::from(&check)
 }
 
 /// Decodes a check that [`encode_check`] encoded.
 pub fn decode_check(bytes: &[u8]) -> Result<Check, FormatError> {
-    let message = wire::Check::decode(bytes).map_err(|fault| Fault::from(fault).of("check"));
-    message.map(Check::from)
+    let message = wire::Check::decode(bytes).map_err(Fault::from);
+    message.and_then(Check::try_from).map_err(|fault| fault.of("check"))
 }
 
 /// The phases by their number in messages.
@@ -279,14 +287,19 @@ impl From<&Check> for wire::Check {
             timeout: check.timeout.as_str().to_owned(),
             exposed_port: check.exposed_port,
             definition: check.definition.as_deref().map(|definition| Box::new(definition.into())),
+            fact: check.fact.as_deref().map(Into::into),
         }
     }
 }
 
-impl From<wire::Check> for Check {
-    fn from(check: wire::Check) -> Self {
+impl TryFrom<wire::Check> for Check {
+    type Error = Fault;
+
+    fn try_from(check: wire::Check) -> Result<Self, Fault> {
         let damping = super::damping::decode(&check.id, &check.notes);
-        Check {
+        let fact = check.fact.map(model::Fact::try_from).transpose()?;
+
+        let mut check = Check {
             node: NodeName::new(check.node),
             id: CheckId::new(check.id),
             name: check.name.into(),
@@ -298,6 +311,7 @@ impl From<wire::Check> for Check {
             definition: check.definition.map(|definition| Box::new((*definition).into())),
             details: CheckDetails {
                 damping,
+                fact: fact.map(Box::new),
                 notes: check.notes.into(),
                 kind: check.kind.into(),
                 interval: check.interval.into(),
@@ -305,7 +319,10 @@ impl From<wire::Check> for Check {
                 exposed_port: check.exposed_port,
             }
             .into(),
-        }
+        };
+
+        legacy::upgrade_check(&mut check);
+        Ok(check)
     }
 }
 

@@ -41,12 +41,17 @@ mod tests {
             notes: notes.into(),
             ..Default::default()
         };
-        let mark = model::Check::from(stored("_flapping:a")).damping.clone().expect("a mark");
+        let mark = model::Check::try_from(stored("_flapping:a"))
+            .ok()
+            .unwrap()
+            .damping
+            .clone()
+            .expect("a mark");
         assert_eq!(
             (mark.suppression.failures, mark.suppression.up_since, mark.end.0),
             (4, None, 9)
         );
         assert_eq!(super::notes(&mark), notes);
-        assert_eq!(model::Check::from(stored("a")).damping, None);
+        assert_eq!(model::Check::try_from(stored("a")).ok().unwrap().damping, None);
     }
 }

@@ -4,21 +4,29 @@ use super::error::{Fault, FormatError};
 use super::frame::snapshot_format;
 use super::wire::{self, CommandKind, OutcomeKind, RejectionKind, optional_uuid, uuid, uuid_bytes};
 use super::{FORMAT, lowest};
+use crate::legacy::{self, Encoding};
 use crate::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Rejection, Reply,
     TakeLease,
 };
 use bytes::Bytes;
+use model::authority::Authority;
 use model::{
     Author, CheckId, ConfigEntry, Index, InstanceId, KvKey, NodeName, Origin, Owner, RequestKey,
     Tenant, Text, Timestamp,
 };
 use prost::Message;
+use std::borrow::Cow;
 
 /// Encodes an entry for the log.
 pub fn encode_entry(entry: &Entry) -> Bytes {
+    let mut commands = Cow::from(&entry.commands);
+    if entry.encoding == Encoding::Legacy && commands.iter().any(legacy::is_typed) {
+        commands.to_mut().iter_mut().for_each(legacy::downgrade_command);
+    }
+
     let message = wire::Entry {
-        format: lowest::of_entry(entry),
+        format: lowest::of_entry(entry, &commands),
         time: entry.time.0,
         author: Some((&entry.author).into()),
         owner: entry.owner.as_str().to_owned(),
@@ -28,9 +36,10 @@ pub fn encode_entry(entry: &Entry) -> Bytes {
         },
         tenant: entry.tenant.0,
         request: entry.request.as_ref().map(Into::into),
-        commands: entry.commands.iter().map(Into::into).collect(),
+        commands: commands.iter().map(Into::into).collect(),
         first_tried: entry.first_tried.map(|time| time.0),
         fence: entry.fence.map(|term| term.0),
+        is_typed: entry.encoding == Encoding::Typed,
     };
     message.encode_to_vec().into()
 }
@@ -44,6 +53,11 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry, FormatError> {
     check_format(WHAT, bytes)?;
     let read = || -> Result<Entry, Fault> {
         let message = wire::Entry::decode(bytes)?;
+
+        let commands = message.commands.into_iter().map(Command::try_from);
+        let mut commands: Vec<Command> = commands.collect::<Result<_, _>>()?;
+        commands.iter_mut().for_each(legacy::upgrade_command);
+
         Ok(Entry {
             time: Timestamp(message.time),
             author: message.author.unwrap_or_default().try_into()?,
@@ -57,11 +71,8 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry, FormatError> {
             request: message.request.map(RequestKey::try_from).transpose()?,
             first_tried: message.first_tried.map(Timestamp),
             fence: message.fence.map(Index),
-            commands: message
-                .commands
-                .into_iter()
-                .map(TryInto::try_into)
-                .collect::<Result<_, _>>()?,
+            encoding: if message.is_typed { Encoding::Typed } else { Encoding::Legacy },
+            commands,
         })
     };
     read().map_err(|fault| fault.of(WHAT))
@@ -218,6 +229,9 @@ impl From<&Command> for wire::Command {
                     ConfigEntry { kind: kind.clone(), name: name.clone(), body: Text::EMPTY };
                 CommandKind::RemoveConfigEntry(change(&entry, *unchanged))
             }
+            Command::SetMinimum(set) => CommandKind::SetMinimum((&**set).into()),
+            Command::PutSilence(it) => CommandKind::PutSilence(Box::new((&**it).into())),
+            Command::RemoveSilence(it) => CommandKind::RemoveSilence(Box::new((&**it).into())),
             Command::PutCoordinates(rows) => {
                 let items = rows.iter().map(Into::into).collect();
                 CommandKind::PutCoordinates(wire::queries::Coordinates { items })
@@ -226,12 +240,7 @@ impl From<&Command> for wire::Command {
                 range: range.to_string(),
                 hold_ns: hold.0,
             }),
-            Command::PutAuthority(it, unchanged) => {
-                CommandKind::PutAuthority(Box::new(wire::authority::Change {
-                    authority: (&**it).into(),
-                    unchanged: unchanged.0,
-                }))
-            }
+            Command::PutAuthority(it, unchanged) => put_authority(it, *unchanged),
             Command::PutAutopilot(it, unchanged) => {
                 CommandKind::PutAutopilot(Box::new(wire::autopilot::Change::new(it, *unchanged)))
             }
@@ -239,6 +248,12 @@ impl From<&Command> for wire::Command {
         };
         wire::Command { kind: Some(kind) }
     }
+}
+
+fn put_authority(authority: &Authority, unchanged: Index) -> CommandKind {
+    let change = wire::authority::Change { authority: authority.into(), unchanged: unchanged.0 };
+
+    CommandKind::PutAuthority(Box::new(change))
 }
 
 fn take_lease(take: &TakeLease) -> wire::TakeLease {
@@ -268,7 +283,7 @@ impl TryFrom<wire::Command> for Command {
             CommandKind::PutInstance(instance) => {
                 Command::PutInstance(Box::new((*instance).try_into()?))
             }
-            CommandKind::PutCheck(check) => Command::PutCheck(Box::new((*check).into())),
+            CommandKind::PutCheck(check) => Command::PutCheck(Box::new((*check).try_into()?)),
             CommandKind::RemoveNode(name) => Command::RemoveNode(NodeName::new(name)),
             CommandKind::RemoveInstance(of) => {
                 Command::RemoveInstance(NodeName::new(of.node), InstanceId::new(of.id))
@@ -294,11 +309,7 @@ impl TryFrom<wire::Command> for Command {
             }
             CommandKind::EndHolds(since) => Command::EndHolds(Timestamp(since)),
             CommandKind::SetTime(time) => Command::SetTime(Timestamp(time)),
-            CommandKind::TakeLease(take) => Command::TakeLease(TakeLease {
-                holder: take.holder.map(NodeName::new),
-                expected: take.expected.map(Index),
-                tenure: take.tenure.map(Into::into),
-            }),
+            CommandKind::TakeLease(take) => Command::TakeLease(take.into()),
             CommandKind::PutApp(app) => Command::PutApp(Box::new((*app).try_into()?)),
             CommandKind::RemoveApp(id) => Command::RemoveApp(id.into()),
             CommandKind::EndTask(of) => {
@@ -319,6 +330,9 @@ impl TryFrom<wire::Command> for Command {
                 let ConfigEntry { kind, name, .. } = change.entry.unwrap_or_default().into();
                 Command::RemoveConfigEntry { kind, name, unchanged: change.unchanged.map(Index) }
             }
+            CommandKind::SetMinimum(set) => Command::SetMinimum(Box::new(set.into())),
+            CommandKind::PutSilence(it) => Command::PutSilence(Box::new((*it).into())),
+            CommandKind::RemoveSilence(it) => Command::RemoveSilence(Box::new((*it).into())),
             CommandKind::PutCoordinates(rows) => {
                 let rows = rows.items.into_iter().map(TryInto::try_into);
                 Command::PutCoordinates(rows.collect::<Result<_, _>>()?)
@@ -332,6 +346,16 @@ impl TryFrom<wire::Command> for Command {
             CommandKind::PutAutopilot(change) => (*change).into(),
             CommandKind::Restore(restore) => Command::Restore(Box::new((*restore).try_into()?)),
         })
+    }
+}
+
+impl From<wire::TakeLease> for TakeLease {
+    fn from(take: wire::TakeLease) -> Self {
+        TakeLease {
+            holder: take.holder.map(NodeName::new),
+            expected: take.expected.map(Index),
+            tenure: take.tenure.map(Into::into),
+        }
     }
 }
 

@@ -5,6 +5,7 @@
 //! servers. `docs/durability.md` lists what each format added.
 
 use crate::acl;
+use crate::legacy::Encoding;
 use crate::restore::Restores;
 use crate::state::State;
 use crate::steering::{Change, Steering};
@@ -65,10 +66,17 @@ const HTTP_PORTS: u32 = 17;
 /// The format since which there are invitations, admissions and invited datacenters.
 const INVITATIONS: u32 = 17;
 
-/// The lowest format that can represent an entry.
-pub(super) fn of_entry(entry: &Entry) -> u32 {
+/// The format since which facts of checks, selections of drains, minimums and silences can be stored as what they are.
+pub const TYPED: u32 = 18;
+
+/// The lowest format that can represent an entry, given its commands as they are encoded.
+pub(super) fn of_entry(entry: &Entry, commands: &[Command]) -> u32 {
+    if entry.encoding == Encoding::Typed {
+        return TYPED;
+    }
+
     let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
-    header.max(highest(entry.commands.iter().map(of_command)))
+    header.max(highest(commands.iter().map(of_command)))
 }
 
 fn of_command(command: &Command) -> u32 {
@@ -93,6 +101,7 @@ fn of_command(command: &Command) -> u32 {
         | Command::PutConfigEntry(..)
         | Command::RemoveConfigEntry { .. }
         | Command::PutCoordinates(_) => QUERIES,
+        Command::SetMinimum(_) | Command::PutSilence(_) | Command::RemoveSilence(_) => TYPED,
         Command::PutVipRange(..) => VIPS,
         Command::SetTime(_) => SET_TIME,
         Command::PutAuthority(authority, _) if !authority.peers.is_empty() => INVITATIONS,
@@ -123,6 +132,7 @@ fn of_command(command: &Command) -> u32 {
 
 fn of_change(change: &Change) -> u32 {
     match change {
+        Change::ForgetTagDrain(_) => TYPED,
         Change::SetHttpPort(_) => HTTP_PORTS,
         Change::SetWeight(_)
         | Change::RemoveWeight(_)
@@ -193,6 +203,9 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if state.encoding == Encoding::Typed {
+        return TYPED;
+    }
     if has_invitations(state) {
         return INVITATIONS;
     }

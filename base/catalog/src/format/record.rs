@@ -6,9 +6,11 @@ use super::error::Fault;
 use super::frame::Table;
 use super::wire::{self, Claimed, uuid, uuid_bytes};
 use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
+use crate::legacy::{self, Encoding};
 use crate::past::ValueDigest;
 use crate::state::TableIndexes;
 use crate::tables::history::PastRow;
+use crate::tables::silences::SilenceKey;
 use crate::tables::vips::RangeKey;
 use crate::tables::{Before, each_table};
 use model::{Folded, Index, Owner, Row, SessionId, Tenant, Text};
@@ -44,8 +46,13 @@ macro_rules! define {
         }
 
         /// The table and the record of a row.
-        pub(super) fn record_of(row: &Before) -> (Table, wire::Record) {
-            match row {
+        pub(super) fn record_of(row: &Before, encoding: Encoding) -> (Table, wire::Record) {
+            let downgraded = match encoding {
+                Encoding::Legacy => legacy::downgraded_row(row),
+                Encoding::Typed => None,
+            };
+
+            match downgraded.as_ref().unwrap_or(row) {
                 $(Before::$name(key, row) => (Table($number), write(key, row.as_ref())),)*
             }
         }
@@ -61,7 +68,7 @@ macro_rules! define {
                 _ => Err(damaged("a row in a table without rows")),
             }?;
             correct_key(&mut row);
-            Ok(row)
+            Ok(legacy::upgrade_row(row))
         }
     };
 }
@@ -103,20 +110,20 @@ fn correct_key(row: &mut Before) {
 }
 
 /// The record of a row of the history, which has only the digest of a value.
-pub(super) fn past_record_of(row: &PastRow) -> wire::PastRow {
+pub(super) fn past_record_of(row: &PastRow, encoding: Encoding) -> wire::PastRow {
     let (table, record, digest) = match row {
         PastRow::Row(before) => {
-            let (table, record) = record_of(before);
+            let (table, record) = record_of(before, encoding);
             (table, record, None)
         }
         PastRow::Kv(key, None) => {
-            let (table, record) = record_of(&Before::Kv(key.clone(), None));
+            let (table, record) = record_of(&Before::Kv(key.clone(), None), encoding);
             (table, record, None)
         }
         PastRow::Kv(key, Some(past)) => {
             let (row, digest) = &**past;
             let row = Before::Kv(key.clone(), Some(Arc::new(row.clone())));
-            let (table, record) = record_of(&row);
+            let (table, record) = record_of(&row, encoding);
             (table, record, Some(digest))
         }
     };
@@ -242,6 +249,19 @@ impl Key for KvRowKey {
 
     fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
         Ok(KvRowKey::new(tenant, &key.bytes))
+    }
+}
+
+impl Key for SilenceKey {
+    fn write(&self) -> (Tenant, wire::Key) {
+        let names = self.names.iter().map(Folded::to_string).collect();
+        (self.tenant, wire::Key { names, ..wire::Key::default() })
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        let names = key.names.as_array().ok_or_else(|| damaged("a silence without four names"))?;
+
+        Ok(SilenceKey { tenant, names: Arc::new(names.each_ref().map(|name| Folded::new(name))) })
     }
 }
 

@@ -7,6 +7,7 @@ use super::error::{Fault, SnapshotError};
 use super::frame::{FrameReader, FrameWriter, Table, WHAT, damaged, next_record};
 use super::record::{Owners, past_record_of, past_row_of, record_of, row_of};
 use super::{lowest, wire};
+use crate::legacy::{self, Encoding};
 use crate::restore::Upload;
 use crate::state::State;
 use crate::tables::Before;
@@ -24,7 +25,11 @@ pub fn format_of_view(view: &View) -> u32 {
 
 /// Writes a snapshot of a view. After an error, `out` has an incomplete snapshot.
 pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
-    let state = view.state();
+    let state = &match view.state().encoding {
+        Encoding::Legacy => legacy::with_merged_settings(view.state()),
+        Encoding::Typed => view.state().clone(),
+    };
+
     let format = lowest::of_state(state);
     let mut frames = FrameWriter::begin(out, format)?;
     let head = wire::Head {
@@ -37,10 +42,11 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
         format: if format < 3 { 0 } else { format },
         offset: state.restores.offset,
         restored_from: state.restores.origin.as_ref().map(wire::uuid_bytes),
+        is_typed: state.encoding == Encoding::Typed,
     };
     frames.record(Table::HEAD, &head)?;
     for row in state.rows() {
-        let (table, record) = record_of(&row);
+        let (table, record) = record_of(&row, state.encoding);
         frames.record(table, &record)?;
     }
     for (key, time, outcome) in state.requests.iter() {
@@ -65,7 +71,7 @@ fn write_history(state: &State, frames: &mut FrameWriter<'_>) -> io::Result<()> 
     for (index, entry) in &state.history.entries {
         frames.record(Table::HISTORY, &head_of(*index, entry))?;
         for row in &entry.rows {
-            frames.record(Table::PAST_ROWS, &past_record_of(row))?;
+            frames.record(Table::PAST_ROWS, &past_record_of(row, state.encoding))?;
         }
     }
     Ok(())
@@ -207,6 +213,7 @@ impl Loader {
         }
         self.state.index = Index(head.index);
         self.state.time = Timestamp(head.time);
+        self.state.encoding = if head.is_typed { Encoding::Typed } else { Encoding::Legacy };
         self.state.tables = head.tables.unwrap_or_default().into();
         self.state.history.limits = head.history_limits.ok_or_else(|| missing("limits"))?.into();
         self.state.history.dropped = Index(head.history_dropped);

@@ -67,7 +67,10 @@ impl Rows for Checks {
     fn weight(_: &CheckKey, row: Option<&Arc<Row<Check>>>) -> u64 {
         let Some(check) = row else { return 0 };
         let body = check.definition.as_ref().map_or(0, |d| d.http.len() + d.body.len() + 512);
-        448 + (check.output.len() + check.notes.len() + body) as u64
+
+        // Servers of all versions must trim the history alike.
+        let output = crate::legacy::output_of(check);
+        448 + (output.len() + check.notes.len() + body) as u64
     }
 }
 

@@ -3,7 +3,7 @@
 //! A write that would change nothing succeeds whatever its condition is, as in Consul, which skips it
 //! before it compares indexes.
 
-use super::rows::{Name, Rows, Visible, stored_in};
+use super::rows::{Listed, Name, Rows, Visible, stored_in};
 use crate::acl::{Access, Authorizer, Resource, config_entries};
 use crate::entry::Reply;
 use crate::keys::ConfigEntryKey;
@@ -25,11 +25,16 @@ impl Rows for ConfigEntries {
     const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::ConfigEntries);
     const VISIBLE: Visible<Self> = |by, _, row| row.is_some_and(|row| is_visible(by, row));
     const REPORTS_HIDDEN: bool = true;
-    const NAME: Name<Self> = |key| Some(format!("config/{}/{}", key.kind, key.name));
+    const NAME: Name<Self> = |key| Some(key.path());
 
     fn weight(_: &ConfigEntryKey, row: Option<&Stored>) -> u64 {
-        row.map_or(0, |entry| 128 + entry.body.len() as u64)
+        row.map_or(0, |entry| weight_of_entry(entry))
     }
+}
+
+/// The estimated size of an entry in the history.
+pub(crate) fn weight_of_entry(entry: &ConfigEntry) -> u64 {
+    128 + entry.body.len() as u64
 }
 
 impl View {
@@ -53,38 +58,31 @@ impl View {
 }
 
 impl Tx<'_> {
-    /// Writes an entry; with an index, only if it was last changed at that index, where 0 means never.
-    pub fn put_config_entry(&mut self, entry: ConfigEntry, unchanged: Option<Index>) -> Reply {
-        let key = ConfigEntryKey::new(self.tenant, &entry.kind, &entry.name);
-        let old = ConfigEntries::get(self.state, &key);
-        if old.as_ref().is_some_and(|old| old.claim == entry) {
+    /// Writes or removes a config entry, a minimum or a silence, which share one index and one watch.
+    ///
+    /// With `unchanged`, the row must have been last changed at that index, where 0 means never.
+    pub fn set_setting<T, V>(
+        &mut self,
+        key: &T::Key,
+        value: Option<V>,
+        unchanged: Option<Index>,
+    ) -> Reply
+    where
+        T: Listed<Row = Arc<Row<V>>>,
+        V: PartialEq,
+    {
+        let old = T::get(self.state, key);
+        if old.as_ref().map(|old| &old.claim) == value.as_ref() {
             return Reply::Done;
         }
+
         let modified = old.as_ref().map_or(Index(0), |old| old.modified);
         if unchanged.is_some_and(|index| index != modified) {
             return Reply::ConditionFailed;
         }
-        let row = self.row(entry, old.as_deref());
-        self.write_config_entry(&key, Some(Arc::new(row)))
-    }
 
-    /// Removes an entry, if it exists; with an index, only if it was last changed at that index.
-    pub fn remove_config_entry(
-        &mut self,
-        kind: &str,
-        name: &str,
-        unchanged: Option<Index>,
-    ) -> Reply {
-        let key = ConfigEntryKey::new(self.tenant, kind, name);
-        let Some(old) = self.state.config_entries.get(&key) else { return Reply::Done };
-        if unchanged.is_some_and(|index| index != old.modified) {
-            return Reply::ConditionFailed;
-        }
-        self.write_config_entry(&key, None)
-    }
-
-    fn write_config_entry(&mut self, key: &ConfigEntryKey, row: Option<Stored>) -> Reply {
-        self.write::<ConfigEntries>(key, row);
+        let row = value.map(|value| Arc::new(self.row(value, old.as_deref())));
+        self.replace::<T>(key, old, row);
         self.state.tables.config_entries = self.index;
         self.touched.touch(Watch::ConfigEntries(self.tenant));
         Reply::Done

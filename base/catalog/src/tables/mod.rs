@@ -39,6 +39,8 @@ macro_rules! each_table {
             31 TaskEnd: crate::tables::task_ends::TaskEnds;
             32 Steering: crate::tables::steering::Table;
             33 Guest: crate::tables::guests::Guests;
+            34 Minimum: crate::tables::minimums::Minimums;
+            35 Silence: crate::tables::silences::Silences;
         }
     };
 }
@@ -59,6 +61,7 @@ pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod kv;
 pub(crate) mod leases;
+pub(crate) mod minimums;
 pub(crate) mod nodes;
 pub(crate) mod owners;
 pub(crate) mod queries;
@@ -69,6 +72,7 @@ mod rows;
 pub(crate) mod services;
 pub(crate) mod sessions;
 mod sharing;
+pub(crate) mod silences;
 pub(crate) mod sorted;
 pub(crate) mod steering;
 pub(crate) mod task_ends;

@@ -34,7 +34,7 @@ impl Rows for Table {
     fn weight(_: &ServiceKey, row: Option<&Self::Row>) -> u64 {
         let Some(row) = row else { return 0 };
 
-        let drains: usize = row.drains.iter().map(|check| 256 + check.output.len()).sum();
+        let drains: usize = row.drains.iter().map(|drain| 256 + drain.reason().len()).sum();
         (96 * row.weights.len() + drains) as u64
     }
 }
@@ -140,10 +140,8 @@ impl Tx<'_> {
             ..Selector::default()
         };
 
-        if let Some(check) =
-            steering.drains.iter().find(|check| selector.matches_check(check)).cloned()
-        {
-            self.add_check_for_operator(check);
+        if let Some(drain) = steering.drains.iter().find(|drain| drain.is_of_instance(&selector)) {
+            self.add_check_for_operator(drain.model());
         }
     }
 
@@ -225,9 +223,10 @@ mod tests {
     #[test]
     fn a_kept_drain_returns_with_its_instance_until_its_check_is_removed() {
         let mut rig = rig();
-        let check = Box::new(drain::check(rig.instance("n1", "a").unwrap(), "why", "today"));
-        rig.does(Command::PutCheck(check.clone()));
-        rig.does(steer("web", Change::KeepDrain(check)));
+        let instance = rig.instance("n1", "a").unwrap().clone();
+        let check = drain::check(&instance, "why", model::Timestamp(0));
+        rig.does(Command::PutCheck(Box::new(check.clone())));
+        rig.run(drain::kept::keep(&rig.view, &instance, &check, drain::Selection::default()));
 
         register_anew(&mut rig);
         assert_eq!(rig.check("n1", "_drain:a").map(|row| &row.owner), Some(&Owner::http()));

@@ -3,7 +3,7 @@
 use crate::acl::Stored;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, RowKey};
-use crate::{ValueDigest, View};
+use crate::{ValueDigest, View, legacy};
 use model::acl::Invitation;
 use model::{
     Check, ConfigEntry, Index, Instance, KvEntry, KvKey, Node, PreparedQuery, Row, Session,
@@ -90,7 +90,18 @@ impl Version {
             PastRow::Row(Before::Query(_, row)) => row.clone().map(Version::Query),
             PastRow::Row(Before::ConfigEntry(_, row)) => row.clone().map(Version::ConfigEntry),
             PastRow::Row(Before::Acl(_, row)) => Version::of_object(row.as_ref()?),
+            PastRow::Row(row @ (Before::Minimum(..) | Before::Silence(..))) => {
+                Version::of_setting(row)
+            }
             PastRow::Row(_) => None,
+        }
+    }
+
+    /// Scripts know minimums and silences in the history as config entries.
+    fn of_setting(row: &Before) -> Option<Version> {
+        match legacy::downgraded_row(row)? {
+            Before::ConfigEntry(_, entry) => entry.map(Version::ConfigEntry),
+            _ => None,
         }
     }
 
@@ -120,6 +131,12 @@ impl Version {
             RowKey::Query(key) => state.queries.get(key).cloned().map(Version::Query),
             RowKey::ConfigEntry(key) => {
                 state.config_entries.get(key).cloned().map(Version::ConfigEntry)
+            }
+            RowKey::Minimum(key) => {
+                Version::of_setting(&Before::Minimum(key.clone(), state.minimums.get(key).cloned()))
+            }
+            RowKey::Silence(key) => {
+                Version::of_setting(&Before::Silence(key.clone(), state.silences.get(key).cloned()))
             }
             _ => None,
         }

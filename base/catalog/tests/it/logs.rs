@@ -3,6 +3,7 @@
 
 mod operations;
 
+use catalog::drain::kept::{InstanceDrain, KeptDrain};
 use catalog::steering::{Change, Selector, Steer, WeightRule};
 use catalog::{
     Applied, Claim, Command, Entry, HistoryLimits, KvCondition, KvRowKey, KvWrite, NodeKey,
@@ -164,6 +165,7 @@ impl Writer {
             request: (!self.dice.one_in(3)).then_some(request),
             first_tried: self.dice.one_in(5).then_some(known),
             fence: if self.dice.one_in(10) { Some(Index(self.index)) } else { lease },
+            encoding: catalog::legacy::Encoding::Legacy,
             commands: (0..count).map(|_| self.command()).collect(),
         }
     }
@@ -246,7 +248,11 @@ impl Writer {
         let change = match (self.dice.below(4), number) {
             (0, _) => Change::SetPort(number),
             (1, None) => Change::ForgetDrains(selector),
-            (1, Some(_)) => Change::KeepDrain(Box::new(catalog::drain::check(&instance, "", ""))),
+            (1, Some(_)) => {
+                let check = catalog::drain::check(&instance, "", Timestamp(0));
+                let drain = InstanceDrain { check, selections: Vec::new() };
+                Change::KeepDrain(Box::new(KeptDrain::Instance(drain)))
+            }
             (_, None) => Change::RemoveWeight(selector),
             (_, Some(weight)) => Change::SetWeight(WeightRule { selector, weight }),
         };
@@ -550,6 +556,8 @@ fn command_name(command: &Command) -> &'static str {
         Command::CloudMap(_) => "CloudMap",
         Command::CreateQuery(_) | Command::UpdateQuery(_) | Command::RemoveQuery(_) => "Query",
         Command::PutConfigEntry(..) | Command::RemoveConfigEntry { .. } => "ConfigEntry",
+        Command::SetMinimum(_) => "Minimum",
+        Command::PutSilence(_) | Command::RemoveSilence(_) => "Silence",
         Command::Acl(_) => "Acl",
         Command::PutCoordinates(_) => "PutCoordinates",
         Command::PutVipRange(..) => "PutVipRange",

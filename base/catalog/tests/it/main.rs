@@ -32,6 +32,7 @@ mod steering;
 mod tenures;
 mod time;
 mod topics;
+mod typed_state;
 mod vips;
 mod visibility;
 

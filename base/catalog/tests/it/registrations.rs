@@ -202,6 +202,7 @@ fn check() -> impl Strategy<Value = (Check, bool)> {
                     timeout: text(),
                     exposed_port,
                     damping: None,
+                    fact: None,
                 }
                 .into(),
                 ..Check::default()

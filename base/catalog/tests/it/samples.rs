@@ -34,6 +34,7 @@ pub fn entry(commands: Vec<Command>) -> Entry {
         request: Some(RequestKey { client: Uuid::from_u128(7), sequence: 42 }),
         first_tried: None,
         fence: None,
+        encoding: catalog::legacy::Encoding::Legacy,
         commands,
     }
 }
@@ -240,6 +241,7 @@ pub fn check() -> Check {
             timeout: Text::new("2s"),
             exposed_port: 21500,
             damping: None,
+            fact: None,
         }
         .into(),
     }

@@ -2,6 +2,7 @@
 
 use crate::bytes::{load, save};
 use crate::golden::check_bytes;
+use catalog::drain::kept::{InstanceDrain, KeptDrain};
 use catalog::format::{decode_entry, encode_entry};
 use catalog::steering::{Change, Selector, Steer, WeightRule};
 use catalog::{Command, Entry, Guest, GuestChange, GuestReport, View, apply, drain};
@@ -18,7 +19,9 @@ fn entries_and_snapshots_keep_their_bytes() {
         service: "web".into(),
         ..Instance::default()
     };
-    let check = drain::check(&instance, "why", "today");
+    let mut check = drain::check(&instance, "why", Timestamp(0));
+    check.notes = "draining since today".into();
+    check.fact = None;
     let selector =
         Selector { id: Folded::new("a"), node: Folded::new("n1"), tag: Folded::new("v1") };
     let guest =
@@ -35,7 +38,10 @@ fn entries_and_snapshots_keep_their_bytes() {
         Change::ForgetDrains(selector),
         Change::SetWeight(WeightRule { selector: Selector::default(), weight: NonZeroU16::MIN }),
         Change::SetPort(NonZeroU16::new(8080)),
-        Change::KeepDrain(Box::new(check)),
+        Change::KeepDrain(Box::new(KeptDrain::Instance(InstanceDrain {
+            check,
+            selections: vec![],
+        }))),
     ];
     let of_guest = [
         GuestChange::Release,

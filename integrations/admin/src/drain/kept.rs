@@ -4,7 +4,7 @@ use super::subject::{Tagged, subject, with_writable_subject};
 use super::{reason, state, write_for_subject};
 use crate::weights::writable_service;
 use api::{Drain, DrainRule, DrainedInstance};
-use catalog::drain::kept::{self, KeptDrain};
+use catalog::drain::kept::{self, InstanceDrain, KeptDrain, TagDrain};
 use catalog::drain::{self, Ids, Scope, Selection};
 use catalog::steering::{MAX_DRAINS, MAX_SERVICES};
 use catalog::{Authorizer, Command, View};
@@ -14,6 +14,7 @@ use rutter_core::{Consistency, WriteError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
+use rutter_http::read::time_text;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How often the end of a drain is written. A program that restarts at that moment inherits the drain once more.
@@ -53,8 +54,15 @@ pub async fn begin_tag(call: Call) -> Result<Answer, Problem> {
     }
 
     // The selection comes first, so that it covers an instance that registers during this request.
-    let began = call.now().to_string();
-    let commands = kept::keep_tag(&view, &service, &selection, reason(&call), &began);
+    let began = call.here().reader.now();
+    let of_tag = TagDrain {
+        service,
+        tag: selection.tag.clone(),
+        node: selection.node.clone(),
+        reason: reason(&call).into(),
+        since: began,
+    };
+    let commands = vec![kept::keep_tag(&view, of_tag)];
     if !call.write(call.here(), &call.authorizer(), commands, "").await? {
         return Err(Problem::Bad(format!(
             "only {MAX_SERVICES} services can have drains, weights or ports; nothing changed"
@@ -62,7 +70,7 @@ pub async fn begin_tag(call: Call) -> Result<Answer, Problem> {
     }
 
     write_for_subject(&call, |view, row| {
-        let check = drain::check(row, reason(&call), &began);
+        let check = drain::check(row, reason(&call), began);
         let mut commands = kept::keep(view, row, &check, selection.clone());
         if !view.is_draining(Tenant::DEFAULT, row) {
             commands.push(Command::PutCheck(Box::new(check)));
@@ -121,7 +129,8 @@ pub(super) async fn end_absent(call: &mut Call) -> Result<Option<Answer>, Proble
     }
 
     let named = Named::of(call);
-    let mut drains = readable(&call.here().reader.view(), &call.authorizer(), "");
+    let all = readable(&call.here().reader.view(), &call.authorizer(), "");
+    let mut drains = Vec::from_iter(all.iter().filter_map(KeptDrain::of_instance));
     drains.retain(|drain| named.means(drain));
     if drains.is_empty() {
         return Ok(None);
@@ -137,7 +146,7 @@ pub(super) async fn end_absent(call: &mut Call) -> Result<Option<Answer>, Proble
         }
     }
 
-    let instances = drains.iter().map(|KeptDrain { check, .. }| DrainedInstance {
+    let instances = drains.iter().map(|InstanceDrain { check, .. }| DrainedInstance {
         node: check.node.to_string(),
         id: check.instance.to_string(),
         service: check.service.to_string(),
@@ -155,14 +164,14 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
     let mut rules = BTreeMap::new();
 
     for drain in readable(&view, &permissions, &call.name()) {
-        for selection in &drain.selections {
+        for selection in &drain.selections() {
             if !selection.node.is_empty() && !permissions.node_read(selection.node.as_str()) {
                 continue;
             }
 
-            let key = (drain.check.service.fold(), selection.clone());
+            let key = (drain.service().fold(), selection.clone());
             let rule = rules.entry(key).or_insert_with(|| rule(&drain, selection));
-            if drain.is_registered(&view) {
+            if drain.of_instance().is_some_and(|drain| drain.is_registered(&view)) {
                 rule.instances += 1;
             }
         }
@@ -173,7 +182,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
 
 fn rule(drain: &KeptDrain, selection: &Selection) -> DrainRule {
     DrainRule {
-        service: drain.check.service.fold().to_string(),
+        service: drain.service().fold().to_string(),
         node: selection.node.to_string(),
         address: selection.address.to_string(),
         id: match &selection.ids {
@@ -182,8 +191,8 @@ fn rule(drain: &KeptDrain, selection: &Selection) -> DrainRule {
             Ids::Generated(stem) => format!("{stem}*"),
         },
         tag: selection.tag.to_string(),
-        reason: drain.check.output.to_string(),
-        since: drain::began(&drain.check).unwrap_or_default().to_owned(),
+        reason: drain.reason().to_string(),
+        since: drain.since().map(time_text).unwrap_or_default(),
         instances: 0,
     }
 }
@@ -192,14 +201,14 @@ fn rule(drain: &KeptDrain, selection: &Selection) -> DrainRule {
 fn readable(view: &View, permissions: &Authorizer, service: &str) -> Vec<KeptDrain> {
     let mut drains = if service.is_empty() {
         let rows = view.all_steering(Tenant::DEFAULT).into_iter().flatten();
-        rows.flat_map(|(_, steering)| &steering.drains).map(KeptDrain::read).collect()
+        rows.flat_map(|(name, _)| kept::of_service(view, &name.as_str().into())).collect()
     } else {
         kept::of_service(view, &service.into())
     };
 
     drains.retain(|drain| {
-        permissions.service_read(drain.check.service.as_str())
-            && (drain.is_placeholder() || permissions.node_read(drain.check.node.as_str()))
+        permissions.service_read(drain.service().as_str())
+            && drain.of_instance().is_none_or(|it| permissions.node_read(it.check.node.as_str()))
     });
     drains
 }
@@ -223,7 +232,7 @@ impl Named {
         !self.is_id && service.fold() == self.name
     }
 
-    fn means(&self, drain: &KeptDrain) -> bool {
+    fn means(&self, drain: &InstanceDrain) -> bool {
         drain.is_on(&self.node)
             && (self.is_service(&drain.check.service) || drain.check.instance.fold() == self.name)
     }

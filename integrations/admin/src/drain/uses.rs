@@ -6,9 +6,8 @@ use super::subject::{key_of, subject, with_subject};
 use crate::leases;
 use crate::response::seconds;
 use api::{Drain, DrainUse, UseState};
-use catalog::{View, drain};
+use catalog::View;
 use consul_api::params;
-use jiff::Timestamp;
 use model::{Check, Index, Instance, Row, Tenant};
 use rutter_core::{Finding, Position, ProxyGoal, ProxyQuestion};
 use rutter_http::answer::Answer;
@@ -171,8 +170,8 @@ fn dns_use(
             format!("DNS serves {}; see `rutter why {}@{}`", row.id, row.service, row.node),
         );
     }
-    let began: Timestamp = drain::began(check?)?.parse().ok()?;
-    let elapsed = Duration::try_from(call.now().duration_since(began)).unwrap_or_default();
+    let began = check?.draining_since()?;
+    let elapsed = Duration::from_millis(call.here().reader.now().0.saturating_sub(began.0));
     let left = presence.ttl.checked_sub(elapsed).filter(|left| !left.is_zero())?;
     let text = format!(
         "clients may use an earlier DNS response with {} for {} more seconds",

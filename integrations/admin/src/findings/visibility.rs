@@ -3,8 +3,8 @@
 //! No finding is dropped, because a hidden fault must not look like a healthy cluster.
 
 use super::name;
-use crate::silences::Silence;
 use catalog::Authorizer;
+use catalog::Silence;
 use consul_api::autopilot::Server;
 use rutter_core::{Finding, FindingKind, sort_worst_first};
 

@@ -6,8 +6,9 @@
 use super::SERVER_TIMEOUT;
 use crate::findings::{Viewer, own};
 use crate::health;
-use crate::silences::{self, Silence};
+use crate::silences;
 use api::{ClusterStatus, HealthFinding};
+use catalog::{Silence, legacy};
 use rutter_http::call::Call;
 use serde::{Deserialize, Serialize};
 
@@ -19,7 +20,7 @@ pub(super) struct ForwardedStatus {
     status: ClusterStatus,
     /// Older servers send none.
     #[serde(default)]
-    silences: Vec<Silence>,
+    silences: Vec<serde_json::Value>,
 }
 
 impl ForwardedStatus {
@@ -34,7 +35,7 @@ impl ForwardedStatus {
             silence.reason.clear();
         }
 
-        ForwardedStatus { status, silences }
+        ForwardedStatus { status, silences: silences.iter().map(legacy::silence_to_json).collect() }
     }
 }
 
@@ -51,7 +52,7 @@ pub(super) async fn list(call: &mut Call) -> Vec<HealthFinding> {
         silences::active(&*call.here().reader).await
     };
 
-    findings.retain(|finding| !silences.iter().any(|silence| silence.matches(finding)));
+    findings.retain(|finding| !silences.iter().any(|silence| silences::covers(silence, finding)));
     health::entries(&findings)
 }
 
@@ -60,6 +61,8 @@ async fn silences_at_server(call: &mut Call) -> Vec<Silence> {
     let sent = tokio::time::timeout(SERVER_TIMEOUT, call.send_to_server()).await;
     let Ok(Ok(Some(response))) = sent else { return Vec::new() };
 
-    let forwarded = serde_json::from_slice::<ForwardedStatus>(&response.body);
-    forwarded.map(|it| it.silences).unwrap_or_default()
+    match serde_json::from_slice::<ForwardedStatus>(&response.body) {
+        Ok(forwarded) => forwarded.silences.iter().map(legacy::silence_from_json).collect(),
+        Err(_) => Vec::new(),
+    }
 }

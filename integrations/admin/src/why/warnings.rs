@@ -89,7 +89,7 @@ fn old_results(input: &ReadInput, judged: &[JudgedInstance<'_>]) -> Vec<String> 
 
     let warning = |node: &NodeName| {
         let key = NodeKey::new(input.tenant(), node).check(&LIVENESS.into());
-        let since = catalog::silence::since(input.view.check(&key).ok()??)?;
+        let since = input.view.check(&key).ok()??.silent_since()?;
         let seconds = now.0.saturating_sub(since.0) / 1000;
 
         Some(format!(

@@ -76,6 +76,7 @@ fn check_row() -> Check {
             timeout: "1s".into(),
             exposed_port: 5,
             damping: None,
+            fact: None,
         }
         .into(),
     }

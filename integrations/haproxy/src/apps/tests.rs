@@ -154,7 +154,7 @@ fn operators_and_mesos_can_take_a_task_out_of_use() {
     };
     let drained = |id: &str| {
         let row = Instance { node: "n1".into(), id: id.into(), ..Instance::default() };
-        Command::PutCheck(Box::new(drain::check(&row, "new kernel", "")))
+        Command::PutCheck(Box::new(drain::check(&row, "new kernel", model::Timestamp(0))))
     };
     let maintenance = |id: &str, name: &str| check("n1", id, name, Status::Critical);
     // The last column is the condition if another task is ready.

@@ -339,7 +339,7 @@ fn a_drained_task_is_served_under_none_of_its_names() {
     check(true);
     let view = world.catalog.access().reader.view();
     let instance = view.instance(&key).expect("held").expect("written");
-    let drain = catalog::drain::check(instance, "", "");
+    let drain = catalog::drain::check(instance, "", model::Timestamp(0));
     let failing = Check { id: "c".into(), ..drain.clone() };
     world.write(vec![Command::PutCheck(Box::new(failing))]);
     check(true);

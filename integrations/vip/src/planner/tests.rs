@@ -172,7 +172,7 @@ fn a_task_is_a_last_resort_while_its_agent_is_down_and_until_its_source_confirms
 fn only_a_drained_endpoint_keeps_its_connections_after_its_removal() {
     let mut rig = rig("");
     ["n1", "n2"].into_iter().for_each(|node| rig.put(instance(node, "web", "web:80")));
-    let check = drain::check(&instance("n1", "web", ""), "", "");
+    let check = drain::check(&instance("n1", "web", ""), "", model::Timestamp(0));
     rig.catalog.write(vec![Command::PutCheck(Box::new(check))]);
     assert_eq!(rig.targets(), [(0, false), (1, false)]);
     let addresses = rig.planned().addresses.clone();

@@ -4,10 +4,9 @@
 //! without a leader, the catalog would see only the removal. So one more pass writes the check, and the next removes it.
 
 use crate::local::{Local, Operation, Touched};
-use catalog::ending::{Ending, EndingKind};
 use catalog::{NodeKey, View};
 use model::acl::Secret;
-use model::{Check, Folded, Instance, Registration, Status, Tenant};
+use model::{Check, EndingKind, Fact, Folded, Instance, Registration, Status, Tenant};
 use rutter_core::ExistingChecks;
 use std::collections::BTreeMap;
 
@@ -31,7 +30,10 @@ impl Departures {
     pub fn keep(&mut self, id: &Folded, local: &Local, view: &View) {
         let Some(instance) = local.instance(id) else { return };
         let checks = local.checks_of(id).map(|(_, held)| &held.check);
-        let reports = checks.filter_map(|check| Some((Ending::reported_by(check)?.kind, check)));
+        let reports = checks.filter_map(|check| match check.fact.as_deref()? {
+            Fact::Ended(ending) => Some((ending.kind, check)),
+            _ => None,
+        });
         let Some((kind, report)) = reports.min_by_key(|(kind, _)| *kind) else { return };
 
         let key = NodeKey::new(Tenant::DEFAULT, local.node()).check(&report.id);

@@ -312,7 +312,7 @@ prop_compose! {
             status: Status::parse(&t(2)),
             output: t(4),
             instance: t(5).as_str().into(),
-            definition: definition.map(Box::new), details: CheckDetails { damping: None, notes: t(3), kind: t(6), interval: t(7), timeout: t(8), exposed_port }.into(),
+            definition: definition.map(Box::new), details: CheckDetails { damping: None, fact: None, notes: t(3), kind: t(6), interval: t(7), timeout: t(8), exposed_port }.into(),
             ..Check::default()
          }
     }

@@ -187,12 +187,12 @@ impl Planner<'_> {
         let Some(existing) = existing else { return check };
         // An unproven check has not run since the agent restarted. A restart is usually brief, so the catalog keeps the
         // last status, unless the node was recorded as failed.
-        if held.unproven && !self.has_failed {
-            check.status = existing.status.clone();
-            check.output = existing.output.clone();
-        } else if !changed && check.status == existing.status {
-            // A new output alone is not urgent. The syncer puts the check in scope for it after a delay.
-            check.output = existing.output.clone();
+        let is_unknown = held.unproven && !self.has_failed;
+        // A new output alone is not urgent. The syncer puts the check in scope for it after a delay.
+        let can_wait = !changed && check.status == existing.status && check.fact == existing.fact;
+
+        if is_unknown || can_wait {
+            check.take_result_of(existing);
         }
         check
     }

@@ -48,6 +48,7 @@ impl World {
             request: None,
             first_tried: None,
             fence: None,
+            encoding: catalog::legacy::Encoding::Legacy,
             commands,
         };
         let applied = apply(&self.view, [(index, entry)]);

@@ -342,7 +342,7 @@ async fn crashes_without_a_leader_reach_the_history_and_spare_their_successors()
     world.catalog.set_leadership(Leadership::default());
     world.register("never-synced", vec![]).await.unwrap();
     for id in ["gone", "never-synced", "restarted"] {
-        let name = EndingKind::Crashed.check_name().into();
+        let name = catalog::legacy::report_name(EndingKind::Crashed).into();
         let report = Check { name, instance: id.into(), ..ttl(id, 60) };
         world.registrar.register_check(report, None, Author::default()).await.unwrap();
         world.deregister(id).await.unwrap();

@@ -6,5 +6,6 @@ mod world;
 
 mod aliases;
 mod catalog_follows;
+mod heartbeats;
 mod restarts;
 mod runs_checks;

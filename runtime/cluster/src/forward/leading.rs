@@ -15,7 +15,7 @@ use crate::protocol::leader::{self as wire, Done, LeaderFailure};
 use crate::protocol::leases;
 use bytes::Bytes;
 use catalog::drain::succession::{self, Succession};
-use catalog::{Command, Entry, REQUEST_WINDOW, format};
+use catalog::{Command, Entry, REQUEST_WINDOW, format, legacy};
 use consensus::planted::{self, Bug};
 use consensus::{Applied, Priority, ProposeError};
 use futures_util::future::select;
@@ -162,6 +162,7 @@ impl Leading {
         };
 
         succession::protect(&self.published.view.load(), &mut entry);
+        legacy::choose_encoding(&mut entry, || self.format.is_read_by_all(format::TYPED));
 
         let bytes = format::encode_entry(&entry);
         let priority = priority(&entry.commands);

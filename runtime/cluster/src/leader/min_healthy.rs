@@ -24,7 +24,7 @@ impl Runner {
 
         loop {
             let view = self.access.reader.view();
-            let mut commands = min_healthy::adoptions(&view, read_up_to).unwrap_or_default();
+            let mut commands = min_healthy::adoptions(&view, read_up_to);
 
             // A write can fail, and so can its condition. So statements are read again until nothing is left to write.
             let is_done = commands.is_empty();
@@ -34,7 +34,7 @@ impl Runner {
 
             if Instant::now() >= next_removal {
                 next_removal = Instant::now() + REMOVAL_PERIOD;
-                commands.extend(min_healthy::removals(&view).unwrap_or_default());
+                commands.extend(min_healthy::removals(&view));
             }
             drop(view);
 

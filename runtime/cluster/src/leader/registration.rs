@@ -77,7 +77,7 @@ impl Runner {
         drop(view);
         self.write(commands).await?;
 
-        let silent_since = liveness.as_ref().and_then(catalog::silence::since);
+        let silent_since = liveness.as_ref().and_then(model::Check::silent_since);
         match silent_since {
             Some(_) => {
                 warn!(node = %node.name, "member gossips, but reaches no server; its results are old")

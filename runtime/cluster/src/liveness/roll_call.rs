@@ -247,7 +247,7 @@ fn recorded(view: &View, member: &Member) -> Option<Timestamp> {
     let node = NodeKey::new(Tenant::DEFAULT, &member.name.as_str().into());
     let liveness = view.check(&node.check(&CheckId::from(LIVENESS))).ok()??;
 
-    catalog::silence::since(liveness)
+    liveness.silent_since()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod pipes;
 mod restores;
 mod scheduled;
 mod servers;
+mod typed_upgrade;
 mod upgrade;
 
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};

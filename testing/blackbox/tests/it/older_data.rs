@@ -222,3 +222,31 @@ fn data_of_format_17_is_served_unchanged_with_its_invitations() -> Result<()> {
 
     check_with(17, &acl).map(drop)
 }
+
+/// The release e4f95ea3 has written it, in the old encodings of what format 18 stores as types.
+#[test]
+fn data_of_format_16_keeps_drains_minimums_and_silences() -> Result<()> {
+    has_typed_state(&fixture(16).with_file_name("format-16-untyped"), 16)
+}
+
+#[test]
+fn data_of_format_18_keeps_drains_minimums_and_silences() -> Result<()> {
+    has_typed_state(&fixture(18), 18)
+}
+
+/// The service `web` has a minimum, a silence, and drains of one instance and of the tag `blue`. The log also has a crash,
+/// which has left the history by now.
+fn has_typed_state(fixture: &Path, format: u32) -> Result<()> {
+    let server = check_directory(fixture, format, "")?;
+    let mut http = server.client();
+
+    let silences = &http.get_json("/v1/rutter/health")?["Silences"];
+    ensure!(silences[0]["Reason"] == "known", "{silences}");
+
+    let blue =
+        r#"{"Node": "h4", "Address": "10.1.0.4", "Service": {"Service": "web", "Tags": ["blue"]}}"#;
+    http.register_in_catalog(blue)?;
+    let checks = http.get_json("/v1/health/node/h4")?;
+    ensure!(checks[0]["Output"] == "old", "{checks}");
+    Ok(())
+}

@@ -47,7 +47,7 @@ pub fn commands(words: &[&str]) -> Vec<Command> {
             is_healthy: status == "healthy",
         },
         "drain" => {
-            let check = drain::check(&instance(), "repair", "2020-01-01T00:00:00Z");
+            let check = drain::check(&instance(), "repair", model::Timestamp(1_577_836_800_000));
             return vec![Command::PutCheck(Box::new(check))];
         }
         "gone" => Change::Deregister(id, rest[0].into()),

@@ -80,7 +80,7 @@ impl Leader {
 
     fn drain(&mut self, instance: &Instance, scope: Scope) {
         let selection = Selection::of_service(&self.view, self.row(instance), scope);
-        let check = check(instance, "bad disk", "today");
+        let check = check(instance, "bad disk", Timestamp(0));
 
         self.write(kept::keep(&self.view, instance, &check, selection));
         self.write(vec![Command::PutCheck(Box::new(check))]);
@@ -178,7 +178,14 @@ fn an_heir_is_never_served_unless_the_drain_ends_during_its_registration() {
 fn the_drain_of_a_tag_comes_and_goes_with_the_tag_and_leaves_other_drains() {
     let blue = Selection::of_tag("Blue", "");
     let mut leader = Leader::default();
-    leader.write(kept::keep_tag(&leader.view, &"web".into(), &blue, "old", "today"));
+    let of_tag = kept::TagDrain {
+        service: "web".into(),
+        tag: blue.tag.clone(),
+        node: Folded::default(),
+        reason: "old".into(),
+        since: Timestamp(0),
+    };
+    leader.write(vec![kept::keep_tag(&leader.view, of_tag)]);
 
     for (text, is_drained) in [
         ("a n1 80 blue", true),
@@ -199,7 +206,8 @@ fn the_drain_of_a_tag_comes_and_goes_with_the_tag_and_leaves_other_drains() {
 #[test]
 fn a_check_with_the_reserved_id_overwrites_no_drain() {
     let web = instance("web n1 80");
-    let passing = Check { id: "_DRAIN:web".into(), status: Status::Passing, ..check(&web, "", "") };
+    let passing =
+        Check { id: "_DRAIN:web".into(), status: Status::Passing, ..check(&web, "", Timestamp(0)) };
 
     for owner in ["http", AGENT, SOURCE] {
         let mut entry = registration(owner, &web);

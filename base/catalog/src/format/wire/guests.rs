@@ -73,7 +73,7 @@ impl TryFrom<Guest> for crate::Guest {
     fn try_from(guest: Guest) -> Result<Self, Fault> {
         Ok(crate::Guest {
             instance: guest.instance.try_into()?,
-            checks: guest.checks.into_iter().map(Into::into).collect(),
+            checks: guest.checks.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             since: Index(guest.since),
             reports: guest.reports.into_iter().map(Into::into).collect(),
             is_released: guest.is_released,

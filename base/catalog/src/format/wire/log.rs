@@ -44,7 +44,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 40"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -134,6 +134,13 @@ pub(in crate::format) enum CommandKind {
     Steer(Box<super::steering::Steer>),
     #[prost(message, tag = "36")]
     Guest(Box<super::guests::Change>),
+    /// Since format 18, like the next two.
+    #[prost(message, tag = "37")]
+    SetMinimum(super::facts::SetMinimum),
+    #[prost(message, tag = "38")]
+    PutSilence(Box<super::facts::Silence>),
+    #[prost(message, tag = "39")]
+    RemoveSilence(Box<super::facts::Silence>),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -201,6 +208,9 @@ pub(in crate::format) struct Entry {
     /// Since format 6.
     #[prost(uint64, optional, tag = "10")]
     pub fence: Option<u64>,
+    /// Since format 18.
+    #[prost(bool, tag = "11")]
+    pub is_typed: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

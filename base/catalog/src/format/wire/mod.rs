@@ -9,6 +9,8 @@ pub(super) mod acl;
 pub(super) mod authority;
 pub(super) mod autopilot;
 pub(super) mod cloud_map;
+mod drains;
+pub(super) mod facts;
 pub(super) mod guests;
 mod leases;
 mod log;

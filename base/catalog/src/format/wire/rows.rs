@@ -171,6 +171,9 @@ pub(in crate::format) struct Check {
     pub exposed_port: i64,
     #[prost(message, optional, boxed, tag = "14")]
     pub definition: Option<Box<CheckDefinition>>,
+    /// Since format 18.
+    #[prost(oneof = "super::facts::Fact", tags = "15, 16, 17, 18")]
+    pub fact: Option<super::facts::Fact>,
 }
 
 #[derive(Clone, PartialEq, Message)]

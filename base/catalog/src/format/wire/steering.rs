@@ -1,6 +1,8 @@
 //! The messages of weights, kept drains and service ports, since format 16. A number of 0 means "not set".
 
+use super::drains::KeptDrain;
 use super::rows::Check;
+use crate::drain::kept;
 use crate::format::error::Fault;
 use crate::steering::{self, Change, Selector, WeightRule};
 use model::{Folded, ServiceName};
@@ -13,11 +15,15 @@ pub(in crate::format) struct Steering {
     pub port: u32,
     #[prost(message, repeated, tag = "2")]
     pub weights: Vec<Rule>,
+    /// The drains, if each is only a check.
     #[prost(message, repeated, tag = "3")]
-    pub drains: Vec<Check>,
+    pub checks: Vec<Check>,
     /// Since format 17.
     #[prost(bool, tag = "4")]
     pub is_http: bool,
+    /// The drains otherwise. Since format 18.
+    #[prost(message, repeated, tag = "5")]
+    pub drains: Vec<KeptDrain>,
 }
 
 /// A selector, with or without a weight.
@@ -37,7 +43,7 @@ pub(in crate::format) struct Rule {
 pub(in crate::format) struct Steer {
     #[prost(string, tag = "1")]
     pub service: String,
-    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8, 9")]
     pub change: Option<Kind>,
 }
 
@@ -50,12 +56,30 @@ pub(in crate::format) enum Kind {
     #[prost(uint32, tag = "4")]
     SetPort(u32),
     #[prost(message, tag = "5")]
-    KeepDrain(Box<Check>),
+    KeepCheck(Box<Check>),
     #[prost(message, tag = "6")]
     ForgetDrains(Rule),
     /// Since format 17.
     #[prost(uint32, tag = "7")]
     SetHttpPort(u32),
+    /// Since format 18, like the next one.
+    #[prost(message, tag = "8")]
+    KeepDrain(KeptDrain),
+    #[prost(message, tag = "9")]
+    ForgetTagDrain(Rule),
+}
+
+/// A drain that is only a check, which format 16 can represent.
+fn write_bare(drain: &kept::KeptDrain) -> Option<Check> {
+    let drain = drain.of_instance()?;
+
+    if drain.selections.is_empty() { Some((&drain.check).into()) } else { None }
+}
+
+fn read_bare(check: Check) -> Result<kept::KeptDrain, Fault> {
+    let drain = kept::InstanceDrain { check: check.try_into()?, selections: Vec::new() };
+
+    Ok(kept::KeptDrain::Instance(drain))
 }
 
 pub(in crate::format) fn write_number(number: Option<NonZeroU16>) -> u32 {
@@ -98,12 +122,18 @@ impl TryFrom<Rule> for WeightRule {
 
 impl From<&steering::Steering> for Steering {
     fn from(row: &steering::Steering) -> Self {
-        Steering {
+        let mut message = Steering {
             port: write_number(row.port),
             is_http: row.is_http,
             weights: row.weights.iter().map(Into::into).collect(),
-            drains: row.drains.iter().map(Into::into).collect(),
+            ..Steering::default()
+        };
+
+        match row.drains.iter().map(write_bare).collect() {
+            Some(checks) => message.checks = checks,
+            None => message.drains = row.drains.iter().map(Into::into).collect(),
         }
+        message
     }
 }
 
@@ -111,11 +141,14 @@ impl TryFrom<Steering> for steering::Steering {
     type Error = Fault;
 
     fn try_from(row: Steering) -> Result<Self, Fault> {
+        let bare = row.checks.into_iter().map(read_bare);
+        let others = row.drains.into_iter().map(TryInto::try_into);
+
         Ok(steering::Steering {
             port: read_number(row.port)?,
             is_http: row.is_http,
             weights: row.weights.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
-            drains: row.drains.into_iter().map(Into::into).collect(),
+            drains: bare.chain(others).collect::<Result<_, _>>()?,
         })
     }
 }
@@ -127,7 +160,11 @@ impl From<&steering::Steer> for Steer {
             Change::RemoveWeight(selector) => Kind::RemoveWeight(selector.into()),
             Change::SetPort(port) => Kind::SetPort(write_number(*port)),
             Change::SetHttpPort(port) => Kind::SetHttpPort(port.get().into()),
-            Change::KeepDrain(check) => Kind::KeepDrain(Box::new((&**check).into())),
+            Change::KeepDrain(drain) => match write_bare(drain) {
+                Some(check) => Kind::KeepCheck(Box::new(check)),
+                None => Kind::KeepDrain((&**drain).into()),
+            },
+            Change::ForgetTagDrain(selector) => Kind::ForgetTagDrain(selector.into()),
             Change::ForgetDrains(selector) => Kind::ForgetDrains(selector.into()),
         };
 
@@ -146,7 +183,9 @@ impl TryFrom<Steer> for steering::Steer {
             Kind::SetHttpPort(port) => {
                 Change::SetHttpPort(read_number(port)?.ok_or(Fault::Unknown("service port"))?)
             }
-            Kind::KeepDrain(check) => Change::KeepDrain(Box::new((*check).into())),
+            Kind::KeepCheck(check) => Change::KeepDrain(Box::new(read_bare(*check)?)),
+            Kind::KeepDrain(drain) => Change::KeepDrain(Box::new(drain.try_into()?)),
+            Kind::ForgetTagDrain(rule) => Change::ForgetTagDrain(rule.into()),
             Kind::ForgetDrains(rule) => Change::ForgetDrains(rule.into()),
         };
 

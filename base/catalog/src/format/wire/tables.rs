@@ -35,6 +35,9 @@ pub(in crate::format) struct Head {
     /// The cluster whose backup was restored last.
     #[prost(bytes = "vec", optional, tag = "9")]
     pub restored_from: Option<Vec<u8>>,
+    /// Since format 18.
+    #[prost(bool, tag = "10")]
+    pub is_typed: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]
@@ -99,7 +102,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 40"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 40"
     )]
     pub claim: Option<Claim>,
 }
@@ -116,6 +119,9 @@ pub(in crate::format) struct Key {
     /// A key of the KV store, or the id of a session or a prepared query.
     #[prost(bytes = "vec", tag = "3")]
     pub bytes: Vec<u8>,
+    /// The folded names by which a silence selects findings. Since format 18.
+    #[prost(string, repeated, tag = "4")]
+    pub names: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -182,6 +188,11 @@ pub(in crate::format) enum Claim {
     Steering(super::steering::Steering),
     #[prost(message, tag = "29")]
     Guest(Box<super::guests::Guest>),
+    /// Since format 18, like the next one.
+    #[prost(message, tag = "30")]
+    Minimum(super::facts::Minimum),
+    #[prost(message, tag = "31")]
+    Silence(Box<super::facts::Silence>),
 }
 
 /// A value that a record can contain.
@@ -211,7 +222,7 @@ macro_rules! claims {
 claims! {
     model::Node: Node(node) = node.into(), node.try_into();
     model::Instance: Instance(it) = Box::new(it.into()), (*it).try_into();
-    model::Check: Check(check) = Box::new(check.into()), Ok((*check).into());
+    model::Check: Check(check) = Box::new(check.into()), (*check).try_into();
     model::KvEntry: Kv(entry) = entry.into(), entry.try_into();
     model::Session: Session(it) = Box::new(it.into()), (*it).try_into();
     model::cloud_map::Namespace: Namespace(it) = Box::new(it.into()), (*it).try_into();
@@ -233,6 +244,8 @@ claims! {
     model::DefinedApp: App(app) = Box::new(app.into()), (*app).try_into();
     crate::steering::Steering: Steering(row) = row.into(), row.try_into();
     Arc<crate::Guest>: Guest(row) = Box::new((&**row).into()), (*row).try_into().map(Arc::new);
+    crate::min_healthy::Minimum: Minimum(row) = row.into(), Ok(row.into());
+    crate::Silence: Silence(row) = Box::new(row.into()), Ok((*row).into());
     model::Owner: Owner(owner) = owner.to_string(), Ok(model::Owner::new(&owner));
     state::Tombstone: Tombstone(stone) =
         Tombstone { index: stone.index.0, time: stone.time.0 },

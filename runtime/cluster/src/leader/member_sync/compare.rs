@@ -154,10 +154,10 @@ pub(super) fn liveness_of(
 
     let silent_since = match &reports.silent {
         Some(silent) => silent.get(&member.name).copied(),
-        None => catalog::silence::since(old),
+        None => old.silent_since(),
     };
     Ok(Some(match silent_since {
-        Some(since) => catalog::silence::mark(passing, since),
+        Some(since) => catalog::silent_agent::mark(passing, since),
         None => passing,
     }))
 }

@@ -1,7 +1,7 @@
 //! Runs the examples of a manual page in one shell in its own namespaces, and compares their output.
 //!
 //! The namespaces have their own network, processes and host name, so the printed ports are free, and everything that
-//! an example starts ends with the page. CONTRIBUTING.md describes how examples are written.
+//! an example starts ends with the page. `docs/testing.md` describes how examples are written.
 
 use std::fmt::Write as _;
 use std::path::Path;

@@ -234,7 +234,7 @@ fn every_page_and_block_is_run_or_listed() -> Result<()> {
         let unlisted = page.others.iter().filter(|block| !is_listed(block));
         wrong.extend(unlisted.map(|block| format!("{name}: nothing runs\n{block}")));
     }
-    ensure!(wrong.is_empty(), "{}\n\nSee CONTRIBUTING.md.", wrong.join("\n\n"));
+    ensure!(wrong.is_empty(), "{}\n\nSee docs/testing.md.", wrong.join("\n\n"));
     Ok(())
 }
 

@@ -147,7 +147,8 @@ impl fmt::Display for Failure {
         for (index, line) in self.lines.iter().enumerate() {
             let is_error =
                 errors.iter().any(|first| (*first..first + ERROR_LINES).contains(&index));
-            let is_shown = is_error || index + LINES >= self.lines.len();
+            // The first line has the kind of failure, such as a timeout.
+            let is_shown = index == 0 || is_error || index + LINES >= self.lines.len();
 
             if is_shown {
                 writeln!(f, "  {line}")?;
@@ -182,14 +183,14 @@ mod tests {
 
     #[test]
     fn each_failure_has_the_end_of_its_output_without_backtraces() {
-        let many = "early\n".to_owned() + &"line\n".repeat(LINES - 1) + &"x".repeat(1000);
+        let many = "first\nearly\n".to_owned() + &"line\n".repeat(LINES - 1) + &"x".repeat(1000);
         let output = format!(
             "running 3 tests\n\nfailures:\n\n---- a::one stdout ----\nError: 503\n---- n1\nits log\n\n\
              Stack backtrace:\n   0: main\n      at main.rs:1\n\n\n---- two stdout ----\n{many}\n\n\
              failures:\n    a::one\n    two\n\ntest result: FAILED. 1 passed; 2 failed\n"
         );
         let expected = format!(
-            "{HEADING}\n---- a::one\n  Error: 503\n  n1\n  its log\n---- two\n  …\n{}  {}\n\
+            "{HEADING}\n---- a::one\n  Error: 503\n  n1\n  its log\n---- two\n  first\n  …\n{}  {}\n\
              failed: a::one\nfailed: two\n",
             "  line\n".repeat(LINES - 1),
             "x".repeat(LINE_LENGTH),

@@ -1,6 +1,6 @@
 //! Random choices that repeat with the seed of a day.
 
-use std::ops::{Deref, DerefMut, Range};
+use std::ops::Range;
 use std::time::Duration;
 
 use blackbox::rng::Rng;
@@ -17,23 +17,22 @@ impl Dice {
         Dice(Rng::new(mixed))
     }
 
+    pub fn below(&mut self, limit: u64) -> u64 {
+        self.0.below(limit)
+    }
+
+    /// True in one of so many cases.
+    pub fn one_in(&mut self, cases: u64) -> bool {
+        self.0.one_in(cases)
+    }
+
+    pub fn pick<T: Copy>(&mut self, choices: &[T]) -> T {
+        self.0.pick(choices)
+    }
+
     pub fn seconds(&mut self, range: Range<u64>) -> Duration {
         let milliseconds = self.below((range.end - range.start) * 1000);
         Duration::from_secs(range.start) + Duration::from_millis(milliseconds)
-    }
-}
-
-impl Deref for Dice {
-    type Target = Rng;
-
-    fn deref(&self) -> &Rng {
-        &self.0
-    }
-}
-
-impl DerefMut for Dice {
-    fn deref_mut(&mut self) -> &mut Rng {
-        &mut self.0
     }
 }
 

@@ -18,7 +18,7 @@ static SERVERS: Mutex<Vec<u32>> = Mutex::new(Vec::new());
 pub(crate) fn note_launch(arguments: &[OsString], pid: u32) {
     let arguments = Vec::from_iter(arguments.iter().filter_map(|argument| argument.to_str()));
 
-    if arguments.iter().any(|argument| starts_a_cluster(argument)) {
+    if arguments.contains(&"dev") && arguments.iter().any(|argument| starts_a_cluster(argument)) {
         require_group();
     }
 

@@ -18,7 +18,7 @@
 //! `min_healthy` how many healthy instances a service needs (decision 0074). `legacy` converts typed state from and to the
 //! encodings of older versions (decision 0087).
 //!
-//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0065.
+//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0065, 0088.
 
 pub mod acl;
 pub mod ageing;

@@ -11,7 +11,10 @@ use anyhow::{Context, Result};
 use crate::shell::{self, cargo, run, target_directory};
 
 /// The commit of the last release.
-const RELEASED: &str = "fae0e246";
+const RELEASED: &str = "e4f95ea3";
+
+/// The commit of the last release of 0.1. The steps on a booted system upgrade its package, which cannot hand over sockets.
+const RELEASED_0_1: &str = "fae0e246";
 
 /// What is run, and how long.
 #[derive(clap::Args)]
@@ -30,9 +33,9 @@ pub struct Soak {
     /// Run this program instead of building one
     #[arg(long)]
     binary: Option<PathBuf>,
-    /// The commit from whose program the upgrade begins
-    #[arg(long, default_value = RELEASED)]
-    from: String,
+    /// The commit from whose program the upgrade begins; default: the last release, and for `system` that of 0.1
+    #[arg(long)]
+    from: Option<String>,
     /// Begin the upgrade from this program instead of building one
     #[arg(long, conflicts_with = "from")]
     from_binary: Option<PathBuf>,
@@ -124,25 +127,26 @@ impl Soak {
         }
     }
 
-    fn older_program(&self) -> Result<PathBuf> {
+    fn older_program(&self, commit: &str) -> Result<PathBuf> {
         match &self.from_binary {
             Some(program) => Ok(std::path::absolute(program)?),
-            None => program_of(&self.from),
+            None => program_of(commit),
         }
     }
 
     fn system(&self) -> Result<()> {
+        let commit = self.from.as_deref().unwrap_or(RELEASED_0_1);
         let test = system::SystemTest {
             program: &self.program()?,
-            released_program: &self.older_program()?,
-            released_commit: &self.from,
+            released_program: &self.older_program(commit)?,
+            released_commit: commit,
             keeps_guest: self.keep,
         };
         test.run()
     }
 
     fn upgrade(&self) -> Result<()> {
-        let older = self.older_program()?;
+        let older = self.older_program(self.from.as_deref().unwrap_or(RELEASED))?;
 
         for name in ["upgrade::three_servers", "access::upgrade"] {
             run(self.black_box(name)?.env("RUTTER_OLDER_BIN", &older))?;

@@ -104,6 +104,12 @@ impl Selection {
 
     /// Whether it covers an instance of its service.
     pub fn covers(&self, instance: &Instance, owner: &Owner) -> bool {
+        // A task keeps its unique id when it moves to the node of an agent that has joined on its host.
+        let is_named_task = instance.is_task() && self.ids == Ids::Exactly(instance.id.fold());
+        if is_named_task {
+            return true;
+        }
+
         if !self.covers_place(instance) {
             return false;
         }

@@ -124,6 +124,30 @@ fn a_drain_passes_to_the_instances_that_its_scope_covers() {
 }
 
 #[test]
+fn the_drain_of_a_task_follows_it_to_another_node_and_ends_there() {
+    let role = std::sync::Arc::new(model::Mesos::Task(Box::default()));
+    let task = |text| {
+        let mut task = instance(text);
+        task.mesos = Some(role.clone());
+        task
+    };
+    let before = task("marathon:web.1 ip-10-0-0-1 80");
+    let after = task("marathon:web.1 a1 80");
+
+    let mut leader = Leader::default();
+    leader.register(SOURCE, &before);
+    leader.drain(&before, Scope::Program);
+
+    assert!(leader.register(SOURCE, &after));
+    assert!(!leader.register(SOURCE, &task("marathon:web.2 a1 81")));
+
+    leader.deregister(&before);
+    leader.write(kept::end(&leader.view, &after.service, |drain| drain.is_on(&after.node.fold())));
+    assert!(!leader.is_draining(&after));
+    assert_eq!(leader.kept(), 0);
+}
+
+#[test]
 fn the_drain_of_an_agentless_instance_follows_its_address() {
     let at = |text, address: &str| Instance { address: address.into(), ..instance(text) };
     let first = at("web s1 80", "10.0.0.7");

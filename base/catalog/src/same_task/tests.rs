@@ -230,3 +230,15 @@ fn an_app_raises_the_index_of_its_unconfirmed_tasks_without_writing_it() {
     assert_eq!(view.service_mark(&service_key("web")).expect(HELD).health, view.index());
     assert_eq!(view.state().services, before.state().services);
 }
+
+#[test]
+fn a_task_is_gone_once_when_both_its_rows_are() {
+    let gone = |view: &View| view.gone(&service_key("web"), 10, |_| true).len();
+
+    let view = with(vec![task(MARATHON), task(MESOS)]);
+    let (view, _) = write(&view, vec![remove(MESOS)]);
+    assert_eq!(gone(&view), 0);
+
+    let (view, _) = write(&view, vec![remove(MARATHON)]);
+    assert_eq!(gone(&view), 1);
+}

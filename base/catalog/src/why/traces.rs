@@ -2,7 +2,7 @@
 
 use crate::tables::Before;
 use crate::tables::history::PastRow;
-use crate::{HistoryEntry, InstanceKey, ServiceKey, View, Window};
+use crate::{HistoryEntry, InstanceKey, ServiceKey, View, Window, same_task};
 use model::{Index, Instance, Row};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -47,19 +47,28 @@ impl View {
         counts: impl Fn(&Instance) -> bool,
     ) -> Vec<Gone> {
         let state = self.state();
-        let mut known: BTreeSet<&InstanceKey> = BTreeSet::new();
+        let mut known = BTreeSet::new();
         let mut gone = Vec::new();
+
         for (index, entry) in state.history.entries.iter().rev() {
             for row in entry.rows.iter().rev() {
                 let PastRow::Row(Before::Instance(key, Some(row))) = row else { continue };
                 let was_there = ServiceKey::new(key.tenant, &row.service) == *service;
-                if !was_there || !counts(row) || !known.insert(key) {
+                if !was_there || !counts(row) {
                     continue;
                 }
-                let now = state.instance(key);
+
+                // Both rows of a task are one instance, which is gone only when neither is left.
+                let common = InstanceKey { id: same_task::common_id(&row.id), ..key.clone() };
+                if !known.insert(common) {
+                    continue;
+                }
+
+                let now = state.instance(key).or_else(|| state.other_row(key.tenant, row));
                 if now.is_some_and(|now| ServiceKey::new(key.tenant, &now.service) == *service) {
                     continue;
                 }
+
                 gone.push(Gone { row: Arc::clone(row), index: *index, entry: Arc::clone(entry) });
                 if gone.len() == most {
                     return gone;

@@ -14,7 +14,7 @@ pub const HEARTBEAT_NAME: &str = "Heartbeat of rutter run";
 const EXPIRED: &str = "TTL expired";
 
 /// Precedes an output that does not show the expiry, because the agent discards or shortens outputs.
-const EXPIRED_MARK: &str = "TTL expired; output: ";
+const EXPIRED_MARK: &str = "TTL expired. ";
 
 /// The start of the notes of a silent agent's liveness check; a time follows.
 const SILENT_SINCE: &str = "no server has heard from this agent since ";

@@ -201,7 +201,8 @@ fn typed_entries_and_snapshots_keep_their_bytes_and_hide_nothing() {
     check_bytes(TYPED, "snapshot.bin", &snapshot);
     assert_eq!(&load(&snapshot).unwrap(), view.state());
 
-    for text in ["_drain:tag", "_drain:selection", "rutter-silence", "min-healthy", "; output"] {
+    for text in ["_drain:tag", "_drain:selection", "rutter-silence", "min-healthy", "TTL expired."]
+    {
         assert!(!contains(&encoded, text) && !contains(&snapshot, text), "{text}");
     }
 }

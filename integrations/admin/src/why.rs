@@ -312,6 +312,7 @@ impl Explainer<'_, '_> {
         answer.registered = Some(authors::trace(input, row.created));
         answer.owner = row.owner.to_string();
         answer.address = row.address.to_string();
+        answer.warnings = warnings::old_results(input, [&row.name]);
         let checks = input.view.node_checks(&key).take(types::MAX_CHECKS);
         answer.checks = checks.map(|check| types::check(check)).collect();
         // Names that differ only in case are the same service.

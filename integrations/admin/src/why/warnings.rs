@@ -30,7 +30,8 @@ pub(super) fn of(input: &ReadInput, service: &str, judged: &[JudgedInstance<'_>]
         "" => format!("{}; {}", it.detail, it.remedy()),
         id => format!("{id} on {}: {}; {}", it.subject.node, it.detail, it.remedy()),
     });
-    old_results(input, judged)
+    let nodes = BTreeSet::from_iter(judged.iter().map(|it| &it.offer.node.name));
+    old_results(input, nodes)
         .into_iter()
         .chain(unreadable_minimum(judged))
         .chain(texts)
@@ -81,7 +82,10 @@ fn unreadable_minimum(judged: &[JudgedInstance<'_>]) -> Option<String> {
 }
 
 /// How old the results are of the instances on nodes that no server hears from.
-fn old_results(input: &ReadInput, judged: &[JudgedInstance<'_>]) -> Vec<String> {
+pub(super) fn old_results<'n>(
+    input: &ReadInput,
+    nodes: impl IntoIterator<Item = &'n NodeName>,
+) -> Vec<String> {
     let now = match input.view.is_past() {
         true => input.view.time(),
         false => input.call.here().reader.now(),
@@ -98,6 +102,5 @@ fn old_results(input: &ReadInput, judged: &[JudgedInstance<'_>]) -> Vec<String> 
         ))
     };
 
-    let nodes = BTreeSet::from_iter(judged.iter().map(|it| &it.offer.node.name));
     nodes.into_iter().filter_map(warning).take(MOST).collect()
 }

@@ -45,12 +45,14 @@ fn an_agent_that_only_gossips_is_reported_and_why_says_how_old_its_results_are()
 
                 let cli = cluster.nodes[0].cli();
                 let finding = Finding::wait_for(&cli, "agent-silent", &["n2 gossips"])?;
-                eventually("the age", || {
-                    contains(
-                        &cli.run(&["why", "web"])?.out,
-                        &["the results of the checks on n2 are at least"],
-                    )
-                })?;
+                for subject in ["web", "@n2"] {
+                    eventually("the age", || {
+                        contains(
+                            &cli.run(&["why", subject])?.out,
+                            &["the results of the checks on n2 are at least"],
+                        )
+                    })?;
+                }
 
                 finding
                     .ends_by("allow TCP from that node to the server port", || cluster.heal())?;

@@ -174,11 +174,16 @@ pub(crate) fn of_recalled_client(id: model::NodeId, server: &Member) -> Tags {
     let mut tags =
         Tags::from([("role".to_owned(), CLIENT.to_owned()), ("id".to_owned(), id.to_string())]);
 
-    // A member without this tag would be shown as one of the oldest versions.
-    tags.insert(VERSION_TAG.to_owned(), "unknown".to_owned());
+    // Without the first tag, a member is shown as one of the oldest versions. Without the second, `members` lacks a column.
+    for name in [VERSION_TAG, "build"] {
+        tags.insert(name.to_owned(), "unknown".to_owned());
+    }
 
-    if let Some(datacenter) = server.tags.get("dc") {
-        tags.insert("dc".to_owned(), datacenter.clone());
+    // All members have the same datacenter and protocol.
+    for name in ["dc", "vsn"] {
+        if let Some(value) = server.tags.get(name) {
+            tags.insert(name.to_owned(), value.clone());
+        }
     }
 
     tags

@@ -14,6 +14,18 @@ use tokio::time::timeout;
 /// How long a server may take to report its state, besides the round trip. One that takes longer is shown without contact.
 const LIMIT: Duration = Duration::from_secs(1);
 
+/// Whether a request to another server of the log evidently fails. A server that is only slow gets the benefit of the doubt.
+pub(crate) async fn is_unreachable(members: &Members, id: u64) -> bool {
+    let status = members.consensus.status();
+    let Some(server) = all(&status).find(|server| server.id == id) else { return false };
+    let (Some(messenger), Some(cluster)) = (&members.messenger, status.cluster_id) else {
+        return false;
+    };
+
+    let call = messenger.call(server.clone(), Kind::Operate, state_request(cluster).into());
+    matches!(timeout(LIMIT, call).await, Ok(Err(_)))
+}
+
 /// The servers of the log with their state; an error if no leader is elected in time.
 pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, MembershipError> {
     let leader = members.leader().await?;

@@ -287,6 +287,11 @@ impl Members {
     async fn transfer(&self, to: Option<u64>) -> Result<(), MembershipError> {
         let changed = match to {
             Some(id) if id == self.consensus.status().node_id => return Ok(()),
+            // Its log may be complete, so the leader would step down for it, and the cluster would have to hold an election.
+            Some(id) if crate::health::is_unreachable(self, id).await => {
+                let why = "the new leader cannot be reached; nothing changed";
+                return Err(MembershipError::Refused(why.to_owned()));
+            }
             Some(id) => self.consensus.transfer_leadership(id).await,
             None => self.consensus.hand_over().await,
         };

@@ -386,6 +386,25 @@ async fn a_server_that_an_operator_removed_stays_out_also_after_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_to_a_stopped_server_is_refused() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let [a, b, c] = three(&directory).await;
+    until("servers", "a b c", || a.servers().replace('*', "")).await;
+
+    let listed = a.cluster.membership().servers();
+    let stopped = listed.into_iter().find(|one| one.name == Some("c".into())).expect("c");
+    c.stop().await;
+
+    let to = ServerRef::Address(stopped.address);
+    let transferred = a.cluster.membership().transfer_leadership(Credential::OWN, Some(to)).await;
+    let refusal = transferred.expect_err("c cannot lead").to_string();
+    assert!(refusal.contains("cannot be reached"), "{refusal}");
+
+    a.stop().await;
+    b.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_request_for_the_servers_waits_for_the_next_leader_after_a_transfer() {
     let directory = tempfile::tempdir().expect("a directory");
     let servers = three(&directory).await;

@@ -303,6 +303,13 @@ pub fn owner(directory: &Path) -> Option<u128> {
     Identity::parse(&fs::read_to_string(directory.join(FILE)).ok()?)?.1.owner
 }
 
+/// The highest format in a server's data directory; `None` if it has no valid identity.
+pub fn stored_format(directory: &Path) -> Option<u32> {
+    let (_layout, identity) = Identity::parse(&fs::read_to_string(directory.join(FILE)).ok()?)?;
+
+    Some(identity.format)
+}
+
 /// Reads the identity of a directory, or writes `fresh` if the directory is new. `newest` is the
 /// latest format that this program reads.
 pub(crate) fn identify(

@@ -28,7 +28,7 @@ pub enum StartError {
     /// A newer version of this program has written the directory.
     #[error(
         "the data directory {} has {what} version {found}, and this program reads up to {known}; \
-         start the newer program again, or use another data directory", .directory.display()
+         start the newer program again without max_format, or use another data directory", .directory.display()
     )]
     NewerFormat {
         /// The data directory.

@@ -62,7 +62,15 @@ impl Successor {
         let Successor::InPlace { program, inputs, .. } = self else { return Ok(()) };
 
         let loaded = tokio::task::block_in_place(|| inputs.load())?;
-        ensure!(loaded.config.data.is_some(), "an agent without data_dir would lose its data");
+        let data = loaded.config.data.as_deref();
+        let data = data.context("an agent without data_dir would lose its data")?;
+
+        let allowed = loaded.own.format;
+        let stored = consensus::stored_format(data).unwrap_or_default();
+        ensure!(
+            stored <= allowed,
+            "the data has format {stored} already; remove max_format = {allowed}"
+        );
 
         try_program(program).await.with_context(|| format!("cannot run {}", program.display()))
     }

@@ -67,6 +67,13 @@ fn a_restart_applies_changed_addresses_and_refuses_a_broken_configuration() -> R
         server.process.wait_for_output(&["not restarted"])?;
         server.still_responds()?;
 
+        // A minimum raises the format of the data to 18.
+        server.client().put_ok("/v1/rutter/min-healthy/web?count=1", "")?;
+        fs::write(&file, format!("data_dir = {data:?} max_format = 17"))?;
+        send_restart_signal(&server.process)?;
+        server.process.wait_for_output(&["remove max_format = 17"])?;
+        server.still_responds()?;
+
         configure("0.0.0.0", "dns = 8601")?;
         restart(&server.process)?;
         Http::new("127.0.0.2:8500".parse()?).get_json("/v1/catalog/nodes")?;

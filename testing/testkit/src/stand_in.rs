@@ -202,7 +202,10 @@ impl Exchange {
     async fn read(stream: TcpStream, peer: SocketAddr) -> Option<Exchange> {
         let mut stream = BufReader::new(stream);
         if !stream.fill_buf().await.ok()?.first()?.is_ascii_uppercase() {
-            // A client of another protocol, such as TLS, would wait for its timeout.
+            // This is a client of another protocol, such as TLS, which real servers refuse in the same way. Its bytes must
+            // be read, because a reset could overtake the response.
+            let _ = stream.get_mut().write_all(&response("400 Bad Request", "")).await;
+            let _ = tokio::io::copy(&mut stream, &mut tokio::io::sink()).await;
             return None;
         }
 

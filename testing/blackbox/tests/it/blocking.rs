@@ -138,6 +138,13 @@ fn a_query_for_an_empty_prefix_is_woken_by_neighbouring_keys(server: &Server) ->
     let mut http = server.client();
     for (number, (prefix, asleep, awake)) in BESIDE.into_iter().enumerate() {
         http.delete("/v1/kv/?recurse")?;
+
+        // That has woken the last round's second query. If it ended later, its end would hide the start of a new one.
+        until("the earlier queries to end", SOON, || {
+            ensure!(server.metric(BLOCKED)? == 0, "one still waits");
+            Ok(())
+        })?;
+
         for key in ["config/shore/a", "zoo"] {
             http.put_ok(&format!("/v1/kv/{key}"), "old")?;
         }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 #[derive(Clone, Copy)]
 pub(super) struct AdditionalLimits {
     pub per_owner: usize,
-    /// This includes the records to which the target's CNAMEs lead.
+    /// The most addresses to which a target leads. The CNAMEs on the way do not count.
     pub per_target: usize,
 }
 
@@ -31,8 +31,9 @@ pub(super) fn lacks_addresses(answer: &Value, all: &Value, limits: AdditionalLim
                 needed.extend(of_it);
             }
         }
-        needed.len() > limits.per_target
-            || needed.into_iter().any(|record| !beside.contains(record))
+
+        let addresses = needed.iter().filter(|(_, rtype, _)| rtype != "cname").count();
+        addresses > limits.per_target || needed.into_iter().any(|record| !beside.contains(record))
     })
 }
 

@@ -57,6 +57,7 @@ fn execute(commands: Vec<Command>) {
     let names: Vec<String> = commands.iter().filter_map(name_of).collect();
     let repeatable = is_repeatable(&commands);
     let entry = catalog::Entry { author: Author::default(), ..entry(commands) };
+    let entry = log::as_appended(entry);
     log::entry_survives(&entry);
     let first = world::write(&VIEW, entry.clone());
     if let [Outcome::Done(_)] = first.outcomes[..] {

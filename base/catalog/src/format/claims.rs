@@ -34,6 +34,7 @@ pub fn encode_check(check: &Check) -> Vec<u8> {
     check_for_all_versions(check).encode_to_vec()
 }
 
+/// The message of a check, with its fact only in its texts.
 pub(super) fn check_for_all_versions(check: &Check) -> wire::Check {
     let mut check = check.clone();
     legacy::downgrade_check(&mut check);
@@ -41,10 +42,15 @@ pub(super) fn check_for_all_versions(check: &Check) -> wire::Check {
     wire::Check::from(&check)
 }
 
+/// Reads what [`check_for_all_versions`] has written. Like the older versions, it skips the field of the fact.
+pub(super) fn check_of_all_versions(check: wire::Check) -> Result<Check, Fault> {
+    Check::try_from(wire::Check { fact: None, ..check })
+}
+
 /// Decodes a check that [`encode_check`] encoded.
 pub fn decode_check(bytes: &[u8]) -> Result<Check, FormatError> {
     let message = wire::Check::decode(bytes).map_err(Fault::from);
-    message.and_then(Check::try_from).map_err(|fault| fault.of("check"))
+    message.and_then(check_of_all_versions).map_err(|fault| fault.of("check"))
 }
 
 /// The phases by their number in messages.

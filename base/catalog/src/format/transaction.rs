@@ -188,7 +188,9 @@ impl TryFrom<wire::Shown> for Shown {
             wire::Claim::Instance(instance) => {
                 AnyRow::Instance(row((*instance).try_into()?, stamp))
             }
-            wire::Claim::Check(check) => AnyRow::Check(row((*check).try_into()?, stamp)),
+            wire::Claim::Check(check) => {
+                AnyRow::Check(row(super::claims::check_of_all_versions(*check)?, stamp))
+            }
             wire::Claim::Kv(entry) => {
                 AnyRow::Kv(KvKey::new(&shown.key), row(entry.try_into()?, stamp))
             }

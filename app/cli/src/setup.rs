@@ -5,7 +5,7 @@
 //!
 //! | to find | look in |
 //! |---|---|
-//! | what each command decides | `init`, `join`; `datacenter` for the founder of a further datacenter |
+//! | what each command decides | `init`, `join`; `datacenter` for the founder of a further datacenter; `laptop` for a person |
 //! | the steps that both share, and their order | `installation` |
 //! | the directories; the system service | `place`; `systemd` |
 //! | the configuration that is written; the agent's flags in it | `configuration`; `flags` |
@@ -21,6 +21,7 @@ mod flags;
 mod init;
 mod installation;
 mod join;
+mod laptop;
 mod launch;
 mod load_balancer;
 mod place;

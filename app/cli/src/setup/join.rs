@@ -8,8 +8,7 @@ use super::place::Place;
 use super::state::{Origin, State};
 use super::systemd;
 use crate::output;
-use anyhow::{Context, bail, ensure};
-use client::credentials::{self, Credentials};
+use anyhow::{Context, ensure};
 use config::Config;
 use model::acl::Secret;
 use server::data_directory;
@@ -23,7 +22,7 @@ use std::path::Path;
 pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow::Result<()> {
     let invitation = match invitation {
         Ok(invitation) if invitation.role == InvitedRole::Operator => {
-            return join_as_operator(&invitation, &flags);
+            return super::laptop::join(&invitation, &flags);
         }
         Err(error) if flags.dir.is_none() || error.is::<joining::InvitationError>() => {
             return Err(error);
@@ -269,39 +268,4 @@ fn write_data(installation: &Installation, welcome: &Welcome) -> anyhow::Result<
         Ok(joining::write_welcome(data, welcome)?)
     });
     written.with_context(|| format!("cannot write to {}", data.display()))
-}
-
-/// Saves an operator's credentials, and sets up no node.
-fn join_as_operator(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Result<()> {
-    if flags.dns {
-        bail!("-dns needs an agent, and an operator's invitation starts none; it was not used");
-    }
-
-    let store = credentials::Store::of_user().context("the invitation was not used")?;
-    let directory = store.file().with_file_name("");
-    let host = net::host::name().context("cannot read the host name")?;
-    let welcome = redeem(invitation, &directory, |secret| Applicant {
-        node: host,
-        secret,
-        ..Applicant::default()
-    })?;
-
-    let server_name = format!("server.{}.{}", welcome.datacenter, welcome.domain.trim_matches('.'));
-    let saved = credentials::save(&Credentials {
-        roots: welcome.roots.clone(),
-        token: welcome.user_token.0.to_string(),
-        is_operator: true,
-        servers: welcome.https_addresses.clone(),
-        server_name: Some(server_name),
-        ..Credentials::default()
-    });
-    let file =
-        saved.context("your credentials were not saved; correct that, and rerun the command")?;
-
-    output::print(&format!(
-        "Your credentials are saved in {}.\nYou are an operator of {}, and need no agent. Try `rutter status`.",
-        file.display(),
-        welcome.datacenter
-    ));
-    Ok(())
 }

@@ -8,7 +8,7 @@ struct Group {
 }
 
 const GROUPS: &[Group] = &[
-    Group { heading: "Start an agent", commands: "dev init agent validate reload" },
+    Group { heading: "Start an agent", commands: "dev init agent validate reload restart" },
     Group { heading: "Register and find services", commands: "run services catalog watch dns" },
     Group { heading: "Deploy", commands: "drain weight maint converge flapping" },
     Group {

@@ -35,6 +35,7 @@ mod keygen;
 mod keyring;
 mod kv;
 mod leave;
+mod local_agent;
 mod local_time;
 mod lock;
 mod login;
@@ -45,6 +46,7 @@ mod monitor;
 mod operator;
 mod progress;
 mod reload;
+mod restart;
 mod rtt;
 mod service_token;
 mod services;
@@ -164,6 +166,8 @@ enum Command {
     Operator(operator::Operator),
     /// Make the agent reload its configuration
     Reload(reload::Reload),
+    /// Restart the agent without its clients noticing
+    Restart(restart::Restart),
     /// Estimate the round-trip time between two nodes
     Rtt(rtt::Rtt),
     /// Run a program, and keep it registered meanwhile
@@ -232,6 +236,7 @@ impl Command {
             Command::Monitor(command) => client::run(command.run()),
             Command::Operator(command) => client::run(command.run()),
             Command::Reload(command) => client::run(command.run()),
+            Command::Restart(command) => client::run(command.run()),
             Command::Rtt(command) => client::run(command.run()),
             Command::Run(command) => client::run(command.run()),
             Command::Services(command) => client::run(command.run()),

@@ -1,4 +1,4 @@
-//! Operations on the running process: leave, and reload the configuration.
+//! Operations on the running process: leave, restart, and reload the configuration.
 //!
 //! A reload is atomic: all files are read and checked first, and the agent accepts all definitions or none. Settings
 //! that need a restart are reported at each reload until the process is restarted.
@@ -9,11 +9,12 @@ use crate::logs::LogLevel;
 use crate::notify::Manager;
 use crate::snapshots::LastBackup;
 use crate::watches;
+use crate::wiring::Successor;
 use algorithms::sync::lock;
 use config::{Fingerprint, Inputs, Loaded, Own};
 use rutter_core::{
     BoxFuture, CompletedBackup, FindingKind, Lifecycle, LogMonitor, PortSecurity, Registrar,
-    ReloadError, Reloaded, Reporter, SetTokenError, TokenUse,
+    ReloadError, Reloaded, Reporter, RestartError, SetTokenError, TokenUse,
 };
 use rutter_http::rates::Rates;
 use serde_json::Value;
@@ -47,6 +48,10 @@ pub struct Process {
     advice: Reporter,
     level: LogLevel,
     leaving: CancellationToken,
+    restarting: CancellationToken,
+    /// What a restart runs.
+    pub successor: Successor,
+    start_id: uuid::Uuid,
     /// The service manager, which is notified of the process's state.
     pub manager: Manager,
     /// What the integrations serve.
@@ -107,6 +112,9 @@ impl Process {
         let rates = Arc::new(Rates::default());
         rates.set(loaded.config.http_api.rates);
         Process {
+            successor: Successor::find(&inputs),
+            restarting: CancellationToken::new(),
+            start_id: uuid::Uuid::new_v4(),
             inputs,
             node: loaded.config.node.name.clone(),
             started_with: loaded.typed.clone(),
@@ -208,6 +216,11 @@ impl Process {
         self.leaving.cancelled().await;
     }
 
+    /// Waits for a restart that has been accepted.
+    pub async fn restarting(&self) {
+        self.restarting.cancelled().await;
+    }
+
     /// Reloads the configuration whenever its files differ from those that were applied; never returns.
     ///
     /// The files are polled every second. The kernel's notifications would miss links that are replaced, and changes on
@@ -307,7 +320,7 @@ impl Process {
         let restart = (!keys.is_empty())
             .then(|| format!("these changed keys need a restart: {}", keys.join(", ")));
         self.pending_restart.set(restart.as_deref().map(|detail| {
-            let remedy = "restart that node, or undo the change and run `rutter reload` there";
+            let remedy = "run `rutter restart` on that node, or undo the change and run `rutter reload` there";
             FindingKind::RestartNeeded.finding(detail).with_remedy(remedy)
         }));
 
@@ -390,6 +403,23 @@ impl Lifecycle for Process {
 
     fn leave(&self) {
         self.leaving.cancel();
+    }
+
+    fn restart(&self) -> BoxFuture<'_, Result<(), RestartError>> {
+        Box::pin(async move {
+            if let Err(error) = self.successor.check().await {
+                let error = format!("{error:#}");
+                warn!(error, "not restarted, the agent keeps running");
+                return Err(RestartError(error));
+            }
+
+            self.restarting.cancel();
+            Ok(())
+        })
+    }
+
+    fn start_id(&self) -> String {
+        self.start_id.to_string()
     }
 
     fn reload(&self) -> BoxFuture<'_, Result<Reloaded, ReloadError>> {

@@ -69,7 +69,7 @@ pub use leases::{
     Application, Candidacy, HolderState, Job, JobStatus, LeaseReport, Leases, NoLeases, RunsOn,
     SystemIdentity, Trial, sink_of, sink_owner,
 };
-pub use lifecycle::{Lifecycle, PortSecurity, ReloadError, Reloaded, SetTokenError};
+pub use lifecycle::{Lifecycle, PortSecurity, ReloadError, Reloaded, RestartError, SetTokenError};
 pub use logged::LoggedDiagnostics;
 pub use membership::{
     DiskSpace, LEAVE_LIMIT, LogServer, Member, MemberStatus, Membership, MembershipError,

@@ -7,6 +7,11 @@ use crate::BoxFuture;
 #[error("{0}")]
 pub struct ReloadError(pub String);
 
+/// Why the agent was not restarted. It keeps running.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct RestartError(pub String);
+
 /// The outcome of a reload that was accepted.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Reloaded {
@@ -37,6 +42,16 @@ pub trait Lifecycle: Send + Sync {
     /// Reads the whole configuration again, and then applies the settings that can be changed at
     /// runtime.
     fn reload(&self) -> BoxFuture<'_, Result<Reloaded, ReloadError>>;
+
+    /// Checks that the next program can start, and then begins a restart that no client notices.
+    fn restart(&self) -> BoxFuture<'_, Result<(), RestartError>> {
+        Box::pin(std::future::ready(Err(RestartError("this process cannot restart".to_owned()))))
+    }
+
+    /// A text that differs for each start of the agent, even if the process keeps its ID.
+    fn start_id(&self) -> String {
+        String::new()
+    }
 
     /// Replaces one of the agent's tokens. After an error, which an operator must act on, nothing has changed.
     fn set_token(

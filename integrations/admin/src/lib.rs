@@ -29,6 +29,7 @@ mod reference;
 mod removal;
 mod reset_time;
 mod response;
+mod restart;
 mod rows;
 mod secure;
 mod service_metrics;
@@ -117,6 +118,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/ready", Read, &[(Get, act!(ready::api))]),
     Route::new("/v1/rutter/ready/dns", Read, &[(Get, wait!(ready::dns))]),
     Route::new("/v1/rutter/reset-time", Write, &[(Put, act!(reset_time::reset_time))]),
+    Route::new("/v1/rutter/restart", Write, &[(Get, act!(restart::start_id)), (Put, act!(restart::restart))]),
     Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]).with_dc(),
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),

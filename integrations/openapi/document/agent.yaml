@@ -231,6 +231,27 @@ paths:
         "200":
           description: The files are applied. Headers `X-Rutter-Warning` name what was not, such as keys that need a restart.
 
+  /v1/rutter/restart:
+    get:
+      operationId: readStartId
+      tags: [agent]
+      summary: Identify the agent's current start
+      x-permissions: "`agent:read`."
+      responses:
+        "200":
+          description: A text that changes when the agent starts again.
+          content: { text/plain: {} }
+    put:
+      operationId: restart
+      tags: [agent]
+      summary: Restart the agent without closing its ports
+      description: If the next program could not start, the status is 500 and the agent keeps running.
+      x-permissions: "`agent:write`."
+      responses:
+        "200":
+          description: The restart has begun. It is complete when `GET` returns another text than this response.
+          content: { text/plain: {} }
+
   /v1/agent/token/{use}:
     put:
       operationId: setAgentToken

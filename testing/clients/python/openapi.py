@@ -282,6 +282,12 @@ def agent_and_servers(call: Client) -> None:
     call("scrapeMetrics")
     call("followLog", endless=True)
     call("reload")
+    call("readStartId")
+
+    # After a restart, this agent would have other ports.
+    operator_token, call.token = call.token, UNKNOWN_ID
+    call("restart", status=403)
+    call.token = operator_token
 
     member = call("listMembers")[0]
     call("allowJoin")

@@ -1,6 +1,6 @@
 //! Why an agent ends, and what it tells its clients and its cluster before.
 
-use super::restart::{self, Successor};
+use super::restart::{self, Starter};
 use super::{Role, Running};
 use crate::process::Process;
 use client::signals;
@@ -34,7 +34,7 @@ pub enum Ending {
     /// It stays a member, but its instances are withdrawn at once.
     Withdraw,
     /// Another process takes over.
-    Restart,
+    Restart(Starter),
 }
 
 /// The signals of an agent. None is missed from their creation on.
@@ -62,7 +62,6 @@ impl Running {
         process: &Process,
         signals: &mut Signals,
         supervision: &Supervision,
-        successor: &Successor,
     ) -> anyhow::Result<Ending> {
         loop {
             tokio::select! {
@@ -70,10 +69,17 @@ impl Running {
                     info!(signal, "stopping");
                     return Ok(ending_at(signal, config, process));
                 }
-                _ = signals.restart.recv() => match successor.check().await {
-                    Ok(()) => return Ok(Ending::Restart),
-                    Err(error) => warn!(error = format!("{error:#}"), "not restarted, the agent keeps running"),
-                },
+                _ = signals.restart.recv() => {
+                    // A service manager waits for this process to end, and accepts no refusal.
+                    if process.manager.holds_sockets() {
+                        return Ok(Ending::Restart(Starter::Manager));
+                    }
+
+                    // A refusal is logged.
+                    drop(process.restart().await);
+                }
+                // Also under a service manager, which would make the clients wait for its delay between two starts.
+                () = process.restarting() => return Ok(Ending::Restart(Starter::Itself)),
                 // The request has already made this node leave its cluster.
                 () = process.leaving() => {
                     info!("leaving");
@@ -90,7 +96,7 @@ impl Running {
 
     /// Ends all parts. Each step has a time limit.
     pub(super) async fn end(mut self, ending: Ending, process: &Process) {
-        if ending == Ending::Restart {
+        if matches!(ending, Ending::Restart(_)) {
             info!("restarting");
             self.finish_requests(process).await;
         }
@@ -109,7 +115,7 @@ impl Running {
                     info!("the machine shuts down, withdrawing its instances");
                     announce_downtime(&self.cluster, 0).await;
                 }
-                Ending::Restart => self.agent.prepare_restart().await,
+                Ending::Restart(_) => self.agent.prepare_restart().await,
             }
 
             self.stop().await;

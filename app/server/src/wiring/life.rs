@@ -1,7 +1,7 @@
 //! The life of an agent's process: its runtime and sockets, the signals that it obeys, and the handover to its successor.
 
 use super::ending::{Ending, Signals};
-use super::restart::{self, Successor, release_sockets};
+use super::restart::{self, Starter, release_sockets};
 use super::{Running, start};
 use crate::banner::{self, Bound};
 use crate::process::Process;
@@ -46,7 +46,6 @@ pub fn run(plan: Plan) -> anyhow::Result<()> {
         release_sockets();
         restart::reap_inherited_children();
     }
-    let successor = Successor::find(&inputs);
 
     pages::keep_small();
     let supervision = Supervision::begin();
@@ -67,17 +66,16 @@ pub fn run(plan: Plan) -> anyhow::Result<()> {
 
     let done = runtime.block_on(run_until_stopped(
         loaded,
-        process,
+        Arc::clone(&process),
         supervision,
         inherited,
-        &successor,
         sample,
         invoked_as,
     ));
     runtime.shutdown_background();
 
     match done? {
-        Some(sockets) => Err(successor.start(&sockets)),
+        Some(Restart { starter, sockets }) => Err(process.successor.start(starter, &sockets)),
         None => Ok(()),
     }
 }
@@ -95,16 +93,21 @@ fn threads() -> usize {
     std::thread::available_parallelism().map_or(2, usize::from).max(2)
 }
 
-/// Returns the sockets for the next process if the agent is to restart.
+/// What an agent that has ended passes on to the next program.
+struct Restart {
+    starter: Starter,
+    sockets: Vec<OwnedFd>,
+}
+
+/// Returns `None` unless the agent is to restart.
 async fn run_until_stopped(
     loaded: Loaded,
     process: Arc<Process>,
     supervision: Supervision,
     inherited: Vec<OwnedFd>,
-    successor: &Successor,
     sample: bool,
     invoked_as: String,
-) -> anyhow::Result<Option<Vec<OwnedFd>>> {
+) -> anyhow::Result<Option<Restart>> {
     let mut signals = Signals::listen()?;
     let mut config = loaded.config.clone();
 
@@ -143,14 +146,19 @@ async fn run_until_stopped(
         show_sample(&config, &running).await?;
     }
 
-    let ended =
-        running.wait_for_end(&config, &process, &mut signals, &supervision, successor).await;
+    let ended = running.wait_for_end(&config, &process, &mut signals, &supervision).await;
     drop(supervision);
 
     // Unless another process takes over, each port must close when its server stops.
     let ending = *ended.as_ref().unwrap_or(&Ending::Stop);
-    let listeners = (ending == Ending::Restart).then_some(listeners);
-    let keeps_its_id = ending == Ending::Restart && matches!(successor, Successor::InPlace { .. });
+    let restart = if let Ending::Restart(starter) = ending {
+        Some(Restart { starter, sockets: listeners })
+    } else {
+        drop(listeners);
+        None
+    };
+
+    let keeps_its_id = ending == Ending::Restart(Starter::Itself);
     if !keeps_its_id {
         process.manager.stopping();
     }
@@ -166,7 +174,7 @@ async fn run_until_stopped(
     if keeps_its_id {
         pid_file.keep();
     }
-    ended.map(|_| listeners)
+    ended.map(|_| restart)
 }
 
 /// Prints and logs that the agent runs, and what is open to others.

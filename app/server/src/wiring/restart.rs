@@ -1,12 +1,12 @@
 //! Passes the listening sockets to the next process, so that no client notices a restart (decision 0070).
 //!
-//! Under the packaged unit, systemd holds the sockets and starts the next process. Anywhere else, this process replaces
-//! itself and keeps its ID, so its supervisor notices nothing either.
+//! At `systemctl restart`, systemd holds the sockets and starts the next process. In any other restart, this process
+//! replaces itself and keeps its ID, so its supervisor notices nothing either.
 
 use crate::nofile;
 use crate::notify::Manager;
 use anyhow::{Context, ensure};
-use config::Inputs;
+use config::{Config, Inputs};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal::{SIGHUP, SIGUSR1, SIGUSR2};
 use nix::unistd::Pid;
@@ -32,34 +32,36 @@ pub fn release_sockets() {
     Manager::from_environment().release_sockets();
 }
 
-/// How the next process is started.
-pub enum Successor {
-    /// The service manager starts it, with the sockets in its store.
-    ByManager,
+/// Who starts the next program.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Starter {
+    /// The service manager does, with the sockets in its store.
+    Manager,
     /// This process executes the program again.
-    InPlace {
-        program: PathBuf,
-        inputs: Box<Inputs>,
-        /// The soft limit on open files before the agent raised it, which the programs of checks get.
-        open_files: Option<u64>,
-    },
+    Itself,
+}
+
+/// What a restart in place runs.
+pub struct Successor {
+    program: PathBuf,
+    inputs: Inputs,
+    /// The soft limit on open files before the agent raised it, which the programs of checks get.
+    open_files: Option<u64>,
 }
 
 impl Successor {
     /// Must be called at the start, before an upgrade can replace the program's file.
     pub fn find(inputs: &Inputs) -> Successor {
-        if Manager::from_environment().holds_sockets() {
-            return Successor::ByManager;
+        Successor {
+            program: own_program(),
+            inputs: inputs.clone(),
+            open_files: nofile::soft_limit(),
         }
-
-        let inputs = Box::new(inputs.clone());
-        Successor::InPlace { program: own_program(), inputs, open_files: nofile::soft_limit() }
     }
 
-    /// Fails if a restart would evidently end the agent or lose its data.
-    pub async fn check(&self) -> anyhow::Result<()> {
-        // A service manager waits for this process to end, and accepts no refusal.
-        let Successor::InPlace { program, inputs, .. } = self else { return Ok(()) };
+    /// Fails if a restart would evidently end the agent or lose its data. Returns the configuration of the next start.
+    pub async fn check(&self) -> anyhow::Result<Config> {
+        let Successor { program, inputs, .. } = self;
 
         let loaded = tokio::task::block_in_place(|| inputs.load())?;
         let data = loaded.config.data.as_deref();
@@ -72,28 +74,29 @@ impl Successor {
             "the data has format {stored} already; remove max_format = {allowed}"
         );
 
-        try_program(program).await.with_context(|| format!("cannot run {}", program.display()))
+        try_program(program).await.with_context(|| format!("cannot run {}", program.display()))?;
+        Ok(loaded.config)
     }
 
     /// Ends this process in favour of the next. Returns only if that fails.
-    pub fn start(self, sockets: &[OwnedFd]) -> anyhow::Error {
-        let Successor::InPlace { program, open_files, .. } = self else {
+    pub fn start(&self, starter: Starter, sockets: &[OwnedFd]) -> anyhow::Error {
+        if starter == Starter::Manager {
             std::process::exit(EXIT_STATUS);
-        };
+        }
 
-        if let Some(soft) = open_files
+        if let Some(soft) = self.open_files
             && let Ok((_, hard)) = getrlimit(Resource::RLIMIT_NOFILE)
         {
             // If this fails, checks get a higher limit than before.
             let _ = setrlimit(Resource::RLIMIT_NOFILE, soft, hard);
         }
 
-        let mut command = Command::new(&program);
+        let mut command = Command::new(&self.program);
         command.args(std::env::args_os().skip(1));
         let ignored = [SIGNAL, SIGHUP as i32, SIGUSR1 as i32, SIGUSR2 as i32];
         let error = os::inheritance::exec(command, sockets, &ignored);
 
-        anyhow::anyhow!("the agent has stopped, and cannot run {}: {error}", program.display())
+        anyhow::anyhow!("the agent has stopped, and cannot run {}: {error}", self.program.display())
     }
 }
 

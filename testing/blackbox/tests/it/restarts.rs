@@ -2,6 +2,7 @@
 //!
 //! These agents replace themselves. `cargo xtask soak system` restarts the packaged service under the real systemd.
 
+mod command;
 mod rolling;
 mod service_manager;
 

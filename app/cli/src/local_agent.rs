@@ -1,0 +1,173 @@
+//! Finds the agent of a data directory among this machine's processes, and controls it by signals, which need no token.
+//!
+//! An agent is known by its lock on the data directory: a PID file may be stale, and an address is not an identity.
+//! Source: `proc_locks(5)`, `proc_pid_status(5)`.
+
+use anyhow::{Context, ensure};
+use nix::sys::stat::{major, minor};
+use nix::unistd::Pid;
+use server::wiring::RESTART_SIGNAL;
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+/// The file in the data directory that a running agent keeps locked.
+pub const LOCK: &str = "lock";
+
+/// How long an agent may take to end gracefully, or the next program to claim the data directory.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+const POLL_INTERVAL: Duration = Duration::from_millis(25);
+
+/// A lock that a process holds on a whole file.
+#[derive(Debug, PartialEq, Eq)]
+struct HeldLock {
+    holder: Pid,
+    /// The device and the inode, as `MAJOR:MINOR:INODE`.
+    file: String,
+}
+
+/// Restarts the agent that runs with this data directory, without closing its ports. Needs the agent's user, or root.
+///
+/// Blocks until the next program has claimed the directory; requests then wait for it. The caller should validate the
+/// configuration first: a refusal shows only as a timeout, and the agent of a systemd service cannot refuse at all.
+pub fn restart(data: &Path) -> anyhow::Result<()> {
+    let agent =
+        find(data).with_context(|| format!("no agent runs with the data in {}", data.display()))?;
+    ensure!(
+        handles_restart_signal(agent),
+        "the process {agent} cannot restart itself, and keeps running; stop it and start it again"
+    );
+
+    let earlier_threads = threads(agent);
+    send_restart_signal(agent)?;
+
+    // A restart in place keeps the process ID, but ends all other threads.
+    ensure!(
+        is_soon(|| threads(agent).is_disjoint(&earlier_threads)),
+        "the agent has not restarted, and keeps running; its log has the cause after `not restarted`"
+    );
+    ensure!(
+        is_soon(|| find(data).is_some()),
+        "the agent has stopped, but has not started again; its log has the cause"
+    );
+    Ok(())
+}
+
+/// The process that holds the lock of this data directory.
+pub fn find(data: &Path) -> Option<Pid> {
+    let path = data.join(LOCK).canonicalize().ok()?;
+    let lock = path.metadata().ok()?;
+    let file = format!("{:02x}:{:02x}:{}", major(lock.dev()), minor(lock.dev()), lock.ino());
+
+    // On Btrfs and overlayfs, the list of locks has another device than `stat`.
+    let is_it = |held: &HeldLock| held.file == file || open_files(held.holder).contains(&path);
+    Some(held_locks().into_iter().find(is_it)?.holder)
+}
+
+/// The data directory of the running agent with this node ID, if it runs on this machine and this user may inspect it.
+pub fn data_of_node(id: &str) -> Option<PathBuf> {
+    let files = held_locks().into_iter().flat_map(|held| open_files(held.holder));
+
+    files.filter(|file| file.ends_with(LOCK)).find_map(|lock| {
+        let data = lock.parent()?;
+        let stored = fs::read_to_string(data.join("node-id")).ok()?;
+        (stored.trim() == id).then(|| data.to_owned())
+    })
+}
+
+fn held_locks() -> Vec<HeldLock> {
+    let list = fs::read_to_string("/proc/locks").unwrap_or_default();
+    list.lines().filter_map(parse_lock).collect()
+}
+
+fn parse_lock(line: &str) -> Option<HeldLock> {
+    let words = Vec::from_iter(line.split_whitespace());
+    let [_, "FLOCK", _, "WRITE", holder, file, ..] = words[..] else { return None };
+
+    // A holder in another PID namespace can have the ID 0, and a signal to that would reach our own process group.
+    let holder = holder.parse().ok().filter(|id| *id > 0)?;
+    Some(HeldLock { holder: Pid::from_raw(holder), file: file.to_owned() })
+}
+
+fn open_files(process: Pid) -> Vec<PathBuf> {
+    let descriptors = fs::read_dir(format!("/proc/{process}/fd")).into_iter().flatten().flatten();
+    descriptors.filter_map(|descriptor| fs::read_link(descriptor.path()).ok()).collect()
+}
+
+/// The IDs of a process's threads besides the main thread.
+fn threads(process: Pid) -> BTreeSet<OsString> {
+    let tasks = fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    tasks.map(|task| task.file_name()).filter(|id| *id != *process.to_string()).collect()
+}
+
+/// The signal would kill an agent of version 0.1, and any other command that holds the lock.
+fn handles_restart_signal(process: Pid) -> bool {
+    let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
+    let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+    let caught = caught.and_then(|mask| u128::from_str_radix(mask.trim(), 16).ok());
+
+    caught.is_some_and(|mask| mask & (1 << (RESTART_SIGNAL - 1)) != 0)
+}
+
+/// Uses the shell's `kill`, because `nix` cannot name real-time signals.
+fn send_restart_signal(agent: Pid) -> anyhow::Result<()> {
+    let kill = format!("kill -{RESTART_SIGNAL} {agent}");
+    let result = Command::new("/bin/sh").args(["-c", &kill]).output();
+    let result = result.context("cannot run /bin/sh to signal the agent")?;
+
+    ensure!(
+        result.status.success(),
+        "cannot signal the agent, which keeps running: {}. Run the command as the agent's user, or with sudo",
+        String::from_utf8_lossy(&result.stderr).trim()
+    );
+    Ok(())
+}
+
+/// Whether a condition holds within [`TIMEOUT`].
+fn is_soon(condition: impl Fn() -> bool) -> bool {
+    let deadline = Instant::now() + TIMEOUT;
+
+    while !condition() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+    true
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_visible_holder_of_an_exclusive_lock_counts() {
+        for (line, expected) in [
+            ("1: FLOCK  ADVISORY  WRITE 359 00:13:11691 0 EOF", Some(359)),
+            ("1: -> FLOCK  ADVISORY  WRITE 360 00:13:11691 0 EOF", None),
+            ("2: FLOCK  ADVISORY  WRITE 0 00:13:11691 0 EOF", None),
+            ("3: FLOCK  ADVISORY  READ 359 00:13:11691 0 EOF", None),
+            ("4: POSIX  ADVISORY  WRITE 359 00:13:11691 0 EOF", None),
+        ] {
+            assert_eq!(parse_lock(line).map(|held| held.holder.as_raw()), expected, "{line}");
+        }
+    }
+
+    #[test]
+    fn a_holder_that_is_no_agent_is_found_but_gets_no_signal() {
+        let data = tempfile::tempdir().unwrap();
+        let lock = fs::File::create(data.path().join(LOCK)).unwrap();
+        assert_eq!(find(data.path()), None);
+
+        lock.lock().unwrap();
+        assert_eq!(find(data.path()), Some(Pid::this()));
+
+        let refusal = restart(data.path()).unwrap_err().to_string();
+        assert!(refusal.contains("cannot restart itself"), "{refusal}");
+    }
+}

@@ -1,0 +1,45 @@
+//! `rutter restart`.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use blackbox::commands::Cli;
+use blackbox::expect::contains;
+use blackbox::server::Launch;
+use blackbox::setup::{Machine, Site};
+
+fn refusal(machine: &Machine, arguments: &[&str]) -> Result<String> {
+    Ok(format!("{:#}", machine.rutter(arguments).err().context("it was not refused")?))
+}
+
+#[test]
+fn an_agent_without_a_data_directory_refuses_to_restart() -> Result<()> {
+    let server = Launch::dev().start()?;
+
+    let cause = "Error restarting: the agent has refused, and keeps running: an agent without data_dir would lose its data\n";
+    Cli::of(server.http).fails(&["restart"], 1, cause)?;
+    server.still_responds()
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_joined_agent_restarts_with_its_own_token_or_says_why_not() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let mut agent = site.machine("a1", 2)?;
+    server.init(&[])?;
+    agent.join(&server.rutter(&["invite", "-service=web"])?, &[])?;
+
+    let file = agent.dir().join("config/own.hcl");
+    fs::write(&file, "ports { dns = ")?;
+    contains(&refusal(&agent, &["restart"])?, &["keeps running", "own.hcl"])?;
+
+    fs::write(&file, "ports { dns = 8653 }")?;
+    contains(&refusal(&agent, &["restart", "-token="])?, &["agent:write"])?;
+    ensure!(!agent.log().contains("restarting"), "{}", agent.log());
+
+    // A repair must not need the servers.
+    server.kill();
+    agent.rutter(&["restart"])?;
+    contains(&agent.log(), &["127.0.0.1:8653"])
+}

@@ -25,6 +25,7 @@ use bytes::{Buf, Bytes};
 use flate2::bufread::DeflateDecoder;
 use model::acl::{Kind, Object, Settings};
 use model::{Index, Owner, Tenant, Timestamp};
+use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -169,12 +170,16 @@ impl View {
         let api = Owner::http();
         let is_registered = || state.instances.iter().any(|(_, row)| row.owner == api);
         let has_namespace = || state.cloud_map.namespaces.values().any(|it| !it.owner.is_source());
-        let policies = state.acl.of_kind(Tenant::DEFAULT, Kind::Policy);
+
+        // A restore keeps the tokens and policies of the machines that have joined.
+        let of_machines = BTreeSet::from_iter(self.acl(Tenant::DEFAULT).of_machines());
+        let is_of_client = |row: &&Stored| !of_machines.contains(&row.key());
+        let policies = state.acl.of_kind(Tenant::DEFAULT, Kind::Policy).filter(is_of_client);
         let policies = Vec::from_iter(policies.filter(|row| !is_of_initial_token(row)));
 
         // A rebuilt secondary datacenter copies the primary's policies before its snapshot can be restored.
         let is_copy = policies.iter().all(|row| row.owner.is_replication());
-        let mut tokens = state.acl.of_kind(Tenant::DEFAULT, Kind::Token);
+        let mut tokens = state.acl.of_kind(Tenant::DEFAULT, Kind::Token).filter(is_of_client);
         let has_local_tokens =
             !policies.is_empty() && is_copy && tokens.any(|row| row.owner == api);
 

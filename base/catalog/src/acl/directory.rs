@@ -123,6 +123,27 @@ impl<'v> Directory<'v> {
         self.tables.objects.len()
     }
 
+    /// The keys of the tokens and policies that the servers have created for admitted machines. Some may be deleted.
+    pub fn of_machines(self) -> impl Iterator<Item = Key> + 'v {
+        self.all(Kind::Admission).filter_map(|row| row.admission()).flat_map(|admission| {
+            let tokens = admission.tokens.iter().map(|token| Kind::Token.key(token.accessor));
+            tokens.chain(admission.policy.map(|id| Kind::Policy.key(id)))
+        })
+    }
+
+    /// Whether users have created at least `limit` objects of a kind. The objects of admitted machines do not count.
+    pub fn users_have_reached(self, kind: Kind, limit: usize) -> bool {
+        // Each step costs more than the step before it, and is rarely needed.
+        if self.count() < limit {
+            return false;
+        }
+        let Some(spare) = self.all(kind).count().checked_sub(limit) else { return false };
+
+        let own =
+            self.of_machines().filter(|key| key.is_of(kind) && self.get(key.clone()).is_some());
+        own.take(spare + 1).count() <= spare
+    }
+
     /// All objects of a kind, by id.
     pub fn all(self, kind: Kind) -> impl Iterator<Item = &'v Stored> {
         self.tables.of_kind(self.tenant, kind)
@@ -137,5 +158,58 @@ impl<'v> Directory<'v> {
     pub fn expiries(self) -> impl Iterator<Item = (Timestamp, Uuid)> + 'v {
         let all = self.tables.expiries.iter().filter(move |(_, tenant, _)| *tenant == self.tenant);
         all.map(|(time, _, accessor)| (*time, *accessor))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Command;
+    use crate::tables::rig::Rig;
+    use model::acl::{IssuedToken, Policy, TokenPurpose};
+
+    fn create(rig: &mut Rig, object: Object, secret: Option<Secret>) {
+        rig.does(Command::Acl(Change::Create(object, secret).into()));
+    }
+
+    /// Creates a token and a policy, both with this ID.
+    fn create_pair(rig: &mut Rig, id: Uuid) {
+        let policy = Policy { id, name: id.to_string().into(), ..Policy::default() };
+        create(rig, Object::Policy(policy), None);
+
+        let token = model::acl::Token { accessor: id, ..model::acl::Token::default() };
+        create(rig, Object::Token(token), Some(Secret(id.to_string().into())));
+    }
+
+    fn admit(rig: &mut Rig, id: Uuid) {
+        let admission = Admission {
+            name: id.to_string().into(),
+            tokens: vec![IssuedToken { purpose: TokenPurpose::User, accessor: id }],
+            policy: Some(id),
+            ..Admission::default()
+        };
+        create(rig, Object::Admission(admission.into()), None);
+    }
+
+    #[test]
+    fn the_objects_of_machines_are_not_the_users() {
+        let mut rig = Rig::new();
+        for id in (11..15).map(Uuid::from_u128) {
+            create_pair(&mut rig, id);
+            admit(&mut rig, id);
+        }
+        assert_eq!(rig.view.data_of_clients(), None);
+
+        // The deleted objects of a machine make no room.
+        admit(&mut rig, Uuid::from_u128(20));
+        for id in (21..24).map(Uuid::from_u128) {
+            create_pair(&mut rig, id);
+        }
+
+        assert_eq!(rig.view.data_of_clients(), Some("policies"));
+        for kind in [Kind::Policy, Kind::Token] {
+            let objects = rig.view.acl(Tenant::DEFAULT);
+            assert_eq!([3, 4].map(|limit| objects.users_have_reached(kind, limit)), [true, false]);
+        }
     }
 }

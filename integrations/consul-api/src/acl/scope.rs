@@ -13,7 +13,7 @@ use rutter_http::problem::{Problem, Stop};
 use uuid::Uuid;
 use uuid::fmt::Hyphenated;
 
-/// The most tokens. Creating one more is rejected.
+/// The most tokens, besides those of admitted machines. Creating one more is rejected.
 const MAX_TOKENS: usize = 100_000;
 
 /// The most objects of each other kind.
@@ -126,7 +126,7 @@ impl<'v> Scope<'v> {
             return Ok(Change::Update(object));
         }
         let most = if kind == Kind::Token { MAX_TOKENS } else { MAX_OTHER_OBJECTS };
-        if self.objects.count() >= most && self.objects.all(kind).count() >= most {
+        if self.objects.users_have_reached(kind, most) {
             let text =
                 format!("the {noun} was not created: {most} are the limit, so delete some first");
             return Err(Problem::Invalid(text).into());

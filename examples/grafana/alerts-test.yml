@@ -176,6 +176,10 @@ tests:
       - {series: 'rutter_services_omitted{job="s"}', values: 0x20}
       - {series: 'rutter_service_instances{job="s",service="web",status="passing"}', values: 1x20}
       - {series: 'rutter_service_instances{job="s",service="web",status="critical"}', values: 2x20}
+      # The machines of this service have been scaled in, which needs no attention.
+      - {series: 'rutter_service_instances{job="s",service="api",status="passing"}', values: 1x20}
+      - {series: 'rutter_service_instances{job="s",service="api",status="critical"}', values: 5x20}
+      - {series: 'rutter_service_departed_instances{job="s",service="api"}', values: 5x20}
     promql_expr_test:
       - expr: count(ALERTS{alertname="RutterServiceDegraded",alertstate="firing"})
         eval_time: 15m

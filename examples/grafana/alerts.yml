@@ -135,8 +135,8 @@ groups:
           description: "`rutter why` shows the cause."
       - alert: RutterServiceDegraded
         expr: >-
-          sum by (job, service) (rutter_service_instances{status="critical"})
-          / sum by (job, service) (rutter_service_instances) >= 0.5 < 1
+          sum by (job, service) (rutter_service_instances{status="critical"} or -rutter_service_departed_instances)
+          / sum by (job, service) (rutter_service_instances or -rutter_service_departed_instances) >= 0.5 < 1
         for: 5m
         labels: {severity: warning}
         annotations:

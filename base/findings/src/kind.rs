@@ -293,6 +293,10 @@ kinds! {
     AgentWithoutToken = "agent-without-token", Note,
         "set acl.tokens.agent";
 
+    /// A failed member belongs to a group whose other machines do its work. It is never shown, but cancels `MembersFailed`.
+    MemberDeparted = "member-departed", Note,
+        "do nothing";
+
     /// A setting of another system works, but a better one exists. Nodes publish it, and only `doctor` shows it.
     Advice = "advice", Note,
         "change that setting";

@@ -75,7 +75,7 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     rutter_core::await_election(&*context.datacenters.here().reader).await;
 
     let members = members::of_datacenter(context);
-    let (examined, seen, leases, silences) = tokio::join!(
+    let (examined, mut seen, leases, silences) = tokio::join!(
         servers::examine(viewer, &members),
         seen_by_nodes(viewer),
         leases::reports_for(viewer),
@@ -85,8 +85,11 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     let has_leader = examined.is_some();
     let servers = examined.unwrap_or_else(|| servers::unexamined(context, &members));
 
+    let departed = seen.extract_if(.., |finding| finding.kind == FindingKind::MemberDeparted);
+    let departed = BTreeSet::from_iter(departed.map(|finding| finding.subject.node));
+
     let mut findings = servers::findings(&servers, &members, has_leader, seen);
-    findings.extend(of_failed_members(&members, &servers));
+    findings.extend(of_failed_members(&members, &servers, &departed));
     findings.extend(of_removed_voters(&members, &servers));
     drop_false_failures(&mut findings, context.identity.node_name.as_str(), &servers);
     findings.extend(of_restore(&context.datacenters.here().reader.view()));
@@ -136,8 +139,9 @@ async fn seen_by_nodes(viewer: &Viewer<'_>) -> Vec<Finding> {
     let mut seen = BTreeSet::new();
     findings.retain(|it| {
         let text = (it.is_published || !has_several_observers(it.kind)).then(|| it.detail.clone());
+        let is_relevant = it.kind.is_shared() || it.kind == FindingKind::MemberDeparted;
 
-        it.kind.is_shared() && seen.insert((it.kind, it.subject.clone(), text))
+        is_relevant && seen.insert((it.kind, it.subject.clone(), text))
     });
 
     findings
@@ -167,10 +171,15 @@ fn has_several_observers(kind: FindingKind) -> bool {
     )
 }
 
-fn of_failed_members(members: &[Member], servers: &[Server]) -> Vec<Finding> {
+/// The failed members that are neither servers of the log nor among the `departed` machines of a group.
+fn of_failed_members(
+    members: &[Member],
+    servers: &[Server],
+    departed: &BTreeSet<String>,
+) -> Vec<Finding> {
     let is_in_log = |member: &Member| servers.iter().any(|server| name(server) == member.name);
     let failed = members.iter().filter(|it| it.status == MemberStatus::Failed && !is_in_log(it));
-    let failed = Vec::from_iter(failed);
+    let failed = Vec::from_iter(failed.filter(|member| !departed.contains(&member.name)));
 
     let finding = |member: &Member| {
         FindingKind::MembersFailed.about(&member.name, format!("member {} has failed", member.name))

@@ -4,7 +4,9 @@
 
 use api::ServiceCounts;
 use catalog::acl::{Access, Resource};
-use catalog::{Authorizer, Health, IfCached, Interest, View};
+use catalog::departures::Groups;
+use catalog::why::LIVENESS;
+use catalog::{Authorizer, Health, IfCached, Interest, NodeKey, View};
 use http::StatusCode;
 use model::{Folded, Instance, Tenant};
 use rutter_core::Consistency;
@@ -15,7 +17,7 @@ use rutter_http::read::{Body, ReadOutput};
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Write};
 
-/// The most services in a response. Each has three series, and a fourth if it states a minimum.
+/// The most services in a response. Each has three to five series.
 const MAX_SERVICES: usize = 20_000;
 
 const STATUSES: [&str; 3] = ["passing", "warning", "critical"];
@@ -31,7 +33,8 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
         view.require(Interest::ConfigEntries(permissions.tenant()))?;
 
         let services = count(view, &permissions)?;
-        let text = render(services, MAX_SERVICES).expect("a string takes any text");
+        let departed = count_departed(view, &permissions)?;
+        let text = render(services, &departed, MAX_SERVICES).expect("a string takes any text");
         Ok(ReadOutput {
             body: Body::Raw(text.into()),
             index: view.index(),
@@ -107,6 +110,28 @@ pub(crate) fn count(view: &View, permissions: &Authorizer) -> IfCached<Vec<Servi
     Ok(services)
 }
 
+/// Counts the instances on the failed machines of groups, by service. They stay critical for days, and harm nobody.
+fn count_departed(view: &View, permissions: &Authorizer) -> IfCached<BTreeMap<Folded, u64>> {
+    let tenant = permissions.tenant();
+    let groups = Groups::of(view);
+    let mut counts = BTreeMap::new();
+
+    for check in view.failing_checks(tenant)? {
+        let has_failed = check.id.as_str() == LIVENESS && Health::of(check) == Health::Critical;
+        if !has_failed || groups.member(check.node.as_str()).is_none() {
+            continue;
+        }
+
+        for instance in view.instances_on(&NodeKey::new(tenant, &check.node))? {
+            if permissions.instance_read(instance) {
+                *counts.entry(instance.service.fold()).or_default() += 1;
+            }
+        }
+    }
+
+    Ok(counts)
+}
+
 fn without_instances(name: &str) -> ServiceCounts {
     ServiceCounts { name: name.to_owned(), ..ServiceCounts::default() }
 }
@@ -135,7 +160,11 @@ fn label_value(text: &str) -> String {
     text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }
 
-fn render(mut services: Vec<ServiceCounts>, limit: usize) -> Result<String, fmt::Error> {
+fn render(
+    mut services: Vec<ServiceCounts>,
+    departed: &BTreeMap<Folded, u64>,
+    limit: usize,
+) -> Result<String, fmt::Error> {
     // Beyond the limit, the services with the fewest healthy instances are kept, because alerts are about those.
     let omitted = services.len().saturating_sub(limit);
     if omitted > 0 {
@@ -174,6 +203,18 @@ fn render(mut services: Vec<ServiceCounts>, limit: usize) -> Result<String, fmt:
 
     writeln!(
         text,
+        "# HELP rutter_service_departed_instances Critical instances on failed machines from reusable invitations."
+    )?;
+    writeln!(text, "# TYPE rutter_service_departed_instances gauge")?;
+    for service in &services {
+        if let Some(count) = departed.get(&Folded::new(&service.name)) {
+            let name = label_value(&service.name);
+            writeln!(text, r#"rutter_service_departed_instances{{service="{name}"}} {count}"#)?;
+        }
+    }
+
+    writeln!(
+        text,
         "# HELP rutter_services_omitted Services that are left out because there are too many."
     )?;
     writeln!(text, "# TYPE rutter_services_omitted gauge")?;
@@ -192,7 +233,7 @@ mod tests {
             ServiceCounts { passing: 1, ..without_instances("a") },
             ServiceCounts { critical: 2, ..without_instances("b\"\n\\") },
         ];
-        let text = render(services, 1).unwrap();
+        let text = render(services, &BTreeMap::new(), 1).unwrap();
 
         let samples: Vec<&str> = text.lines().filter(|line| !line.starts_with('#')).collect();
         assert_eq!(

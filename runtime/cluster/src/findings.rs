@@ -35,7 +35,9 @@ pub(crate) async fn of_all(members: &Members) -> Vec<Finding> {
         Some(decode(timeout(REPORT_TIMEOUT, call).await.ok()?.ok()?))
     });
 
-    let (own, others) = tokio::join!(of_this(members), join_all(others));
+    let (mut own, others) = tokio::join!(of_this(members), join_all(others));
+    own.extend(members.agents.of_departures(&members.now()));
+
     own.into_iter().chain(others.into_iter().flatten().flatten()).collect()
 }
 

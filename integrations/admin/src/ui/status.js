@@ -16,6 +16,9 @@ const POLL_MS = 5000;
 /** The most services or members that a sentence names. */
 const MOST_NAMED = 10;
 
+/** The kinds of findings that report a failed member. */
+const OF_FAILURES = ["members-failed", "server-down", "no-leader"];
+
 /** Further findings are folded, so that the worst services stay on the first screen. */
 const MOST_OPEN_FINDINGS = 3;
 
@@ -140,15 +143,19 @@ function leader({ Leader, FailureTolerance }) {
 }
 
 /** @type {(status: Api.ClusterStatus) => Child} */
-function members({ Members }) {
+function members(status) {
+  const { Members, Findings } = status;
   if (!Members || Members.Alive + Members.Failed === 0) return null;
 
   const failed = Members.Listed.filter((it) => it.Status === "failed").map((it) => it.Name);
   const count = `${digits(Members.Alive)} alive`;
+  // The machines of an autoscaling group fail without a finding.
+  const isHarmless = !isUnseen(status, "findings") && !Findings.some((it) => OF_FAILURES.includes(it.Kind));
+  const colour = isHarmless ? "" : "critical";
   return [
     h("b", {}, h("a", { href: place("cluster") }, count)),
     Members.Failed > 0 &&
-      h("div", {}, badge("critical", `${digits(Members.Failed)} failed`), links("nodes", failed, Members.Failed)),
+      h("div", {}, badge(colour, `${digits(Members.Failed)} failed`), links("nodes", failed, Members.Failed)),
     Members.Versions.map((it) => detail(`${digits(it.Count)} × rutter ${short(it.Version ?? "0.1.0 or older")}`)),
   ];
 }

@@ -188,6 +188,20 @@ impl Findings {
         }
     }
 
+    /// Marks the failed members that need no attention. A client agent lacks the admissions to tell that itself.
+    pub fn of_departures(&self, listed: &[gossip::Member]) -> Vec<Finding> {
+        let failed = listed.iter().filter(|member| member.status == gossip::Status::Failed);
+        let failed = Vec::from_iter(failed.map(|member| member.name.as_str()));
+
+        let view = self.published.view.load_full();
+        let harmless = catalog::departures::harmless(&view, &failed).unwrap_or_default();
+
+        harmless
+            .into_iter()
+            .map(|node| FindingKind::MemberDeparted.about(node, String::new()))
+            .collect()
+    }
+
     /// All findings now.
     pub fn findings(&self, listed: &[gossip::Member], cluster: Option<u128>) -> Vec<Finding> {
         let view = self.published.view.load_full();

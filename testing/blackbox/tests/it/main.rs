@@ -56,6 +56,7 @@ mod consul_template;
 mod dashboard;
 mod datacenters;
 mod debian_package;
+mod departures;
 mod dev_command;
 mod distributed_app;
 mod dns_names;

@@ -98,7 +98,7 @@ fn table(all: &[Credentials]) -> String {
     for (position, saved) in all.iter().enumerate() {
         let current = if position == 0 { "yes" } else { "no" };
         let rights = if saved.is_operator { "operator" } else { "limited" };
-        let address = saved.agent.clone().unwrap_or_else(|| saved.servers.join(","));
+        let address = saved.agent.clone().unwrap_or_else(|| saved.addresses().join(","));
 
         rows.push(vec![saved.cluster(), current.to_owned(), rights.to_owned(), address]);
     }

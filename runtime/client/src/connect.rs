@@ -8,6 +8,7 @@ use socket2::{SockRef, TcpKeepalive};
 use std::io;
 use std::time::Duration;
 use tokio::net::{TcpStream, UnixStream};
+use tokio::task::JoinSet;
 
 /// The idle time before the first TCP keepalive probe, and the interval between probes.
 const KEEPALIVE: Duration = Duration::from_secs(15);
@@ -42,6 +43,31 @@ pub async fn open_tcp(transport: &Transport) -> Result<TcpStream, String> {
     keep_alive(&stream);
 
     Ok(stream)
+}
+
+/// Opens a TCP connection to whichever address of a name answers first, so that a dead host costs no timeout.
+pub async fn open_fastest(transport: &Transport) -> Result<TcpStream, String> {
+    let (host, port) = transport.host_and_port();
+    let addresses = dial::lookup("tcp", host, port).await.map_err(|error| error.to_string())?;
+
+    let mut attempts = JoinSet::new();
+    for address in addresses {
+        attempts.spawn(async move { dial::first_of(&[address], None).await });
+    }
+
+    let mut failure = dial::DialError::MissingAddress;
+    while let Some(Ok(attempt)) = attempts.join_next().await {
+        match attempt {
+            Ok(stream) => {
+                // A request is a single write, so Nagle's algorithm would only delay it.
+                let _ = stream.set_nodelay(true);
+                keep_alive(&stream);
+                return Ok(stream);
+            }
+            Err(error) => failure = error,
+        }
+    }
+    Err(failure.to_string())
 }
 
 /// Enables TCP keepalive, which detects a lost host while a response is awaited. If that fails, the response's own

@@ -22,6 +22,8 @@ pub struct Connection {
     pub to: Transport,
     /// The saved credentials of the cluster to which the other end has proved to belong.
     pub credentials: Option<Arc<Credentials>>,
+    /// The saved address of the server at the other end, on a laptop.
+    pub server: Option<String>,
     /// Sends requests.
     pub sender: SendRequest<Full<Bytes>>,
     /// Drives it.

@@ -33,7 +33,7 @@ pub use transport::Transport;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
-use credentials::{Credentials, Dialer, Opened};
+use credentials::{Command, Credentials, Dialer, Opened, SavedToken};
 use failure::CommandFailure;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
 use http::{Method, Request, StatusCode};
@@ -237,7 +237,9 @@ impl Client {
     ) -> Result<ResponseStream, ClientError> {
         let response = self.begin(Method::GET, path, query, Bytes::new()).await?;
         if !response.status.is_success() {
-            return Err(response.read_all().await?.status_error());
+            let refusal = response.read_all().await?;
+            self.explain_refusal(path, &refusal);
+            return Err(refusal.status_error());
         }
         Ok(response)
     }
@@ -327,10 +329,21 @@ impl Client {
     ) -> Result<Response, ClientError> {
         let mut stream = self.begin(method, path, query, body).await?;
         let response = stream.read_to_end().await?;
+        self.explain_refusal(path, &response);
+
         if let Some(idle) = &self.idle {
             idle.keep(stream.connection);
         }
         Ok(response)
+    }
+
+    fn explain_refusal(&self, path: &str, response: &Response) {
+        if response.status == StatusCode::FORBIDDEN
+            && self.uses_saved_token()
+            && let Some(dialer) = &self.dialer
+        {
+            dialer.command().note_refusal(path, &response.body);
+        }
     }
 
     /// Sends a request and returns once the response's headers have come, whatever its status.
@@ -399,21 +412,25 @@ impl Client {
         };
         let config = if to.transport.is_encrypted() { config } else { None };
 
+        let token = match self.token {
+            Token::Saved => SavedToken::InUse,
+            _ => SavedToken::Unused,
+        };
         let opening = async {
             match &self.dialer {
-                Some(dialer) if dialer.handles(&to.transport) => dialer.open(config).await,
+                Some(dialer) if dialer.handles(&to.transport) => dialer.open(config, token).await,
                 _ => connect::open(&to.transport, config).await.map(Opened::foreign),
             }
         };
         let Ok(opened) = timeout(DIAL_TIMEOUT, opening).await else {
             return Err(format!("{}: i/o timeout", to.transport.dial_text()));
         };
-        let Opened { stream, credentials } = opened?;
+        let Opened { stream, credentials, server } = opened?;
 
         let handshake = net::client::connection::handshake(stream, true).await;
         let (sender, task) = handshake.map_err(|error| connect::go_message(&error))?;
 
-        Ok(Connection { to: to.transport.clone(), credentials, sender, task })
+        Ok(Connection { to: to.transport.clone(), credentials, server, sender, task })
     }
 
     async fn exchange(
@@ -427,6 +444,12 @@ impl Client {
             Some(connection) => connection,
             None => self.connect(to).await?,
         };
+        if let (Some(dialer), Some(cluster), Some(server)) =
+            (&self.dialer, &connection.credentials, &connection.server)
+        {
+            dialer.command().note_write(&method, &to.path, cluster, server);
+        }
+
         let request = self.build_request(method, to, connection.credentials.as_deref(), body)?;
         *is_sent = true;
         match connection.sender.send_request(request).await {
@@ -573,6 +596,8 @@ pub fn run<T>(
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| format!("cannot start: {error}"))?;
     let result = runtime.block_on(requests);
+    runtime.block_on(Command::of_process().await_refresh());
+
     // Does not wait for blocking tasks, such as a DNS lookup or a read of stdin.
     runtime.shutdown_background();
     result

@@ -3,17 +3,21 @@
 //! A secured node serves TLS on its HTTP port too. So the dialer tries a handshake first, and falls back to an ordinary
 //! connection without credentials if the other end turns out to be something else, such as `rutter dev`.
 
+mod refresh;
+
+pub use refresh::SavedToken;
+
+use super::command::{Command, note};
 use super::roots::{self, Issued, Rejection};
 use super::{Credentials, CredentialsError, Store};
 use crate::connect::{self, Stream};
 use crate::{Settings, Tls, Transport, output, tls};
 use algorithms::sync::lock;
 use rustls::pki_types::CertificateDer;
-use std::io::Write;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::net::TcpStream;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use tokio_rustls::client::TlsStream;
 
 /// How long a server may take before the next one is tried, and how long an unknown address may ignore a handshake.
@@ -34,12 +38,14 @@ pub struct Opened {
     pub stream: Stream,
     /// The credentials that may be sent over it.
     pub credentials: Option<Arc<Credentials>>,
+    /// The saved address of the server at the other end, on a laptop.
+    pub server: Option<String>,
 }
 
 impl Opened {
     /// A connection to something that is no node of a known cluster.
     pub fn foreign(stream: Stream) -> Opened {
-        Opened { stream, credentials: None }
+        Opened { stream, credentials: None, server: None }
     }
 }
 
@@ -98,12 +104,32 @@ pub struct Dialer {
     configured: Transport,
     tls: Tls,
     state: Mutex<State>,
+    command: Arc<Command>,
 }
 
 impl Dialer {
     /// The dialer for the user who runs this program; `None` if that user has no credentials.
     pub fn for_user(settings: &Settings, address: Address) -> Option<Dialer> {
-        Dialer::new(Store::of_user().ok()?, settings, address)
+        let dialer = Dialer::new(Store::of_user().ok()?, settings, address)?;
+
+        Some(Dialer { command: Command::of_process(), ..dialer })
+    }
+
+    /// A dialer that reaches only the servers in these credentials, which need not be saved.
+    pub(super) fn for_servers(store: Store, credentials: &Credentials) -> Dialer {
+        let state = State {
+            endpoints: server_endpoints(credentials),
+            clusters: vec![Arc::new(credentials.clone())],
+            ..State::default()
+        };
+
+        Dialer {
+            store,
+            configured: Transport::Unix(String::new()),
+            tls: Tls::default(),
+            state: Mutex::new(state),
+            command: Arc::default(),
+        }
     }
 
     pub(super) fn new(store: Store, settings: &Settings, address: Address) -> Option<Dialer> {
@@ -128,7 +154,18 @@ impl Dialer {
             ..State::default()
         };
 
-        Some(Dialer { store, configured, tls: settings.tls.clone(), state: Mutex::new(state) })
+        Some(Dialer {
+            store,
+            configured,
+            tls: settings.tls.clone(),
+            state: Mutex::new(state),
+            command: Arc::default(),
+        })
+    }
+
+    /// What this dialer shares with the other dialers of its command.
+    pub fn command(&self) -> &Command {
+        &self.command
     }
 
     /// Whether this is the client's own address. A redirect to any other address gets no credentials.
@@ -158,25 +195,36 @@ impl Dialer {
         if !state.has_explained
             && let Some(cause) = state.withheld_because.take()
         {
-            // A closed standard error must not end a command that looks after a program.
-            let _closed = writeln!(
-                std::io::stderr(),
-                "Note: your saved token was not sent, because {cause}. See `rutter credentials -help`."
-            );
+            note(&format!(
+                "your saved token was not sent, because {cause}. See `rutter credentials -help`."
+            ));
             state.has_explained = true;
         }
     }
 
     /// Connects to the first endpoint that answers. `config` is for HTTPS as the flags and variables describe it.
-    pub async fn open(&self, config: Option<&tls::Config>) -> Result<Opened, String> {
+    pub async fn open(
+        self: &Arc<Self>,
+        config: Option<&tls::Config>,
+        token: SavedToken,
+    ) -> Result<Opened, String> {
         self.reload();
 
         let endpoints = lock(&self.state).endpoints.clone();
         let mut errors = Vec::new();
 
         for endpoint in &endpoints {
+            if endpoint.role == Role::Server {
+                self.start_refreshing(token);
+            }
+
+            let began = Instant::now();
             match self.open_endpoint(endpoint, config).await {
                 Ok(opened) => {
+                    if endpoint.role == Role::Server {
+                        self.command.has_connected(began.elapsed());
+                        self.remember_failover(&endpoints, endpoint);
+                    }
                     self.stay_with(endpoint);
                     return Ok(opened);
                 }
@@ -186,7 +234,7 @@ impl Dialer {
 
         if endpoints.iter().any(|endpoint| endpoint.role == Role::Server) {
             errors.push(
-                "if the servers have moved, join again with `rutter invite -operator`".to_owned(),
+                "if all servers have moved, run `rutter join` with a new invitation".to_owned(),
             );
         }
 
@@ -200,7 +248,36 @@ impl Dialer {
 
         let all = self.store.load().unwrap_or_default();
         if let Some(saved) = all.into_iter().find(|saved| saved.cluster() == cluster) {
+            self.add_servers(&saved);
             self.keep_only(&Arc::new(saved));
+        }
+    }
+
+    /// Adds the servers that another client has learnt, if this dialer uses servers.
+    fn add_servers(&self, saved: &Credentials) {
+        let endpoints = &mut lock(&self.state).endpoints;
+        if endpoints.iter().any(|endpoint| endpoint.role != Role::Server) {
+            return;
+        }
+
+        for server in server_endpoints(saved) {
+            if !endpoints.contains(&server) {
+                endpoints.push(server);
+            }
+        }
+    }
+
+    /// Saves the server that has answered after others have not, so that the next command does not wait for them.
+    fn remember_failover(&self, tried: &[Endpoint], reached: &Endpoint) {
+        let first = tried.iter().find(|endpoint| endpoint.role == Role::Server);
+
+        if first != Some(reached)
+            && let Some(credentials) = self.recognised_cluster()
+        {
+            let address = reached.transport.host_header();
+            let _not_saved = self.store.update(&credentials.cluster(), |saved| {
+                saved.last_server = Some(address.to_owned());
+            });
         }
     }
 
@@ -234,12 +311,12 @@ impl Dialer {
     async fn open_verified(&self, endpoint: &Endpoint) -> Result<Verified, Failure> {
         let timed_out = format!("{}: i/o timeout", endpoint.transport.dial_text());
 
-        let connecting = connect::open_tcp(&endpoint.transport);
         let connected = match endpoint.role {
             Role::Server => {
+                let connecting = connect::open_fastest(&endpoint.transport);
                 timeout(ATTEMPT_TIMEOUT, connecting).await.unwrap_or(Err(timed_out.clone()))
             }
-            Role::Configured | Role::LocalAgent => connecting.await,
+            Role::Configured | Role::LocalAgent => connect::open_tcp(&endpoint.transport).await,
         };
         let stream = connected.map_err(Failure::Unreachable)?;
 
@@ -333,7 +410,9 @@ impl Dialer {
             self.keep_only(&credentials);
         }
 
-        Opened { stream: Box::new(stream), credentials: Some(credentials) }
+        let server =
+            (endpoint.role == Role::Server).then(|| endpoint.transport.host_header().to_owned());
+        Opened { stream: Box::new(stream), credentials: Some(credentials), server }
     }
 
     /// Only the saved addresses are asked, so that an arbitrary agent cannot make the user trust a root of its own.
@@ -348,7 +427,8 @@ impl Dialer {
 
     fn replace_roots(&self, credentials: &Credentials, roots: String) -> Arc<Credentials> {
         // With a read-only home directory, the next command finds the new roots again.
-        let _not_saved = self.store.replace_roots(&credentials.cluster(), &roots);
+        let _not_saved =
+            self.store.update(&credentials.cluster(), |saved| saved.roots.clone_from(&roots));
 
         Arc::new(Credentials { roots, ..credentials.clone() })
     }
@@ -394,9 +474,13 @@ fn endpoints(current: &Credentials, configured: &Transport, address: Address) ->
 
     // On a laptop, a script that has started `rutter dev` must not reach the production cluster.
     let mut endpoints = vec![configured];
-    endpoints.extend(current.servers.iter().map(|server| saved_endpoint(server, Role::Server)));
+    endpoints.extend(server_endpoints(current));
 
     endpoints
+}
+
+fn server_endpoints(credentials: &Credentials) -> Vec<Endpoint> {
+    credentials.addresses().iter().map(|server| saved_endpoint(server, Role::Server)).collect()
 }
 
 fn saved_endpoint(address: &str, role: Role) -> Endpoint {

@@ -12,6 +12,9 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error};
 use serde::Deserialize;
 
+/// Where a node serves the current roots, without a token.
+pub(super) const ROUTE: &str = "/v1/connect/ca/roots?pem=true";
+
 /// The file in which an agent keeps its certificate and the roots.
 const NODE_FILE: &str = "tls/node.json";
 
@@ -97,7 +100,7 @@ pub(super) fn of_local_agent(credentials: &Credentials) -> Option<String> {
 /// Asks a node that has been verified for the current roots.
 pub(super) async fn fetch(stream: crate::connect::Stream, host: &str) -> Option<String> {
     let (mut sender, _connection) = net::client::connection::handshake(stream, true).await.ok()?;
-    let request = Request::get("/v1/connect/ca/roots?pem=true").header(HOST, host);
+    let request = Request::get(ROUTE).header(HOST, host);
 
     let response = sender.send_request(request.body(Full::<Bytes>::default()).ok()?).await.ok()?;
     let body = Limited::new(response.into_body(), MAX_ROOTS_BYTES).collect().await.ok()?;

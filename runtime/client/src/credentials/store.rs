@@ -99,11 +99,25 @@ impl Store {
         self.change(|all| all.retain(|saved| saved.cluster() != cluster))
     }
 
-    /// Replaces the roots of a cluster after a rotation.
-    pub(super) fn replace_roots(&self, cluster: &str, roots: &str) -> Result<(), CredentialsError> {
+    /// Edits the credentials of a cluster if they are saved. The file is written only if they change.
+    pub(super) fn update(
+        &self,
+        cluster: &str,
+        edit: impl Fn(&mut Credentials),
+    ) -> Result<(), CredentialsError> {
+        let Some(before) = self.load()?.into_iter().find(|saved| saved.cluster() == cluster) else {
+            return Ok(());
+        };
+
+        let mut after = before.clone();
+        edit(&mut after);
+        if after == before {
+            return Ok(());
+        }
+
         self.change(|all| {
             if let Some(saved) = all.iter_mut().find(|saved| saved.cluster() == cluster) {
-                roots.clone_into(&mut saved.roots);
+                edit(saved);
             }
         })
     }

@@ -284,6 +284,34 @@ fn saving_is_private_and_loses_nothing() {
     assert_eq!(fs::read_to_string(user.store.file()).unwrap(), damaged);
 }
 
+#[test]
+fn joining_again_keeps_the_hosts_of_earlier_invitations() {
+    let own = Authority::new("own");
+    let invited = |host: &str, server: &str| Credentials {
+        invited_at: vec![host.to_owned()],
+        servers: vec![server.to_owned()],
+        ..own.credentials("secret")
+    };
+    let user = User::with(&invited("old.test:8501", "10.0.0.1:8501"));
+
+    user.store.save(&invited("new.test:8501", "10.0.0.2:8501")).unwrap();
+
+    let addresses = user.store.load().unwrap()[0].addresses();
+    assert_eq!(addresses, ["new.test:8501", "old.test:8501", "10.0.0.2:8501"]);
+}
+
+#[tokio::test]
+async fn the_next_command_begins_with_the_server_that_has_answered() {
+    let own = Authority::new("own");
+    let working = own.node(&[SERVER_NAME]).await;
+    let servers = vec![CLOSED.to_owned(), working.clone()];
+    let user = User::with(&Credentials { servers, ..own.credentials("secret") });
+
+    assert_eq!(user.sends(CLOSED, Address::Default).await, "secret");
+
+    assert_eq!(user.store.load().unwrap()[0].addresses(), [&working, CLOSED]);
+}
+
 #[tokio::test]
 async fn a_running_command_follows_a_newly_saved_token() {
     let own = Authority::new("own");

@@ -91,6 +91,7 @@ mod join_by_srv;
 mod kept_drains;
 mod kubernetes;
 mod kv_and_sessions;
+mod laptops;
 mod large_writes;
 mod load_balancers;
 mod logs;

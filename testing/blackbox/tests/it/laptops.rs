@@ -1,0 +1,98 @@
+//! A laptop follows its cluster, and says where its writes go.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::setup::{Machine, Site};
+use serde_json::Value;
+
+/// What a command prints on standard error, whether or not it succeeds.
+fn notes(machine: &Machine, arguments: &[&str]) -> Result<String> {
+    Ok(String::from_utf8(machine.command(arguments).output()?.stderr)?)
+}
+
+/// Runs a command, and returns the addresses that the laptop has saved afterwards.
+fn addresses_after_a_command(laptop: &Machine) -> Result<String> {
+    laptop.rutter(&["catalog", "services"])?;
+
+    let table = laptop.rutter(&["credentials"])?;
+    Ok(table.split_whitespace().last().context("no address")?.to_owned())
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_laptop_outlives_the_server_and_the_root_that_it_has_joined() -> Result<()> {
+    let site = Site::new()?;
+    let mut first = site.machine("s1", 1)?;
+    let mut second = site.machine("s2", 2)?;
+    let laptop = site.machine("laptop", 3)?;
+    first.init(&[])?;
+
+    // Nothing answers at the second host, as with a name that is reachable from another network only.
+    let invitation =
+        first.rutter(&["invite", "-operator", "-address=10.0.0.1", "-address=10.0.0.9"])?;
+    laptop.rutter(&["join", &invitation])?;
+
+    second.join(&first.rutter(&["invite", "-server"])?, &[])?;
+    second.rutter(&["status", "-ready", "-wait", "-servers=2"])?;
+    eventually("the new server", || {
+        let addresses = addresses_after_a_command(&laptop)?;
+        ensure!(addresses == "10.0.0.1:8501,10.0.0.9:8501,10.0.0.2:8501", "{addresses}");
+        Ok(())
+    })?;
+
+    let old_roots = laptop.rutter(&["credentials", "-roots"])?;
+    second.rutter(&["connect", "ca", "rotate"])?;
+    first.rutter(&["leave"])?;
+    eventually("the end of the first server", || {
+        let addresses = addresses_after_a_command(&laptop)?;
+        ensure!(addresses == "10.0.0.2:8501,10.0.0.9:8501", "{addresses}");
+        ensure!(laptop.rutter(&["credentials", "-roots"])? != old_roots);
+        Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_laptop_names_the_cluster_of_a_write_and_the_causes_of_a_lost_token() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let laptop = site.machine("laptop", 2)?;
+    server.init(&[])?;
+    laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
+
+    // The file as the first version with `join` has written it.
+    let file = laptop.home().join(".config/rutter/credentials.json");
+    let mut saved: Value = serde_json::from_slice(&fs::read(&file)?)?;
+    let fields = saved["clusters"][0].as_object_mut().context("no cluster")?;
+    fields.retain(|name, _| !["invited_at", "last_server"].contains(&name.as_str()));
+    fs::write(&file, saved.to_string())?;
+
+    let table = laptop.rutter(&["credentials"])?;
+    let id = &table.lines().nth(1).context("no cluster")?[..8];
+    let expected = format!("Note: writing to dc1 of cluster {id} at 10.0.0.1:8501.\n");
+    assert_eq!(notes(&laptop, &["kv", "put", "key", "value"])?, expected);
+    assert_eq!(notes(&laptop, &["lock", "job", "true"])?, expected);
+    assert_eq!(notes(&laptop, &["kv", "get", "key"])?, "");
+    assert_eq!(notes(&server, &["kv", "put", "key", "value"])?, "");
+
+    let own: Value = serde_json::from_str(&laptop.rutter(&[
+        "acl",
+        "token",
+        "read",
+        "-self",
+        "-format=json",
+    ])?)?;
+    let accessor = own["AccessorID"].as_str().context("no accessor")?;
+    let of_another =
+        notes(&laptop, &["acl", "token", "read", "-id=99999999-9999-9999-9999-999999999999"])?;
+    ensure!(!of_another.contains("saved token"), "{of_another}");
+
+    server.rutter(&["acl", "token", "delete", "-id", accessor])?;
+    let refusal = notes(&laptop, &["kv", "get", "key"])?;
+    for part in ["ACL not found", "removed", "expired", "deleted", "rutter join INVITATION"] {
+        ensure!(refusal.contains(part), "{refusal}");
+    }
+    Ok(())
+}

@@ -1,10 +1,10 @@
 //! Resolves rutter's own keys and blocks, which Consul does not have, after all files were read.
 //!
-//! If several files have a key, the last value is used; if two blocks have the same labels, the later one replaces the
-//! earlier.
+//! If several files have a key or a block, the last one is used. `layers` has the rule for `snapshot`, sources and sinks.
 
 use crate::config::Config;
 use crate::keys::own::{self, DISK_RESERVE_BYTES};
+use crate::layers::{Layer, Layers};
 use crate::ports::meet;
 use crate::recursors;
 use crate::values::{OwnSetting, members_of};
@@ -14,6 +14,7 @@ use catalog::{Interest, Interests};
 use gocompat::settings::{Adapter, Configured, Diagnostic, Settings};
 use gocompat::tree::Member;
 use integration::Setup;
+use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -48,6 +49,8 @@ pub struct Own {
     pub format: u32,
     /// The watches.
     pub watches: Watches,
+    /// A warning for each key of a source, a sink or `snapshot` that is lost because its block is replaced.
+    pub(super) lost_keys: Vec<String>,
 }
 
 impl Own {
@@ -165,10 +168,9 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
                 let read = recursors::read_zones(key, tree.clone(), &mut own.zone_recursors);
                 read.err().unwrap_or_default()
             }
-            own::SNAPSHOT => keep(crate::snapshot::read(tree.clone()), &mut own.snapshot),
             own::FLAP_DAMPING => keep(crate::flap_damping::read(tree.clone()), &mut damping),
-            own::SINK => read_adapters(|it| it.sinks, member, &mut own.sinks),
-            own::SOURCE => read_adapters(|it| it.sources, member, &mut own.sources),
+            // These are read below, together with their other occurrences.
+            own::SNAPSHOT | own::SINK | own::SOURCE => Vec::new(),
             name => {
                 let block =
                     integration::blocks().find(|it| it.name == name).expect("the reader knew it");
@@ -177,6 +179,14 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
             }
         });
     }
+
+    if let Some(layers) = snapshot_layers(typed) {
+        own.snapshot = layers.read(|_, tree| crate::snapshot::read(tree), &mut diagnostics);
+        own.lost_keys.extend(layers.lost_keys(own::SNAPSHOT));
+    }
+    own.sources = read_adapters(|it| it.sources, typed, &mut diagnostics, &mut own.lost_keys);
+    own.sinks = read_adapters(|it| it.sinks, typed, &mut diagnostics, &mut own.lost_keys);
+
     let conflicts = sinks::conflicts(&own.sinks).into_iter();
     diagnostics.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
     own.disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
@@ -237,29 +247,55 @@ fn is_full_replica(
     replica == "full"
 }
 
-/// Reads the blocks of sources or sinks under a key, and returns what is wrong with them. A block replaces an earlier one
-/// with the same labels.
+fn snapshot_layers(typed: &[OwnSetting]) -> Option<Layers<'_>> {
+    let blocks = typed.iter().filter(|it| it.member.key == own::SNAPSHOT);
+    let all = blocks.map(|OwnSetting { file, member }| Layer { file, block: member });
+
+    Layers::new(all.collect(), crate::snapshot::KEYS)
+}
+
+/// Reads all sources or all sinks, in the order of their last complete blocks.
 fn read_adapters<A: Adapter>(
     of: fn(&'static integration::Integration) -> &'static [A],
-    member: &Member,
-    adapters: &mut Vec<Configured<A>>,
-) -> Vec<Diagnostic> {
-    let mut diagnostics = Vec::new();
+    typed: &[OwnSetting],
+    diagnostics: &mut Vec<String>,
+    lost_keys: &mut Vec<String>,
+) -> Vec<Configured<A>> {
     let mut factories: Vec<_> = integration::each(of).collect();
     factories.sort_by_key(|it| it.kind());
-    for labelled in labelled(member, factories.first().copied().map_or("KIND", Adapter::kind)) {
-        let read = labelled.and_then(|Labelled { kind, name, member }| {
-            Configured::read(&factories, kind, name, member.place, member.tree.clone())
-        });
-        match read {
-            Ok(adapter) => {
-                adapters.retain(|other| !other.has_labels_of(&adapter));
-                adapters.push(adapter);
+    let example = factories.first().copied().map_or("KIND", Adapter::kind);
+
+    let mut blocks = Vec::new();
+    for OwnSetting { file, member } in typed.iter().filter(|it| it.member.key == A::BLOCK) {
+        for block in labelled(member, example) {
+            match block {
+                Ok(Labelled { kind, name, member }) => {
+                    blocks.push((kind, name, Layer { file, block: member }));
+                }
+                Err(Diagnostic { place, what }) => {
+                    diagnostics.push(format!("{file}:{}: {what}", place.line));
+                }
             }
-            Err(wrong) => diagnostics.extend(wrong),
         }
     }
-    diagnostics
+
+    let mut by_labels = BTreeMap::<_, Vec<Layer>>::new();
+    for (kind, name, layer) in &blocks {
+        by_labels.entry((kind.to_ascii_lowercase(), *name)).or_default().push(*layer);
+    }
+
+    let mut adapters = Vec::new();
+    for (kind, name, layer) in blocks {
+        let factory = factories.iter().find(|it| it.kind().eq_ignore_ascii_case(kind));
+        let all = by_labels[&(kind.to_ascii_lowercase(), name)].clone();
+        let layers = Layers::new(all, factory.map_or(&[], |it| it.keys()));
+        let Some(layers) = layers.filter(|layers| layers.base.is(layer)) else { continue };
+
+        let read = |place, tree| Configured::read(&factories, kind, name, place, tree);
+        adapters.extend(layers.read(read, diagnostics));
+        lost_keys.extend(layers.lost_keys(A::BLOCK));
+    }
+    adapters
 }
 
 /// The last position of a block, as `FILE:LINE`.
@@ -272,11 +308,14 @@ pub fn place(typed: &[OwnSetting], block: &str) -> String {
 
 /// The settings as JSON, to compare them after a reload.
 pub fn json(typed: &[OwnSetting]) -> impl Iterator<Item = (String, serde_json::Value)> {
-    typed.iter().map(|OwnSetting { member, .. }| {
+    let written = typed.iter().map(|OwnSetting { member, .. }| {
         let text = member.tree.clone().json().canonical();
         let value = serde_json::from_str(&text).unwrap_or(serde_json::Value::String(text));
         (member.key.clone(), value)
-    })
+    });
+
+    // The last value of a key counts.
+    written.chain(snapshot_layers(typed).map(|layers| (own::SNAPSHOT.to_owned(), layers.json())))
 }
 
 /// A block with its two labels.
@@ -287,11 +326,11 @@ struct Labelled<'t> {
 }
 
 /// The blocks under a key: `key "KIND" "NAME" { … }`. Errors have `example` as the kind if there is none.
-fn labelled<'t>(whole: &'t Member, example: &str) -> Vec<Result<Labelled<'t>, Vec<Diagnostic>>> {
+fn labelled<'t>(whole: &'t Member, example: &str) -> Vec<Result<Labelled<'t>, Diagnostic>> {
     let key = &whole.key;
     let unlabelled = |member: &Member, kind: &str| {
         let what = format!("a {key} has a kind and a name: {key} {kind:?} \"NAME\" {{ … }}");
-        Err(vec![Diagnostic { place: member.place, what }])
+        Err(Diagnostic { place: member.place, what })
     };
     let mut found = Vec::new();
     let Some(kinds) = members_of(&whole.tree) else { return vec![unlabelled(whole, example)] };

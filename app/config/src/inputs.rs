@@ -135,6 +135,7 @@ impl Inputs {
 
         all.warnings.extend(near_misses::in_settings(&all.settings));
         all.warnings.extend(near_misses::in_replaced_blocks(&all.own));
+        all.warnings.extend(own.lost_keys.iter().cloned());
         all.warnings.extend(near_misses::in_repeated_sink_keys(&all.own));
         all.warnings.extend(near_misses::in_blocked_endpoints(&config.http_api.block_endpoints));
 

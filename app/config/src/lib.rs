@@ -11,6 +11,7 @@
 //! | the values become a [`Config`] | `resolve`, and a module for each feature, such as `acl` or `ports` |
 //! | what is accepted but misses its aim causes a warning | `near_misses` |
 //! | rutter's own blocks become an [`Own`] | `blocks` |
+//! | blocks for one thing in several files are combined | `layers` |
 
 mod acl;
 mod addresses;
@@ -29,6 +30,7 @@ mod initial_tokens;
 mod inputs;
 mod keys;
 pub mod last_address;
+mod layers;
 mod lenient;
 mod listed;
 mod loaded;

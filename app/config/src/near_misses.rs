@@ -124,8 +124,8 @@ fn looks_protective(member: &Member) -> bool {
 
 /// Finds the keys that are lost because a later block, such as `cloud_map` or `xds`, replaces an earlier block.
 pub(super) fn in_replaced_blocks(blocks: &[OwnSetting]) -> Vec<String> {
-    const ADDED_TO_EACH_OTHER: [&str; 4] =
-        [own::SOURCE, own::SINK, own::WATCHES, own::ZONE_RECURSORS];
+    const ADDED_TO_EACH_OTHER: [&str; 5] =
+        [own::SNAPSHOT, own::SOURCE, own::SINK, own::WATCHES, own::ZONE_RECURSORS];
     let last_by_name: BTreeMap<_, _> = blocks.iter().map(|it| (&it.member.key, it)).collect();
 
     let mut warnings = Vec::new();

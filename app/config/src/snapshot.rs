@@ -36,11 +36,11 @@ const TOKEN: Key = Key::text_or(
 
 const SECRET_FILE: Key = Key::text_or(
     "secret_file",
-    "a file with one line of text; each snapshot then also has the key of the active root, encrypted with that secret",
+    "a file with one line of text, which encrypts the cluster's keys in each snapshot in place of the recovery secret",
     "",
 );
 
-const KEYS: &[Key] = &[PATH, INTERVAL, KEEP, TOKEN, SECRET_FILE];
+pub(super) const KEYS: &[Key] = &[PATH, INTERVAL, KEEP, TOKEN, SECRET_FILE];
 
 /// Reads the block. The error is everything that is wrong with it.
 pub fn read(block: Tree) -> Result<Schedule, Vec<Diagnostic>> {

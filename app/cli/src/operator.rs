@@ -5,6 +5,7 @@ mod allow_join;
 mod autopilot;
 mod health;
 mod history;
+mod owner;
 mod raft;
 mod recover;
 mod reset_time;

@@ -1,7 +1,9 @@
 //! `rutter operator raft recover`.
 
+use super::owner::as_agent_of;
 use crate::failure::Outcome;
 use crate::output;
+use anyhow::anyhow;
 use catalog::format::FORMAT;
 use clap::Args;
 use std::path::PathBuf;
@@ -23,8 +25,10 @@ pub struct Recover {
 impl Recover {
     /// Changes the data directory and says what to do next.
     pub fn run(self) -> Outcome {
-        consensus::recover(&self.data_dir, FORMAT)
-            .map_err(|error| format!("Error recovering {}: {error}", self.data_dir.display()))?;
+        as_agent_of(&self.data_dir, |data| {
+            consensus::recover(data, FORMAT).map_err(|error| anyhow!("{error}"))
+        })
+        .map_err(|error| format!("Error recovering {}: {error:#}", self.data_dir.display()))?;
         output::print(
             "This server is now the only one of a new cluster. Start it, and then the others with empty data \
              directories",

@@ -4,6 +4,7 @@ mod anonymous;
 mod tokens;
 mod transition;
 
+use super::owner::as_agent_of;
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::output;
@@ -218,8 +219,13 @@ async fn prepare(client: &Client, directory: &Path, is_server: bool) -> Outcome 
         texts.push((name, text));
     }
 
-    let written = server::joining::write_files(directory, texts);
-    for file in written.map_err(|error| format!("Cannot write {error}"))? {
+    let written = as_agent_of(directory, |data| {
+        let files = server::joining::write_files(data, texts)?;
+        Ok(Vec::from_iter(
+            files.iter().map(|file| directory.join(file.strip_prefix(data).unwrap_or(file))),
+        ))
+    });
+    for file in written.map_err(|error| format!("Cannot write {error:#}"))? {
         output::print(&format!("==> Saved {}", file.display()));
     }
     Ok(())

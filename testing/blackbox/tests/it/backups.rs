@@ -1,6 +1,7 @@
 //! Snapshots that are saved and restored, recovery from a lost majority, and servers of different versions.
 
 mod faults;
+mod owner;
 mod pipes;
 mod restores;
 mod scheduled;

@@ -8,6 +8,7 @@ mod history;
 mod owner;
 mod raft;
 mod recover;
+mod recovery_secret;
 mod reset_time;
 mod secure;
 pub(crate) mod silence;
@@ -37,6 +38,8 @@ enum Command {
     History(history::History),
     /// Inspect and change the servers of the replicated log
     Raft(raft::Raft),
+    /// Replace the recovery secret on all servers
+    RecoverySecret(recovery_secret::RecoverySecret),
     /// Set the cluster's time to that of the servers' clocks
     ResetTime(reset_time::ResetTime),
     /// Silence findings that are intended
@@ -59,6 +62,7 @@ impl Operator {
             Command::Health(command) => command.run().await,
             Command::History(command) => command.run().await,
             Command::Raft(command) => command.run().await,
+            Command::RecoverySecret(command) => command.run().await,
             Command::Silence(command) => command.run().await,
             Command::ResetTime(command) => command.run().await,
             Command::Secure(command) => command.run().await,

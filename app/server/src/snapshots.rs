@@ -3,12 +3,14 @@
 mod last;
 mod schedule;
 
-use cluster::{Archive, ArchiveError};
+use cluster::{Archive, ArchiveError, RECOVERY_SECRET_FILE};
+use config::{Config, Schedule};
 use model::acl::Secret;
 use os::files::Draft;
+use rutter_core::{MAX_BACKUP_SECRET_BYTES, parse_backup_secret};
 use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 pub(crate) use last::LastBackup;
 pub use rutter_core::BACKUP_SECRET_HEADER;
@@ -19,21 +21,18 @@ pub fn inspect(file: impl Read) -> Result<Archive, ArchiveError> {
     cluster::inspect_archive(&mut BufReader::new(file))
 }
 
-/// The most bytes of the secret of a complete snapshot.
-const MAX_SECRET_BYTES: usize = 1024;
-
 /// Reads the secret of complete snapshots: the one line of a file, without the spaces and the marks of editors around it.
 pub fn read_secret(path: &Path) -> io::Result<Secret> {
     let mut text = String::new();
-    File::open(path)?.take(4 * MAX_SECRET_BYTES as u64).read_to_string(&mut text)?;
+    File::open(path)?.take(4 * MAX_BACKUP_SECRET_BYTES as u64).read_to_string(&mut text)?;
 
-    let secret = text.trim_start_matches('\u{feff}').trim();
-    if secret.is_empty() || secret.len() > MAX_SECRET_BYTES || secret.contains(char::is_control) {
-        let problem = format!("it must have one line of text, of at most {MAX_SECRET_BYTES} bytes");
-        return Err(io::Error::new(io::ErrorKind::InvalidData, problem));
-    }
+    parse_backup_secret(&text).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
+}
 
-    Ok(Secret(secret.into()))
+/// `snapshot.secret_file`, unless it only names the recovery secret, as it does in the defaults of `init` and `join`.
+pub(crate) fn own_secret_file(config: &Config, schedule: &Schedule) -> Option<PathBuf> {
+    let recovery = config.data.as_ref().map(|data| data.join(RECOVERY_SECRET_FILE));
+    schedule.secret_file.clone().filter(|file| Some(file) != recovery.as_ref())
 }
 
 /// An archive that is being written. It is removed if it is dropped.
@@ -83,7 +82,7 @@ mod tests {
         for content in ["zwölf Wörter", "zwölf Wörter\n", "\u{feff}zwölf Wörter \r\n\r\n"] {
             assert_eq!(read(content).as_deref(), Some("zwölf Wörter"), "{content:?}");
         }
-        for content in ["", " \n", "two\nlines", &"x".repeat(MAX_SECRET_BYTES + 1)] {
+        for content in ["", " \n", "two\nlines", &"x".repeat(MAX_BACKUP_SECRET_BYTES + 1)] {
             assert_eq!(read(content), None, "{content:?}");
         }
     }

@@ -122,6 +122,29 @@ pub struct Digest {
     pub digest: String,
 }
 
+/// A new recovery secret.
+#[derive(Clone, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields, rename_all = "PascalCase")]
+pub struct RecoverySecretChange {
+    /// One line of text, of at most 1,024 bytes.
+    pub secret: String,
+}
+
+/// A server, after a replacement of the recovery secret.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct RecoverySecretHolder {
+    /// The address of its server port.
+    pub address: String,
+    /// Whether it has stored the secret. Otherwise it fetches the secret later.
+    pub current: bool,
+    /// Its `snapshot.secret_file`, if its scheduled backups use that file in place of the recovery secret.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secret_file: Option<String>,
+}
+
 /// The time of the replicated log.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

@@ -39,6 +39,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<Overview>();
     generator.subschema_for::<PortReservation>();
     generator.subschema_for::<Quota>();
+    generator.subschema_for::<RecoverySecretHolder>();
     generator.subschema_for::<SecuringProgress>();
     generator.subschema_for::<ServicePort>();
     generator.subschema_for::<Serving>();
@@ -59,6 +60,7 @@ fn add_requests(generator: &mut SchemaGenerator) {
     generator.subschema_for::<AgentRulesChange>();
     generator.subschema_for::<ImportUpdate>();
     generator.subschema_for::<InvitationRequest>();
+    generator.subschema_for::<RecoverySecretChange>();
 }
 
 /// The schemas by name. A response is described as the agent writes it, and a request as the agent reads it.

@@ -4,7 +4,7 @@ use crate::{BoxFuture, CatalogReader, Credential, ReadError, Subscription, Write
 use bytes::Bytes;
 use catalog::{Protection, Watch};
 use model::acl::Secret;
-use model::{Author, Index};
+use model::{Author, Index, Timestamp};
 use std::sync::Arc;
 use tokio::sync::mpsc::Receiver;
 
@@ -15,6 +15,51 @@ pub trait Backups: Send + Sync {
 
     /// Replaces the catalog by an archive, once all of it is verified. Returns the catalog's new index.
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>>;
+
+    /// When the recovery secret was last replaced: 0 for the secret of `rutter init`, and `None` if there is no secret.
+    fn secret_replaced_at(
+        &self,
+        credential: Credential,
+    ) -> BoxFuture<'_, Result<Option<Timestamp>, BackupError>>;
+
+    /// Stores a new recovery secret on a majority of the servers; the others fetch it later. Without a secret, it only
+    /// checks that this is possible now. The caller checks the permissions, and a client agent refuses.
+    fn replace_secret(
+        &self,
+        secret: Option<Secret>,
+    ) -> BoxFuture<'_, Result<Vec<SecretHolder>, BackupError>>;
+}
+
+/// What is known about the recovery secret of one server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SecretHolder {
+    /// The address of its server port.
+    pub address: String,
+    /// Whether it has the same secret as the responding server.
+    pub is_current: bool,
+    /// The file with another secret, if its scheduled backups use one.
+    pub secret_file: Option<String>,
+}
+
+/// The most bytes of a secret for backups.
+pub const MAX_BACKUP_SECRET_BYTES: usize = 1024;
+
+/// A text is not a secret for backups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("it must have one line of text, of at most {MAX_BACKUP_SECRET_BYTES} bytes")]
+pub struct InvalidBackupSecret;
+
+/// The one line of a text, without the spaces and the marks of editors around it.
+pub fn parse_backup_secret(text: &str) -> Result<Secret, InvalidBackupSecret> {
+    let secret = text.trim_start_matches('\u{feff}').trim();
+
+    if secret.is_empty()
+        || secret.len() > MAX_BACKUP_SECRET_BYTES
+        || secret.contains(char::is_control)
+    {
+        return Err(InvalidBackupSecret);
+    }
+    Ok(Secret(secret.into()))
 }
 
 /// The header of HTTP with the secret that protects the key of the active root in an archive.

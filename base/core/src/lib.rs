@@ -46,8 +46,9 @@ mod writer;
 
 pub use absence::Absence;
 pub use backups::{
-    BACKUP_SECRET_HEADER, Backup, BackupError, Backups, CompletedBackup, RestoreRequest, Restores,
-    SaveRequest,
+    BACKUP_SECRET_HEADER, Backup, BackupError, Backups, CompletedBackup, InvalidBackupSecret,
+    MAX_BACKUP_SECRET_BYTES, RestoreRequest, Restores, SaveRequest, SecretHolder,
+    parse_backup_secret,
 };
 pub use balanced::{BalancedApp, BalancedTask};
 pub use certificates::{AuthorityChange, CertificateError, Certificates, Issued, NodeCertificate};

@@ -167,7 +167,7 @@ kinds! {
     StorageFailing = "storage-failing", Problem,
         "check the free space, the owner and the permissions of its data directory";
 
-    /// A scheduled backup fails, or lacks the key of the CA.
+    /// A scheduled backup fails, or could not rebuild the cluster.
     BackupFailing = "backup-failing", Problem,
         "check the path and the token in the block `snapshot`";
 
@@ -261,6 +261,10 @@ kinds! {
     /// Others can read a key, a credential or the data directory.
     SecretExposed = "secret-exposed", Note,
         "restrict the access to the user of the agent";
+
+    /// Servers encrypt their backups with different recovery secrets.
+    RecoverySecretsDiffer = "recovery-secrets-differ", Note,
+        "run `rutter operator recovery-secret -replace` on a server, and keep the secret that it prints";
 
     /// A changed setting takes effect only after a restart.
     RestartNeeded = "restart-needed", Note,

@@ -183,7 +183,7 @@ fn shape(view: &View, rules: AgentRules, affected: &[Finding]) -> api::AgentRule
     }
 }
 
-fn flag(call: &Call, name: &str) -> Result<bool, Problem> {
+pub(super) fn flag(call: &Call, name: &str) -> Result<bool, Problem> {
     let value =
         call.query.given(name).map_or(Ok(call.query.has(name)), gocompat::number::parse_bool);
     value.map_err(|error| Problem::Bad(format!("Invalid {name}: {error}")))

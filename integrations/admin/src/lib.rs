@@ -25,6 +25,7 @@ mod overview;
 mod overviews;
 mod proxies;
 mod ready;
+mod recovery_secret;
 mod reference;
 mod removal;
 mod reset_time;
@@ -117,6 +118,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]).with_dc(),
     Route::new("/v1/rutter/ready", Read, &[(Get, act!(ready::api))]),
     Route::new("/v1/rutter/ready/dns", Read, &[(Get, wait!(ready::dns))]),
+    Route::new("/v1/rutter/recovery-secret", Write, &[(Put, act!(recovery_secret::replace))]),
     Route::new("/v1/rutter/reset-time", Write, &[(Put, act!(reset_time::reset_time))]),
     Route::new("/v1/rutter/restart", Write, &[(Get, act!(restart::start_id)), (Put, act!(restart::restart))]),
     Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]).with_dc(),

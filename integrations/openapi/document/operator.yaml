@@ -281,6 +281,29 @@ paths:
           description: The digest.
           content: { application/json: { schema: { $ref: "#/components/schemas/Digest" } } }
 
+  /v1/rutter/recovery-secret:
+    put:
+      operationId: replaceRecoverySecret
+      tags: [operator]
+      summary: Replace the recovery secret on the servers of this datacenter
+      description: Only servers accept this request, because a client agent must not learn the secret.
+      x-permissions: "`acl:write`."
+      x-traits: [body]
+      parameters:
+        - name: dry-run
+          in: query
+          schema: { type: boolean }
+          description: Only checks that enough servers are reachable, and ignores the body.
+      requestBody:
+        description: The new secret.
+        content: { application/json: { schema: { $ref: "#/components/schemas/RecoverySecretChange" } } }
+      responses:
+        "200":
+          description: Most servers have stored the secret.
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: "#/components/schemas/RecoverySecretHolder" } }
+
   /v1/rutter/reset-time:
     put:
       operationId: resetTime

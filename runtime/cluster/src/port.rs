@@ -117,6 +117,8 @@ pub(crate) struct Answers {
     pub agents: Arc<dyn AgentHandler>,
     /// For [`Kind::RootKey`].
     pub root_keys: Arc<dyn Handler>,
+    /// For [`Kind::RecoverySecret`].
+    pub recovery_secret: Arc<dyn Handler>,
     /// For [`Kind::Clock`].
     pub clock: Arc<dyn Handler>,
     /// For [`Kind::Claim`].
@@ -152,6 +154,7 @@ impl Answer for Answers {
             Kind::Clock => self.clock.answer(kind, request),
             Kind::Claim => self.clones.answer(kind, request),
             Kind::RootKey => self.root_keys.answer(kind, request),
+            Kind::RecoverySecret => self.recovery_secret.answer(kind, request),
             Kind::Agent => Arc::clone(&self.agents).answer(peer, request),
         };
 

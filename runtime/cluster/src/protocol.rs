@@ -44,10 +44,13 @@ pub(crate) enum Kind {
     Lease = 16,
     /// A request for the client agents that follow the receiver.
     Followers = 17,
+    /// The version of the sender's recovery secret, or the secret itself.
+    RecoverySecret = 18,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 12] = [
+    pub const ALL: [Kind; 13] = [
+        Kind::RecoverySecret,
         Kind::Followers,
         Kind::Lease,
         Kind::Clock,

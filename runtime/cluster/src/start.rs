@@ -7,7 +7,7 @@ use crate::addresses::{Addresses, Located};
 use crate::agents::{Feeds, Findings};
 use crate::authority::{Local, Signer};
 use crate::autopilot::Settings;
-use crate::backups::{RecoverySource, ServerBackups};
+use crate::backups::{RecoverySource, SecretExchange, ServerBackups};
 use crate::clock::Clock;
 use crate::clock::comparison::Comparison;
 use crate::clones::Clones;
@@ -192,6 +192,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let autopilot = autopilot_settings(network.as_ref(), &access);
     let gossip_timing = network.as_ref().map(|network| network.timing.clone()).unwrap_or_default();
 
+    let reader = Arc::clone(&access.reader);
+    let secret = SecretExchange::new(data.clone(), reader, consensus.clone(), messenger.clone());
     let signer = Signer::new(
         authority,
         data,
@@ -201,7 +203,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         messenger.clone(),
     );
     let backups =
-        Arc::new(ServerBackups::new(&access, consensus.clone(), Arc::clone(&signer), recovery));
+        ServerBackups::new(&access, consensus.clone(), Arc::clone(&signer), recovery, secret);
+    let backups = Arc::new(backups);
     let certificates = signer.local(server.node.name.to_string());
     let feeds = Arc::new(Feeds::new(Arc::clone(&access.reader), consensus.clone()));
 
@@ -270,20 +273,21 @@ fn start_duties(
     )
 }
 
-/// Starts the tasks that serve client agents, maintain the certificate authority, record when this server has caught
-/// up, count elections, and exchange roots with other datacenters.
+/// Starts the tasks that serve client agents, maintain the certificate authority and the recovery secret, record when
+/// this server has caught up, count elections, and exchange roots with other datacenters.
 fn start_upkeep(
     core: &Core,
     wan: &Arc<ServerWan>,
     feeds: &Arc<Feeds>,
     backups: &ServerBackups,
-) -> [JoinHandle<()>; 6] {
+) -> [JoinHandle<()>; 7] {
     let members = &wan.members;
 
     [
         Task::reported("feed-expiry").spawn(Arc::clone(feeds).forget_idle()),
         Task::fatal("feed-dispatcher").spawn(Arc::clone(feeds).dispatch()),
         Task::reported("certificate-authority").spawn(Arc::clone(&members.signer).maintain()),
+        Task::reported("recovery-secret").spawn(backups.secret.clone().maintain()),
         Task::fatal("catching-up")
             .may_finish()
             .spawn(end_recovery(Arc::clone(members), Arc::clone(&core.published))),
@@ -452,6 +456,12 @@ impl Cluster {
     /// Saves and restores the catalog.
     pub fn backups(&self) -> Arc<dyn Backups> {
         Arc::clone(&self.backups) as Arc<dyn Backups>
+    }
+
+    /// Records that this server's scheduled backups use the secret in this file, so that a replacement of the recovery
+    /// secret can say so. Only the first call has an effect.
+    pub fn note_secret_file(&self, file: &std::path::Path) {
+        self.backups.secret.scheduled_with.get_or_init(|| file.display().to_string());
     }
 
     /// Sets the API that executes the HTTP requests that client agents forward. Only the first call has an effect.

@@ -122,6 +122,7 @@ fn answers(
     backups: Arc<ServerBackups>,
 ) -> Answers {
     let members = &wan.members;
+    let recovery_secret = Arc::new(backups.secret.clone());
     let agents = Agents {
         signer: Arc::clone(&members.signer),
         access: connected.access.clone(),
@@ -140,6 +141,7 @@ fn answers(
         clones: Arc::<Clones>::clone(clones),
         addresses: Arc::clone(addresses),
         root_keys: members.signer.key_handler(),
+        recovery_secret,
         agents: Arc::new(agents),
         reception: Some(Arc::new(Reception::new(connected.access.clone(), Arc::clone(members)))),
         servers: Arc::new(Operator(Arc::clone(members))),

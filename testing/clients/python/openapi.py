@@ -298,6 +298,7 @@ def agent_and_servers(call: Client) -> None:
         call(read)
     call("setAutopilot", body=call("readAutopilot"))
     call("resetTime")
+    call("replaceRecoverySecret", body={"Secret": "a new secret"})
     call("restoreSnapshot", body=call("saveSnapshot"))
 
     # To succeed, these would need a second server.

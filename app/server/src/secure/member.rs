@@ -45,7 +45,7 @@ pub struct Member {
     pub keys: Keys,
     /// Its switches.
     pub switches: Switches,
-    /// The file with the secret of its scheduled backups.
+    /// The file with the secret of its scheduled backups, if that is not the recovery secret.
     pub backup_secret_file: Option<std::path::PathBuf>,
 }
 

@@ -78,7 +78,15 @@ impl Member {
             .find_map(|(_, port)| port.filter(|port| *port != 0))
     }
 
+    /// The recovery secret for a new server. A cluster without one passes on the secret of its scheduled backups.
     fn backup_secret(&self) -> Result<Option<Secret>, SecuringError> {
+        if let Some(data) = &self.config.data {
+            let file = data.join(cluster::RECOVERY_SECRET_FILE);
+            if let Ok(secret) = tokio::task::block_in_place(|| read_secret(&file)) {
+                return Ok(Some(secret));
+            }
+        }
+
         let Some(file) = &self.backup_secret_file else { return Ok(None) };
 
         tokio::task::block_in_place(|| read_secret(file)).map(Some).map_err(|cause| {

@@ -6,8 +6,10 @@
 use gossip::Gossip;
 use jiff::Timestamp;
 use model::Index;
+use model::acl::Secret;
 use rutter_core::{
-    Backup, BackupError, Backups, BoxFuture, CompletedBackup, RestoreRequest, SaveRequest,
+    Backup, BackupError, Backups, BoxFuture, CompletedBackup, Credential, RestoreRequest,
+    SaveRequest, SecretHolder,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,6 +92,20 @@ impl Backups for Recording {
 
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
         self.backups.restore(request)
+    }
+
+    fn secret_replaced_at(
+        &self,
+        credential: Credential,
+    ) -> BoxFuture<'_, Result<Option<model::Timestamp>, BackupError>> {
+        self.backups.secret_replaced_at(credential)
+    }
+
+    fn replace_secret(
+        &self,
+        secret: Option<Secret>,
+    ) -> BoxFuture<'_, Result<Vec<SecretHolder>, BackupError>> {
+        self.backups.replace_secret(secret)
     }
 }
 

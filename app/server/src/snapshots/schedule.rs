@@ -3,6 +3,8 @@
 //! The directory is the only memory: the next one is due an interval after the newest file of this node, so restarts
 //! neither skip nor repeat one. Only files of this node and this cluster are removed. So a new, empty cluster on the same
 //! machines never removes the backups that it is to be restored from.
+//!
+//! A backup is due at once when the recovery secret changes, so that the new secret has something to rebuild from.
 
 use super::{LastBackup, Unverified};
 use algorithms::Backoff;
@@ -23,8 +25,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, sleep_until};
-use tracing::{info, warn};
+use tokio::time::{Instant, sleep, timeout_at};
+use tracing::{debug, info, warn};
 
 /// The longest time until a failed backup is repeated.
 const RETRY: Duration = Duration::from_secs(60);
@@ -35,11 +37,23 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), RETRY);
 /// A backup that runs for this long is reported, as on a network file system that hangs.
 const STUCK_AFTER: Duration = Duration::from_secs(600);
 
+/// How often the node checks whether the recovery secret has changed.
+const SECRET_POLL: Duration = Duration::from_secs(5);
+
 /// The time in the name of a file, in UTC.
 const TIME: &str = "%Y%m%dT%H%M%SZ";
 
 /// The number of digits of the cluster's ID in the name of a file.
 const CLUSTER_DIGITS: usize = 8;
+
+const NO_ROOT_KEY: &str = "lacks the key of the CA: no server has it, or the server is older";
+
+const CHECK_SECRET_FILE: &str = "check snapshot.secret_file, and save a complete backup with `rutter snapshot save -secret-file`";
+
+const RESTORE_ROOT_KEY: &str = "start the server that has the key or make a new root, and save a backup with `rutter snapshot save`";
+
+const REPLACE_SECRET: &str = "run `rutter operator recovery-secret -replace` on a server, and keep the secret that it \
+                              prints; or start or upgrade a server that has the secret";
 
 /// The backups of this node. Cloning shares the metrics.
 #[derive(Clone)]
@@ -57,6 +71,15 @@ struct Saved {
     time: Timestamp,
     cluster: String,
     path: PathBuf,
+}
+
+/// What a node knows about the recovery secret.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RecoverySecret {
+    /// The schedule has its own secret, or no server has responded.
+    Unknown,
+    Missing,
+    ReplacedAt(model::Timestamp),
 }
 
 impl Scheduled {
@@ -87,13 +110,15 @@ impl Scheduled {
         let interval = self.schedule.interval;
         let this = self.clone();
         let newest = spawn_blocking(move || this.saved().ok()?.pop()).await.ok().flatten();
-        if let Some(Saved { time, .. }) = newest {
-            self.record_success(time);
-            let age = Duration::try_from(Timestamp::now().duration_since(time)).unwrap_or_default();
-            sleep(interval.saturating_sub(age)).await;
+        if let Some(newest) = &newest {
+            self.record_success(newest.time);
         }
+
         // Without a cluster, the attempt fails and is counted.
         let _ = tokio::time::timeout(RETRY, ready).await;
+        if let Some(newest) = newest {
+            self.wait_after_start(&*backups, newest).await;
+        }
 
         let failure = Reporter::new();
         let stuck = Reporter::after(STUCK_AFTER);
@@ -102,6 +127,7 @@ impl Scheduled {
         loop {
             let began = Instant::now();
             stuck.set([failing("it does not finish")]);
+            let secret = self.recovery_secret(&*backups).await;
             let saved = self.save(&*backups).await;
             stuck.clear();
 
@@ -109,7 +135,7 @@ impl Scheduled {
                 Ok(flaw) => {
                     failure.set(flaw);
                     backoff.reset();
-                    sleep_until(began + interval).await;
+                    self.wait(&*backups, began + interval, secret).await;
                 }
                 Err(error) => {
                     let error = format!("{error:#}");
@@ -119,6 +145,57 @@ impl Scheduled {
                     sleep(interval.min(backoff.next_wait())).await;
                 }
             }
+        }
+    }
+
+    /// Waits until the backup after the newest file is due. Returns at once if that file could not rebuild the cluster
+    /// with the present secret.
+    async fn wait_after_start(&self, backups: &dyn Backups, Saved { time, path, .. }: Saved) {
+        let secret = self.recovery_secret(backups).await;
+        if let RecoverySecret::ReplacedAt(replaced) = secret
+            && (replaced.0 / 1000).cast_signed() >= time.as_second()
+        {
+            debug!(file = %path.display(), "the newest snapshot is older than the recovery secret");
+            return;
+        }
+
+        let file = path.clone();
+        let archive = spawn_blocking(move || super::inspect(fs::File::open(file).ok()?).ok()).await;
+        if archive.ok().flatten().is_none_or(|archive| archive.lacks_root_key()) {
+            debug!(file = %path.display(), "the newest snapshot is damaged or incomplete");
+            return;
+        }
+
+        let age = Duration::try_from(Timestamp::now().duration_since(time)).unwrap_or_default();
+        let due = Instant::now() + self.schedule.interval.saturating_sub(age);
+        self.wait(backups, due, secret).await;
+    }
+
+    /// Waits until the next backup is due, or the recovery secret is no longer the one that the last backup has used.
+    async fn wait(&self, backups: &dyn Backups, due: Instant, used: RecoverySecret) {
+        let change = async {
+            loop {
+                sleep(SECRET_POLL).await;
+                let secret = self.recovery_secret(backups).await;
+                if secret != used && matches!(secret, RecoverySecret::ReplacedAt(_)) {
+                    debug!("the recovery secret has changed, so a snapshot is due");
+                    return;
+                }
+            }
+        };
+
+        let _is_due = timeout_at(due, change).await;
+    }
+
+    async fn recovery_secret(&self, backups: &dyn Backups) -> RecoverySecret {
+        if self.schedule.secret_file.is_some() {
+            return RecoverySecret::Unknown;
+        }
+
+        match backups.secret_replaced_at(Credential::configured(&self.schedule.token)).await {
+            Ok(Some(time)) => RecoverySecret::ReplacedAt(time),
+            Ok(None) => RecoverySecret::Missing,
+            Err(_) => RecoverySecret::Unknown,
         }
     }
 
@@ -141,22 +218,30 @@ impl Scheduled {
         let written = spawn_blocking(move || this.write(backup)).await?;
         let archive = written.with_context(|| self.schedule.path.display().to_string())?;
 
-        if let Some(read) = secret
-            && archive.sealed_key.is_none()
-        {
-            self.failures.inc();
-            let error =
-                read.err().map_or("no server has it, or the server is older".to_owned(), |it| {
-                    format!("{it:#}")
-                });
-            warn!(error, "the scheduled snapshot lacks the key of the active root");
+        let (flaw, remedy) = match secret {
+            Some(Err(error)) if archive.sealed_key.is_some() => (
+                format!("needs the recovery secret, because its own is unreadable: {error:#}"),
+                CHECK_SECRET_FILE,
+            ),
+            Some(Err(error)) => (format!("lacks the key of the CA: {error:#}"), CHECK_SECRET_FILE),
+            Some(Ok(_)) if archive.sealed_key.is_none() => {
+                (NO_ROOT_KEY.to_owned(), CHECK_SECRET_FILE)
+            }
+            None if archive.lacks_root_key() => match self.recovery_secret(backups).await {
+                RecoverySecret::ReplacedAt(_) => (NO_ROOT_KEY.to_owned(), RESTORE_ROOT_KEY),
+                RecoverySecret::Missing | RecoverySecret::Unknown => (
+                    "cannot rebuild the cluster, because no recovery secret was found".to_owned(),
+                    REPLACE_SECRET,
+                ),
+            },
+            Some(Ok(_)) | None => return Ok(None),
+        };
 
-            let detail = format!("the last scheduled backup lacks the key of the CA: {error}");
-            let remedy = "check snapshot.secret_file, and save a complete backup with `rutter snapshot save -secret-file`";
-            return Ok(Some(FindingKind::BackupFailing.finding(detail).with_remedy(remedy)));
-        }
+        self.failures.inc();
+        warn!(flaw, "the scheduled snapshot is incomplete");
 
-        Ok(None)
+        let detail = format!("the last scheduled backup {flaw}");
+        Ok(Some(FindingKind::BackupFailing.finding(detail).with_remedy(remedy)))
     }
 
     /// Writes and verifies a file, and then removes the oldest ones. Blocks.

@@ -4,6 +4,7 @@
 use super::role::Role;
 use crate::keyring;
 use crate::secure::{Coordinator, Member, Switches};
+use crate::snapshots::own_secret_file;
 use crate::tls::{Protection, Renewal};
 use config::Config;
 use config::steps::Step;
@@ -59,7 +60,7 @@ impl Secrets {
             renewal,
             keys,
             switches,
-            backup_secret_file: own.snapshot.as_ref().and_then(|it| it.secret_file.clone()),
+            backup_secret_file: own.snapshot.as_ref().and_then(|it| own_secret_file(config, it)),
         });
 
         let mut inviter = None;

@@ -329,7 +329,13 @@ impl Role {
         last: &LastBackup,
         registry: &mut Registry,
     ) -> Option<AbortOnDropHandle<()>> {
-        let schedule = own.snapshot.clone()?;
+        let mut schedule = own.snapshot.clone()?;
+
+        // Only the servers know which recovery secret is current.
+        schedule.secret_file = crate::snapshots::own_secret_file(config, &schedule);
+        if let (Role::Server(server), Some(file)) = (self, &schedule.secret_file) {
+            server.note_secret_file(file);
+        }
 
         // A server saves its backups without a token.
         if self.client().is_some() {

@@ -74,6 +74,10 @@ impl Agents {
                 let origin = Uuid::from_slice(&origin).map_err(|_| RpcFailure::too_new())?;
                 Ok(Response::admitting(self.backups.admit(origin).await?))
             }
+            Operation::SecretReplacedAt(()) => {
+                let clock_ms = self.backups.secret.replaced_at().await.map(|time| time.0);
+                Ok(Response { clock_ms, ..Response::default() })
+            }
             Operation::ListServers(()) => {
                 let servers = self.members.servers_at_leader(OWN).await?;
                 let servers = servers.into_iter().map(Into::into).collect();

@@ -35,7 +35,9 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
                     .to_owned(),
             ))
         }
-        Operation::Save(_) | Operation::AdmitBackup(_) => require(Resource::Acl, Write),
+        Operation::Save(_) | Operation::AdmitBackup(_) | Operation::SecretReplacedAt(()) => {
+            require(Resource::Acl, Write)
+        }
         Operation::ListServers(()) | Operation::ListFindings(()) | Operation::ReadAutopilot(_) => {
             require(Resource::Operator, Read)
         }

@@ -57,6 +57,13 @@ pub struct Archive {
     pub sealed_key: Option<String>,
 }
 
+impl Archive {
+    /// Whether its cluster has a certificate authority whose key it lacks, so that it cannot rebuild that cluster.
+    pub fn lacks_root_key(&self) -> bool {
+        self.sealed_key.is_none() && self.contents.tables.contains_key("Authority")
+    }
+}
+
 /// What `meta.json` says.
 struct Meta {
     provenance: Provenance,

@@ -8,6 +8,7 @@
 //! | the files of an archive, and how it is verified | `archive`, `tar` |
 //! | how an archive becomes entries of the log | `restoring`; what they do is in `catalog/restore` |
 //! | what `init -restore` needs besides the catalog | `recovery` |
+//! | the recovery secret on this server; how all servers get it | `secret_file`; `secret_exchange` |
 //! | backups on a client agent | `client/backups`; the server's end is `pages` |
 //!
 //! Decision 0026.
@@ -16,20 +17,22 @@ mod archive;
 mod pages;
 mod recovery;
 pub(crate) mod restoring;
+mod secret_exchange;
+mod secret_file;
 mod tar;
 
 use crate::authority::Signer;
 use bytes::Bytes;
 use catalog::{RestoredAuthority, View};
 use consensus::Consensus;
-use model::Index;
 use model::acl::Secret;
+use model::{Index, Timestamp};
 use pages::Pages;
 use pki::Key;
 use restoring::{Destination, Restorer};
 use rutter_core::{
     Backup, BackupError, Backups, BoxFuture, CatalogAccess, CatalogReader, Consistency, Credential,
-    ReadError, RestoreRequest, SaveRequest,
+    ReadError, RestoreRequest, SaveRequest, SecretHolder,
 };
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
@@ -40,7 +43,9 @@ use uuid::Uuid;
 
 pub use archive::{Archive, ArchiveError, Provenance, inspect_archive};
 pub(crate) use recovery::RecoverySource;
-pub use recovery::{RECOVERY_SECRET_FILE, Recovery, RecoveryError};
+pub use recovery::{Recovery, RecoveryError};
+pub(crate) use secret_exchange::SecretExchange;
+pub use secret_file::RECOVERY_SECRET_FILE;
 
 /// The most archives that a server writes at a time. Each has a thread, and keeps its view in memory.
 const MAX_SAVES: usize = 4;
@@ -54,6 +59,7 @@ pub(crate) struct ServerBackups {
     consensus: Consensus,
     signer: Arc<Signer>,
     pub recovery: RecoverySource,
+    pub secret: SecretExchange,
     saves: Arc<Semaphore>,
     restorer: Restorer,
     /// The archives that client agents are fetching.
@@ -66,12 +72,14 @@ impl ServerBackups {
         consensus: Consensus,
         signer: Arc<Signer>,
         recovery: RecoverySource,
+        secret: SecretExchange,
     ) -> ServerBackups {
         ServerBackups {
             reader: Arc::clone(&access.reader),
             consensus,
             signer,
             recovery,
+            secret,
             saves: Arc::new(Semaphore::new(MAX_SAVES)),
             restorer: Restorer::new(Arc::clone(&access.writer)),
             pages: Pages::default(),
@@ -124,7 +132,7 @@ impl ServerBackups {
             self.reader.current(Consistency::Consistent).await?
         };
 
-        let secret = if secret.is_some() { secret } else { self.recovery.secret().await };
+        let secret = if secret.is_some() { secret } else { self.secret.current().await };
         let sealed_key = match secret {
             Some(secret) => self.sealed_key(&view, secret).await?,
             None => None,
@@ -186,6 +194,20 @@ impl Backups for ServerBackups {
 
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
         Box::pin(self.restorer.restore(request, self))
+    }
+
+    fn secret_replaced_at(
+        &self,
+        _: Credential,
+    ) -> BoxFuture<'_, Result<Option<Timestamp>, BackupError>> {
+        Box::pin(async { Ok(self.secret.replaced_at().await) })
+    }
+
+    fn replace_secret(
+        &self,
+        secret: Option<Secret>,
+    ) -> BoxFuture<'_, Result<Vec<SecretHolder>, BackupError>> {
+        Box::pin(self.secret.replace(secret))
     }
 }
 

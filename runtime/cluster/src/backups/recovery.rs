@@ -7,12 +7,7 @@ use gossip::{Gossip, Keyring, Status};
 use model::acl::Secret;
 use pki::Key;
 use serde_json::{Value, json};
-use std::path::PathBuf;
 use std::sync::OnceLock;
-
-/// The file in a server's data directory with the secret for backups whose request has none. `rutter init` and
-/// `rutter join` write it.
-pub const RECOVERY_SECRET_FILE: &str = "recovery.secret";
 
 /// The most servers of other datacenters that a backup names. Reaching one of them is enough.
 const MAX_WAN_SERVERS: usize = 16;
@@ -44,7 +39,8 @@ pub enum RecoveryError {
     Incomplete,
     /// The secret does not decrypt them.
     #[error(
-        "the recovery secret is wrong; use the secret that `rutter init` printed for that cluster"
+        "the recovery secret is wrong; use the secret that the cluster had when it saved this backup, from `rutter init` \
+         or `rutter operator recovery-secret`"
     )]
     WrongSecret,
     /// They cannot be decoded.
@@ -90,12 +86,11 @@ impl Recovery {
     }
 }
 
-/// Where a running server finds its current [`Recovery`] and its recovery secret.
+/// Where a running server finds its current [`Recovery`].
 pub(crate) struct RecoverySource {
     datacenter: String,
     domain: String,
     keys: Option<gossip::Keys>,
-    secret_file: Option<PathBuf>,
     primary: Option<String>,
     wan: OnceLock<Gossip>,
     retry_join_wan: Vec<String>,
@@ -109,7 +104,6 @@ impl RecoverySource {
             datacenter: options.authority.datacenter.clone(),
             domain: options.authority.domain.clone(),
             keys: options.network.as_ref().map(|network| network.keys.clone()),
-            secret_file: options.data.as_ref().map(|data| data.join(RECOVERY_SECRET_FILE)),
             primary: options.authority.primary.clone(),
             wan: OnceLock::new(),
             retry_join_wan: wan.map(|wan| wan.join.addresses.clone()).unwrap_or_default(),
@@ -151,15 +145,5 @@ impl RecoverySource {
             "WanServers": self.wan_servers(),
         });
         note.to_string()
-    }
-
-    /// The recovery secret, if this server has one. Scheduled backups report an unreadable file.
-    pub(super) async fn secret(&self) -> Option<Secret> {
-        let file = self.secret_file.clone()?;
-        let text =
-            tokio::task::spawn_blocking(|| std::fs::read_to_string(file)).await.ok()?.ok()?;
-
-        let secret = text.trim_start_matches('\u{feff}').trim();
-        (!secret.is_empty()).then(|| Secret(secret.into()))
     }
 }

@@ -8,11 +8,13 @@ use crate::protocol::agents::{Operation, Save, Tokens};
 use crate::protocol::authority;
 use bytes::Bytes;
 use catalog::RestoredAuthority;
-use model::Index;
+use model::acl::Secret;
+use model::{Index, Timestamp};
 use net::peers::Target;
 use pki::Key;
 use rutter_core::{
     Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest, SaveRequest,
+    SecretHolder,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -103,5 +105,24 @@ impl Backups for ClientBackups {
 
     fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
         Box::pin(self.restorer.restore(request, self))
+    }
+
+    fn secret_replaced_at(
+        &self,
+        credential: Credential,
+    ) -> BoxFuture<'_, Result<Option<Timestamp>, BackupError>> {
+        Box::pin(async move {
+            let request = |_| Operation::SecretReplacedAt(()).authorized_by(credential.clone());
+            Ok(self.shared.link.call_repeatedly(request).await?.clock_ms.map(Timestamp))
+        })
+    }
+
+    fn replace_secret(
+        &self,
+        _: Option<Secret>,
+    ) -> BoxFuture<'_, Result<Vec<SecretHolder>, BackupError>> {
+        let refusal = "this is a client agent, which must not learn the secret; nothing changed. Run the command on a \
+                       server, or with an operator's credentials";
+        Box::pin(async { Err(BackupError::Refused(refusal.to_owned())) })
     }
 }

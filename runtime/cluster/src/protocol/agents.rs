@@ -41,7 +41,7 @@ pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
 pub(crate) struct Request {
     #[prost(
         oneof = "Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 20, 30, 31, 32, 40, 50"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 20, 30, 31, 32, 33, 40, 50"
     )]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
@@ -129,6 +129,9 @@ pub(crate) enum Operation {
     /// Checks whether a backup of the cluster with this ID may be restored.
     #[prost(bytes, tag = "32")]
     AdmitBackup(Bytes),
+    /// When the recovery secret was replaced. The response has that time as `clock_ms`, unless there is no secret.
+    #[prost(message, tag = "33")]
+    SecretReplacedAt(()),
 }
 
 /// Begins a backup.

@@ -1,7 +1,7 @@
-//! Messages between any two servers: about copies of a server (see `clones`), and the private keys of root
-//! certificates.
+//! Messages between any two servers: about copies of a server (see `clones`), the private keys of root
+//! certificates, and the recovery secret.
 
-use prost::Message;
+use prost::{Enumeration, Message};
 
 /// The facts by which two copies of one server decide which of them keeps running.
 #[derive(Clone, PartialEq, Message)]
@@ -45,3 +45,55 @@ pub(crate) struct RootKey {
 pub(crate) const DONE: u8 = 1;
 pub(crate) const MISSING: u8 = 2;
 pub(crate) const FAILED: u8 = 3;
+
+/// Asks a server to compare its recovery secret with the sender's, and to store the sender's if that is newer.
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
+pub(crate) struct SecretOffer {
+    /// The log ID of the sender.
+    #[prost(uint64, tag = "1")]
+    pub by: u64,
+    #[prost(uint64, tag = "2")]
+    pub generation: u64,
+    /// The SHA-256 of the sender's secret in hexadecimal; `None` if it has no secret.
+    #[prost(string, optional, tag = "3")]
+    pub digest: Option<String>,
+    /// Sent only after a comparison has shown that the receiver needs it.
+    #[prost(string, optional, tag = "4")]
+    pub secret: Option<String>,
+}
+
+impl SecretOffer {
+    pub fn without_secret(self) -> SecretOffer {
+        SecretOffer { secret: None, ..self }
+    }
+}
+
+/// The response to a [`SecretOffer`].
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SecretStatus {
+    #[prost(enumeration = "Comparison", tag = "1")]
+    pub comparison: i32,
+    /// The generation of the receiver's secret.
+    #[prost(uint64, tag = "2")]
+    pub generation: u64,
+    /// The file with another secret that the receiver's scheduled backups use.
+    #[prost(string, optional, tag = "3")]
+    pub secret_file: Option<String>,
+}
+
+/// What the receiver's recovery secret is, compared with the sender's.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
+#[repr(i32)]
+pub(crate) enum Comparison {
+    /// The sender is no server in the receiver's log.
+    Refused = 0,
+    /// Both now have the same secret, or both have none.
+    Same = 1,
+    /// It is older, or missing.
+    Older = 2,
+    /// It is newer, but the sender has not stored it.
+    Newer = 3,
+    /// They differ, and neither was ever replaced.
+    Conflicting = 4,
+}

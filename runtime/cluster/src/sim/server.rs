@@ -177,6 +177,7 @@ pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, Star
         clones,
         addresses: Arc::default(),
         root_keys: Arc::new(NoOperator),
+        recovery_secret: Arc::new(NoOperator),
         reception: None,
     };
     let peer = Arc::new(Peer {

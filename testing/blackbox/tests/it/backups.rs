@@ -3,6 +3,7 @@
 mod faults;
 mod owner;
 mod pipes;
+mod recovery_secret;
 mod restores;
 mod scheduled;
 mod servers;

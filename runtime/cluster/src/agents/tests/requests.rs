@@ -141,6 +141,7 @@ fn of_operator(dice: &mut Rng) -> Operation {
     let all = [
         Operation::Save(Default::default()),
         Operation::AdmitBackup(Default::default()),
+        Operation::SecretReplacedAt(()),
         Operation::ListServers(()),
         Operation::ListFindings(()),
         Operation::ReadAutopilot(true),

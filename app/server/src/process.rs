@@ -18,6 +18,8 @@ use rutter_core::{
 };
 use rutter_http::rates::Rates;
 use serde_json::Value;
+use std::net::IpAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::Mutex;
@@ -49,6 +51,9 @@ pub struct Process {
     level: LogLevel,
     leaving: CancellationToken,
     restarting: CancellationToken,
+    advertised: IpAddr,
+    /// Whether the restart that has been accepted changes the advertised address.
+    is_moving: AtomicBool,
     /// What a restart runs.
     pub successor: Successor,
     start_id: uuid::Uuid,
@@ -114,6 +119,8 @@ impl Process {
         Process {
             successor: Successor::find(&inputs),
             restarting: CancellationToken::new(),
+            advertised: loaded.config.advertise,
+            is_moving: AtomicBool::new(false),
             start_id: uuid::Uuid::new_v4(),
             inputs,
             node: loaded.config.node.name.clone(),
@@ -219,6 +226,11 @@ impl Process {
     /// Waits for a restart that has been accepted.
     pub async fn restarting(&self) {
         self.restarting.cancelled().await;
+    }
+
+    /// Whether the next start advertises another address.
+    pub fn is_moving(&self) -> bool {
+        self.is_moving.load(Ordering::Acquire)
     }
 
     /// Reloads the configuration whenever its files differ from those that were applied; never returns.
@@ -407,12 +419,13 @@ impl Lifecycle for Process {
 
     fn restart(&self) -> BoxFuture<'_, Result<(), RestartError>> {
         Box::pin(async move {
-            if let Err(error) = self.successor.check().await {
+            let next = self.successor.check().await.map_err(|error| {
                 let error = format!("{error:#}");
                 warn!(error, "not restarted, the agent keeps running");
-                return Err(RestartError(error));
-            }
+                RestartError(error)
+            })?;
 
+            self.is_moving.store(next.advertise != self.advertised, Ordering::Release);
             self.restarting.cancel();
             Ok(())
         })

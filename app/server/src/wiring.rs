@@ -144,7 +144,7 @@ async fn start(
     config_entries::start(config, cluster.access()).await;
     initial_tokens::start(config, cluster.access());
     register_at_start(&agent, loaded, adoption).await?;
-    address::follow(config, &agent).await;
+    address::follow(config, &agent, process).await;
     agent.resume(comeback).await;
 
     let core =

@@ -102,6 +102,10 @@ kinds! {
     Loopback = "loopback-advertised", Problem,
         "start it with -advertise and an address of its machine";
 
+    /// A machine no longer has the address that its node advertises, so the node's instances are withdrawn.
+    AddressLost = "address-lost", Problem,
+        "give the machine that address again, or set advertise_addr and run `rutter restart` on that node";
+
     /// A node talks to the servers, but does not respond to gossip.
     NoGossip = "no-gossip", Problem,
         "allow UDP and TCP to the gossip port between all nodes, in both directions";
@@ -268,7 +272,7 @@ kinds! {
 
     /// A changed setting takes effect only after a restart.
     RestartNeeded = "restart-needed", Note,
-        "restart that node";
+        "run `rutter restart` on that node";
 
     /// A node keeps rejecting work because of a limit.
     LimitReached = "limit-reached", Note,

@@ -78,6 +78,24 @@ fn interfaces() -> io::Result<Vec<Interface>> {
     Ok(interfaces)
 }
 
+/// The name of the interface that has this address, without the label of an alias such as `eth0:1`.
+pub fn interface_of(ip: IpAddr) -> io::Result<Option<String>> {
+    let found = interfaces()?.into_iter().find(|interface| interface.address == ip);
+
+    Ok(found.and_then(|interface| interface.name.split(':').next().map(str::to_owned)))
+}
+
+/// A cheap test for polling, which lists no interfaces and sends nothing. If it is true, the address is one of this
+/// host. It can be false for a secondary address.
+pub fn routes_to_itself(ip: IpAddr) -> bool {
+    use routes::Routes;
+
+    /// The port does not matter for the route.
+    const DISCARD_PORT: u16 = 9;
+
+    routes::Kernel.source(SocketAddr::new(ip, DISCARD_PORT)) == Some(ip)
+}
+
 /// Whether an address is one of this host.
 pub fn is_own(ip: IpAddr) -> bool {
     let ip = ip.to_canonical();

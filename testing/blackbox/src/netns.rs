@@ -114,6 +114,12 @@ impl Host {
         })
     }
 
+    /// Replaces the address of a host of a [`Network`].
+    pub fn change_address(&self, address: Ipv4Addr) -> Result<()> {
+        self.run(&["ip", "-4", "address", "flush", "dev", "eth0"])?;
+        self.run(&["ip", "address", "add", &format!("{address}/24"), "dev", "eth0"]).map(drop)
+    }
+
     /// Changes the rules of the host's packet filter.
     pub fn nft(&self, commands: &str) -> Result<()> {
         let nft = tools::find("nft").context("nft is not installed")?;

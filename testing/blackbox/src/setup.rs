@@ -120,6 +120,11 @@ impl Machine {
         }
     }
 
+    /// Replaces the machine's address, as a DHCP client would.
+    pub fn change_address(&self, number: u8) -> Result<()> {
+        self.host.change_address(Ipv4Addr::new(10, 0, 0, number))
+    }
+
     /// The process id of the node.
     pub fn pid(&self) -> Result<u32> {
         Ok(self.agent.as_ref().context("no node runs")?.pid())

@@ -128,9 +128,12 @@ impl Running {
 
     /// Answers all requests that this process has accepted, and leaves the others to the next process.
     async fn finish_requests(&mut self, process: &Process) {
+        // While the others wait for this node at its old address, they serve that address and take the new one for a clone's.
+        let grace_s = if process.is_moving() { 0 } else { RESTART_GRACE_S };
+
         // These steps take the longest, and no client waits for them.
         let _ = tokio::join!(
-            announce_downtime(&self.cluster, RESTART_GRACE_S),
+            announce_downtime(&self.cluster, grace_s),
             self.http.end_keep_alive(),
             timeout(END_LIMIT, process.stop_watches()),
         );

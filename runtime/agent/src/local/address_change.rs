@@ -1,10 +1,11 @@
-//! Makes checks follow their node to a new address.
+//! Makes instances and checks follow their node to a new address.
 //!
 //! An instance without an address of its own is served at that of its node, but its checks name a host. They would go on
 //! probing the old address, at which nothing responds, or later another machine.
 
 use super::{Local, LocalCheck, Operation, stored_check};
-use model::{CheckDefinition, Text};
+use model::{CheckDefinition, Instance, Registration, Text};
+use rutter_core::ExistingChecks;
 use std::net::IpAddr;
 
 /// A change of the address that this node advertises.
@@ -17,16 +18,46 @@ pub struct AddressChange {
 }
 
 impl Local {
-    /// The operations that direct checks from the old address to the new one.
+    /// The operations that direct instances and checks from the old address to the new one.
     pub fn operations_after(&self, change: AddressChange) -> Vec<Operation> {
-        let following = self.instances().filter(|(_, instance)| instance.address.is_empty());
-        let checks = following.flat_map(|(id, _)| self.checks_of(id));
+        let mut operations = Vec::new();
 
-        checks.filter_map(|(_, held)| change.registration_of(held)).collect()
+        for (id, instance) in self.instances() {
+            let (is_defined, token) = self.origin(id);
+            let moves = !is_defined && instance.address.parse() == Ok(change.from);
+            if !moves && !instance.address.is_empty() {
+                continue;
+            }
+
+            // The checks come first, so that a start after an interruption still finds the old address here.
+            operations
+                .extend(self.checks_of(id).filter_map(|(_, held)| change.registration_of(held)));
+
+            if moves {
+                let instance = change.moved(instance);
+                let registration =
+                    Registration { instance, checks: Vec::new(), token: token.cloned() };
+                operations.push(Operation::Register(Box::new(registration), ExistingChecks::Keep));
+            }
+        }
+        operations
     }
 }
 
 impl AddressChange {
+    /// An instance with the new address, also in the tagged addresses that repeat the old one.
+    fn moved(self, instance: &Instance) -> Instance {
+        let address = Text::from(self.to.to_string());
+        let mut moved = Instance { address: address.clone(), ..instance.clone() };
+
+        for (_, tagged) in moved.tagged_addresses.iter_mut().flatten() {
+            if tagged.address == instance.address {
+                tagged.address = address.clone();
+            }
+        }
+        moved
+    }
+
     /// Registers a check again with the new address; `None` if it stays as it is.
     fn registration_of(self, held: &LocalCheck) -> Option<Operation> {
         // Its file decides what it probes, and would undo the change at the next reload.
@@ -72,8 +103,7 @@ fn as_host(address: IpAddr) -> String {
 mod tests {
     use super::*;
     use model::acl::Secret;
-    use model::{Check, Folded, Instance, Nanos, Registration};
-    use rutter_core::ExistingChecks;
+    use model::{Check, Folded, Nanos};
 
     fn change(from: &str, to: &str) -> AddressChange {
         AddressChange { from: from.parse().unwrap(), to: to.parse().unwrap() }
@@ -123,11 +153,12 @@ mod tests {
     }
 
     #[test]
-    fn checks_stay_if_their_instance_has_an_address_or_a_file_defines_them() {
+    fn an_instance_moves_unless_it_runs_elsewhere_or_a_file_defines_it() {
         let mut local = Local::new("n1".into());
         for operation in [
             Operation::Register(registration("following", ""), ExistingChecks::Keep),
             Operation::Register(registration("own-address", "10.0.0.4"), ExistingChecks::Keep),
+            Operation::Register(registration("elsewhere", "10.0.0.7"), ExistingChecks::Keep),
             Operation::Define(registration("in-a-file", "")),
         ] {
             local.apply(operation).unwrap();
@@ -137,11 +168,13 @@ mod tests {
             local.apply(operation).unwrap();
         }
 
-        for (id, expected) in [
-            ("following", "10.0.0.25:80"),
-            ("own-address", "10.0.0.4:80"),
-            ("in-a-file", "10.0.0.4:80"),
+        for (id, address, expected) in [
+            ("following", "", "10.0.0.25:80"),
+            ("own-address", "10.0.0.25", "10.0.0.25:80"),
+            ("elsewhere", "10.0.0.7", "10.0.0.4:80"),
+            ("in-a-file", "", "10.0.0.4:80"),
         ] {
+            assert_eq!(local.instance(&Folded::new(id)).unwrap().address.as_str(), address, "{id}");
             let held = local.check(&Folded::new(id)).unwrap();
 
             assert_eq!(held.definition.as_ref().unwrap().tcp.as_str(), expected, "{id}");

@@ -31,6 +31,7 @@ mod bad_http;
 mod blocking;
 mod catalog_api;
 mod certificates;
+mod changed_address;
 mod cli_agent;
 mod cli_catalog;
 mod cli_connection;

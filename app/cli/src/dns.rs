@@ -101,6 +101,19 @@ pub async fn install(client: &Client) -> Outcome {
     Options::default().run(client).await
 }
 
+/// Whether `rutter dns install` has connected the resolver to the agent with this DNS port. In doubt it has.
+pub fn is_installed_for(port: Option<u16>) -> bool {
+    match (installed::current(), port) {
+        (Ok(Some(setup)), Some(port)) => setup.forwarding.agent.port() == port,
+        _ => !installed::files().is_empty(),
+    }
+}
+
+/// Does what `rutter dns uninstall` does.
+pub fn uninstall() -> Result<()> {
+    Uninstall { dry_run: false }.run()
+}
+
 impl Options {
     async fn run(&self, client: &Client) -> Outcome {
         let result = fetch_zones(client).await.and_then(|summary| self.install(&summary));

@@ -166,6 +166,8 @@ enum Command {
     Operator(operator::Operator),
     /// Make the agent reload its configuration
     Reload(reload::Reload),
+    /// Undo init and join on this machine
+    Reset(setup::Reset),
     /// Restart the agent without its clients noticing
     Restart(restart::Restart),
     /// Estimate the round-trip time between two nodes
@@ -236,6 +238,7 @@ impl Command {
             Command::Monitor(command) => client::run(command.run()),
             Command::Operator(command) => client::run(command.run()),
             Command::Reload(command) => client::run(command.run()),
+            Command::Reset(command) => command.run().map_err(Into::into),
             Command::Restart(command) => client::run(command.run()),
             Command::Rtt(command) => client::run(command.run()),
             Command::Run(command) => client::run(command.run()),

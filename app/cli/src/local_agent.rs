@@ -3,20 +3,23 @@
 //! An agent is known by its lock on the data directory: a PID file may be stale, and an address is not an identity.
 //! Source: `proc_locks(5)`, `proc_pid_status(5)`.
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
+use nix::errno::Errno;
+use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::{major, minor};
 use nix::unistd::Pid;
 use server::wiring::RESTART_SIGNAL;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
-use std::fs;
+use std::fs::{self, File};
+use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 /// The file in the data directory that a running agent keeps locked.
-pub const LOCK: &str = "lock";
+const LOCK: &str = "lock";
 
 /// How long an agent may take to end gracefully, or the next program to claim the data directory.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -27,8 +30,9 @@ const POLL_INTERVAL: Duration = Duration::from_millis(25);
 #[derive(Debug, PartialEq, Eq)]
 struct HeldLock {
     holder: Pid,
-    /// The device and the inode, as `MAJOR:MINOR:INODE`.
-    file: String,
+    /// `MAJOR:MINOR`, in hexadecimal.
+    device: String,
+    inode: u64,
 }
 
 /// Restarts the agent that runs with this data directory, without closing its ports. Needs the agent's user, or root.
@@ -58,15 +62,43 @@ pub fn restart(data: &Path) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Stops the agent of this data directory if one runs, and returns the directory's lock; `None` if no agent ever ran.
+pub fn stop(data: &Path) -> anyhow::Result<Option<File>> {
+    let path = data.join(LOCK);
+    let lock = match File::open(&path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
+        opened => opened.with_context(|| format!("cannot open {}", path.display()))?,
+    };
+
+    if let Some(agent) = find(data) {
+        // A suspended agent would not act on the first signal.
+        for signal in [Signal::SIGTERM, Signal::SIGCONT] {
+            match kill(agent, signal) {
+                Ok(()) | Err(Errno::ESRCH) => {}
+                Err(error) => bail!("cannot stop the agent, which is the process {agent}: {error}"),
+            }
+        }
+    }
+
+    ensure!(
+        is_soon(|| lock.try_lock().is_ok()),
+        "an agent still runs with the data in {}",
+        data.display()
+    );
+    Ok(Some(lock))
+}
+
 /// The process that holds the lock of this data directory.
 pub fn find(data: &Path) -> Option<Pid> {
     let path = data.join(LOCK).canonicalize().ok()?;
     let lock = path.metadata().ok()?;
-    let file = format!("{:02x}:{:02x}:{}", major(lock.dev()), minor(lock.dev()), lock.ino());
+    let device = format!("{:02x}:{:02x}", major(lock.dev()), minor(lock.dev()));
 
     // On Btrfs and overlayfs, the list of locks has another device than `stat`.
-    let is_it = |held: &HeldLock| held.file == file || open_files(held.holder).contains(&path);
-    Some(held_locks().into_iter().find(is_it)?.holder)
+    let mut candidates = held_locks().into_iter().filter(|held| held.inode == lock.ino());
+    let held =
+        candidates.find(|held| held.device == device || open_files(held.holder).contains(&path))?;
+    Some(held.holder)
 }
 
 /// The data directory of the running agent with this node ID, if it runs on this machine and this user may inspect it.
@@ -91,7 +123,13 @@ fn parse_lock(line: &str) -> Option<HeldLock> {
 
     // A holder in another PID namespace can have the ID 0, and a signal to that would reach our own process group.
     let holder = holder.parse().ok().filter(|id| *id > 0)?;
-    Some(HeldLock { holder: Pid::from_raw(holder), file: file.to_owned() })
+    let (device, inode) = file.rsplit_once(':')?;
+
+    Some(HeldLock {
+        holder: Pid::from_raw(holder),
+        device: device.to_owned(),
+        inode: inode.parse().ok()?,
+    })
 }
 
 fn open_files(process: Pid) -> Vec<PathBuf> {
@@ -161,7 +199,9 @@ mod tests {
     #[test]
     fn a_holder_that_is_no_agent_is_found_but_gets_no_signal() {
         let data = tempfile::tempdir().unwrap();
-        let lock = fs::File::create(data.path().join(LOCK)).unwrap();
+        let lock = File::create(data.path().join(LOCK)).unwrap();
+        let another = tempfile::tempfile().unwrap();
+        another.lock().unwrap();
         assert_eq!(find(data.path()), None);
 
         lock.lock().unwrap();

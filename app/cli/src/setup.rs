@@ -12,6 +12,7 @@
 //! | the file and the checks of a load balancer | `load_balancer` |
 //! | what a repeated command remembers | `state` |
 //! | starting the agent, and the advice that follows | `launch` |
+//! | `rutter reset`, which undoes both commands | `reset` |
 //!
 //! Decision 0069.
 
@@ -25,6 +26,7 @@ mod laptop;
 mod launch;
 mod load_balancer;
 mod place;
+mod reset;
 mod state;
 mod systemd;
 
@@ -32,3 +34,4 @@ pub use flags::SetupFlags;
 pub use init::Init;
 pub use join::join;
 pub use launch::finish_in_background;
+pub use reset::{Reset, command_for as reset_command_for};

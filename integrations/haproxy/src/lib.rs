@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | settings of the block | `settings` | yes |
 //! | settings → what `join` and `doctor` say of them | `review` | no |
+//! | settings → the end of their HAProxy, for `reset` | `cleanup` | no |
 //! | view → apps with their tasks | `apps` | yes |
 //! | apps and labels → routes | `routes` | yes |
 //! | routes and templates → configuration | `render` | yes |
@@ -16,6 +17,7 @@
 
 mod app;
 mod apps;
+mod cleanup;
 mod cli;
 mod configuration;
 mod diagnostic;
@@ -51,6 +53,7 @@ pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     check_machine: review::check_machine,
     advise: review::advise,
+    clean_up: cleanup::clean_up,
     programs: drop_in::PROGRAMS,
     commands: &[Command::of::<cli::Haproxy>(
         "haproxy",

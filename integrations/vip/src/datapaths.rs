@@ -20,7 +20,7 @@ use std::time::Instant;
 use tracing::{info, warn};
 
 /// The name of the table in nftables.
-const TABLE: &str = "rutter";
+pub const TABLE: &str = "rutter";
 
 const PRIVILEGES: &str =
     "give the agent CAP_NET_ADMIN, or set range = \"127.0.0.0/8\", which needs no rights";

@@ -11,11 +11,13 @@
 //! | `datapaths` | divides a plan between the two datapaths, and reads their counts |
 //! | `kernel` | the datapath with nftables |
 //! | `user` | the datapath that is a proxy |
+//! | `cleanup` | removes the table and the routes, for `reset` |
 //! | `routes`, `netlink` | make the addresses local; the messages to the kernel |
 //!
 //! Decision 0024.
 
 mod api;
+mod cleanup;
 mod cli;
 mod datapaths;
 mod endpoints;
@@ -43,6 +45,7 @@ use sinks::SinkFactory;
 /// What it adds to the program.
 pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
+    clean_up: cleanup::clean_up,
     commands: &[Command::of::<cli::Vip>("vip", "List, explain and test virtual IPs")],
     routes: api::ROUTES,
     add_entry_points: entry_points::add,

@@ -128,5 +128,15 @@ pub fn save(credentials: &Credentials) -> Result<PathBuf, CredentialsError> {
     }
 }
 
+/// The stores that [`save`] writes: the user's own and, under `sudo`, the caller's.
+pub fn stores() -> Vec<Store> {
+    let callers =
+        homes::sudo_caller().map(|caller| Store::in_directory(homes::directory_in(&caller.dir)));
+
+    let mut stores = Vec::from_iter(Store::of_user().ok().into_iter().chain(callers));
+    stores.dedup_by_key(|store| store.file());
+    stores
+}
+
 #[cfg(test)]
 mod tests;

@@ -58,6 +58,9 @@ pub struct Integration {
     pub check_machine: fn(&Settings) -> sink_review::Fitness,
     /// The better settings that its sink lacks.
     pub advise: fn(&Settings) -> Vec<sink_review::Advice>,
+    /// Removes what its sink with these settings has left running on this machine. `reset` calls it once the agent has
+    /// stopped.
+    pub clean_up: fn(&Settings) -> Result<sink_review::Cleanup, sink_review::CleanupError>,
     /// Its providers in `retry_join`.
     pub join_providers: &'static [join::Provider],
     /// Its commands.
@@ -91,6 +94,7 @@ impl Integration {
             sinks: &[],
             check_machine: |_| sink_review::Fitness::Fit,
             advise: |_| Vec::new(),
+            clean_up: |_| Ok(sink_review::Cleanup::default()),
             commands: &[],
             join_providers: &[],
             programs: &[],

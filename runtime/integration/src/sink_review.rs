@@ -2,7 +2,9 @@
 
 use crate::Integration;
 use rutter_core::{Component, Finding, FindingKind};
-use sinks::Configured;
+use std::path::PathBuf;
+
+pub use sinks::Configured;
 
 /// Whether this machine can run a sink.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -31,6 +33,28 @@ pub enum Topic {
     NewDefaults,
     /// They are those of `invite -load-balancer -hardened`.
     Hardening,
+}
+
+/// What was found of a sink whose agent has stopped.
+#[derive(Debug, Default)]
+pub struct Cleanup {
+    /// What was done, or was left alone, as sentences for the user.
+    pub notes: Vec<String>,
+    /// The files and directories that the sink has written. They are still in place.
+    pub files: Vec<PathBuf>,
+}
+
+/// Why something of a sink is still in effect. The text has the cause, and what to do.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct CleanupError(pub String);
+
+/// Removes what a sink has left running, such as a proxy or rules in the kernel. Blocks, and can be repeated.
+pub fn clean_up(sink: &Configured) -> Result<Cleanup, CleanupError> {
+    match owner(sink) {
+        Some(integration) => (integration.clean_up)(&sink.settings),
+        None => Ok(Cleanup::default()),
+    }
 }
 
 /// Checks whether this machine can run a sink. It may run programs, and blocks meanwhile.

@@ -1,4 +1,4 @@
-//! Installs and controls the system service. A unit that exists, such as the package's, is used as it is.
+//! Installs, controls and removes the system service. A unit that exists, such as the package's, is used as it is.
 
 use crate::output;
 use anyhow::{Context, ensure};
@@ -6,7 +6,7 @@ use nix::unistd::User;
 use os::files::Draft;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::PermissionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 const UNIT: &str = "rutter.service";
@@ -50,7 +50,38 @@ pub fn install() -> anyhow::Result<()> {
     }
 
     install_file(UNIT_FILE, UNIT_TEXT.replace(PACKAGED_PROGRAM, program).as_bytes(), 0o644)?;
-    run("systemctl", &["daemon-reload"])
+    reload_units()
+}
+
+/// Makes systemd notice a unit that was added or removed.
+pub fn reload_units() -> anyhow::Result<()> {
+    if is_running() { run("systemctl", &["daemon-reload"]) } else { Ok(()) }
+}
+
+/// The unit that [`install`] has written. `None` for the package's unit, and for one that a user has written or edited.
+pub fn installed_unit() -> Option<&'static Path> {
+    let file = Path::new(UNIT_FILE);
+    let text = fs::read_to_string(file).ok().filter(|_| !file.is_symlink())?;
+
+    (text.replace(LOCAL_PROGRAM, PACKAGED_PROGRAM) == UNIT_TEXT).then_some(file)
+}
+
+/// Whether the service runs, or starts at the next boot.
+pub fn is_in_use() -> bool {
+    systemctl("is-active").is_ok() || systemctl("is-enabled").is_ok()
+}
+
+/// Stops the service, and keeps it from starting at the next boot, when the package's file would make it a server.
+pub fn disable() -> anyhow::Result<()> {
+    // This also works in a chroot, where `cat` does not.
+    if systemctl("is-enabled").is_ok() {
+        systemctl("disable")?;
+    }
+
+    if is_running() && systemctl("cat").is_ok() {
+        systemctl("stop")?;
+    }
+    Ok(())
 }
 
 fn install_file(path: &str, content: &[u8], mode: u32) -> anyhow::Result<()> {
@@ -72,6 +103,22 @@ pub fn write_for_applications(name: &str, line: &str) -> anyhow::Result<()> {
     let written = fs::create_dir_all(APPLICATIONS)
         .and_then(|()| os::files::replace(&file, format!("{line}\n")));
     written.with_context(|| format!("cannot write {}", file.display()))
+}
+
+/// The files for the units `rutter-run@NAME` that belong to the node: the tokens, and the agent's address.
+pub fn files_for_applications() -> Vec<PathBuf> {
+    let is_of_node = |file: &PathBuf| {
+        if !file.ends_with("agent.conf") {
+            return file.extension().is_some_and(|extension| extension == "token");
+        }
+
+        // The user may have put further settings there.
+        let text = fs::read_to_string(file).unwrap_or_default();
+        text.lines().count() == 1 && text.starts_with("CONSUL_HTTP_ADDR=")
+    };
+
+    let entries = fs::read_dir(APPLICATIONS).into_iter().flatten().flatten();
+    entries.map(|entry| entry.path()).filter(is_of_node).collect()
 }
 
 /// Runs a command of `systemctl` on the unit.

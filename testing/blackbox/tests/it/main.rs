@@ -115,6 +115,7 @@ mod prometheus_sd;
 mod queries;
 mod read_your_writes;
 mod release;
+mod reset;
 mod resolver;
 mod restarts;
 mod rollouts;

@@ -18,7 +18,7 @@ const GROUPS: &[Group] = &[
     Group { heading: "Store and coordinate", commands: "kv lock event config" },
     Group {
         heading: "Operate a cluster",
-        commands: "members invite join reset leave force-leave rtt operator snapshot import",
+        commands: "members nodes invite join reset leave force-leave rtt operator snapshot import",
     },
     Group {
         heading: "Secure a cluster",

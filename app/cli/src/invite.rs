@@ -21,7 +21,7 @@ const PATH: &str = "/v1/rutter/invitations";
                   admits one client agent within an hour. Treat it like a password.",
     after_help = "Examples:\n  $ rutter invite -server -uses=2\n  $ rutter invite -service=web\n  \
                   $ rutter invite -service=web -uses=unlimited -ttl=2160h\n  $ rutter invite -datacenter=paris\n  \
-                  $ rutter invite -load-balancer -hardened\n  \
+                  $ rutter invite -load-balancer -hardened\n  $ rutter invite -user -policy=settings -access-ttl=8h\n  \
                   $ rutter invite list"
 )]
 pub struct Invite {
@@ -47,12 +47,21 @@ struct Create {
     /// Give a machine without an agent, such as a laptop, a management token
     #[arg(long, conflicts_with_all = ["server", "service", "load_balancer"])]
     operator: bool,
+    /// Let a machine without an agent, such as a laptop or a CI job, read services and nodes
+    #[arg(long, conflicts_with_all = ["server", "operator", "datacenter", "load_balancer"])]
+    user: bool,
+    /// With -user or -operator: time from joining until the access ends; default: unlimited
+    #[arg(long, value_name = "DURATION")]
+    access_ttl: Option<String>,
     /// Invite the first server of a new datacenter with this name
     #[arg(long, value_name = "NAME", conflicts_with = "operator")]
     datacenter: Option<String>,
     /// Let the machines register this service; repeatable
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     service: Vec<String>,
+    /// Give the machines this ACL policy; repeatable
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    policy: Vec<String>,
     /// Set up the HAProxy sink on the machines, with a token that reads all services
     #[arg(long)]
     load_balancer: bool,
@@ -135,13 +144,19 @@ impl Create {
             InvitationRole::Server
         } else if self.operator {
             InvitationRole::Operator
+        } else if self.user {
+            InvitationRole::User
         } else {
             InvitationRole::Agent
         };
+        let is_of_newer_version =
+            self.hardened || self.user || self.access_ttl.is_some() || !self.policy.is_empty();
         let request = InvitationRequest {
             role,
             datacenter: self.datacenter,
             services: self.service,
+            policies: self.policy,
+            access_ttl: self.access_ttl,
             load_balancer: self.load_balancer,
             hardened: self.hardened,
             max_uses: if let Uses::AtMost(count) = self.uses { Some(count) } else { None },
@@ -156,9 +171,9 @@ impl Create {
         let created: Typed<CreatedInvitation> = match response.and_then(|it| it.typed()) {
             Ok(created) => created,
             // The status is that of any invalid request, so the hint cannot be certain.
-            Err(error @ ClientError::ErrorStatus { code: 400, .. }) if self.hardened => {
+            Err(error @ ClientError::ErrorStatus { code: 400, .. }) if is_of_newer_version => {
                 return Err(format!(
-                    "Error creating the invitation: {}\nIf the server does not know the field Hardened, upgrade it.",
+                    "Error creating the invitation: {}\nIf the server does not know a field or the role, upgrade it.",
                     status::reason(error)
                 )
                 .into());
@@ -257,9 +272,12 @@ fn grants(invitation: &api::Invitation) -> String {
     let mut parts = vec![invitation.role.to_string()];
 
     parts.extend(invitation.services.iter().map(|name| format!("service={name}")));
+    parts
+        .extend(invitation.policies.iter().map(|name| format!("policy={}", output::escaped(name))));
     if invitation.load_balancer {
         parts.push("load-balancer".to_owned());
     }
+    parts.extend(invitation.access_ttl.iter().map(|ttl| format!("access-ttl={ttl}")));
     parts.join(",")
 }
 

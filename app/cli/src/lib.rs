@@ -43,6 +43,7 @@ mod maint;
 mod manual_pages;
 mod members;
 mod monitor;
+mod nodes;
 mod operator;
 mod progress;
 mod reload;
@@ -162,6 +163,9 @@ enum Command {
     Members(members::Members),
     /// Print the log of an agent as it is written
     Monitor(monitor::Monitor),
+    /// List the machines of a secured cluster, change what they may do, and remove them
+    #[command(subcommand)]
+    Nodes(nodes::Nodes),
     /// Inspect and change the servers of the cluster
     Operator(operator::Operator),
     /// Make the agent reload its configuration
@@ -250,6 +254,7 @@ impl Command {
             Command::Tls(command) => command.run(),
             Command::Validate(flags) => flags.run(),
             Command::Version(command) => command.run(invoked_as, commit),
+            Command::Nodes(command) => client::run(command.run()),
             Command::Invite(command) => client::run(command.run()),
             Command::Weight(command) => client::run(command.run()),
             Command::Watch(command) => client::run(command.run()),

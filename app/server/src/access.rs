@@ -1,5 +1,6 @@
 //! The agent's own tokens from the configuration, the API and the data directory; the audit files; and what is open.
 
+use crate::admission::ServicesToken;
 use crate::logs::RotatingFile;
 use algorithms::sync::lock;
 use anyhow::Context;
@@ -22,6 +23,10 @@ pub struct Tokens {
     pub present: AgentTokens,
     /// Those of the configuration that was applied last.
     configured: [Secret; TokenUse::ALL.len()],
+    /// The token for services as the configuration names it. In `configured`, that of the record may stand in for it.
+    pub written_for_services: Secret,
+    /// The token for services in this node's record.
+    recorded: Option<ServicesToken>,
     /// `acl-tokens.json`, as Consul keeps it; `None` without `enable_token_persistence`.
     file: Option<PathBuf>,
     /// The secrets in that file, by use.
@@ -63,9 +68,23 @@ impl Tokens {
 
     /// Applies the tokens that have changed in the configuration.
     pub fn follow(&mut self, access: &AccessControl) {
-        for (of, (old, new)) in
-            TokenUse::ALL.into_iter().zip(self.configured.iter().zip(&access.tokens))
-        {
+        self.written_for_services = access.tokens[TokenUse::Registration as usize].clone();
+        self.apply(access.tokens.clone());
+    }
+
+    /// Applies the token that this node's record has for its services.
+    pub fn follow_record(&mut self, token: Option<ServicesToken>) {
+        self.recorded = token;
+        self.apply(self.configured.clone());
+    }
+
+    fn apply(&mut self, mut tokens: [Secret; TokenUse::ALL.len()]) {
+        tokens[TokenUse::Registration as usize] = match &self.recorded {
+            Some(recorded) => recorded.or_configured(&self.written_for_services),
+            None => self.written_for_services.clone(),
+        };
+
+        for (of, (old, new)) in TokenUse::ALL.into_iter().zip(self.configured.iter().zip(&tokens)) {
             match self.kept_for(of) {
                 _ if old == new => {}
                 None => self.present.set(of, Token::new(&new.0)),
@@ -76,7 +95,7 @@ impl Tokens {
                 ),
             }
         }
-        self.configured = access.tokens.clone();
+        self.configured = tokens;
         self.report_overrides();
     }
 

@@ -15,9 +15,9 @@ use std::{fs, io};
 use tracing::warn;
 
 /// The files and directories that rutter creates in the data directory.
-const OWN: &str = "acl-tokens.json adopting agent ca clone cluster held held-changes identity incomplete joinable left lock \
-                   log members node-id node-secret raft recovery.generation recovery.secret removed reserve secure.json \
-                   serf servers snapshots synced wan-members";
+const OWN: &str = "acl-tokens.json admission.json adopting agent ca clone cluster held held-changes identity incomplete \
+                   joinable left lock log members node-id node-secret raft recovery.generation recovery.secret removed \
+                   reserve secure.json serf servers services.token snapshots synced wan-members";
 
 /// The bit of a directory that several users share.
 const STICKY: u32 = 0o1000;

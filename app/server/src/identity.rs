@@ -8,7 +8,7 @@ use std::{fs, io};
 use uuid::Uuid;
 
 /// The file in the data directory, as Consul names it.
-const FILE: &str = "node-id";
+pub(crate) const FILE: &str = "node-id";
 
 /// Returns the id to use, and stores it: the configured one, otherwise the stored one, otherwise the random one.
 ///

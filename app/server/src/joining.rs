@@ -1,5 +1,6 @@
 //! Writes the data directory of a node that joins a secured cluster, by an invitation or by `operator secure -prepare`.
 
+use crate::admission::Cache;
 use crate::tls::issued::{self, Own};
 use config::steps;
 use model::acl::Secret;
@@ -7,7 +8,7 @@ use std::path::{Component, Path, PathBuf};
 use std::{fs, io};
 
 pub use cluster::invitations::{
-    Applicant, Invitation, InvitationError, RedeemError, Welcome, redeem,
+    Applicant, Invitation, InvitationError, Patience, RedeemError, Welcome, redeem,
 };
 pub use model::acl::{InvitationId, InvitedRole};
 
@@ -40,6 +41,33 @@ pub fn write_welcome(data: &Path, welcome: &Welcome) -> io::Result<()> {
     let mut files = welcome.files.clone();
     files.push((issued::FILE.to_owned(), own.text()));
     write_files(data, files).map(drop)
+}
+
+/// The ID with which a node will start; `None` if it gets a random one.
+pub fn node_id(config: &config::Config) -> Option<uuid::Uuid> {
+    if config.node_id_given {
+        return Some(config.node_id);
+    }
+
+    let text = fs::read_to_string(config.data.as_ref()?.join(crate::identity::FILE)).ok()?;
+    text.trim().parse().ok()
+}
+
+/// Whether a node that is set up could not reach its cluster with what it has, and so needs the files of this welcome.
+///
+/// `configured` are the addresses in its `retry_join`.
+pub fn is_cut_off(data: &Path, configured: &[String], welcome: &Welcome) -> bool {
+    let last_known = Cache::in_directory(data).servers();
+    let knows_server =
+        configured.iter().chain(&last_known).any(|it| welcome.gossip_addresses.contains(it));
+
+    let has_roots = crate::data_directory::roots(data).is_ok_and(|roots| roots == welcome.roots);
+
+    let keyring = welcome.files.iter().find(|(name, _)| name == config::KEYRING_FILE);
+    let has_keys = keyring
+        .is_none_or(|(name, text)| fs::read_to_string(data.join(name)).is_ok_and(|it| it == *text));
+
+    !(knows_server && has_roots && has_keys)
 }
 
 /// Writes texts to their paths in a data directory, and returns the files. An error names its file.

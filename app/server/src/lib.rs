@@ -10,10 +10,12 @@
 //! | the watches of the configuration | `watches` |
 //! | the findings for which a node must poll | `self_check` |
 //! | the data directory of a new node | `joining` |
+//! | how a node keeps its servers and its tokens current | `admission` |
 //! | notifications to systemd | `notify` |
 //! | the sample service of `rutter dev` | `sample` |
 
 mod access;
+mod admission;
 mod adoption;
 pub mod banner;
 pub mod data_directory;

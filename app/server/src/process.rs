@@ -4,6 +4,7 @@
 //! that need a restart are reported at each reload until the process is restarted.
 
 use crate::access::Tokens;
+use crate::admission::{Cache, ServicesToken};
 use crate::extensions::Extensions;
 use crate::logs::LogLevel;
 use crate::notify::Manager;
@@ -354,8 +355,19 @@ impl Process {
     /// Loads the agent's tokens at the start, and gives DNS its own.
     pub fn load_tokens(&self, config: &mut config::Config) -> anyhow::Result<()> {
         *lock(&self.tokens) = Tokens::load(&config.access, config.data.as_deref())?;
+        self.use_services_token(Cache::of(config).and_then(|cache| cache.services_token()));
         config.dns.token = self.tokens().get(TokenUse::Dns);
         Ok(())
+    }
+
+    /// Applies the token that this node's record has for its services.
+    pub fn use_services_token(&self, token: Option<ServicesToken>) {
+        lock(&self.tokens).follow_record(token);
+    }
+
+    /// The token that the configuration names for services; empty if it names none.
+    pub fn configured_services_token(&self) -> model::acl::Secret {
+        lock(&self.tokens).written_for_services.clone()
     }
 
     /// The agent's tokens.

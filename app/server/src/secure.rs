@@ -170,6 +170,10 @@ impl Securing for Coordinator {
         Box::pin(async move { self.own.prepared_files(is_server).await })
     }
 
+    fn https_port(&self) -> Option<u16> {
+        self.own.https_port()
+    }
+
     fn draft_invitation<'s>(
         &'s self,
         view: &'s View,

@@ -159,6 +159,7 @@ async fn start(
     running.cluster.serve_api(&running.http);
     process.start_watches(&running.http, &loaded.own);
     publish_own_state(config, &running.cluster, process);
+    crate::admission::start(config, &running.cluster, process);
     running.joining = Some(complete(is_complete, &running.cluster, process));
     Ok(running)
 }

@@ -10,6 +10,7 @@ words! {
         Server = "server",
         Operator = "operator",
         Datacenter = "datacenter",
+        User = "user",
     }
 }
 
@@ -35,6 +36,13 @@ pub struct InvitationRequest {
     pub datacenter: Option<String>,
     /// The services that the machines may register.
     pub services: Vec<String>,
+    /// The names of further policies for the machines. Older servers refuse this field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<String>,
+    /// For the roles `user` and `operator`: how long a machine's token is valid, such as `8h`. The default is
+    /// `unlimited`. Older servers refuse this field.
+    #[serde(rename = "AccessTTL", skip_serializing_if = "Option::is_none")]
+    pub access_ttl: Option<String>,
     /// Whether the machines get a token for a load balancer.
     pub load_balancer: bool,
     /// With `LoadBalancer`: whether the load balancers get the stricter settings. Older servers refuse this field.
@@ -70,6 +78,12 @@ pub struct Invitation {
     pub datacenter: Option<String>,
     /// The services that the machines may register.
     pub services: Vec<String>,
+    /// The names of the further policies that the machines get; absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub policies: Vec<String>,
+    /// How long a machine's token is valid; absent if it has no limit.
+    #[serde(rename = "AccessTTL", skip_serializing_if = "Option::is_none")]
+    pub access_ttl: Option<String>,
     /// Whether the machines get a token for a load balancer.
     pub load_balancer: bool,
     /// How many machines have redeemed it.

@@ -24,6 +24,7 @@ mod import;
 mod instances;
 mod integrations;
 mod invitations;
+mod nodes;
 mod operator;
 mod overview;
 #[cfg(test)]
@@ -46,6 +47,7 @@ pub use import::*;
 pub use instances::*;
 pub use integrations::*;
 pub use invitations::*;
+pub use nodes::*;
 pub use operator::*;
 pub use overview::*;
 pub use sink_pages::*;

@@ -34,6 +34,8 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<Instances>();
     generator.subschema_for::<Invitation>();
     generator.subschema_for::<LabelList>();
+    generator.subschema_for::<Admission>();
+    generator.subschema_for::<MachineChange>();
     generator.subschema_for::<ManagedEntries>();
     generator.subschema_for::<NodeFiles>();
     generator.subschema_for::<Overview>();
@@ -61,6 +63,8 @@ fn add_requests(generator: &mut SchemaGenerator) {
     generator.subschema_for::<ImportUpdate>();
     generator.subschema_for::<InvitationRequest>();
     generator.subschema_for::<RecoverySecretChange>();
+    generator.subschema_for::<AdmissionRequest>();
+    generator.subschema_for::<MachineRights>();
 }
 
 /// The schemas by name. A response is described as the agent writes it, and a request as the agent reads it.

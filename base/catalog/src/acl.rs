@@ -12,6 +12,7 @@
 //! | a view without the rows that a token may not read | `visible` |
 //! | which reads of a sink are denied | `reads` |
 //! | what admits a new machine | `invitations`, `voucher` |
+//! | what a machine may do, and how that changes | `machines` |
 //!
 //! Decision 0028.
 
@@ -20,6 +21,7 @@ pub mod config_entries;
 mod directory;
 pub(crate) mod grants;
 mod invitations;
+pub mod machines;
 mod permit;
 pub mod quotas;
 mod reads;
@@ -29,7 +31,7 @@ pub mod voucher;
 
 pub use authorizer::{Authorizer, Fingerprint};
 pub use directory::{Directory, Stored};
-pub use invitations::{InvitationChange, NewObject, Redemption};
+pub use invitations::{Amendment, InvitationChange, NewObject, Redemption};
 pub use permit::{Forbidden, Lack};
 pub use policy::{Access, Quota, Resource, Rules, RulesError, templates};
 
@@ -72,7 +74,7 @@ pub enum Change {
         /// The index of the last bootstrap; 0 if there must have been none.
         reset: Index,
     },
-    /// Redeems, revokes or cleans up after an invitation.
+    /// Redeems or revokes an invitation, or changes the record of a machine.
     Invitation(InvitationChange),
 }
 

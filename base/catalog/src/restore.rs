@@ -68,6 +68,12 @@ pub enum RestoredAuthority {
 impl Restore {
     /// The format from which a restore keeps the settings of ACLs.
     pub const KEEPS_SETTINGS: u32 = 15;
+
+    /// The lowest format of a backup from a cluster that can have laptops. `rutter init` has never written a lower one.
+    pub const HAS_LAPTOPS: u32 = 15;
+
+    /// The format from which a restore also keeps the present tokens of laptops, and not only those of nodes.
+    pub const KEEPS_LAPTOPS: u32 = crate::format::RECORDS;
 }
 
 /// What a step of a restore does.

@@ -54,6 +54,9 @@ pub trait Securing: Send + Sync {
         is_server: bool,
     ) -> BoxFuture<'_, Result<Vec<(String, String)>, SecuringError>>;
 
+    /// The port on which this node serves HTTPS at its advertised address, if any.
+    fn https_port(&self) -> Option<u16>;
+
     /// On a server: gives an invitation its ID, its secret and the root to pin. Fails if the cluster could not honour
     /// the invitation.
     fn draft_invitation<'s>(

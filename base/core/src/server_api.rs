@@ -25,7 +25,23 @@ pub struct ApiRequest {
     pub agent: SocketAddr,
 }
 
-/// The response to it.
+impl ApiRequest {
+    /// A request that the agent makes for itself, and for none of its clients.
+    pub fn of_agent(method: &str, path: &str, token: &catalog::Token, body: Bytes) -> ApiRequest {
+        let nobody = SocketAddr::from(([127, 0, 0, 1], 0));
+
+        ApiRequest {
+            method: method.to_owned(),
+            target: path.to_owned(),
+            headers: vec![("x-consul-token".to_owned(), token.secret().0.as_bytes().to_vec())],
+            body,
+            client: nobody,
+            agent: nobody,
+        }
+    }
+}
+
+/// The response to an [`ApiRequest`].
 pub struct ApiResponse {
     /// The status.
     pub status: u16,

@@ -120,6 +120,11 @@ impl AgentTokens {
         });
     }
 
+    /// Wakes those who wait for a change, because the tokens have other permissions now.
+    pub fn announce_new_permissions(&self) {
+        self.0.send_modify(|_| {});
+    }
+
     /// Completes at the first change after this call.
     pub fn changed(&self) -> impl Future<Output = ()> + Send + use<> {
         let mut tokens = self.0.subscribe();

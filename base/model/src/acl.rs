@@ -1,14 +1,15 @@
 //! The objects of access control: tokens, policies, roles, and what a login needs.
 
+mod admission;
 mod invitation;
 
 use crate::{Nanos, Text, Timestamp};
 use uuid::Uuid;
 
-pub use invitation::{
-    Admission, Grant, Invitation, InvitationId, InvitationState, InvitedRole, IssuedToken,
-    TokenPurpose,
+pub use admission::{
+    AccessEnd, Admission, Contact, EndCause, IssuedToken, Revocation, TokenPurpose,
 };
+pub use invitation::{Grant, Invitation, InvitationId, InvitationState, InvitedRole, Right};
 
 /// The accessor of the token that requests without one have.
 pub const ANONYMOUS: Uuid = Uuid::from_u128(2);
@@ -198,6 +199,8 @@ pub struct Exclusion {
     pub node: Text,
     /// When it was admitted again. Its certificates from before stay invalid.
     pub lifted: Option<Timestamp>,
+    /// The node IDs of the removed machines that had this name, the oldest first. They stay out when it is used again.
+    pub barred: Vec<Uuid>,
 }
 
 /// Any object of access control.
@@ -225,7 +228,7 @@ pub enum Object {
     Exclusion(Exclusion),
     /// An invitation for new machines.
     Invitation(Box<Invitation>),
-    /// A machine that has redeemed an invitation.
+    /// The record of a machine.
     Admission(Box<Admission>),
 }
 

@@ -2,6 +2,7 @@
 
 use api::{AffectedAgent, AgentRulesChange};
 use catalog::acl::Change;
+use catalog::acl::machines::MAX_EXCLUSIONS;
 use catalog::{Command, NodeKey, View};
 use consul_api::members;
 use model::acl::{AgentRules, Exclusion, Kind, Object};
@@ -13,9 +14,6 @@ use rutter_http::problem::Problem;
 use std::sync::Arc;
 
 const TENANT: Tenant = Tenant::DEFAULT;
-
-/// The most nodes that are or were shut out. Every agent has their names.
-const MAX_EXCLUSIONS: usize = 10_000;
 
 /// `GET agents`: the rules, and the agents that depend on them.
 pub async fn rules(call: Call) -> Result<Answer, Problem> {
@@ -61,8 +59,8 @@ pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
         .any(|it| it.name.as_ref().is_some_and(|name| Folded::same(name, &node)))
     {
         return Err(Problem::Bad(format!(
-            "{node} is a server, which has all secrets, so nothing was changed. Stop it, remove it with `rutter operator \
-             raft remove-peer`, and replace the root, the gossip key and the tokens"
+            "{node} is a server, which has all secrets, so nothing was changed. Remove it with `rutter nodes \
+             remove`, and replace the root, the gossip key and the tokens"
         )));
     }
     let is_member =
@@ -93,11 +91,10 @@ pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
             "{MAX_EXCLUSIONS} nodes were shut out, which is the limit; nothing was changed"
         )));
     }
-    write(
-        &call,
-        vec![objects.put(Object::Exclusion(Exclusion { node: node.into(), lifted: None }))],
-    )
-    .await?;
+
+    let barred = objects.exclusion(&node).map(|it| it.barred.clone()).unwrap_or_default();
+    let exclusion = Exclusion { node: node.into(), lifted: None, barred };
+    write(&call, vec![objects.put(Object::Exclusion(exclusion))]).await?;
     Ok(Answer::json(&true))
 }
 

@@ -1,11 +1,12 @@
 //! `/v1/rutter/invitations`: creates, lists and revokes invitations. They are redeemed on the servers' port, not here.
 
+use super::nodes::rights;
 use super::secure::{must_manage, securing};
 use api::{CreatedInvitation, InvitationRequest, InvitationRole, InvitationStatus};
 use catalog::acl::{Change, InvitationChange};
 use catalog::{Command, View};
 use model::acl::{Grant, Invitation, InvitationState, InvitedRole, Kind, Object};
-use model::{Folded, Nanos, Tenant, Text, Timestamp};
+use model::{Nanos, Tenant, Text, Timestamp};
 use rutter_core::{Consistency, JoinInstructions};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -17,10 +18,7 @@ const TENANT: Tenant = Tenant::DEFAULT;
 /// The most stored invitations. At the limit, an invalid one makes room; if all are valid, a new one is refused.
 const MAX_INVITATIONS: usize = 4096;
 
-/// The most services of one invitation.
-const MAX_SERVICES: usize = 64;
-
-/// The most bytes of a description, and of a service's name.
+/// The most bytes of a description.
 const MAX_TEXT_BYTES: usize = 256;
 
 const DEFAULT_TTL: &str = "1h";
@@ -33,7 +31,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
 
     let mut all = Vec::from_iter(stored(&view));
     all.sort_by_key(|invitation| invitation.created);
-    Ok(Answer::json(&Vec::from_iter(all.into_iter().map(|it| describe(it, now)))))
+    Ok(Answer::json(&Vec::from_iter(all.into_iter().map(|it| describe(&view, it, now)))))
 }
 
 /// `POST`. Every invitation yields tokens and most yield the gossip key, so all roles need the same permissions.
@@ -48,7 +46,7 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
 
     let view = call.here().reader.current(Consistency::Default).await?;
     let now = log_time(&call, &view);
-    let terms = terms(&request, now)?;
+    let terms = terms(&view, &request, now)?;
     let instructions =
         JoinInstructions { addresses: request.addresses, is_hardened: request.hardened };
     let draft = securing(&call)?.draft_invitation(&view, terms, instructions).await;
@@ -59,7 +57,7 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
         write(&call, removal).await?;
     }
 
-    let invitation = describe(&draft.stored, now);
+    let invitation = describe(&view, &draft.stored, now);
     if !write(&call, Change::Create(Object::Invitation(draft.stored.into()), None)).await? {
         return Err(Problem::invalid("another invitation has the same ID; try again"));
     }
@@ -85,7 +83,7 @@ pub async fn revoke(call: Call) -> Result<Answer, Problem> {
 }
 
 /// The time by which the log judges an expiry. After a wrong clock, it can be ahead of the time of day.
-fn log_time(call: &Call, view: &View) -> Timestamp {
+pub(crate) fn log_time(call: &Call, view: &View) -> Timestamp {
     call.here().reader.now().max(view.time())
 }
 
@@ -93,7 +91,7 @@ fn stored(view: &View) -> impl Iterator<Item = &Invitation> {
     view.acl(TENANT).all(Kind::Invitation).filter_map(|row| row.invitation())
 }
 
-fn terms(request: &InvitationRequest, now: Timestamp) -> Result<Invitation, Problem> {
+fn terms(view: &View, request: &InvitationRequest, now: Timestamp) -> Result<Invitation, Problem> {
     if request.description.len() > MAX_TEXT_BYTES {
         return Err(Problem::Bad(format!("a description has at most {MAX_TEXT_BYTES} bytes")));
     }
@@ -107,37 +105,41 @@ fn terms(request: &InvitationRequest, now: Timestamp) -> Result<Invitation, Prob
         given => Some(given.unwrap_or(1)),
     };
 
-    let expires = match request.ttl.as_deref().unwrap_or(DEFAULT_TTL) {
-        "unlimited" => None,
-        ttl => match gocompat::duration::parse(ttl) {
-            Ok(nanos) if nanos > 0 => Some(now.after(Nanos(nanos))),
-            _ => {
-                return Err(Problem::bad(
-                    "the TTL must be a positive duration such as 30m or 720h, or `unlimited`",
-                ));
-            }
-        },
-    };
+    let ttl = duration(request.ttl.as_deref().unwrap_or(DEFAULT_TTL), "the TTL")?;
 
     Ok(Invitation {
         description: request.description.as_str().into(),
-        grant: grant(request)?,
+        grant: grant(view, request)?,
         created: now,
-        expires,
+        expires: ttl.map(|ttl| now.after(ttl)),
         max_uses,
         ..Invitation::default()
     })
 }
 
-fn grant(request: &InvitationRequest) -> Result<Grant, Problem> {
+/// A positive duration; `None` for `unlimited`.
+fn duration(text: &str, what: &str) -> Result<Option<Nanos>, Problem> {
+    match gocompat::duration::parse(text) {
+        Ok(nanos) if nanos > 0 => Ok(Some(Nanos(nanos))),
+        _ if text == "unlimited" => Ok(None),
+        _ => Err(Problem::Bad(format!(
+            "{what} must be a positive duration such as 30m or 720h, or `unlimited`"
+        ))),
+    }
+}
+
+fn grant(view: &View, request: &InvitationRequest) -> Result<Grant, Problem> {
     let role = match &request.role {
         InvitationRole::Agent => InvitedRole::Agent,
         InvitationRole::Server => InvitedRole::Server,
         InvitationRole::Operator => InvitedRole::Operator,
         InvitationRole::Datacenter => InvitedRole::Datacenter,
+        InvitationRole::User => InvitedRole::User,
         InvitationRole::Other(word) if word.is_empty() => InvitedRole::Agent,
         InvitationRole::Other(_) => {
-            return Err(Problem::bad("the role must be agent, server, operator or datacenter"));
+            return Err(Problem::bad(
+                "the role must be agent, server, user, operator or datacenter",
+            ));
         }
     };
     if role == InvitedRole::Operator && (request.load_balancer || !request.services.is_empty()) {
@@ -150,20 +152,29 @@ fn grant(request: &InvitationRequest) -> Result<Grant, Problem> {
             "Hardened applies only to a load balancer; also set LoadBalancer",
         ));
     }
-    if request.services.len() > MAX_SERVICES {
-        return Err(Problem::Bad(format!("an invitation has at most {MAX_SERVICES} services")));
+    if role == InvitedRole::User && request.load_balancer {
+        return Err(Problem::bad("a user's machine runs no agent, and so no load balancer"));
+    }
+    if request.access_ttl.is_some() && !role.is_remote() {
+        return Err(Problem::bad(
+            "only the access of a user or an operator can be limited in time; a node keeps its tokens until you remove it",
+        ));
     }
 
-    let mut services =
-        request.services.iter().map(|it| service(it)).collect::<Result<Vec<_>, _>>()?;
-    services.sort();
-    services.dedup();
-    Ok(Grant {
+    let mut grant = Grant {
         role,
-        services,
         is_load_balancer: request.load_balancer,
         datacenter: datacenter(request)?,
-    })
+        access_ttl: duration(
+            request.access_ttl.as_deref().unwrap_or("unlimited"),
+            "the access TTL",
+        )?,
+        ..Grant::default()
+    };
+    for right in rights::parse(view, &request.services, &request.policies)? {
+        grant.add(right);
+    }
+    Ok(grant)
 }
 
 /// The datacenter that the invited machine founds; empty for the other roles.
@@ -183,25 +194,15 @@ fn datacenter(request: &InvitationRequest) -> Result<Text, Problem> {
         ));
     }
 
-    // As in the configuration, case does not matter.
-    Ok(name.to_ascii_lowercase().into())
-}
-
-fn service(name: &str) -> Result<Text, Problem> {
-    let is_plain = name.chars().all(|it| it.is_alphanumeric() || "-_.".contains(it));
-    if !is_plain || !name.starts_with(char::is_alphanumeric) || name.len() > MAX_TEXT_BYTES {
-        return Err(Problem::Bad(format!(
-            "{name:?} is no valid service name: use up to {MAX_TEXT_BYTES} letters, digits, `-`, `_` and `.`, and \
-             begin with a letter or a digit"
-        )));
-    }
-    if Folded::same(name, "consul") {
+    if !request.policies.is_empty() {
         return Err(Problem::bad(
-            "the service `consul` lists the servers, so no invitation grants it",
+            "the first server of a datacenter gets a management token, and no policy. To give it one later, run \
+             `rutter nodes grant` in that datacenter",
         ));
     }
 
-    Ok(Folded::new(name).as_str().into())
+    // As in the configuration, case does not matter.
+    Ok(name.to_ascii_lowercase().into())
 }
 
 /// At the limit, the removal of the invitation that has been invalid for longest.
@@ -219,7 +220,7 @@ fn make_room(view: &View, now: Timestamp) -> Result<Option<Change>, Problem> {
     }
 }
 
-fn describe(invitation: &Invitation, now: Timestamp) -> api::Invitation {
+fn describe(view: &View, invitation: &Invitation, now: Timestamp) -> api::Invitation {
     api::Invitation {
         id: invitation.id.to_string(),
         status: match invitation.state(now) {
@@ -231,6 +232,8 @@ fn describe(invitation: &Invitation, now: Timestamp) -> api::Invitation {
         role: invitation.grant.role.as_str().into(),
         datacenter: Some(invitation.grant.datacenter.to_string()).filter(|name| !name.is_empty()),
         services: invitation.grant.services.iter().map(Text::to_string).collect(),
+        policies: rights::policy_names(view, invitation.grant.rights()),
+        access_ttl: invitation.grant.access_ttl.map(|ttl| gocompat::duration::format(ttl.0)),
         load_balancer: invitation.grant.is_load_balancer,
         uses: invitation.uses,
         max_uses: invitation.max_uses,

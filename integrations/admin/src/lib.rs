@@ -21,6 +21,7 @@ mod invitations;
 mod labels;
 mod leases;
 mod min_healthy;
+mod nodes;
 mod overview;
 mod overviews;
 mod proxies;
@@ -95,6 +96,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/history/", Bulk, &[(Get, search(history::history))]).with_dc(),
     Route::new("/v1/rutter/quotas", Bulk, &[(Get, search(access::quotas))]),
 
+    Route::new("/v1/rutter/admission", Read, &[(Put, act!(nodes::own::refresh)), (Delete, act!(nodes::own::give_up))]),
     Route::new("/v1/rutter/agents", Read, &[(Get, wait!(agents::rules)), (Put, act!(agents::set_rules))]),
     Route::new("/v1/rutter/allow-join", Write, &[(Put, act!(allow_join::allow_join))]),
     Route::new("/v1/rutter/converge", Read, &[(Get, wait!(converge::converge))]),
@@ -105,6 +107,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/drains/", Bulk, &[(Get, act!(drain::list))]).showing(&[Services, Nodes]),
     Route::new("/v1/rutter/entry-points/", Bulk, &[(Get, search(entry_points::entry_points))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/flapping/", Write, &[(Delete, act!(flapping::release))]),
+    Route::new("/v1/rutter/grants/", Write, &[(Put, act!(nodes::grants::grant)), (Delete, act!(nodes::grants::revoke))]),
     Route::new("/v1/rutter/health", Read, &[(Get, wait!(health::health))]),
     Route::new("/v1/rutter/import", Bulk, &[(Get, IMPORT)]),
     Route::new("/v1/rutter/import/managed", Bulk, &[(Get, search(import::managed))]),
@@ -114,6 +117,8 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/invitations/", Write, &[(Delete, act!(invitations::revoke))]),
     Route::new("/v1/rutter/labels/", Bulk, &[(Get, search(labels::labels))]).with_dc().showing(&[Services, Nodes]),
     Route::new("/v1/rutter/min-healthy/", Bulk, &[(Get, act!(min_healthy::get)), (Put, act!(min_healthy::put))]).showing(&[Services]),
+    Route::new("/v1/rutter/nodes", Bulk, &[(Get, act!(nodes::list::list))]).showing(&[Nodes]),
+    Route::new("/v1/rutter/nodes/", Write, &[(Delete, act!(nodes::removal::remove))]),
     Route::new("/v1/rutter/openapi.json", Bulk, &[(Get, act!(reference::document))]).open(),
     Route::new("/v1/rutter/overview/", Bulk, &[(Get, wait!(overview::overview))]).with_dc(),
     Route::new("/v1/rutter/ready", Read, &[(Get, act!(ready::api))]),
@@ -121,6 +126,7 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/recovery-secret", Write, &[(Put, act!(recovery_secret::replace))]),
     Route::new("/v1/rutter/reset-time", Write, &[(Put, act!(reset_time::reset_time))]),
     Route::new("/v1/rutter/restart", Write, &[(Get, act!(restart::start_id)), (Put, act!(restart::restart))]),
+    Route::new("/v1/rutter/retire", Write, &[(Post, act!(nodes::own::retire))]),
     Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]).with_dc(),
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),
     Route::new("/v1/rutter/secure/files/", Write, &[(Post, act!(secure::files))]),

@@ -45,7 +45,7 @@ impl Voters {
 }
 
 /// Whether this node may leave. It may if the majority is lost already.
-pub(super) fn may_leave(context: &Context) -> Result<(), Problem> {
+pub fn may_leave(context: &Context) -> Result<(), Problem> {
     let voters = Voters::of(context);
     if !voters.have_majority() {
         return Ok(());
@@ -55,7 +55,7 @@ pub(super) fn may_leave(context: &Context) -> Result<(), Problem> {
 }
 
 /// Whether a member may be declared as one that has left.
-pub(super) fn may_force_leave(context: &Context, name: &str) -> Result<(), Problem> {
+pub fn may_force_leave(context: &Context, name: &str) -> Result<(), Problem> {
     let advice = "First bring those back; if they are lost, see `rutter operator raft recover`";
     Voters::of(context).can_spare(name, advice)
 }

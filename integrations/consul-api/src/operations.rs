@@ -166,6 +166,13 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
 pub async fn leave(call: Call) -> Result<Answer, Problem> {
     must_write_agent(&call)?;
     majority::may_leave(&call.context)?;
+
+    depart(&call).await;
+    Ok(Answer::empty())
+}
+
+/// Makes this node leave the cluster, and stops the process after the response. The caller has authorized that.
+pub async fn depart(call: &Call) {
     let membership = call.context.membership.clone();
     let lifecycle = Arc::clone(&call.context.lifecycle);
     // A task of its own goes on if the client disconnects.
@@ -178,7 +185,6 @@ pub async fn leave(call: Call) -> Result<Answer, Problem> {
     });
     // It fails only if the task panicked, which is logged.
     let _ = leaving.await;
-    Ok(Answer::empty())
 }
 
 /// The most bytes of warnings about a reload. By default, nginx refuses a response with more than 4 KiB of headers.

@@ -95,6 +95,123 @@ paths:
           description: No invitation has this ID.
           content: { text/plain: {} }
 
+  /v1/rutter/nodes:
+    get:
+      operationId: listMachines
+      tags: [protection]
+      summary: List the machines and laptops with their roles and grants
+      x-permissions: "`acl:read`."
+      parameters:
+        - { name: all, in: query, schema: { type: boolean }, description: Also list the machines whose access has ended. }
+      responses:
+        "200":
+          description: The machines, by name.
+          content:
+            application/json:
+              schema: { type: array, items: { $ref: "#/components/schemas/Machine" } }
+
+  /v1/rutter/nodes/{name}:
+    delete:
+      operationId: removeMachine
+      tags: [protection]
+      summary: End all access of a machine
+      x-permissions: "`acl:write`; for a server also `operator:write`."
+      parameters:
+        - { name: name, in: path, required: true, schema: { type: string }, description: The machine's name in the list. }
+        - { name: force, in: query, schema: { type: boolean }, description: Remove a node although it is alive. }
+      responses:
+        "200":
+          description: The machine's tokens are deleted, and a node is shut out until a later invitation takes its name.
+          content: { application/json: { schema: { $ref: "#/components/schemas/MachineChange" } } }
+        "404":
+          description: No machine has this name.
+          content: { text/plain: {} }
+
+  /v1/rutter/grants/{name}:
+    put:
+      operationId: grantRights
+      tags: [protection]
+      summary: Give a machine services and policies
+      x-permissions: "`acl:write`."
+      x-traits: [body]
+      parameters:
+        - { name: name, in: path, required: true, schema: { type: string }, description: The machine's name in the list. }
+      requestBody:
+        description: What the machine gains.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/MachineRights" } } }
+      responses:
+        "200":
+          description: The machine's tokens have these rights besides their earlier ones.
+          content: { application/json: { schema: { $ref: "#/components/schemas/MachineChange" } } }
+        "404":
+          description: No machine has this name.
+          content: { text/plain: {} }
+
+    delete:
+      operationId: revokeRights
+      tags: [protection]
+      summary: Take services and policies from a machine
+      x-permissions: "`acl:write`."
+      x-traits: [body]
+      parameters:
+        - { name: name, in: path, required: true, schema: { type: string }, description: The machine's name in the list. }
+      requestBody:
+        description: What the machine loses.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/MachineRights" } } }
+      responses:
+        "200":
+          description: The rights are revoked, and the machine's instances that needed them are deregistered.
+          content: { application/json: { schema: { $ref: "#/components/schemas/MachineChange" } } }
+        "404":
+          description: No machine has this name.
+          content: { text/plain: {} }
+
+  /v1/rutter/admission:
+    put:
+      operationId: refreshAdmission
+      tags: [protection]
+      summary: Ask for what a machine needs to keep itself current
+      x-permissions: "Any token but the anonymous token."
+      x-traits: [body]
+      requestBody:
+        description: What the machine says about itself. The servers record the version of a laptop.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/AdmissionRequest" } } }
+      responses:
+        "200":
+          description: The servers' addresses, and for a node's agent token the token of its services.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Admission" } } }
+
+    delete:
+      operationId: giveUpAdmission
+      tags: [protection]
+      summary: Delete the tokens of the machine that sends the request
+      x-permissions: "The token of that machine's user or agent."
+      x-traits: [body]
+      requestBody:
+        description: A node names itself here.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/AdmissionRequest" } } }
+      responses:
+        "200":
+          description: The machine has no access any more. A valid invitation admits it again.
+          content: { application/json: { schema: { type: boolean } } }
+        "404":
+          description: The token belongs to no such machine.
+          content: { text/plain: {} }
+
+  /v1/rutter/retire:
+    post:
+      operationId: retireNode
+      tags: [protection]
+      summary: Delete this node's tokens, leave the cluster, and stop
+      x-permissions: "`agent:write` on this node."
+      responses:
+        "200":
+          description: The node has left. The last server keeps its tokens, because its data is of no use without them.
+
   /v1/rutter/agents:
     get:
       operationId: readAgentRules

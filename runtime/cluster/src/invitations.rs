@@ -5,9 +5,10 @@
 //! | the text that a user pastes | `text` |
 //! | what the new machine does, and how it verifies the cluster | `redeem`, `trust`; `error` |
 //! | what a server does | `reception`; `throttle` for wrong secrets |
-//! | which machine gets which node name, and which tokens | `names`, `tokens` |
+//! | which machine gets which node name; which tokens | `names`; `catalog/acl/machines` |
+//! | what a machine that asks again is told | `standing` |
 //! | who may found a further datacenter, and what it gets | `datacenters` |
-//! | when invitations and the tokens of lost nodes are removed | `cleanup` |
+//! | when invitations, records and the tokens of lost nodes are removed | `cleanup` |
 //!
 //! The messages are in `protocol/invitations`. The catalog counts the uses. Decision 0068.
 
@@ -17,11 +18,11 @@ mod error;
 pub(crate) mod names;
 mod reception;
 mod redeem;
+mod standing;
 #[cfg(test)]
 mod tests;
 mod text;
 mod throttle;
-mod tokens;
 mod trust;
 
 use crate::members::Members;
@@ -37,7 +38,7 @@ use std::sync::Arc;
 
 pub use error::RedeemError;
 pub(crate) use reception::Reception;
-pub use redeem::{Applicant, Welcome, redeem};
+pub use redeem::{Applicant, Patience, Welcome, redeem};
 pub use text::{Invitation, InvitationError};
 
 /// What only a server's process knows of the things that a new machine needs.
@@ -146,6 +147,18 @@ fn present_servers(members: &[Member], own: &str) -> Vec<PresentServer> {
             port: tags.port,
         })
         .collect()
+}
+
+/// The gossip addresses of the servers that have not left, sorted; empty unless one of them is alive.
+pub fn gossip_addresses_of_servers(members: &[Member]) -> Vec<String> {
+    if !servers(members).any(|(member, _)| member.status == Status::Alive) {
+        return Vec::new();
+    }
+
+    let mut addresses =
+        Vec::from_iter(present_servers(members, "").iter().map(|it| it.gossip.to_string()));
+    addresses.sort();
+    addresses
 }
 
 /// For the fuzzer: reads bytes as an invitation and as each message. An accepted invitation must survive encoding.

@@ -114,7 +114,11 @@ pub(crate) fn bytes(keyring: Keyring) -> Vec<Vec<u8>> {
 pub(crate) async fn follow_exclusions(reader: Arc<dyn CatalogReader>, gossip: Gossip) {
     let changes = reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
     loop {
-        gossip.exclude(reader.view().acl(Tenant::DEFAULT).shut_out());
+        let view = reader.view();
+        let objects = view.acl(Tenant::DEFAULT);
+        gossip.exclude(objects.shut_out(), objects.barred().map(|id| id.as_u128()));
+        drop(view);
+
         changes.changed().await;
     }
 }

@@ -3,6 +3,7 @@
 //! While it is closed, connections are accepted and ended at once, so that others do not wait for a timeout.
 
 use crate::addresses::Addresses;
+use crate::agents::is_removed;
 use crate::invitations::Reception;
 use crate::network::{AgentHandler, Handler, Kind};
 use algorithms::sync::lock;
@@ -11,7 +12,7 @@ use consensus::Consensus;
 use net::connections::Connections;
 use net::peers::{Answer, Identity, NotAdmitted, Peer, Secrets, Server};
 use net::tls::{Connection, Role};
-use rutter_core::BoxFuture;
+use rutter_core::{BoxFuture, CatalogReader};
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -125,8 +126,18 @@ pub(crate) struct Answers {
     pub clones: Arc<dyn Handler>,
     /// For invited machines; `None` in simulations.
     pub reception: Option<Arc<Reception>>,
+    /// The catalog, which lists the machines that an operator has removed; `None` in simulations.
+    pub reader: Option<Arc<dyn CatalogReader>>,
     /// The addresses at which gossip currently sees the servers.
     pub addresses: Arc<Addresses>,
+}
+
+impl Answers {
+    /// A removed server still has a server's certificate. It would forward writes that its stale tokens allow.
+    fn is_server(&self, peer: &Peer) -> bool {
+        peer.role == Role::Server
+            && !self.reader.as_ref().is_some_and(|reader| is_removed(&reader.view(), peer))
+    }
 }
 
 impl Answer for Answers {
@@ -137,8 +148,9 @@ impl Answer for Answers {
         request: Bytes,
     ) -> BoxFuture<'static, Option<Bytes>> {
         let kind = match Kind::from_number(kind) {
+            Some(Kind::Agent) => Kind::Agent,
             // All other kinds are reserved for servers.
-            Some(kind) if kind == Kind::Agent || peer.role == Role::Server => kind,
+            Some(kind) if self.is_server(&peer) => kind,
             _ => return Box::pin(async { None }),
         };
 

@@ -144,6 +144,7 @@ fn answers(
         recovery_secret,
         agents: Arc::new(agents),
         reception: Some(Arc::new(Reception::new(connected.access.clone(), Arc::clone(members)))),
+        reader: Some(Arc::clone(&connected.access.reader)),
         servers: Arc::new(Operator(Arc::clone(members))),
     }
 }

@@ -124,9 +124,14 @@ impl Gossip {
         self.shell.affiliation.send_replace(affiliation);
     }
 
-    /// Replaces the names of the nodes that are shut out. They count as left, and get no connection.
-    pub fn exclude<'n>(&self, names: impl Iterator<Item = &'n str>) {
-        self.shell.exclude(names.map(str::to_lowercase).collect());
+    /// Replaces the names and the IDs of the nodes that are shut out. They count as left, and get no connection.
+    pub fn exclude<'n>(
+        &self,
+        names: impl Iterator<Item = &'n str>,
+        ids: impl Iterator<Item = u128>,
+    ) {
+        let names = names.map(str::to_lowercase).collect();
+        self.shell.exclude(&crate::shell::Excluded { names, ids: ids.collect() });
     }
 
     /// Changes whenever another living node has this one's ID: its [`Affiliation::server_address`].

@@ -34,7 +34,7 @@ use algorithms::sync::lock;
 use counters::Counters;
 use exchange::{Extent, LARGE_MAX};
 use report::{Notices, Rejections};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
@@ -57,6 +57,8 @@ const LEAVE_TIME: Duration = Duration::from_secs(2);
 /// How long the thread pauses after an error of the UDP socket.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 
+pub(crate) use exclusion::Excluded;
+
 pub(crate) struct Shell {
     protocol: Mutex<Protocol>,
     members: watch::Sender<Arc<Vec<Member>>>,
@@ -69,8 +71,7 @@ pub(crate) struct Shell {
     /// The permits for large states. Were both the same, two nodes could wait for each other.
     large_initiated: Semaphore,
     large_accepted: Semaphore,
-    /// The names of the nodes that are shut out, in lower case.
-    excluded: watch::Sender<BTreeSet<String>>,
+    excluded: watch::Sender<Excluded>,
     coordinate: watch::Sender<Option<Coordinate>>,
     /// The protocol has events of other nodes.
     has_events: Notify,

@@ -329,6 +329,19 @@ def protection(call: Client) -> None:
     call("revokeInvitation", invitation["ID"])
     assert call("listInvitations")[0]["Status"] == "revoked"
 
+    # This node was not invited, and the operator's token belongs to no machine.
+    node = call("listMachines")[0]
+    assert not node["HasRecord"]
+    assert call("refreshAdmission", body={"Version": "0.2.0"})["Name"] == ""
+    call("giveUpAdmission", body={}, status=404)
+    call("grantRights", "absent", body={"Services": ["web"]}, status=404)
+    call("revokeRights", "absent", body={"Services": ["web"]}, status=404)
+    call("removeMachine", "absent", status=404)
+
+    operator_token, call.token = call.token, UNKNOWN_ID
+    call("retireNode", status=403)
+    call.token = operator_token
+
 
 def main() -> None:
     address, document, public_key, jwt = sys.argv[1:]

@@ -21,7 +21,7 @@ use std::path::Path;
 /// Sets up the node unless that is done, and starts it. A node that is set up needs no invitation.
 pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow::Result<()> {
     let invitation = match invitation {
-        Ok(invitation) if invitation.role == InvitedRole::Operator => {
+        Ok(invitation) if invitation.role.is_remote() => {
             return super::laptop::join(&invitation, &flags);
         }
         Err(error) if flags.dir.is_none() || error.is::<joining::InvitationError>() => {
@@ -173,7 +173,7 @@ fn redeem_for_node(
         datacenter: installation.written.datacenter.as_deref().map(str::to_lowercase),
         dns_names: auto.dns_names.clone(),
         addresses,
-        roots: String::new(),
+        ..Applicant::default()
     })
 }
 

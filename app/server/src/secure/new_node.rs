@@ -66,7 +66,7 @@ impl Member {
     }
 
     /// The port with HTTPS at the advertised address. On a secured node, the HTTP port serves HTTPS too.
-    fn https_port(&self) -> Option<u16> {
+    pub(super) fn https_port(&self) -> Option<u16> {
         let config = &self.config;
         let https = config.https.as_deref().unwrap_or_default();
 
@@ -125,14 +125,14 @@ impl Member {
                 provisions.files = self.shared_files(&steps);
                 provisions.backup_secret = self.backup_secret()?;
             }
-            InvitedRole::Operator if provisions.https_port.is_none() => {
+            InvitedRole::Operator | InvitedRole::User if provisions.https_port.is_none() => {
                 return Err(error(format!(
-                    "an operator's machine needs HTTPS, which {} does not serve on a fixed port at {}. Set \
+                    "a machine without an agent needs HTTPS, which {} does not serve on a fixed port at {}. Set \
                      ports.https and addresses.https on the servers",
                     self.config.node.name, self.config.advertise
                 )));
             }
-            InvitedRole::Operator => {}
+            InvitedRole::Operator | InvitedRole::User => {}
         }
         Ok(provisions)
     }

@@ -14,11 +14,15 @@ use crate::{identity, keyring};
 use anyhow::{Context, bail};
 use bytes::Bytes;
 use catalog::acl::Change;
+use catalog::acl::machines::Machine;
 use catalog::{Command, Outcome, View};
 use cluster::{Cluster, ServerRow};
 use config::steps::{Step, Steps};
 use config::{CONSUL_VERSION, Config, Loaded};
-use model::acl::{AgentRules, GLOBAL_MANAGEMENT, Links, Object, Secret, Templated, Token};
+use model::acl::{
+    Admission, AgentRules, GLOBAL_MANAGEMENT, Grant, InvitedRole, IssuedToken, Kind, Links, Object,
+    Secret, Templated, Token, TokenPurpose,
+};
 use model::authority::PeerAuthority;
 use model::{Author, Origin, Owner, Tenant, Timestamp};
 use rutter_core::{Consistency, Credential, Proposal, RestoreRequest};
@@ -130,7 +134,7 @@ async fn secure(
     }
 
     cluster.trust(&founding.peers).await?;
-    write_access_rules(cluster, founding).await?;
+    write_access_rules(cluster, config.node.name.as_str(), founding).await?;
 
     let names = config.tls.auto.dns_names.clone();
     let certificate = cluster.certificates().node(names, vec![config.advertise]).await?;
@@ -164,11 +168,16 @@ async fn restore(cluster: &Cluster, backup: &Backup) -> anyhow::Result<()> {
     Ok(())
 }
 
-async fn write_access_rules(cluster: &Cluster, founding: &Founding) -> anyhow::Result<()> {
+async fn write_access_rules(
+    cluster: &Cluster,
+    node: &str,
+    founding: &Founding,
+) -> anyhow::Result<()> {
     let access = cluster.access();
     let view = access.reader.current(Consistency::Default).await?;
 
-    let changes = access_rules(&view, founding, cluster.home_of_tokens(), access.reader.now());
+    let changes =
+        access_rules(&view, node, founding, cluster.home_of_tokens(), access.reader.now());
     let commands = changes.into_iter().map(|change| Command::Acl(Box::new(change))).collect();
     let proposal = Proposal::reconcile(author(), Owner::leader(), commands);
 
@@ -178,16 +187,24 @@ async fn write_access_rules(cluster: &Cluster, founding: &Founding) -> anyhow::R
     Ok(())
 }
 
-/// The rule that agents need tokens, and the tokens that the catalog lacks.
-fn access_rules(view: &View, founding: &Founding, home: &str, now: Timestamp) -> Vec<Change> {
+/// The rule that agents need tokens, and the first server's tokens and record as far as the catalog lacks them.
+fn access_rules(
+    view: &View,
+    node: &str,
+    founding: &Founding,
+    home: &str,
+    now: Timestamp,
+) -> Vec<Change> {
     let known = view.acl(Tenant::DEFAULT);
     let rules = AgentRules { are_trusted: false, need_tokens: true };
     let mut changes = vec![known.put(Object::AgentRules(rules))];
+    let mut issued = Vec::new();
 
     if known.presented(&catalog::Token::new(&founding.management_token.0)).is_none() {
         let links = Links { policies: vec![GLOBAL_MANAGEMENT], ..Links::default() };
         let token = token("Operator", links, home, now);
         let secret = founding.management_token.clone();
+        issued.push(IssuedToken { purpose: TokenPurpose::User, accessor: token.accessor });
 
         if home.is_empty() {
             changes.push(Change::Bootstrap { token, secret, reset: known.bootstrapped() });
@@ -201,10 +218,40 @@ fn access_rules(view: &View, founding: &Founding, home: &str, now: Timestamp) ->
         let dns = Templated { template: "builtin/dns".into(), ..Templated::default() };
         let links = Links { templated: vec![dns], ..Links::default() };
         let token = token("DNS", links, home, now);
+        issued.push(IssuedToken { purpose: TokenPurpose::Dns, accessor: token.accessor });
         changes.push(Change::Create(Object::Token(token), Some(founding.dns_token.clone())));
     }
 
+    if !issued.is_empty() {
+        changes.push(known.put(Object::Admission(record(view, node, issued, now).into())));
+    }
+    // The backup may be from a time at which this name was shut out.
+    if known.exclusion(node).is_some() {
+        changes.push(Change::Remove(Kind::Exclusion.key(node)));
+    }
     changes
+}
+
+/// The record of the first server.
+///
+/// A rebuilt cluster has all tokens of its backup. Those of a former node with this name end with this server.
+fn record(view: &View, node: &str, mut tokens: Vec<IssuedToken>, now: Timestamp) -> Admission {
+    let former = view.acl(Tenant::DEFAULT).admission(node).cloned().unwrap_or_default();
+    tokens.extend(
+        Machine::new(view, &former)
+            .tokens()
+            .map(|held| IssuedToken { purpose: held.purpose, accessor: held.token.accessor }),
+    );
+
+    Admission {
+        name: node.into(),
+        grant: Grant { role: InvitedRole::Server, ..former.grant },
+        created: now,
+        tokens,
+        policy: former.policy,
+        revocations: former.revocations,
+        ..Admission::default()
+    }
 }
 
 fn token(holder: &str, links: Links, home: &str, created: Timestamp) -> Token {

@@ -124,7 +124,7 @@ async fn start_client(
             timing: members.timing.clone(),
         },
         sockets: ports.gossip.context("a client agent needs the port for gossip")?,
-        join: members.join.clone(),
+        join: crate::admission::join_with_last_servers(config),
         rejoins: members.rejoins,
         tokens: ports.tokens,
         pinned: own.pinned(&config.node.name),

@@ -65,7 +65,15 @@ impl<'v> Directory<'v> {
         self.get(Kind::Invitation.key(id))?.invitation()
     }
 
-    /// The record of the invitation by which a node has joined.
+    /// The records of the machines without an agent.
+    pub fn remote_admissions(self) -> impl Iterator<Item = &'v Admission> {
+        let rows = self.tables.objects.range((self.tenant, Admission::prefix_of_remote())..);
+        let rows = rows.take_while(move |((tenant, _), _)| *tenant == self.tenant);
+
+        rows.map_while(|(_, row)| row.admission().filter(|it| it.grant.role.is_remote()))
+    }
+
+    /// The record of a node, whose access may have ended.
     pub fn admission(self, node: &str) -> Option<&'v Admission> {
         self.get(Admission::key_of_node(node))?.admission()
     }
@@ -84,9 +92,20 @@ impl<'v> Directory<'v> {
     /// The names of the nodes that are shut out now.
     pub fn shut_out(self) -> impl Iterator<Item = &'v str> {
         self.all(Kind::Exclusion).filter_map(|row| match &row.claim {
-            Object::Exclusion(Exclusion { node, lifted: None }) => Some(node.as_str()),
+            Object::Exclusion(Exclusion { node, lifted: None, .. }) => Some(node.as_str()),
             _ => None,
         })
+    }
+
+    /// The node IDs of the machines that an operator has removed.
+    pub fn barred(self) -> impl Iterator<Item = Uuid> + 'v {
+        self.tables.barred.iter().map(|(id, _)| *id)
+    }
+
+    /// Whether an operator has removed the machine with this node ID.
+    pub fn is_barred(self, node: Uuid) -> bool {
+        let next = self.tables.barred.get_next(&(node, Key::default()));
+        next.is_some_and(|(id, _)| *id == node)
     }
 
     /// The change that creates or replaces an object other than a token.

@@ -8,6 +8,8 @@ use model::{Index, Timestamp};
 pub enum InvitationChange {
     /// Takes one use of a valid invitation, and admits a machine.
     Redeem(Box<Redemption>),
+    /// Changes the record of a machine together with its tokens.
+    Amend(Box<Amendment>),
     /// Revokes an invitation that exists.
     Revoke(InvitationId),
     /// Records since when the node of an admission is absent, or that it is back.
@@ -33,14 +35,28 @@ pub enum InvitationChange {
 pub struct Redemption {
     /// It replaces any earlier admission and enrolment of the same name.
     pub admission: Admission,
-    /// The machine's policy and tokens.
+    /// The machine's policy and tokens. If a removed machine had the name, also its lifted exclusion.
     pub objects: Vec<NewObject>,
     /// The index of the view in which the name was found to be free. The condition fails if another machine has claimed
     /// the name since then, or if an operator has shut it out.
     pub checked_at: Index,
 }
 
-/// A policy, or a token with its secret.
+/// All that a grant, a revocation or the end of a machine's access writes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Amendment {
+    /// The new version of the record.
+    pub admission: Admission,
+    /// The objects to create or to replace. A token is created if it comes with a secret, and must exist otherwise.
+    pub objects: Vec<NewObject>,
+    /// The objects to remove, if they exist.
+    pub removals: Vec<Key>,
+    /// The index of the view from which this was derived. The condition fails if the record or one of the objects has
+    /// changed since then, so that no concurrent change is lost.
+    pub checked_at: Index,
+}
+
+/// An object to write, with its secret if it is a new token.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewObject {
     /// The object.
@@ -54,6 +70,7 @@ impl InvitationChange {
     pub fn key(&self) -> Key {
         match self {
             InvitationChange::Redeem(redemption) => redemption.admission.key(),
+            InvitationChange::Amend(amendment) => amendment.admission.key(),
             InvitationChange::Revoke(id) => Kind::Invitation.key(id),
             InvitationChange::SetAbsent { key, .. } | InvitationChange::Forget { key, .. } => {
                 key.clone()

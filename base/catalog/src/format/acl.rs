@@ -11,6 +11,7 @@ use model::acl::{
     Object, Policy, Role, Secret, SecretDigest, Settings, Templated, Token,
 };
 use model::{Index, Nanos, Text, Timestamp};
+use uuid::Uuid;
 
 impl From<&Change> for wire::Change {
     fn from(change: &Change) -> Self {
@@ -75,7 +76,13 @@ impl From<&Object> for wire::Object {
             Object::Exclusion(it) => (None, &it.node, none),
             Object::Enabled(it) => (None, &it.datacenter, none),
         };
+        let barred = match object {
+            Object::Exclusion(it) => it.barred.iter().map(uuid_bytes).collect(),
+            _ => Vec::new(),
+        };
+
         wire::Object {
+            barred,
             id: id.map(uuid_bytes).unwrap_or_default(),
             name: name.to_string(),
             description: description.to_string(),
@@ -187,6 +194,7 @@ impl TryFrom<wire::Object> for Object {
             Kind::Exclusion(lifted) => Object::Exclusion(Exclusion {
                 node: name,
                 lifted: (lifted > 0).then_some(Timestamp(lifted)),
+                barred: ids(&object.barred)?,
             }),
             Kind::Enabled(wire::Enabled { default_allows, checks_key_lists }) => {
                 let settings = Settings { default_allows, checks_key_lists };
@@ -194,6 +202,10 @@ impl TryFrom<wire::Object> for Object {
             }
         })
     }
+}
+
+fn ids(all: &[Vec<u8>]) -> Result<Vec<Uuid>, Fault> {
+    all.iter().map(|id| uuid(id)).collect()
 }
 
 fn digest(bytes: Vec<u8>) -> Result<SecretDigest, Fault> {
@@ -224,7 +236,6 @@ impl TryFrom<wire::Links> for Links {
     type Error = Fault;
 
     fn try_from(links: wire::Links) -> Result<Self, Fault> {
-        let ids = |all: Vec<Vec<u8>>| all.iter().map(|id| uuid(id)).collect::<Result<_, _>>();
         let identity = |it: wire::Identity| Identity {
             name: it.name.into(),
             datacenters: text_list(it.datacenters),
@@ -235,8 +246,8 @@ impl TryFrom<wire::Links> for Links {
             datacenters: text_list(it.datacenters),
         };
         Ok(Links {
-            policies: ids(links.policies)?,
-            roles: ids(links.roles)?,
+            policies: ids(&links.policies)?,
+            roles: ids(&links.roles)?,
             services: links.services.into_iter().map(identity).collect(),
             nodes: links.nodes.into_iter().map(identity).collect(),
             templated: links.templated.into_iter().map(templated).collect(),

@@ -4,7 +4,7 @@
 //! until the first entry that it cannot read, and snapshots of the same state are the same bytes on all
 //! servers. `docs/durability.md` lists what each format added.
 
-use crate::acl;
+use crate::acl::{self, InvitationChange};
 use crate::legacy::Encoding;
 use crate::restore::Restores;
 use crate::state::State;
@@ -12,7 +12,7 @@ use crate::steering::{Change, Steering};
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply, RestoredAuthority};
-use model::acl::{Key, Kind};
+use model::acl::{Admission, Grant, InvitedRole, Key, Kind, Object};
 use model::{Check, Index, Instance, Mesos};
 
 /// The format since which there are named ports.
@@ -69,13 +69,19 @@ const INVITATIONS: u32 = 17;
 /// The format since which facts of checks, selections of drains, minimums and silences can be stored as what they are.
 pub const TYPED: u32 = 18;
 
+/// The format since which the records of machines are amended, and remember revocations and removals.
+pub(crate) const RECORDS: u32 = 19;
+
 /// The lowest format that can represent an entry, given its commands as they are encoded.
 pub(super) fn of_entry(entry: &Entry, commands: &[Command]) -> u32 {
-    if entry.encoding == Encoding::Typed {
-        return TYPED;
-    }
+    let header = if entry.encoding == Encoding::Typed {
+        TYPED
+    } else if entry.first_tried.is_some() || entry.fence.is_some() {
+        SERVERS
+    } else {
+        1
+    };
 
-    let header = if entry.first_tried.is_some() || entry.fence.is_some() { SERVERS } else { 1 };
     header.max(highest(commands.iter().map(of_command)))
 }
 
@@ -90,6 +96,7 @@ fn of_command(command: &Command) -> u32 {
         Command::Steer(steer) => of_change(&steer.change),
         Command::Guest(..) => GUESTS,
         Command::CloudMap(_) => CLOUD_MAP,
+        Command::Acl(change) if changes_records(change) => RECORDS,
         Command::Acl(change) if matches!(**change, acl::Change::Invitation(_)) => INVITATIONS,
         Command::Acl(change) if is_of_invitations(&change.key()) => INVITATIONS,
         Command::Acl(change) if writes_token_with_home(change) => INVITATIONS,
@@ -203,6 +210,9 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if has_records(state) {
+        return RECORDS;
+    }
     if state.encoding == Encoding::Typed {
         return TYPED;
     }
@@ -326,6 +336,51 @@ fn has_invitations(state: &State) -> bool {
         || past.any(
             |row| matches!(row, PastRow::Row(Before::Acl((_, key), _)) if is_of_invitations(key)),
         )
+}
+
+/// Whether a state or its history has a row that needs [`RECORDS`].
+fn has_records(state: &State) -> bool {
+    let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
+
+    state.acl.objects.values().any(|row| needs_records(row))
+        || past
+            .any(|row| matches!(row, PastRow::Row(Before::Acl(_, Some(row))) if needs_records(row)))
+}
+
+fn changes_records(change: &acl::Change) -> bool {
+    match change {
+        acl::Change::Create(object, _) | acl::Change::Update(object) => needs_records(object),
+        acl::Change::Invitation(InvitationChange::Amend(_)) => true,
+        acl::Change::Invitation(InvitationChange::Redeem(redemption)) => {
+            let lifts_exclusion =
+                redemption.objects.iter().any(|new| new.object.kind() == Kind::Exclusion);
+            lifts_exclusion || is_amended(&redemption.admission)
+        }
+        acl::Change::Invitation(_) | acl::Change::Remove(_) | acl::Change::Bootstrap { .. } => {
+            false
+        }
+    }
+}
+
+/// Whether an object needs [`RECORDS`].
+fn needs_records(object: &Object) -> bool {
+    match object {
+        Object::Invitation(invitation) => has_new_terms(&invitation.grant),
+        Object::Admission(admission) => is_amended(admission),
+        Object::Exclusion(exclusion) => !exclusion.barred.is_empty(),
+        _ => false,
+    }
+}
+
+fn is_amended(admission: &Admission) -> bool {
+    has_new_terms(&admission.grant)
+        || !admission.revocations.is_empty()
+        || admission.end.is_some()
+        || admission.contact.is_some()
+}
+
+fn has_new_terms(grant: &Grant) -> bool {
+    grant.role == InvitedRole::User || !grant.policies.is_empty() || grant.access_ttl.is_some()
 }
 
 fn writes_token_with_home(change: &acl::Change) -> bool {

@@ -51,6 +51,8 @@ pub(crate) struct Tables {
     pub agent_rules: Option<AgentRules>,
     /// Their number, which saves most requests of agents a lookup.
     pub exclusions: usize,
+    /// The node IDs of removed machines, each with the key of the exclusion that lists it.
+    pub barred: OrdSet<(Uuid, Key)>,
 }
 
 impl Tables {
@@ -141,8 +143,17 @@ impl Tables {
             Object::Enabled(enabled) => self.enabled = is_added.then(|| enabled.clone()),
             Object::Role(_) | Object::AuthMethod(_) | Object::BindingRule(_) => {}
             Object::AgentRules(rules) => self.agent_rules = is_added.then_some(*rules),
-            Object::Exclusion(_) if is_added => self.exclusions += 1,
-            Object::Exclusion(_) => self.exclusions -= 1,
+            Object::Exclusion(exclusion) => {
+                if is_added {
+                    self.exclusions += 1;
+                } else {
+                    self.exclusions -= 1;
+                }
+
+                for id in &exclusion.barred {
+                    set(&mut self.barred, (*id, key.1.clone()), is_added);
+                }
+            }
             Object::Bootstrapped
             | Object::Enrolment(_)
             | Object::Invitation(_)
@@ -199,7 +210,7 @@ impl Rows for Objects {
     const NAME: Name<Self> = |(_, key)| Some(format!("acl/{}", key.0));
     // So no node returns that was shut out since, and none is open until the leader has written its settings again.
     const KEEP: fn(&State, &mut State, u32) = |running, to, format| {
-        invitations::keep_tokens_of_nodes(running, to);
+        invitations::keep_tokens_of_machines(running, to, format);
 
         let settings = (format >= crate::Restore::KEEPS_SETTINGS).then_some(Kind::Enabled);
         let kinds = Kind::OF_NODES.into_iter().chain(settings);

@@ -74,7 +74,7 @@ fn of_two_concurrent_redemptions_only_one_gets_the_last_use_or_the_name() {
 #[test]
 fn a_refused_redemption_writes_nothing() {
     let open = invited(|_| {});
-    let exclusion = Object::Exclusion(Exclusion { node: "A".into(), lifted: None });
+    let exclusion = Object::Exclusion(Exclusion { node: "A".into(), ..Exclusion::default() });
 
     for view in [
         invited(|it| it.expires = Some(Timestamp(0))),

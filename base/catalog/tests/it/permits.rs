@@ -87,8 +87,12 @@ fn the_objects_about_nodes_keep_their_bytes() {
     let objects = [
         Object::AgentRules(AgentRules { are_trusted: false, need_tokens: true }),
         Object::Enrolment(Enrolment { node: "A".into(), digest: digest("secret") }),
-        Object::Exclusion(Exclusion { node: "b".into(), lifted: None }),
-        Object::Exclusion(Exclusion { node: "c".into(), lifted: Some(Timestamp(7)) }),
+        Object::Exclusion(Exclusion { node: "b".into(), ..Exclusion::default() }),
+        Object::Exclusion(Exclusion {
+            node: "c".into(),
+            lifted: Some(Timestamp(7)),
+            barred: Vec::new(),
+        }),
     ];
     let changes = objects.map(|object| Change::Create(object, None));
     let bytes = encode_entry(&entry_of(changes.clone()));

@@ -1,7 +1,7 @@
-//! Invitations, and the record of each machine that has redeemed one. Neither contains a secret (decision 0068).
+//! Invitations, and what they grant. They contain no secret (decision 0068).
 
-use super::{Key, Kind, SecretDigest};
-use crate::{Text, Timestamp};
+use super::SecretDigest;
+use crate::{Nanos, Text, Timestamp};
 use std::fmt;
 use uuid::Uuid;
 
@@ -21,6 +21,17 @@ pub enum InvitedRole {
     Operator,
     /// The first server of a further datacenter.
     Datacenter,
+    /// A laptop or a CI job with narrow access, which runs no agent.
+    User,
+}
+
+/// Something that an operator can grant to a machine, and revoke.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Right {
+    /// The identity of the service with this name, in lower case.
+    Service(Text),
+    /// The policy with this ID.
+    Policy(Uuid),
 }
 
 /// What an invitation grants.
@@ -34,6 +45,10 @@ pub struct Grant {
     pub is_load_balancer: bool,
     /// The name of the datacenter that the machine founds; empty for the other roles.
     pub datacenter: Text,
+    /// The IDs of the policies that the machine gets.
+    pub policies: Vec<Uuid>,
+    /// For a machine without an agent: how long its token is valid; `None` for no limit.
+    pub access_ttl: Option<Nanos>,
 }
 
 /// An invitation as the servers store it.
@@ -79,55 +94,6 @@ pub enum InvitationState {
     Expired,
 }
 
-/// What a machine uses one of its tokens for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum TokenPurpose {
-    /// The commands of the user who has redeemed the invitation.
-    User,
-    /// The agent's own requests.
-    Agent,
-    /// Answering DNS queries.
-    Dns,
-    /// The services in the agent's configuration.
-    Services,
-    /// The sink of a load balancer.
-    LoadBalancer,
-}
-
-/// A token that was created for a machine.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct IssuedToken {
-    /// What it is for.
-    pub purpose: TokenPurpose,
-    /// Its accessor ID.
-    pub accessor: Uuid,
-}
-
-/// Records that a machine has redeemed an invitation. It makes retries free, and ties a node's tokens to its name.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Admission {
-    /// The node's name, or the host name of an operator's machine.
-    pub name: Text,
-    /// The digest of a secret that only this machine has.
-    pub digest: SecretDigest,
-    /// The invitation that it has redeemed.
-    pub invitation: InvitationId,
-    /// What it was granted.
-    pub grant: Grant,
-    /// Whether that invitation had unlimited uses, as for an autoscaling group.
-    pub is_ephemeral: bool,
-    /// When it redeemed the invitation.
-    pub created: Timestamp,
-    /// The ID of the member that had the name at that time.
-    pub predecessor: Option<Uuid>,
-    /// Its tokens.
-    pub tokens: Vec<IssuedToken>,
-    /// The policy that was created for its user.
-    pub policy: Option<Uuid>,
-    /// Since when the node has been missing from the catalog.
-    pub absent_since: Option<Timestamp>,
-}
-
 impl fmt::Display for InvitationId {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{:016x}", self.0)
@@ -142,12 +108,18 @@ impl InvitedRole {
             InvitedRole::Server => "server",
             InvitedRole::Operator => "operator",
             InvitedRole::Datacenter => "datacenter",
+            InvitedRole::User => "user",
         }
     }
 
     /// Whether the machine becomes a node of the inviting datacenter.
     pub fn is_member(self) -> bool {
         matches!(self, InvitedRole::Agent | InvitedRole::Server)
+    }
+
+    /// Whether the machine runs no agent, and sends its commands to the servers.
+    pub fn is_remote(self) -> bool {
+        matches!(self, InvitedRole::Operator | InvitedRole::User)
     }
 
     /// Its number in stored rows and in the text of invitations, which never changes.
@@ -157,6 +129,7 @@ impl InvitedRole {
             InvitedRole::Server => 2,
             InvitedRole::Operator => 3,
             InvitedRole::Datacenter => 4,
+            InvitedRole::User => 5,
         }
     }
 
@@ -167,8 +140,35 @@ impl InvitedRole {
             InvitedRole::Server,
             InvitedRole::Operator,
             InvitedRole::Datacenter,
+            InvitedRole::User,
         ];
         all.into_iter().find(|role| u32::from(role.number()) == number)
+    }
+}
+
+impl Grant {
+    /// Its services and policies.
+    pub fn rights(&self) -> impl Iterator<Item = Right> {
+        let services = self.services.iter().cloned().map(Right::Service);
+        services.chain(self.policies.iter().copied().map(Right::Policy))
+    }
+
+    /// Adds a service or a policy, unless it is listed already.
+    pub fn add(&mut self, right: Right) {
+        match right {
+            Right::Service(name) if !self.services.contains(&name) => self.services.push(name),
+            Right::Policy(id) if !self.policies.contains(&id) => self.policies.push(id),
+            Right::Service(_) | Right::Policy(_) => {}
+        }
+        self.services.sort();
+    }
+
+    /// Removes a service or a policy, if it is listed.
+    pub fn remove(&mut self, right: &Right) {
+        match right {
+            Right::Service(name) => self.services.retain(|listed| listed != name),
+            Right::Policy(id) => self.policies.retain(|listed| listed != id),
+        }
     }
 }
 
@@ -194,35 +194,5 @@ impl Invitation {
             InvitationState::UsedUp => self.last_used,
             InvitationState::Expired => self.expires,
         }
-    }
-}
-
-impl Admission {
-    /// The key of a node's admission. Like all keys, it ignores case.
-    pub fn key_of_node(name: &str) -> Key {
-        Kind::Admission.key(format_args!("node/{name}"))
-    }
-
-    /// Its key. The machines of operators need no unique names, so their secrets tell them apart.
-    pub fn key(&self) -> Key {
-        match self.grant.role {
-            InvitedRole::Agent | InvitedRole::Server => Admission::key_of_node(&self.name),
-            InvitedRole::Operator => {
-                Kind::Admission.key(format_args!("operator/{:016x}", self.digest.0[0] >> 64))
-            }
-            InvitedRole::Datacenter => {
-                Kind::Admission.key(format_args!("datacenter/{}", self.grant.datacenter))
-            }
-        }
-    }
-
-    /// The tokens and the policy that are removed with it. An operator's token stays until somebody deletes it.
-    pub fn owned_objects(&self) -> Vec<Key> {
-        if self.grant.role == InvitedRole::Operator {
-            return Vec::new();
-        }
-
-        let tokens = self.tokens.iter().map(|token| Kind::Token.key(token.accessor));
-        tokens.chain(self.policy.map(|id| Kind::Policy.key(id))).collect()
     }
 }

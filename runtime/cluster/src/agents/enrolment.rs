@@ -62,7 +62,7 @@ pub(super) fn admit(
         return Ok(Vec::new());
     }
 
-    let admission = objects.admission(name);
+    let admission = objects.admission(name).filter(|it| it.end.is_none());
     let is_known = match admission {
         Some(admission) => enrolled.is_none() && Some(admission.digest) == proved,
         None => has_certificate(view, sender, name),

@@ -49,7 +49,7 @@ use std::sync::Arc;
 pub(crate) use feeds::Feeds;
 pub use feeds::bare::{BareFeed, BareFeeds};
 pub(crate) use findings::Findings;
-pub(crate) use sender::rules;
+pub(crate) use sender::{is_removed, rules};
 
 /// Responds to the requests of client agents.
 pub(crate) struct Agents {
@@ -117,7 +117,10 @@ impl Agents {
         result: &Result<Response, RpcFailure>,
     ) {
         // The operator who has shut an agent out expects it to be refused.
-        let is_expected = || is_shut_out(&self.access.reader.view(), &sender.name);
+        let is_expected = || {
+            let view = self.access.reader.view();
+            is_shut_out(&view, &sender.name) || is_removed(&view, &sender.peer)
+        };
 
         match result {
             Err(failure) if failure.denied().is_some() && !is_expected() => {

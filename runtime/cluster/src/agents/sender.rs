@@ -17,6 +17,7 @@ use net::peers::Peer;
 use net::tls::Role;
 use rutter_core::Denied;
 use std::sync::Arc;
+use uuid::Uuid;
 
 /// The most tokens that are read from one request. It is high because each registration may use a different token.
 const MAX_TOKENS: usize = 16_384;
@@ -55,6 +56,13 @@ pub(crate) fn rules(view: &View, cluster: Option<u128>) -> AgentRules {
 /// Whether an operator has shut this node out, and has not admitted it again.
 pub(super) fn is_shut_out(view: &View, name: &str) -> bool {
     view.acl(Tenant::DEFAULT).exclusion(name).is_some_and(|exclusion| exclusion.lifted.is_none())
+}
+
+/// Whether an operator has removed the machine at the other end. Its name may belong to another machine by now.
+pub(crate) fn is_removed(view: &View, peer: &Peer) -> bool {
+    let id = peer.identity.as_ref().map(|identity| Uuid::from_u128(identity.node));
+
+    id.is_some_and(|id| view.acl(Tenant::DEFAULT).is_barred(id))
 }
 
 impl Sender {
@@ -107,6 +115,12 @@ impl Sender {
 
     /// Checks that the sender is admitted at all. If this fails, it may not even request a certificate.
     pub fn admit(&self, view: &View) -> Result<(), Denied> {
+        if is_removed(view, &self.peer) {
+            return Err(Denied::Agent(
+                "an operator has removed this machine; run `rutter reset` on it, or join with a new invitation".to_owned(),
+            ));
+        }
+
         let is_local_agent = !self.is_relayed && !self.is_server;
         let stated = is_local_agent.then_some(self.name.as_str());
         let mut names = stated.into_iter().chain(self.certified());

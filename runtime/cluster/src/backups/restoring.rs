@@ -86,10 +86,16 @@ impl Restorer {
             destination.keep_key(credential.clone(), key).await?;
         }
 
-        // Only entries of a newer format keep the cluster's ACL settings through a restore.
+        // Only entries of newer formats keep the cluster's ACL settings, and the tokens of laptops, through a restore.
         let stored = archive.contents.format;
-        let entry_format =
-            if keeps_settings { stored.max(Restore::KEEPS_SETTINGS) } else { stored };
+        let mut formats = vec![stored];
+        if keeps_settings {
+            formats.push(stored.max(Restore::KEEPS_SETTINGS));
+        }
+        if keeps_settings && stored >= Restore::HAS_LAPTOPS {
+            formats.push(stored.max(Restore::KEEPS_LAPTOPS));
+        }
+        let entry_format = formats.pop().expect("it has the stored format");
 
         let mut steps =
             chunks.into_iter().map(RestoreStep::Chunk).chain([RestoreStep::Finish(origin)]);
@@ -97,7 +103,7 @@ impl Restorer {
         let preferred =
             Restore { id: Uuid::new_v4(), format: entry_format, number: 0, step, authority };
 
-        let first = self.begin(preferred, stored, &author, &credential).await?;
+        let first = self.begin(preferred, formats, &author, &credential).await?;
         let mut index = Index(0);
         for (number, step) in (1..).zip(steps) {
             index =
@@ -111,11 +117,11 @@ impl Restorer {
     /// Writes the first chunk, and returns it as it was accepted.
     ///
     /// During an upgrade, older servers cannot keep the authority, or even the settings of ACLs. The restore is then
-    /// done as their version does it, in at least the `stored` format of the backup.
+    /// done as their version does it, in the highest of the `lower_formats` that they accept.
     async fn begin(
         &self,
         mut first: Restore,
-        stored: u32,
+        mut lower_formats: Vec<u32>,
         author: &Author,
         credential: &Credential,
     ) -> Result<Restore, BackupError> {
@@ -126,14 +132,21 @@ impl Restorer {
                 Err(other) => return Err(other),
             };
 
-            if first.authority != RestoredAuthority::OfBackup {
+            if first.format >= Restore::KEEPS_LAPTOPS
+                && let Some(lower) = lower_formats.pop()
+            {
+                warn!(
+                    "not all servers are upgraded, so the restore brings back the deleted tokens of laptops"
+                );
+                first.format = lower;
+            } else if first.authority != RestoredAuthority::OfBackup {
                 warn!(
                     "not all servers are upgraded, so the restore replaces the certificate authority too"
                 );
                 first.authority = RestoredAuthority::OfBackup;
-            } else if first.format != stored {
+            } else if let Some(lower) = lower_formats.pop() {
                 // The leader writes the settings again.
-                first.format = stored;
+                first.format = lower;
             } else {
                 return Err(error);
             }

@@ -1,11 +1,14 @@
-//! Decides which invitations and admissions the leader removes. This module does no I/O.
+//! Decides which invitations and records of machines the leader removes. This module does no I/O.
 //!
 //! A machine that is switched off leaves the catalog just as one that is gone for good. So its tokens end only after a
 //! long absence, whose beginning is stored in order to survive a change of the leader.
+//!
+//! A record outlives its tokens for as long as a backup or an invitation could undo an operator's decision.
 
+use catalog::acl::machines::Machine;
 use catalog::acl::{Change, InvitationChange, Stored};
 use catalog::{NodeKey, View};
-use model::acl::Kind;
+use model::acl::{AccessEnd, EndCause, InvitationState, InvitedRole, Kind};
 use model::{Nanos, Tenant, Timestamp};
 
 /// How long an invalid invitation is kept, so that a machine which brings it learns the exact cause.
@@ -17,6 +20,9 @@ pub(super) const RETRY_TIME: Nanos = days(1);
 /// The absence after which the tokens of a node end: in an autoscaling group, and otherwise.
 const EPHEMERAL_ABSENCE: Nanos = days(3);
 const ABSENCE: Nanos = days(90);
+
+/// How long a record outlives its machine's access. The restore of an even older backup brings the tokens back.
+const REMEMBERED: Nanos = days(400);
 
 const fn days(count: i64) -> Nanos {
     Nanos::seconds(count * 24 * 3600)
@@ -37,23 +43,76 @@ fn of_invitation(row: &Stored, now: Timestamp) -> Option<InvitationChange> {
 }
 
 fn of_admission(view: &View, row: &Stored, now: Timestamp) -> Option<InvitationChange> {
-    let admission = row.admission()?;
-    if !admission.grant.role.is_member() {
-        return forget_at(row, admission.created.after(RETRY_TIME), now);
-    }
+    let machine = Machine::new(view, row.admission()?);
+    let record = machine.record;
 
-    let node = NodeKey::new(Tenant::DEFAULT, &admission.name.as_str().into());
+    match (record.end, record.grant.role) {
+        (Some(end), _) => of_ended(view, row, end, now),
+        (None, InvitedRole::Datacenter) => forget_at(row, record.created.after(RETRY_TIME), now),
+        (None, InvitedRole::Operator | InvitedRole::User) => of_laptop(row, machine, now),
+        (None, InvitedRole::Agent | InvitedRole::Server) => of_node(view, row, machine, now),
+    }
+}
+
+fn of_node(
+    view: &View,
+    row: &Stored,
+    machine: Machine<'_>,
+    now: Timestamp,
+) -> Option<InvitationChange> {
+    let record = machine.record;
+    let node = NodeKey::new(Tenant::DEFAULT, &record.name.as_str().into());
     let is_present = view.node_row(&node) != Ok(None);
 
-    match admission.absent_since {
-        None if is_present => None,
-        None => Some(set_absent(row, Some(now))),
-        Some(_) if is_present => Some(set_absent(row, None)),
-        Some(since) if admission.is_ephemeral => {
-            forget_at(row, since.after(EPHEMERAL_ABSENCE), now)
-        }
-        Some(since) => forget_at(row, since.after(ABSENCE), now),
+    let since = match record.absent_since {
+        None if is_present => return None,
+        None => return Some(set_absent(row, Some(now))),
+        Some(_) if is_present => return Some(set_absent(row, None)),
+        Some(since) => since,
+    };
+
+    let end = since.after(if record.is_ephemeral { EPHEMERAL_ABSENCE } else { ABSENCE });
+    if end <= now && machine.has_lost_rights() {
+        return Some(InvitationChange::Amend(machine.end(EndCause::Absent, now).into()));
     }
+    forget_at(row, end, now)
+}
+
+fn of_laptop(row: &Stored, machine: Machine<'_>, now: Timestamp) -> Option<InvitationChange> {
+    let record = machine.record;
+    if machine.tokens().next().is_some() {
+        return None;
+    }
+
+    let Some(since) = record.absent_since else { return Some(set_absent(row, Some(now))) };
+
+    // No restore revives a token that has expired, and jobs may leave thousands of such records.
+    let has_expired = record.grant.access_ttl.is_some_and(|ttl| record.created.after(ttl) <= now);
+    let is_needless = has_expired && !machine.has_lost_rights();
+    forget_at(row, since.after(if is_needless { Nanos(0) } else { REMEMBERED }), now)
+}
+
+fn of_ended(view: &View, row: &Stored, end: AccessEnd, now: Timestamp) -> Option<InvitationChange> {
+    let record = row.admission()?;
+    let objects = view.acl(Tenant::DEFAULT);
+
+    // Only the record tells a later invitation that it may use the name.
+    if record.grant.role.is_member()
+        && objects.exclusion(&record.name).is_some_and(|it| it.lifted.is_none())
+    {
+        return None;
+    }
+
+    let overrules_invitations = end.cause == EndCause::Removed || !record.revocations.is_empty();
+    let mut invitations = objects.all(Kind::Invitation).filter_map(|row| row.invitation());
+    if overrules_invitations
+        && invitations.any(|it| it.created <= end.time && it.state(now) == InvitationState::Valid)
+    {
+        return None;
+    }
+
+    let is_routine = record.is_ephemeral && end.cause != EndCause::Removed;
+    forget_at(row, end.time.after(if is_routine { EPHEMERAL_ABSENCE } else { REMEMBERED }), now)
 }
 
 fn set_absent(row: &Stored, since: Option<Timestamp>) -> InvitationChange {

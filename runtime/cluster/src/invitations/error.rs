@@ -6,7 +6,7 @@ pub enum RedeemError {
     /// No server has responded. The text has the cause for each address.
     #[error(
         "cannot reach a server of the invitation ({0}). Check that the servers are running, and that no firewall has \
-         closed this TCP port"
+         closed this TCP port. With -wait, the command waits for them"
     )]
     Unreachable(String),
     /// The program at this address has not proven to be a server of the cluster.
@@ -26,6 +26,13 @@ pub enum RedeemError {
     /// A server has refused the invitation or the node's name.
     #[error("{0}")]
     Refused(String),
+    /// An operator has removed this machine since the invitation was created.
+    #[error("{0}")]
+    Removed(String),
+    /// The machine has joined with this invitation before, and gets nothing further for it. As far as the servers can
+    /// tell, it is still admitted.
+    #[error("this machine has already used the invitation")]
+    Unneeded,
     /// The cluster could not decide in time, or its response was lost.
     #[error("{0}. Run the same command again; a retry takes no second use of the invitation")]
     Undecided(String),

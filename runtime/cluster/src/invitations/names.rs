@@ -3,12 +3,14 @@
 //! | the name, in any case | goes to |
 //! |---|---|
 //! | is shut out | nobody |
+//! | belonged to a removed node | any machine with a later invitation, which `reception` checks |
 //! | belongs to a server, even a failed one | no client agent |
 //! | belongs to a living node, or to a machine that is about to start | only the machine with that node's secret |
 //! | belongs to a node that has failed or left | any invited machine, which replaces that node |
 
 use crate::leader::members::{is_member, is_server};
 use crate::tags::ServerTags;
+use catalog::acl::machines::Machine;
 use catalog::why::LIVENESS;
 use catalog::{NodeKey, View};
 use gossip::{Member, Status};
@@ -68,18 +70,21 @@ pub(super) fn holder(view: &View, members: &[Member], name: &str) -> Option<Uuid
 pub(super) fn check(view: &View, members: &[Member], new: &Admission) -> Result<(), Obstacle> {
     let name = new.name.as_str();
     let objects = view.acl(Tenant::DEFAULT);
-    if objects.exclusion(name).is_some_and(|it| it.lifted.is_none()) {
+    let is_of_removed = Machine::node(view, name).is_some_and(Machine::is_excluded_by_removal);
+    if !is_of_removed && objects.exclusion(name).is_some_and(|it| it.lifted.is_none()) {
         return Err(Obstacle::ShutOut);
     }
 
     let namesakes = Vec::from_iter(
         members.iter().filter(|it| it.status != Status::Left && Folded::same(&it.name, name)),
     );
-    let former = objects.admission(name);
+    let former = objects.admission(name).filter(|it| it.end.is_none());
     let is_of_server = is_server(&name.into(), view) != Ok(false)
         || namesakes.iter().any(|it| ServerTags::of(it).is_some());
     if is_of_server && new.grant.role != InvitedRole::Server {
-        return Err(Obstacle::OfServer);
+        // The leader takes a moment to remove the rows of a server that has left or was removed.
+        let is_gone = objects.admission(name).is_some_and(|it| it.end.is_some());
+        return Err(if is_gone { Obstacle::NotYetFailed } else { Obstacle::OfServer });
     }
 
     // The enrolment is the newer of the two if a machine has taken the name over without an invitation.

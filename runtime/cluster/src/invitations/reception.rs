@@ -2,19 +2,21 @@
 //!
 //! Whatever can refuse a machine happens before the one write that takes the use.
 
-use super::cleanup::{INVITATION_DAYS, RETRY_TIME};
+use super::cleanup::INVITATION_DAYS;
 use super::datacenters::{self, Federation};
 use super::error::in_words;
 use super::names::{self, Obstacle};
 use super::throttle::{self, Throttle};
-use super::{Provisions, present_servers, tokens};
+use super::{Provisions, present_servers, standing};
 use crate::agents::enrolment::remove_foreign_names;
 use crate::members::Members;
 use crate::protocol::authority::{Operation, Signing};
 use crate::protocol::invitations::{
-    Application, Granted, Hello, Introduction, MAX_REQUEST_BYTES, Refusal, Verdict, receive, send,
+    Application, Cause, Granted, Hello, Introduction, MAX_REQUEST_BYTES, Refusal, Verdict, receive,
+    send,
 };
 use algorithms::sync::lock;
+use catalog::acl::machines::{self, Mint};
 use catalog::acl::{Change, InvitationChange, Redemption, digest};
 use catalog::{Command, Outcome, Reply, View};
 use model::acl::{
@@ -32,6 +34,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, info, warn};
+use uuid::Uuid;
 
 const TENANT: Tenant = Tenant::DEFAULT;
 
@@ -106,6 +109,7 @@ impl Reception {
         Some(Introduction {
             roots: lineage.chain(present).map(|pem| pem.as_str()).collect(),
             time_s: (self.members.clock.time_of_day().0 / 1000).cast_signed(),
+            knows_repetitions: true,
         })
     }
 
@@ -119,13 +123,21 @@ impl Reception {
         let Ok(Ok(mut view)) = timeout(LEADER_LIMIT, current).await else {
             return Err(Refusal::temporary("the cluster has no leader; start its other servers"));
         };
+        let now = self.members.clock.now().max(view.time());
+
+        // A node's boot command may outlive the stored invitation by years, and is then no guess at a secret.
+        if visit.application.is_repeated && view.acl(TENANT).invitation(visit.id).is_none() {
+            return Err(without_invitation(&view, &visit.application, now));
+        }
         let invitation = self.authenticate(&view, visit, is_throttled)?;
 
-        let now = self.members.clock.now().max(view.time());
         let admission = self.admission_for(&view, &invitation, &visit.application, now)?;
-        let is_retry = is_retry(&view, &admission) && invitation.revoked.is_none();
-        if !is_retry {
-            check_state(&invitation, now)?;
+        check_removal(&view, &admission, invitation.created)?;
+
+        let is_retry = standing::is_retry(&view, &admission, &invitation);
+        if !is_retry && let Err(refusal) = check_state(&invitation, now) {
+            let is_admitted = visit.application.is_repeated && is_admitted(&view, &admission);
+            return Err(if is_admitted { Refusal::new(Cause::StillAdmitted, "") } else { refusal });
         }
 
         let role = invitation.grant.role;
@@ -135,14 +147,13 @@ impl Reception {
         }
 
         let mut chain = String::new();
-        if role != InvitedRole::Operator {
+        if role.is_member() {
             self.check_name(&view, &admission).await?;
             chain = self.sign(&view, role, visit).await?;
         }
 
         if !is_retry {
-            let home = self.members.signer.home_of_tokens();
-            let redemption = redemption(&view, admission.clone(), &provisions.datacenter, home)?;
+            let redemption = self.redemption(&view, admission.clone(), &provisions, visit)?;
             view = self.commit(redemption, visit).await?;
         }
 
@@ -168,7 +179,7 @@ impl Reception {
             .map_err(Refusal::lasting)?;
 
         if !is_retry {
-            self.commit(redemption(view, admission, &provisions.datacenter, "")?, visit).await?;
+            self.commit(self.redemption(view, admission, &provisions, visit)?, visit).await?;
         }
         if let Some(peer) = peer {
             self.members.signer.put_peers(&[peer]).await.map_err(Refusal::temporary)?;
@@ -303,6 +314,35 @@ impl Reception {
         }
     }
 
+    /// All that is written for an admission.
+    fn redemption(
+        &self,
+        view: &View,
+        admission: Admission,
+        provisions: &Provisions,
+        visit: &Visit,
+    ) -> Result<Redemption, Refusal> {
+        let stored = view.acl(TENANT);
+        // The first comparison usually saves counting the admissions.
+        if stored.count() >= MAX_ADMISSIONS
+            && stored.get(admission.key()).is_none()
+            && stored.all(Kind::Admission).count() >= MAX_ADMISSIONS
+        {
+            return Err(Refusal::lasting(format!(
+                "{MAX_ADMISSIONS} machines have joined by invitation, which is the limit; reuse the name of a former node"
+            )));
+        }
+
+        let mint = Mint {
+            datacenter: &provisions.datacenter,
+            home: self.members.signer.home_of_tokens(),
+            now: admission.created,
+            random_id: &Uuid::new_v4,
+        };
+        let node_id = Uuid::from_slice(&visit.application.node_id).ok();
+        Ok(machines::redemption(view, admission, node_id, mint))
+    }
+
     /// Takes the use, and returns a view that has its effects.
     async fn commit(&self, redemption: Redemption, visit: &Visit) -> Result<Arc<View>, Refusal> {
         let role = redemption.admission.grant.role.as_str();
@@ -335,7 +375,9 @@ impl Reception {
         provisions: Provisions,
         chain: String,
     ) -> Option<Granted> {
-        let admission = of_same_machine(view, requested)?;
+        let machine = standing::of_same_machine(view, requested)?;
+        let admission = machine.record;
+        let secret = |purpose| Some(machine.secret(purpose)?.0.to_string());
         let authority = view.authority().ok()??;
         let servers = present_servers(&self.members.now(), &self.members.own.name);
 
@@ -361,12 +403,12 @@ impl Reception {
             roots: authority.roots_pem(),
             chain,
             files: provisions.files.into_iter().collect(),
-            services: admission.grant.services.iter().map(ToString::to_string).collect(),
-            user_token: tokens::secret(view, admission, TokenPurpose::User)?,
-            agent_token: tokens::secret(view, admission, TokenPurpose::Agent),
-            dns_token: tokens::secret(view, admission, TokenPurpose::Dns),
-            service_token: tokens::secret(view, admission, TokenPurpose::Services),
-            load_balancer_token: tokens::secret(view, admission, TokenPurpose::LoadBalancer),
+            services: machine.services().iter().map(ToString::to_string).collect(),
+            user_token: secret(TokenPurpose::User)?,
+            agent_token: secret(TokenPurpose::Agent),
+            dns_token: secret(TokenPurpose::Dns),
+            service_token: secret(TokenPurpose::Services),
+            load_balancer_token: secret(TokenPurpose::LoadBalancer),
             backup_secret: provisions.backup_secret.map(|secret| secret.0.to_string()),
             primary: self.members.signer.setup.primary.clone(),
             wan_addresses: Vec::new(),
@@ -375,19 +417,46 @@ impl Reception {
     }
 }
 
-/// The stored admission that has the name, the secret and the role of a new one.
-fn of_same_machine<'v>(view: &'v View, new: &Admission) -> Option<&'v Admission> {
-    let stored = view.acl(TENANT).get(new.key())?.admission()?;
-    (stored.digest == new.digest && stored.grant.role == new.grant.role).then_some(stored)
+/// Whether the machine that sends this admission has a record, and all its tokens.
+fn is_admitted(view: &View, new: &Admission) -> bool {
+    standing::of_same_machine(view, new).is_some_and(machines::Machine::is_intact)
 }
 
-/// Whether this machine has recently redeemed the same invitation.
-fn is_retry(view: &View, new: &Admission) -> bool {
-    of_same_machine(view, new).is_some_and(|stored| {
-        stored.invitation == new.invitation
-            && new.created < stored.created.after(RETRY_TIME)
-            && tokens::are_intact(view, stored)
-    })
+/// The answer for a client agent that repeats an invitation which the servers no longer have.
+fn without_invitation(view: &View, application: &Application, now: Timestamp) -> Refusal {
+    let claimed = Admission {
+        name: application.name.as_str().into(),
+        digest: digest(&application.machine_secret),
+        created: now,
+        ..Admission::default()
+    };
+
+    // Only the machine itself learns what has become of it.
+    let is_own =
+        view.acl(TENANT).admission(&claimed.name).is_some_and(|it| it.digest == claimed.digest);
+    if is_own && let Err(refusal) = check_removal(view, &claimed, Timestamp::default()) {
+        return refusal;
+    }
+    if is_admitted(view, &claimed) {
+        return Refusal::new(Cause::StillAdmitted, "");
+    }
+
+    Refusal::lasting(format!("the cluster no longer knows this invitation; {INVITE_AGAIN}"))
+}
+
+/// Refuses a removed machine, unless the invitation was created after its removal.
+fn check_removal(view: &View, new: &Admission, invited: Timestamp) -> Result<(), Refusal> {
+    let Some(removed) = standing::removal(view, new).filter(|removed| *removed >= invited) else {
+        return Ok(());
+    };
+
+    let ago = in_words(new.created.0.saturating_sub(removed.0) / 1000);
+    let text = format!(
+        "an operator removed {} from the cluster {ago} ago, and this invitation is older than that. To admit the \
+         machine again, {INVITE_AGAIN}. To retire it, run `rutter reset` here",
+        new.name
+    );
+    Err(Refusal::new(Cause::Removed, text))
 }
 
 fn check_state(invitation: &Invitation, now: Timestamp) -> Result<(), Refusal> {
@@ -413,41 +482,4 @@ fn refusal_of_name(name: &str, obstacle: &Obstacle) -> Refusal {
     } else {
         Refusal::lasting(text)
     }
-}
-
-/// All that is written for an admission.
-fn redemption(
-    view: &View,
-    mut admission: Admission,
-    datacenter: &str,
-    home: &str,
-) -> Result<Redemption, Refusal> {
-    let stored = view.acl(TENANT);
-    // The first comparison usually saves counting the admissions.
-    if stored.count() >= MAX_ADMISSIONS
-        && stored.get(admission.key()).is_none()
-        && stored.all(Kind::Admission).count() >= MAX_ADMISSIONS
-    {
-        return Err(Refusal::lasting(format!(
-            "{MAX_ADMISSIONS} machines have joined by invitation, which is the limit; reuse the name of a former node"
-        )));
-    }
-
-    // A node that redeems a further invitation keeps what it has, unless an operator has taken its tokens away.
-    let is_node = admission.grant.role.is_member();
-    let earlier = if is_node { of_same_machine(view, &admission) } else { None };
-    if let Some(earlier) = earlier {
-        admission.predecessor = earlier.predecessor;
-        admission.is_ephemeral &= earlier.is_ephemeral;
-    }
-    if let Some(earlier) = earlier.filter(|it| tokens::are_intact(view, it)) {
-        let grant = &mut admission.grant;
-        grant.is_load_balancer |= earlier.grant.is_load_balancer;
-        grant.services.extend(earlier.grant.services.iter().cloned());
-        grant.services.sort();
-        grant.services.dedup();
-    }
-
-    let objects = tokens::issue(view, &mut admission, earlier, datacenter, home);
-    Ok(Redemption { admission, objects, checked_at: view.index() })
 }

@@ -6,6 +6,7 @@ use crate::protocol::invitations::{
     Application, Cause, Granted, Hello, Introduction, MAX_RESPONSE_BYTES, Verdict, receive, send,
 };
 use algorithms::Backoff;
+use algorithms::backoff::jittered;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use model::acl::{InvitedRole, Secret};
@@ -20,6 +21,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::{Instant, sleep, timeout};
+use uuid::Uuid;
 
 /// The head start of each server before the next is tried too, so that a lost server costs no timeout.
 const HEAD_START: Duration = Duration::from_millis(250);
@@ -34,7 +36,25 @@ const UNREACHABLE_PATIENCE: Duration = Duration::from_secs(5);
 /// notice the failure of this machine's predecessor.
 const UNDECIDED_PATIENCE: Duration = Duration::from_secs(30);
 
+/// How long the start of a node that is set up may be delayed by asking whether it is still admitted.
+const BRIEF_LIMIT: Duration = Duration::from_secs(2);
+
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_millis(500));
+
+/// The pause between attempts once the usual patience is over. A whole group of machines may be waiting.
+const WAITING_PAUSE: Duration = Duration::from_secs(2);
+
+/// How long a machine tries while the servers are unreachable or cannot decide.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Patience {
+    /// One short attempt, for a node that starts anyway.
+    Brief,
+    /// A few seconds, and longer once a server has responded.
+    #[default]
+    Usual,
+    /// At least this long.
+    Wait(Duration),
+}
 
 /// The machine that redeems an invitation.
 #[derive(Debug, Clone, Default)]
@@ -51,6 +71,12 @@ pub struct Applicant {
     pub datacenter: Option<String>,
     /// For the founder of a datacenter, once it has created its CA: the roots that the primary is to trust, as PEM.
     pub roots: String,
+    /// Whether the machine has already joined with this invitation, and only asks in case it has lost its admission.
+    pub is_repeated: bool,
+    /// The ID with which the node will start, unless it gets a random one.
+    pub node_id: Option<Uuid>,
+    /// How long it tries.
+    pub patience: Patience,
 }
 
 /// All that a machine gets for its invitation. In each list of addresses, the responding server comes first.
@@ -117,31 +143,56 @@ pub async fn redeem(
         addresses: applicant.addresses.iter().map(ToString::to_string).collect(),
         datacenter: applicant.datacenter.clone(),
         roots: applicant.roots.clone(),
+        is_repeated: applicant.is_repeated,
+        node_id: applicant.node_id.map(|id| id.as_bytes().to_vec()).unwrap_or_default(),
     };
 
+    let granted = match applicant.patience {
+        Patience::Brief => {
+            let once = timeout(BRIEF_LIMIT, attempt(invitation, &invitation.servers, &application));
+            once.await
+                .map_err(|_| RedeemError::Undecided("no server has responded in time".to_owned()))?
+        }
+        Patience::Usual => retry(invitation, &application, Duration::ZERO).await,
+        Patience::Wait(limit) => retry(invitation, &application, limit).await,
+    };
+    Ok(welcome(invitation.role, granted?, &key))
+}
+
+/// Applies until the servers decide, or until both the usual patience and `wait` are over.
+async fn retry(
+    invitation: &Invitation,
+    application: &Application,
+    wait: Duration,
+) -> Result<Granted, RedeemError> {
     let began = Instant::now();
     let mut backoff = BACKOFF;
     let mut servers = invitation.servers.clone();
     let mut may_be_used = false;
 
     loop {
-        let mut error = match attempt(invitation, &servers, &application).await {
-            Ok(granted) => return Ok(welcome(invitation.role, granted, &key)),
+        let mut error = match attempt(invitation, &servers, application).await {
+            Ok(granted) => return Ok(granted),
+            Err(
+                error @ (RedeemError::Refused(_) | RedeemError::Removed(_) | RedeemError::Unneeded),
+            ) => {
+                return Err(error);
+            }
             Err(error) => error,
         };
 
         // A later failure to reach a server says nothing about the outcome of an earlier application.
-        if may_be_used && !matches!(error, RedeemError::Refused(_) | RedeemError::Undecided(_)) {
+        if may_be_used && !error.may_be_used() {
             error = RedeemError::Undecided(error.to_string());
         }
         may_be_used = error.may_be_used();
 
         let patience = match error {
-            RedeemError::Unreachable(_) => UNREACHABLE_PATIENCE,
-            RedeemError::Undecided(_) => UNDECIDED_PATIENCE,
-            RedeemError::OtherCluster(_) | RedeemError::WrongClock(_) | RedeemError::Refused(_) => {
-                Duration::ZERO
-            }
+            RedeemError::Unreachable(_) => UNREACHABLE_PATIENCE.max(wait),
+            RedeemError::Undecided(_) => UNDECIDED_PATIENCE.max(wait),
+            // At its first boot, a machine may run this before its clock is set.
+            RedeemError::WrongClock(_) => wait,
+            _ => Duration::ZERO,
         };
         if began.elapsed() >= patience || servers.is_empty() {
             return Err(error);
@@ -149,8 +200,15 @@ pub async fn redeem(
 
         // The first server may be cut off from the leader.
         servers.rotate_left(1);
-        sleep(backoff.next_wait()).await;
+        let is_waiting = began.elapsed() >= UNDECIDED_PATIENCE;
+        sleep(if is_waiting { jittered(WAITING_PAUSE) } else { backoff.next_wait() }).await;
     }
+}
+
+/// A connection to a server that has proven to be of the invitation's cluster.
+struct Verified {
+    stream: Connection,
+    knows_repetitions: bool,
 }
 
 async fn attempt(
@@ -158,7 +216,11 @@ async fn attempt(
     servers: &[String],
     application: &Application,
 ) -> Result<Granted, RedeemError> {
-    let mut stream = first_verified(servers.iter().map(|it| reach_host(invitation, it))).await?;
+    let Verified { mut stream, knows_repetitions } =
+        first_verified(servers.iter().map(|it| reach_host(invitation, it))).await?;
+    if application.is_repeated && !knows_repetitions {
+        return Err(RedeemError::Unneeded);
+    }
 
     let exchange = async {
         send(&mut stream, application).await?;
@@ -170,6 +232,8 @@ async fn attempt(
         Ok(Ok(Verdict { refusal: Some(refusal), .. })) => Err(match refusal.cause() {
             Cause::Final => RedeemError::Refused(refusal.text),
             Cause::Temporary => RedeemError::Undecided(refusal.text),
+            Cause::Removed => RedeemError::Removed(refusal.text),
+            Cause::StillAdmitted => RedeemError::Unneeded,
         }),
         _ => Err(RedeemError::Undecided("the server's response was lost".to_owned())),
     }
@@ -177,8 +241,8 @@ async fn attempt(
 
 /// Runs staggered attempts, and returns the first connection to a verified server, or else the most telling error.
 async fn first_verified(
-    attempts: impl Iterator<Item = impl Future<Output = Result<Connection, RedeemError>>>,
-) -> Result<Connection, RedeemError> {
+    attempts: impl Iterator<Item = impl Future<Output = Result<Verified, RedeemError>>>,
+) -> Result<Verified, RedeemError> {
     let mut running = FuturesUnordered::new();
     for (nth, attempt) in (0..).zip(attempts) {
         running.push(async move {
@@ -191,7 +255,7 @@ async fn first_verified(
     let mut distrusted = None;
     while let Some(result) = running.next().await {
         match result {
-            Ok(stream) => return Ok(stream),
+            Ok(verified) => return Ok(verified),
             Err(RedeemError::Unreachable(cause)) => unreached.push(cause),
             // Only a genuine server reports the clock, whereas another address may have been given away.
             Err(error @ RedeemError::WrongClock(_)) => distrusted = Some(error),
@@ -204,7 +268,7 @@ async fn first_verified(
 }
 
 /// Reaches a server at any address of a host, whose name may stand for all servers.
-async fn reach_host(invitation: &Invitation, host: &str) -> Result<Connection, RedeemError> {
+async fn reach_host(invitation: &Invitation, host: &str) -> Result<Verified, RedeemError> {
     let reaching = async {
         let addresses = lookup_host(host).await.map_err(|error| unreachable(host, error))?;
         first_verified(addresses.map(|address| reach(invitation, address))).await
@@ -213,7 +277,7 @@ async fn reach_host(invitation: &Invitation, host: &str) -> Result<Connection, R
     timeout(STEP_LIMIT, reaching).await.map_err(|_| unreachable(host, "connection timed out"))?
 }
 
-async fn reach(invitation: &Invitation, address: SocketAddr) -> Result<Connection, RedeemError> {
+async fn reach(invitation: &Invitation, address: SocketAddr) -> Result<Verified, RedeemError> {
     let stream = TcpStream::connect(address).await.map_err(|error| unreachable(address, error))?;
     stream.set_nodelay(true).map_err(|error| unreachable(address, error))?;
 
@@ -240,7 +304,7 @@ async fn reach(invitation: &Invitation, address: SocketAddr) -> Result<Connectio
 
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     match trust::verify(&invitation.root_hash, &chain, &introduction, now.cast_signed()) {
-        Ok(()) => Ok(stream),
+        Ok(()) => Ok(Verified { stream, knows_repetitions: introduction.knows_repetitions }),
         Err(Distrust::OtherCluster) => Err(RedeemError::OtherCluster(address.to_string())),
         Err(Distrust::WrongClock(ahead)) => Err(RedeemError::WrongClock(ahead)),
         Err(Distrust::Expired) => Err(unreachable(address, "its certificate is not valid now")),

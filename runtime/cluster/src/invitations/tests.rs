@@ -1,8 +1,9 @@
 //! Who gets a name, what its tokens allow, and when they end.
 
+use super::cleanup;
 use super::names::{self, Obstacle};
-use super::{cleanup, tokens};
-use catalog::acl::{Change, InvitationChange, Redemption, digest};
+use catalog::acl::machines::{self, Machine, Mint};
+use catalog::acl::{Change, InvitationChange, digest};
 use catalog::{Acl, Command, Entry, Token, View, apply};
 use gossip::{Member, Status};
 use model::acl::{Admission, Enabled, Grant, Invitation, Kind, Object, TokenPurpose};
@@ -31,7 +32,7 @@ fn admitted(is_ephemeral: bool) -> View {
         [enabled, invitation].map(|it| command(Change::Create(it, None))),
     );
 
-    let mut admission = Admission {
+    let admission = Admission {
         name: "A1".into(),
         digest: digest("own"),
         grant: Grant { services: vec!["web".into()], is_load_balancer: true, ..Grant::default() },
@@ -39,16 +40,16 @@ fn admitted(is_ephemeral: bool) -> View {
         is_ephemeral,
         ..Admission::default()
     };
-    let objects = tokens::issue(&view, &mut admission, None, "dc1", "");
+    let mint = Mint { datacenter: "dc1", home: "", now: Timestamp(0), random_id: &Uuid::new_v4 };
 
-    let redemption = Redemption { admission, objects, checked_at: view.index() };
+    let redemption = machines::redemption(&view, admission, None, mint);
     after(&view, [command(Change::Invitation(InvitationChange::Redeem(redemption.into())))])
 }
 
 #[test]
 fn the_tokens_of_an_agent_write_only_its_own_node_and_services() {
     let view = admitted(false);
-    let admission = view.acl(Tenant::DEFAULT).admission("a1").unwrap();
+    let machine = Machine::node(&view, "a1").unwrap();
 
     for (purpose, expected) in [
         (TokenPurpose::User, "read web node agent"),
@@ -57,7 +58,7 @@ fn the_tokens_of_an_agent_write_only_its_own_node_and_services() {
         (TokenPurpose::Dns, "read"),
         (TokenPurpose::LoadBalancer, "read"),
     ] {
-        let may = view.authorizer(&Token::new(&tokens::secret(&view, admission, purpose).unwrap()));
+        let may = view.authorizer(&Token::new(&machine.secret(purpose).unwrap().0));
         let rights = [
             ("read", may.service_read("db")),
             ("web", may.service_write("web")),

@@ -126,7 +126,7 @@ mod tests {
             let verified = verify(
                 &first.certificate().key_hash(),
                 &leaf(signer, path),
-                &Introduction { roots, time_s: NOW },
+                &Introduction { roots, time_s: NOW, ..Introduction::default() },
                 NOW,
             );
             let expected = if is_trusted { Ok(()) } else { Err(Distrust::OtherCluster) };
@@ -145,7 +145,11 @@ mod tests {
             (NOW + 7200, NOW, Err(Distrust::WrongClock(7200))),
             (NOW + 7200, NOW + 7200, Err(Distrust::Expired)),
         ] {
-            let introduction = Introduction { roots: root.certificate().pem(), time_s: cluster };
+            let introduction = Introduction {
+                roots: root.certificate().pem(),
+                time_s: cluster,
+                ..Introduction::default()
+            };
             assert_eq!(
                 verify(&root.certificate().key_hash(), &leaf(&root, SERVER), &introduction, own),
                 expected

@@ -1,16 +1,19 @@
 //! Frees the names of nodes that are gone, so that other machines can get certificates for these
 //! names. An *enrolment* is the row that reserves a name for one client agent.
 //!
-//! The same duty removes old invitations, and the tokens of invited nodes that are gone.
+//! The same duty removes old invitations and the tokens of invited nodes that are gone, and creates the records that
+//! older versions have not kept.
 
 use super::Runner;
+use super::members::SERVERS;
 use crate::invitations::cleanup;
-use catalog::acl::Change;
-use catalog::{Command, NodeKey, View};
+use catalog::acl::{Change, machines};
+use catalog::{Command, NodeKey, ServiceKey, View};
 use model::Tenant;
 use model::acl::{Key, Kind, Object};
 use std::collections::BTreeSet;
 use std::time::Duration;
+use tracing::debug;
 
 /// A node is gone if it is not in the catalog twice in a row, with this time between. A living node that gossip has
 /// wrongly reported as left returns within seconds.
@@ -24,6 +27,7 @@ impl Runner {
     pub(super) async fn forget_enrolments(&self) {
         let mut before = BTreeSet::new();
         loop {
+            self.create_missing_records().await;
             tokio::time::sleep(PERIOD).await;
 
             let now = without_node(&self.access.reader.view());
@@ -38,6 +42,34 @@ impl Runner {
             }
 
             before = now;
+        }
+    }
+
+    async fn create_missing_records(&self) {
+        let view = self.access.reader.view();
+        let servers = view.stored_of(&ServiceKey::new(Tenant::DEFAULT, &SERVERS.into()));
+        let mut names =
+            Vec::from_iter(servers.unwrap_or_default().iter().map(|it| it.node.text().clone()));
+
+        // A new leader may not have registered itself yet.
+        let own = self.member_sync.own.node.name.text();
+        if !names.contains(own) {
+            names.push(own.clone());
+        }
+
+        let missing = machines::missing_records(&view, &names);
+        drop(view);
+
+        for records in missing.chunks(AT_ONCE) {
+            let creations =
+                records.iter().map(|it| Change::Create(Object::Admission(it.clone().into()), None));
+            let written =
+                self.write(creations.map(|change| Command::Acl(change.into())).collect()).await;
+            debug!(
+                count = records.len(),
+                is_written = written.is_ok(),
+                "records of earlier machines"
+            );
         }
     }
 }

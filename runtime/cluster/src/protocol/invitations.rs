@@ -36,6 +36,9 @@ pub(crate) struct Introduction {
     /// The cluster's time of day, in seconds since 1970.
     #[prost(int64, tag = "2")]
     pub time_s: i64,
+    /// Whether the server knows [`Application::is_repeated`]. An older server would take a use for such an application.
+    #[prost(bool, tag = "3")]
+    pub knows_repetitions: bool,
 }
 
 /// Redeems the invitation.
@@ -65,6 +68,12 @@ pub(crate) struct Application {
     /// The roots of a new datacenter as PEM. Its founder applies twice, and has them only the second time.
     #[prost(string, tag = "9")]
     pub roots: String,
+    /// Whether the machine has already joined with this invitation, and only asks in case it has lost its admission.
+    #[prost(bool, tag = "10")]
+    pub is_repeated: bool,
+    /// The ID with which the node will start; empty if it gets a random one.
+    #[prost(bytes = "vec", tag = "11")]
+    pub node_id: Vec<u8>,
 }
 
 /// The response to an application, with one of its two fields.
@@ -141,15 +150,23 @@ pub(crate) enum Cause {
     Final = 0,
     /// A retry may succeed, perhaps at another server. This application may have taken a use.
     Temporary = 1,
+    /// An operator has removed the machine since the invitation was created.
+    Removed = 2,
+    /// The invitation of a repeated application is no longer valid, but the machine needs none.
+    StillAdmitted = 3,
 }
 
 impl Refusal {
+    pub fn new(cause: Cause, text: impl ToString) -> Refusal {
+        Refusal { cause: cause.into(), text: text.to_string() }
+    }
+
     pub fn lasting(text: impl ToString) -> Refusal {
-        Refusal { cause: Cause::Final.into(), text: text.to_string() }
+        Refusal::new(Cause::Final, text)
     }
 
     pub fn temporary(text: impl ToString) -> Refusal {
-        Refusal { cause: Cause::Temporary.into(), text: text.to_string() }
+        Refusal::new(Cause::Temporary, text)
     }
 }
 

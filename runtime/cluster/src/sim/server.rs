@@ -179,6 +179,7 @@ pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, Star
         root_keys: Arc::new(NoOperator),
         recovery_secret: Arc::new(NoOperator),
         reception: None,
+        reader: None,
     };
     let peer = Arc::new(Peer {
         role: Role::Server,

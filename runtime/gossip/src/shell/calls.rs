@@ -121,7 +121,7 @@ impl Shell {
         let head = ResponseHead { callee: self.introduction(), knows_caller, holder: None };
         let meeting = self.meeting(request, &head);
         let refusal = meeting.check().map_err(|it| meeting.explain(it)).and_then(|()| {
-            self.admit(&caller.name)?;
+            self.admit(&caller.name, caller.id)?;
             [caller, &head.callee].into_iter().try_for_each(|node| {
                 check_reachable(node, from).inspect_err(|_| self.notice(NoticeKind::Loopback, node))
             })

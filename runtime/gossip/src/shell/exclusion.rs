@@ -6,31 +6,54 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+/// The nodes that are shut out.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Excluded {
+    /// Their names, in lower case.
+    pub names: BTreeSet<String>,
+    /// The IDs of nodes that stay out under any name.
+    pub ids: BTreeSet<u128>,
+}
+
 impl Shell {
-    /// Replaces the names, which are in lower case.
-    pub(crate) fn exclude(&self, names: BTreeSet<String>) {
-        let old = self.excluded.send_replace(names.clone());
-        self.lock().republish(old.symmetric_difference(&names).cloned());
+    /// Replaces the nodes that are shut out.
+    pub(crate) fn exclude(&self, new: &Excluded) {
+        let old = self.excluded.send_replace(new.clone());
+
+        let mut changed = BTreeSet::from_iter(old.names.symmetric_difference(&new.names).cloned());
+        if old.ids != new.ids {
+            let members = Arc::clone(&self.members.borrow());
+            let affected =
+                members.iter().filter(|it| old.ids.contains(&it.id) != new.ids.contains(&it.id));
+            changed.extend(affected.map(|member| member.name.to_lowercase()));
+        }
+
+        self.lock().republish(changed.into_iter());
         self.publish();
     }
 
-    /// Checks that the node with this name is not shut out.
-    pub(super) fn admit(&self, name: &str) -> Result<(), String> {
-        match self.excluded.borrow().contains(&name.to_lowercase()) {
-            true => Err(format!("an operator has shut {name} out")),
-            false => Ok(()),
+    /// Checks that the node with this name and this ID is not shut out.
+    pub(super) fn admit(&self, name: &str, id: u128) -> Result<(), String> {
+        let excluded = self.excluded.borrow();
+
+        if excluded.ids.contains(&id) {
+            Err(format!("an operator has removed {name}; run `rutter reset` on that machine"))
+        } else if excluded.names.contains(&name.to_lowercase()) {
+            Err(format!("an operator has shut {name} out"))
+        } else {
+            Ok(())
         }
     }
 
-    /// The same for the member at an address, unless another one has it now.
+    /// Checks that the member at an address is not shut out, unless another node has that address now.
     pub(super) fn admit_address(&self, address: SocketAddr) -> Result<(), String> {
-        if self.excluded.borrow().is_empty() {
+        if *self.excluded.borrow() == Excluded::default() {
             return Ok(());
         }
         let members = Arc::clone(&self.members.borrow());
         let there = members.iter().filter(|member| member.address == address);
         there
             .max_by_key(|member| member.status == Status::Alive)
-            .map_or(Ok(()), |member| self.admit(&member.name))
+            .map_or(Ok(()), |member| self.admit(&member.name, member.id))
     }
 }

@@ -36,7 +36,7 @@ impl Shell {
         }
         for (name, listed) in &mut changes {
             if let Some(listed) = listed.as_mut()
-                && self.admit(name).is_err()
+                && self.admit(name, listed.profile.id).is_err()
             {
                 listed.status = Status::Left;
             }

@@ -43,6 +43,8 @@ fn when(call: &Call) -> Option<When> {
         "/v1/acl/token/self" | "/v1/acl/replication" => return None,
         "/v1/rutter/agents" | "/v1/rutter/shut-out/" => When::Always,
         "/v1/rutter/invitations" | "/v1/rutter/invitations/" => When::Always,
+        "/v1/rutter/nodes" | "/v1/rutter/nodes/" | "/v1/rutter/admission" => When::Always,
+        "/v1/rutter/grants/" => When::Always,
         // An agent may not write in the name of another node's source.
         "/v1/rutter/sources/" => When::Always,
         // An agent would have to hold all services or all keys for these.

@@ -1,13 +1,14 @@
 //! Converts invitations, admissions and their changes to and from their messages.
 
-use super::digest;
-use crate::acl::{InvitationChange, NewObject, Redemption};
+use super::{digest, ids};
+use crate::acl::{Amendment, InvitationChange, NewObject, Redemption};
 use crate::format::error::Fault;
 use crate::format::wire::{acl as wire, optional_uuid, strings, text_list, uuid, uuid_bytes};
 use model::acl::{
-    Admission, Grant, Invitation, InvitationId, InvitedRole, IssuedToken, Key, Secret, TokenPurpose,
+    AccessEnd, Admission, Contact, EndCause, Grant, Invitation, InvitationId, InvitedRole,
+    IssuedToken, Key, Revocation, Right, Secret, TokenPurpose,
 };
-use model::{Index, Timestamp};
+use model::{Index, Nanos, Timestamp};
 
 impl From<&InvitationChange> for wire::InvitationChange {
     fn from(change: &InvitationChange) -> Self {
@@ -16,6 +17,12 @@ impl From<&InvitationChange> for wire::InvitationChange {
                 admission: Some((&redemption.admission).into()),
                 objects: redemption.objects.iter().map(Into::into).collect(),
                 checked_at: redemption.checked_at.0,
+            })),
+            InvitationChange::Amend(amendment) => Self::Amend(Box::new(wire::Amendment {
+                admission: Some((&amendment.admission).into()),
+                objects: amendment.objects.iter().map(Into::into).collect(),
+                removals: amendment.removals.iter().map(|key| key.0.to_string()).collect(),
+                checked_at: amendment.checked_at.0,
             })),
             InvitationChange::Revoke(id) => Self::Revoke(id.0),
             InvitationChange::SetAbsent { key, unchanged, since } => {
@@ -42,6 +49,12 @@ impl TryFrom<wire::InvitationChange> for InvitationChange {
             wire::InvitationChange::Redeem(it) => Self::Redeem(Box::new(Redemption {
                 admission: it.admission.unwrap_or_default().try_into()?,
                 objects: it.objects.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+                checked_at: Index(it.checked_at),
+            })),
+            wire::InvitationChange::Amend(it) => Self::Amend(Box::new(Amendment {
+                admission: it.admission.unwrap_or_default().try_into()?,
+                objects: it.objects.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+                removals: it.removals.into_iter().map(|key| Key(key.into())).collect(),
                 checked_at: Index(it.checked_at),
             })),
             wire::InvitationChange::Revoke(id) => Self::Revoke(InvitationId(id)),
@@ -80,6 +93,8 @@ impl From<&Grant> for wire::Grant {
             role: grant.role.number().into(),
             services: strings(&grant.services),
             datacenter: grant.datacenter.to_string(),
+            policies: grant.policies.iter().map(uuid_bytes).collect(),
+            access_ttl_ns: grant.access_ttl.map(|ttl| ttl.0),
             is_load_balancer: grant.is_load_balancer,
         }
     }
@@ -93,6 +108,8 @@ impl TryFrom<wire::Grant> for Grant {
             role: InvitedRole::from_number(grant.role).ok_or(Fault::Unknown("invited role"))?,
             services: text_list(grant.services),
             datacenter: grant.datacenter.into(),
+            policies: ids(&grant.policies)?,
+            access_ttl: grant.access_ttl_ns.map(Nanos),
             is_load_balancer: grant.is_load_balancer,
         })
     }
@@ -151,6 +168,9 @@ impl From<&Admission> for wire::Admission {
             tokens: it.tokens.iter().map(Into::into).collect(),
             policy: it.policy.as_ref().map(uuid_bytes),
             absent_since: it.absent_since.map(|time| time.0),
+            revocations: it.revocations.iter().map(Into::into).collect(),
+            end: it.end.map(Into::into),
+            contact: it.contact.as_ref().map(Into::into),
         }
     }
 }
@@ -170,6 +190,13 @@ impl TryFrom<wire::Admission> for Admission {
             tokens: it.tokens.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             policy: optional_uuid(it.policy.as_ref())?,
             absent_since: it.absent_since.map(Timestamp),
+            revocations: it
+                .revocations
+                .into_iter()
+                .map(TryInto::try_into)
+                .collect::<Result<_, _>>()?,
+            end: it.end.map(TryInto::try_into).transpose()?,
+            contact: it.contact.map(Into::into),
         })
     }
 }
@@ -200,5 +227,65 @@ impl TryFrom<wire::IssuedToken> for IssuedToken {
             _ => return Err(Fault::Unknown("purpose of a token")),
         };
         Ok(Self { purpose, accessor: uuid(&token.accessor)? })
+    }
+}
+
+impl From<&Revocation> for wire::Revocation {
+    fn from(Revocation { right, time }: &Revocation) -> Self {
+        match right {
+            Right::Service(name) => Self { service: name.to_string(), policy: None, time: time.0 },
+            Right::Policy(id) => {
+                Self { service: String::new(), policy: Some(uuid_bytes(id)), time: time.0 }
+            }
+        }
+    }
+}
+
+impl TryFrom<wire::Revocation> for Revocation {
+    type Error = Fault;
+
+    fn try_from(it: wire::Revocation) -> Result<Self, Fault> {
+        let right = match it.policy {
+            Some(id) => Right::Policy(uuid(&id)?),
+            None => Right::Service(it.service.into()),
+        };
+        Ok(Self { right, time: Timestamp(it.time) })
+    }
+}
+
+impl From<AccessEnd> for wire::AccessEnd {
+    fn from(end: AccessEnd) -> Self {
+        let cause = match end.cause {
+            EndCause::Removed => 1,
+            EndCause::Retired => 2,
+            EndCause::Absent => 3,
+        };
+        Self { cause, time: end.time.0 }
+    }
+}
+
+impl TryFrom<wire::AccessEnd> for AccessEnd {
+    type Error = Fault;
+
+    fn try_from(end: wire::AccessEnd) -> Result<Self, Fault> {
+        let cause = match end.cause {
+            1 => EndCause::Removed,
+            2 => EndCause::Retired,
+            3 => EndCause::Absent,
+            _ => return Err(Fault::Unknown("end of a machine's access")),
+        };
+        Ok(Self { cause, time: Timestamp(end.time) })
+    }
+}
+
+impl From<&Contact> for wire::Contact {
+    fn from(contact: &Contact) -> Self {
+        Self { time: contact.time.0, version: contact.version.to_string() }
+    }
+}
+
+impl From<wire::Contact> for Contact {
+    fn from(contact: wire::Contact) -> Self {
+        Self { time: Timestamp(contact.time), version: contact.version.into() }
     }
 }

@@ -15,7 +15,7 @@ pub(in crate::format) struct Change {
     pub key: String,
     #[prost(uint64, tag = "5")]
     pub reset: u64,
-    #[prost(oneof = "InvitationChange", tags = "6, 7, 8, 9")]
+    #[prost(oneof = "InvitationChange", tags = "6, 7, 8, 9, 10")]
     pub invitation: Option<InvitationChange>,
 }
 
@@ -32,6 +32,9 @@ pub(in crate::format) struct Object {
     pub links: Option<Links>,
     #[prost(oneof = "Kind", tags = "5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub kind: Option<Kind>,
+    /// The node IDs of an exclusion. Since format 19; an older client agent skips them.
+    #[prost(bytes = "vec", repeated, tag = "17")]
+    pub barred: Vec<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -172,6 +175,21 @@ pub(in crate::format) enum InvitationChange {
     SetAbsent(Cleanup),
     #[prost(message, tag = "9")]
     Forget(Cleanup),
+    /// Since format 19.
+    #[prost(message, boxed, tag = "10")]
+    Amend(Box<Amendment>),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Amendment {
+    #[prost(message, optional, tag = "1")]
+    pub admission: Option<Admission>,
+    #[prost(message, repeated, tag = "2")]
+    pub objects: Vec<NewObject>,
+    #[prost(uint64, tag = "3")]
+    pub checked_at: u64,
+    #[prost(string, repeated, tag = "4")]
+    pub removals: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -212,6 +230,11 @@ pub(in crate::format) struct Grant {
     pub is_load_balancer: bool,
     #[prost(string, tag = "4")]
     pub datacenter: String,
+    /// This and the following field exist since format 19.
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub policies: Vec<Vec<u8>>,
+    #[prost(int64, optional, tag = "6")]
+    pub access_ttl_ns: Option<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -264,6 +287,41 @@ pub(in crate::format) struct Admission {
     pub policy: Option<Vec<u8>>,
     #[prost(uint64, optional, tag = "10")]
     pub absent_since: Option<u64>,
+    /// This and the following fields exist since format 19.
+    #[prost(message, repeated, tag = "11")]
+    pub revocations: Vec<Revocation>,
+    #[prost(message, optional, tag = "12")]
+    pub end: Option<AccessEnd>,
+    #[prost(message, optional, tag = "13")]
+    pub contact: Option<Contact>,
+}
+
+/// It has either a service or a policy.
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Revocation {
+    #[prost(string, tag = "1")]
+    pub service: String,
+    #[prost(bytes = "vec", optional, tag = "2")]
+    pub policy: Option<Vec<u8>>,
+    #[prost(uint64, tag = "3")]
+    pub time: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct AccessEnd {
+    /// 1 is removed, 2 retired, and 3 absent.
+    #[prost(uint32, tag = "1")]
+    pub cause: u32,
+    #[prost(uint64, tag = "2")]
+    pub time: u64,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Contact {
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    #[prost(string, tag = "2")]
+    pub version: String,
 }
 
 #[derive(Clone, PartialEq, Message)]

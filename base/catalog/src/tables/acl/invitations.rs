@@ -1,7 +1,8 @@
 //! Writes invitations and admissions. A use is counted in the same step that creates the machine's tokens.
 
 use super::{Objects, Secrets};
-use crate::acl::{InvitationChange, NewObject, Redemption, Stored};
+use crate::Restore;
+use crate::acl::{Amendment, InvitationChange, NewObject, Redemption, Stored};
 use crate::state::{State, Tx};
 use crate::tables::Rows;
 use model::acl::{Admission, Enrolment, InvitationState, InvitedRole, Key, Kind, Object};
@@ -14,16 +15,8 @@ impl Tx<'_> {
     /// Applies a change; `None` if its condition fails.
     pub(super) fn change_invitation(&mut self, change: InvitationChange) -> Option<()> {
         match change {
-            InvitationChange::Redeem(redemption) => {
-                let written = self.before.len();
-                let tables = self.state.tables;
-
-                let redeemed = self.redeem(*redemption);
-                if redeemed.is_none() {
-                    self.roll_back(written, tables);
-                }
-                redeemed
-            }
+            InvitationChange::Redeem(redemption) => self.atomically(|tx| tx.redeem(*redemption)),
+            InvitationChange::Amend(amendment) => self.atomically(|tx| tx.amend(*amendment)),
             InvitationChange::Revoke(id) => {
                 let mut invitation = self.object(Kind::Invitation.key(id))?.invitation()?.clone();
                 if invitation.revoked.is_some() {
@@ -46,11 +39,22 @@ impl Tx<'_> {
         }
     }
 
+    /// Undoes the writes of a change whose condition fails halfway.
+    fn atomically(&mut self, change: impl FnOnce(&mut Self) -> Option<()>) -> Option<()> {
+        let written = self.before.len();
+        let tables = self.state.tables;
+
+        let done = change(self);
+        if done.is_none() {
+            self.roll_back(written, tables);
+        }
+        done
+    }
+
     fn unchanged_object(&self, key: Key, modified: Index) -> Option<Stored> {
         self.object(key).filter(|row| row.modified == modified)
     }
 
-    /// After `None`, the caller must roll back.
     fn redeem(&mut self, redemption: Redemption) -> Option<()> {
         let Redemption { admission, objects, checked_at } = redemption;
 
@@ -79,9 +83,35 @@ impl Tx<'_> {
             self.create_object(Object::Enrolment(enrolment), None)?;
         }
         for NewObject { object, secret } in objects {
-            self.create_object(object, secret)?;
+            match object {
+                Object::Exclusion(_) => self.update_object(object)?,
+                _ => self.create_object(object, secret)?,
+            }
         }
         self.create_object(Object::Admission(admission.into()), None)
+    }
+
+    fn amend(&mut self, amendment: Amendment) -> Option<()> {
+        let Amendment { admission, objects, removals, checked_at } = amendment;
+
+        let keys = objects.iter().map(|new| new.object.key()).chain([admission.key()]);
+        if keys.filter_map(|key| self.object(key)).any(|row| row.modified > checked_at) {
+            return None;
+        }
+
+        for key in removals {
+            self.remove_object(key);
+        }
+        for NewObject { object, secret } in objects {
+            if secret.is_none() && self.object(object.key()).is_some() {
+                self.update_object(object)?;
+            } else {
+                self.create_object(object, secret)?;
+            }
+        }
+
+        self.write_object(admission.key(), Some(Object::Admission(admission.into())));
+        Some(())
     }
 
     fn is_claimed_after(&self, admission: &Admission, index: Index) -> bool {
@@ -109,19 +139,20 @@ impl Tx<'_> {
     }
 }
 
-/// Gives a backup the present tokens of all admitted nodes. Otherwise its restore would cut off the nodes that have
-/// joined since, and revive the tokens of the machines that they have replaced.
+/// Gives a backup the present tokens of all recorded machines. Otherwise its restore would cut off the machines that have
+/// joined since, and revive the rights and the tokens that were taken away.
 ///
-/// Must be called while the backup still has its own admissions.
-pub(super) fn keep_tokens_of_nodes(running: &State, backup: &mut State) {
+/// Must be called while the backup still has its own admissions. `format` is that of the restore.
+pub(super) fn keep_tokens_of_machines(running: &State, backup: &mut State, format: u32) {
     let tenant = Tenant::DEFAULT;
+    let keeps_laptops = format >= Restore::KEEPS_LAPTOPS;
 
     for present in running.acl.of_kind(tenant, Kind::Admission) {
         let former = Objects::get(backup, &(tenant, present.key()));
         let both = former.iter().chain([present]).filter_map(|row| row.admission());
 
-        for admission in both.filter(|it| it.grant.role.is_member()) {
-            for key in admission.owned_objects() {
+        for admission in both.filter(|it| keeps_laptops || it.grant.role.is_member()) {
+            for key in admission.issued_objects() {
                 let key = (tenant, key);
                 Objects::put(backup, &key, Objects::get(running, &key));
             }
@@ -129,6 +160,13 @@ pub(super) fn keep_tokens_of_nodes(running: &State, backup: &mut State) {
                 let key = (tenant, token.accessor);
                 Secrets::put(backup, &key, Secrets::get(running, &key));
             }
+        }
+
+        // The enrolment would let a machine whose access has ended get certificates again.
+        if let Some(ended) =
+            present.admission().filter(|it| it.end.is_some() && it.grant.role.is_member())
+        {
+            Objects::put(backup, &(tenant, Kind::Enrolment.key(&ended.name)), None);
         }
     }
 }

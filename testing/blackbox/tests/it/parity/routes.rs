@@ -33,7 +33,7 @@ const GROUPS: &[&str] = &[
     "acl/tokens acl/token/self acl/token/TOKEN acl/policies acl/policy/POLICY acl/policy/name/Broad \
      acl/roles acl/role/ABSENT acl/role/name/absent acl/auth-methods acl/auth-method/absent \
      acl/binding-rules acl/binding-rule/ABSENT acl/templated-policies acl/templated-policy/name/builtin/dns \
-     acl/replication rutter/quotas rutter/invitations rutter/agents \
+     acl/replication rutter/quotas rutter/invitations rutter/nodes rutter/agents \
      rutter/weights/ rutter/weights/web rutter/drains/ rutter/drains/web \
      rutter/service-ports/ rutter/service-ports/web rutter/session-keys/SESSION \
      connect/intentions connect/intentions/ABSENT connect/intentions/exact?source=cache&destination=web \

@@ -1,0 +1,238 @@
+//! `rutter nodes`: lists the machines of a secured cluster, changes what they may do, and removes them.
+
+use super::failure::{CommandFailure, Outcome};
+use super::flags::ClientFlags;
+use super::output::{self, Format, escaped};
+use super::{local_time, status};
+use api::{InvitationRole, Machine, MachineChange, MachineRights, MachineStatus};
+use clap::{Args, Subcommand};
+use client::{ClientError, Query, Typed, path};
+use http::Method;
+use jiff::tz::TimeZone;
+
+/// Manages the machines and laptops of a secured cluster.
+#[derive(Subcommand)]
+pub enum Nodes {
+    /// List the machines and laptops with their roles and grants
+    List(List),
+    /// Give a machine services and policies
+    #[command(after_help = "Examples:\n  $ rutter nodes grant a1 -service=db -policy=settings")]
+    Grant(ChangeRights),
+    /// Take services and policies from a machine, and deregister its instances of those services
+    #[command(after_help = "Examples:\n  $ rutter nodes revoke a1 -service=db")]
+    Revoke(ChangeRights),
+    /// End all access of a machine: its vote, tokens, certificate, name and instances
+    Remove(Remove),
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  $ rutter nodes list\n  $ rutter nodes list -all -format=json")]
+pub struct List {
+    /// Also list the machines whose access has ended
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Args)]
+pub struct ChangeRights {
+    /// Name of the machine, as `rutter nodes list` shows it
+    name: String,
+    /// A service that the machine registers; repeatable
+    #[arg(long, value_name = "NAME", value_delimiter = ',', required_unless_present = "policy")]
+    service: Vec<String>,
+    /// An ACL policy for the machine's user and its services; repeatable
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    policy: Vec<String>,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  $ rutter nodes remove a1\n  $ rutter nodes remove -force s3")]
+pub struct Remove {
+    /// Name of the machine, as `rutter nodes list` shows it
+    name: String,
+    /// Remove the node although it is alive
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Args)]
+struct Common {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl Nodes {
+    /// Sends the request and prints its result.
+    pub async fn run(self) -> Outcome {
+        match self {
+            Nodes::List(list) => list.run().await,
+            Nodes::Grant(grant) => grant.run(Method::PUT, "granting").await,
+            Nodes::Revoke(revoke) => revoke.run(Method::DELETE, "revoking").await,
+            Nodes::Remove(remove) => remove.run().await,
+        }
+    }
+}
+
+impl List {
+    async fn run(self) -> Outcome {
+        let query = Query::new().with_flag("all", self.all);
+        let listed = self
+            .common
+            .client
+            .client()?
+            .get_typed::<Vec<Machine>>("/v1/rutter/nodes", &query)
+            .await;
+        let listed = listed.map_err(|error| failure("listing the machines", error))?;
+
+        self.common.format.print(&listed.json, || table(&listed.body))
+    }
+}
+
+impl ChangeRights {
+    async fn run(self, method: Method, action: &str) -> Outcome {
+        let rights = MachineRights { services: self.service, policies: self.policy };
+        let body = serde_json::json!(rights).to_string();
+
+        let path = path("/v1/rutter/grants/", &self.name);
+        let response =
+            self.common.client.client()?.request(method, &path, &Query::new(), body).await;
+        let change = response.and_then(|it| it.typed()).map_err(|error| failure(action, error))?;
+
+        self.common.print(&change, new_rights(&change.body))
+    }
+}
+
+impl Remove {
+    async fn run(self) -> Outcome {
+        let path = path("/v1/rutter/nodes/", &self.name);
+        let query = Query::new().with_flag("force", self.force);
+
+        let response =
+            self.common.client.client()?.request(Method::DELETE, &path, &query, "").await;
+        let change = response
+            .and_then(|it| it.typed())
+            .map_err(|error| failure("removing the machine", error))?;
+
+        self.common.print(&change, removal(&change.body))
+    }
+}
+
+impl Common {
+    fn print(&self, change: &Typed<MachineChange>, text: String) -> Outcome {
+        self.format.print(&change.json, || text)?;
+
+        for warning in &change.body.warnings {
+            output::eprint(&format!("Warning: {}", escaped(warning)));
+        }
+        Ok(())
+    }
+}
+
+fn failure(action: &str, error: ClientError) -> CommandFailure {
+    let is_not_found = matches!(error, ClientError::ErrorStatus { code: 404, .. });
+    let mut text = format!("Error {action}: {}", status::reason(error));
+
+    // An unknown name has the same status as an unknown route.
+    if is_not_found {
+        text += "\nIf the agent or its server does not know this request, upgrade it.";
+    }
+    text.into()
+}
+
+fn new_rights(MachineChange { machine, changed, deregistered, .. }: &MachineChange) -> String {
+    let name = escaped(&machine.name);
+    let rights = match grants(machine) {
+        none if none.is_empty() => "no grants".to_owned(),
+        some => some,
+    };
+
+    let mut text = if *changed {
+        format!("{name} now has {rights}.")
+    } else {
+        format!("Nothing changed: {name} has {rights}.")
+    };
+    if !deregistered.is_empty() {
+        text += &format!("\nDeregistered its instances: {}.", escaped(&deregistered.join(", ")));
+    }
+    text
+}
+
+fn removal(MachineChange { machine, changed, .. }: &MachineChange) -> String {
+    let name = escaped(&machine.name);
+    let done =
+        if *changed { format!("Removed {name}.") } else { format!("{name} was already removed.") };
+
+    let advice = match machine.role {
+        InvitationRole::Server => {
+            "If you do not trust that machine, replace what every server knows:\n\n  \
+             the gossip key       rutter keyring -install, -use and -remove\n  \
+             the CA's root        rutter connect ca rotate -force-without-cross-signing\n  \
+             the recovery secret  rutter operator recovery-secret -replace\n  \
+             all other tokens     rutter acl token list\n  \
+             the invitations      rutter invite list"
+        }
+        InvitationRole::Agent => {
+            "If you do not trust that machine, replace the gossip key with `rutter keyring`, and any other token that was\n\
+             used on it."
+        }
+        InvitationRole::Operator => {
+            "If you do not trust its user, check `rutter acl token list` and `rutter invite list` for what that user has\n\
+             created. An operator can also have read all other tokens, and the gossip key."
+        }
+        _ => return done,
+    };
+    format!("{done}\n{advice}")
+}
+
+fn table(machines: &[Machine]) -> String {
+    const COLUMNS: [&str; 6] = ["Name", "Role", "Status", "Grants", "Version", "Last contact"];
+    let zone = TimeZone::system();
+
+    let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
+    for machine in machines {
+        let last_contact = match &machine.last_contact {
+            _ if machine.status == MachineStatus::Alive => "now".to_owned(),
+            Some(time) => local_time::time(time, &zone),
+            None => String::new(),
+        };
+
+        let mut granted =
+            if machine.has_record { grants(machine) } else { "(set up by hand)".to_owned() };
+        if let Some(time) = &machine.expires {
+            granted =
+                format!("{granted} until {}", local_time::time(time, &zone)).trim().to_owned();
+        }
+
+        let name = escaped(&machine.name).into_owned();
+        let version = escaped(&machine.version).into_owned();
+        let cells = [
+            name,
+            machine.role.to_string(),
+            machine.status.to_string(),
+            granted,
+            version,
+            last_contact,
+        ];
+        rows.push(cells.map(|cell| if cell.is_empty() { "-".to_owned() } else { cell }).to_vec());
+    }
+    output::columns(&rows)
+}
+
+fn grants(machine: &Machine) -> String {
+    let mut parts = Vec::from_iter(machine.services.iter().map(|name| format!("service={name}")));
+    parts.extend(machine.policies.iter().map(|name| format!("policy={name}")));
+
+    if machine.load_balancer {
+        parts.push("load-balancer".to_owned());
+    }
+    escaped(&parts.join(",")).into_owned()
+}

@@ -1,0 +1,241 @@
+//! Keeps a node current with its record on the servers: the servers' addresses, and the token of its services.
+//!
+//! The agent cannot write its configuration, so it keeps what it learns in its data directory (`cache`). It only reads
+//! its record, and never readmits itself. Decision 0089.
+
+mod cache;
+
+pub(crate) use cache::{Cache, ServicesToken};
+
+use crate::process::Process;
+use crate::wiring::Role;
+use algorithms::Backoff;
+use anyhow::{Context, bail};
+use catalog::acl::machines::Machine;
+use catalog::{Token, View, Watch};
+use config::Config;
+use model::acl::{Secret, TokenPurpose};
+use model::{Index, Tenant};
+use rutter_core::{
+    ApiRequest, CatalogReader, FindingKind, Join, LEAVE_LIMIT, Lookup, Reporter, ServerApi,
+    TokenUse,
+};
+use std::sync::Arc;
+use std::time::Duration;
+use supervisor::Task;
+use tokio::task::block_in_place;
+use tokio::time::{sleep, timeout};
+use tracing::{debug, error, warn};
+use uuid::Uuid;
+
+/// The pauses after a failed request for the record. Older servers refuse every one.
+const RETRIES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(60));
+
+/// The shortest time between two looks at the members, of which there may be thousands.
+const MEMBERS_PAUSE: Duration = Duration::from_secs(1);
+
+/// The nodes that a client agent joins: the configured ones, and the servers that it has last known.
+///
+/// An agent follows a rebuilt cluster only from an address in this list, and `retry_join` may be years old.
+pub(crate) fn join_with_last_servers(config: &Config) -> Join {
+    let mut join = config.members.join.clone();
+    let Some(cache) = Cache::of(config) else { return join };
+    if join.addresses.is_empty() {
+        return join;
+    }
+
+    let configured = join.addresses.clone();
+    let find = move || {
+        let servers = block_in_place(|| cache.servers());
+        // An empty result would count as a failure.
+        let found = if servers.is_empty() { configured.clone() } else { servers };
+        Box::pin(std::future::ready(Ok(found))) as rutter_core::PendingLookup
+    };
+
+    join.lookups.push(Lookup { name: "the last known servers".to_owned(), find: Arc::new(find) });
+    join
+}
+
+/// Starts the tasks of a node that may have a record.
+pub(crate) fn start(config: &Config, role: &Role, process: &Arc<Process>) {
+    Task::reported("removal").may_finish().spawn(await_removal(config.node_id, role.clone()));
+
+    let Some(cache) = Cache::of(config) else { return };
+    if let (Role::Client(_), Some(gossip)) = (role, role.gossip()) {
+        Task::reported("last-servers").may_finish().spawn(remember_servers(gossip, cache.clone()));
+    }
+
+    let follower = Follower {
+        node: config.node.name.to_string(),
+        reader: Arc::clone(&role.access().reader),
+        server: role.client().map(cluster::Client::server_api),
+        process: Arc::clone(process),
+        cache,
+    };
+    Task::reported("admission").spawn(follower.run());
+}
+
+async fn remember_servers(gossip: gossip::Gossip, cache: Cache) {
+    let mut members = gossip.members();
+    let mut known = block_in_place(|| cache.servers());
+
+    loop {
+        let servers =
+            cluster::invitations::gossip_addresses_of_servers(&members.borrow_and_update());
+        if !servers.is_empty() && servers != known {
+            debug!(?servers, "the servers have changed");
+            if let Err(error) = block_in_place(|| cache.store_servers(&servers)) {
+                warn!(%error, "cannot store the addresses of the servers");
+            }
+            known = servers;
+        }
+
+        sleep(MEMBERS_PAUSE).await;
+        if members.changed().await.is_err() {
+            return;
+        }
+    }
+}
+
+/// Waits until an operator removes this node. The node then leaves its gossip pools, so that its name is free, and
+/// other datacenters stop calling it. It keeps running, because programs may still need its last answers.
+async fn await_removal(id: Uuid, role: Role) {
+    static REMOVAL: Reporter = Reporter::immediate();
+
+    let reader = Arc::clone(&role.access().reader);
+    let changes = reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
+
+    // The rows that a client agent has saved may be from before it was admitted again.
+    if role.client().is_some() {
+        while is_removed(&reader.view(), id) {
+            changes.changed().await;
+        }
+    }
+    while !is_removed(&reader.view(), id) {
+        changes.changed().await;
+    }
+
+    let detail = "an operator has removed this machine from its cluster";
+    let remedy =
+        "run `rutter reset` on it, and then `rutter join` with a new invitation if it is to return";
+    error!(remedy, "{detail}");
+    REMOVAL.set([FindingKind::NotJoined.finding(detail).with_remedy(remedy)]);
+
+    let _ = timeout(LEAVE_LIMIT, role.membership().leave()).await;
+}
+
+fn is_removed(view: &View, id: Uuid) -> bool {
+    view.acl(Tenant::DEFAULT).is_barred(id)
+}
+
+/// Applies each change of this node's record.
+struct Follower {
+    node: String,
+    reader: Arc<dyn CatalogReader>,
+    /// `None` on a server, which has the record itself.
+    server: Option<Arc<dyn ServerApi>>,
+    process: Arc<Process>,
+    cache: Cache,
+}
+
+impl Follower {
+    async fn run(self) {
+        let changes = self.reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
+        let mut applied = None;
+        let mut retries = RETRIES;
+
+        loop {
+            let version = self.version_of_record();
+            if version.is_none() || version == applied {
+                changes.changed().await;
+                continue;
+            }
+
+            match self.apply_record(applied.is_some()).await {
+                Ok(()) => {
+                    applied = version;
+                    retries.reset();
+                }
+                Err(error) => {
+                    debug!(error = format!("{error:#}"), "this node's record is not applied");
+                    let _ = timeout(retries.next_wait(), changes.changed()).await;
+                }
+            }
+        }
+    }
+
+    /// An index that rises with each grant and revocation; `None` if this node has no record, as far as it can tell.
+    fn version_of_record(&self) -> Option<Index> {
+        let view = self.reader.view();
+        let objects = view.acl(Tenant::DEFAULT);
+        if self.server.is_none() {
+            return objects
+                .get(model::acl::Admission::key_of_node(&self.node))
+                .map(|row| row.modified);
+        }
+
+        // Each such change also writes the agent's token.
+        let token = self.process.tokens().get(TokenUse::Agent);
+        if token.is_anonymous() {
+            return None;
+        }
+        objects.presented(&token).map(|row| row.modified)
+    }
+
+    async fn apply_record(&self, is_change: bool) -> anyhow::Result<()> {
+        let token = match self.fetch_services_token().await? {
+            Some(secret) => Some(self.in_place_of_configured(secret).await),
+            None => None,
+        };
+
+        self.process.use_services_token(token.clone());
+        if is_change {
+            // Registrations that were refused must not wait for their next retry.
+            self.process.tokens().announce_new_permissions();
+        }
+
+        block_in_place(|| self.cache.store_services_token(token.as_ref()))
+            .context("cannot store the token of this node's services")
+    }
+
+    async fn fetch_services_token(&self) -> anyhow::Result<Option<Secret>> {
+        let Some(server) = &self.server else {
+            let view = self.reader.view();
+            return Ok(Machine::node(&view, &self.node)
+                .and_then(|it| it.secret(TokenPurpose::Services))
+                .cloned());
+        };
+
+        let body = api::AdmissionRequest {
+            version: self.process.version.clone(),
+            node: self.node.clone(),
+        };
+        let token = self.process.tokens().get(TokenUse::Agent);
+        let request = ApiRequest::of_agent(
+            "PUT",
+            "/v1/rutter/admission",
+            &token,
+            serde_json::to_vec(&body)?.into(),
+        );
+
+        let response = server.send(request).await?;
+        if response.status != 200 {
+            bail!("status {}: {}", response.status, String::from_utf8_lossy(&response.body));
+        }
+
+        // The parser's error may quote a secret.
+        let admission: api::Admission =
+            serde_json::from_slice(&response.body).ok().context("invalid response")?;
+        Ok(admission.services_token.map(|secret| Secret(secret.into())))
+    }
+
+    /// The record's token stands in for a configured token that was deleted, but never for one that works.
+    async fn in_place_of_configured(&self, secret: Secret) -> ServicesToken {
+        let configured = Token::new(&self.process.configured_services_token().0);
+        rutter_core::introduce(&*self.reader, &configured).await;
+
+        let is_deleted = self.reader.contact().has_leader
+            && self.reader.view().authorizer(&configured).is_unknown();
+        ServicesToken::new(secret, is_deleted.then(|| configured.secret()))
+    }
+}

@@ -1,0 +1,110 @@
+//! `/v1/rutter/nodes` and `/v1/rutter/admission`: the machines of a secured cluster, and what each may do.
+
+use crate::InvitationRole;
+use crate::words::words;
+use serde::{Deserialize, Serialize};
+
+words! {
+    /// Where a machine stands.
+    pub enum MachineStatus {
+        Alive = "alive",
+        Failed = "failed",
+        Left = "left",
+        Absent = "absent",
+        Active = "active",
+        Expired = "expired",
+        Removed = "removed",
+    }
+}
+
+/// A node, a laptop or a job.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Machine {
+    /// The node's name, or the host name of a machine without an agent. Where several machines have one name, those
+    /// without an agent are listed as `NAME@ID`.
+    pub name: String,
+    /// What it has joined as.
+    pub role: InvitationRole,
+    /// A node is `alive`, `failed`, `left`, or `absent` if gossip does not know it. A machine without an agent is
+    /// `active`, or `expired` once its token has expired or was deleted. Either can be `removed`.
+    pub status: MachineStatus,
+    /// The services that it may register.
+    pub services: Vec<String>,
+    /// The names of the policies that it has besides those of its role.
+    pub policies: Vec<String>,
+    /// Whether it has a token for a load balancer.
+    pub load_balancer: bool,
+    /// Its version of rutter; empty if that is not known.
+    pub version: String,
+    /// When the servers last heard from it; absent if that is not known. For a machine without an agent, it may be up
+    /// to an hour too early.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub last_contact: Option<String>,
+    /// When its access ends; absent if it has no limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[cfg_attr(test, schemars(extend("format" = "date-time")))]
+    pub expires: Option<String>,
+    /// The ID of the invitation that it has redeemed last; absent for a first server.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub invitation: Option<String>,
+    /// False for a node that was set up by hand. The servers do not know its tokens, and so list no grants.
+    pub has_record: bool,
+}
+
+/// Services and policies.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
+pub struct MachineRights {
+    /// The names of services.
+    pub services: Vec<String>,
+    /// The names of policies.
+    pub policies: Vec<String>,
+}
+
+/// The result of a grant, a revocation or a removal.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct MachineChange {
+    /// The machine as it is now.
+    pub machine: Machine,
+    /// False if the machine was already as requested.
+    pub changed: bool,
+    /// The IDs of the instances that a revocation has deregistered.
+    pub deregistered: Vec<String>,
+    /// What an operator should know or do, in sentences.
+    pub warnings: Vec<String>,
+}
+
+/// What a machine says about itself.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct AdmissionRequest {
+    /// Its version of rutter.
+    pub version: String,
+    /// The name of its node; empty for a machine without an agent.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    pub node: String,
+}
+
+/// What a machine needs to keep itself current.
+#[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Admission {
+    /// The name in its record; empty if the request's token belongs to no such machine.
+    pub name: String,
+    /// The datacenter of the server that responds.
+    pub datacenter: String,
+    /// Where the servers serve HTTPS, if they all use the port of the server that responds.
+    #[serde(rename = "HTTPSAddresses")]
+    pub https_addresses: Vec<String>,
+    /// Only for a node's agent token: the secret of the token for the node's services, if it has one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub services_token: Option<String>,
+}

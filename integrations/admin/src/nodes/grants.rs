@@ -1,0 +1,254 @@
+//! `/v1/rutter/grants/NAME`: gives a machine services and policies, and takes them away.
+
+use super::list::Roster;
+use super::{Amended, amend, rights};
+use api::{MachineChange, MachineRights};
+use catalog::acl::machines::{Machine, Mint};
+use catalog::acl::{Access, Resource};
+use catalog::{Command, NodeKey, View};
+use model::acl::{Admission, InvitedRole, Right, TokenPurpose};
+use model::{Instance, Tenant};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use uuid::Uuid;
+
+/// The most services and policies of one machine. Each is a link in two of its tokens.
+const MAX_RIGHTS: usize = 1024;
+
+/// The most instances that one entry deregisters.
+const DEREGISTERED_AT_ONCE: usize = 256;
+
+/// `PUT :name`.
+pub async fn grant(mut call: Call) -> Result<Answer, Problem> {
+    let request = Request::read(&mut call).await?;
+    let datacenter = call.context.datacenters.own();
+
+    let amended = amend(&call, |view, now| {
+        let rights = request.rights(view)?;
+        let record = request.admitted(&call, view)?;
+        let machine = Machine::new(view, &record);
+        check_grant(machine, &rights)?;
+
+        // All tokens of a machine belong to the datacenter that has admitted it.
+        let home = machine.tokens().next().map_or("", |held| held.token.home.as_str());
+        Ok(Some(machine.grant(&rights, Mint { datacenter, home, now, random_id: &Uuid::new_v4 })))
+    });
+    let amended = amended.await?;
+
+    Ok(Answer::json(&request.result(&call, &amended)?))
+}
+
+/// `DELETE :name`. The machine's instances of the services that it loses are deregistered.
+pub async fn revoke(mut call: Call) -> Result<Answer, Problem> {
+    let request = Request::read(&mut call).await?;
+
+    let amended = amend(&call, |view, now| {
+        let rights = request.rights(view)?;
+        let record = request.admitted(&call, view)?;
+        Ok(Some(Machine::new(view, &record).revoke(&rights, now)))
+    });
+    let amended = amended.await?;
+
+    let view = &amended.after;
+    let rights = request.rights(view)?;
+    let record = request.admitted(&call, view)?;
+    let machine = Machine::new(view, &record);
+
+    let mut result = request.result(&call, &amended)?;
+    result.deregistered = deregister(&call, forbidden_instances(view, machine, &rights)).await?;
+    result.warnings = remaining_ways(&call, view, machine, &rights);
+    Ok(Answer::json(&result))
+}
+
+/// The machine and the rights that an operator has named.
+struct Request {
+    name: String,
+    named: MachineRights,
+}
+
+impl Request {
+    async fn read(call: &mut Call) -> Result<Request, Problem> {
+        Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+        let name = call.required_name("machine")?;
+
+        let named: MachineRights = serde_json::from_slice(&call.body().await?)
+            .map_err(|error| Problem::Decode(error.to_string()))?;
+        if named == MachineRights::default() {
+            return Err(Problem::bad("name at least one service or policy"));
+        }
+        Ok(Request { name, named })
+    }
+
+    fn rights(&self, view: &View) -> Result<Vec<Right>, Problem> {
+        rights::parse(view, &self.named.services, &self.named.policies)
+    }
+
+    /// The machine's record, unless it has none or its access has ended.
+    fn admitted(&self, call: &Call, view: &View) -> Result<Admission, Problem> {
+        let roster = Roster::of(call, view);
+        let record = roster.find(&self.name)?;
+        let name = &self.name;
+
+        if roster.stored(&record).is_none() {
+            return Err(Problem::Bad(format!(
+                "{name} was set up by hand, so the servers do not know its tokens; nothing changed. Change them with \
+                 `rutter acl token update`"
+            )));
+        }
+        if record.end.is_some() {
+            return Err(Problem::Bad(format!(
+                "{name} was removed or reset, and has no access; nothing changed. To admit it again, run `rutter invite`"
+            )));
+        }
+        Ok(record)
+    }
+
+    fn result(
+        &self,
+        call: &Call,
+        Amended { before, after }: &Amended,
+    ) -> Result<MachineChange, Problem> {
+        let old = self.admitted(call, before)?;
+        let new = self.admitted(call, after)?;
+
+        Ok(MachineChange {
+            changed: !has_same_links(Machine::new(before, &old), Machine::new(after, &new)),
+            machine: Roster::of(call, after).describe(&new),
+            ..MachineChange::default()
+        })
+    }
+}
+
+fn has_same_links(old: Machine<'_>, new: Machine<'_>) -> bool {
+    old.tokens().map(|held| &held.token.links).eq(new.tokens().map(|held| &held.token.links))
+}
+
+fn check_grant(machine: Machine<'_>, rights: &[Right]) -> Result<(), Problem> {
+    let name = &machine.record.name;
+
+    // A grant must not readmit a machine whose tokens an operator has deleted.
+    let identity = match machine.record.grant.role {
+        InvitedRole::Agent => machine.token(TokenPurpose::Agent),
+        _ => machine.tokens().next(),
+    };
+    if identity.is_none() {
+        return Err(Problem::Bad(format!(
+            "the tokens of {name} were deleted or have expired; nothing changed. Run `rutter join` there with a valid \
+             invitation"
+        )));
+    }
+
+    let names_service = rights.iter().any(|right| matches!(right, Right::Service(_)));
+    if names_service && machine.record.grant.role == InvitedRole::Operator {
+        return Err(Problem::Bad(format!(
+            "{name} is an operator, and may already register every service; nothing changed"
+        )));
+    }
+
+    let mut all = machine.rights();
+    all.extend(rights.iter().cloned());
+    if all.len() > MAX_RIGHTS {
+        return Err(Problem::Bad(format!(
+            "a machine has at most {MAX_RIGHTS} services and policies; nothing changed. Grant one policy for many services"
+        )));
+    }
+    Ok(())
+}
+
+/// The instances that the node has registered under one of these rights, and may no longer write.
+///
+/// This does not depend on the machine's earlier tokens, so that a repeated request completes an interrupted one. If a
+/// program has registered such an instance with a token of its own, the agent puts the instance back.
+fn forbidden_instances<'v>(
+    view: &'v View,
+    machine: Machine<'_>,
+    revoked: &[Right],
+) -> Vec<&'v Instance> {
+    if !machine.record.grant.role.is_member() {
+        return Vec::new();
+    }
+
+    let node = NodeKey::new(Tenant::DEFAULT, &machine.record.name.as_str().into());
+    let mut instances = view.stored_on(&node).unwrap_or_default();
+
+    instances.retain(|row| {
+        let service = row.service.as_str();
+        let registrant = row.owner.as_agent().or_else(|| row.owner.as_source()?.node);
+
+        registrant.as_ref() == Some(&node.node)
+            && revoked.iter().any(|right| covers(view, right, service))
+            && !machine.registers(service)
+    });
+    instances.into_iter().map(|row| &row.claim).collect()
+}
+
+/// Whether a right lets its holder register this service.
+fn covers(view: &View, right: &Right, service: &str) -> bool {
+    let service = service.to_lowercase();
+
+    match right {
+        Right::Service(name) => {
+            service.strip_suffix("-sidecar-proxy").unwrap_or(&service) == name.as_str()
+                || *name == *service
+        }
+        Right::Policy(id) => {
+            let Some(rules) = view.acl(Tenant::DEFAULT).rules(*id) else { return false };
+            let exact = rules.exact(Resource::Service, service.as_bytes());
+            let rule =
+                exact.or_else(|| rules.longest_prefix(Resource::Service, service.as_bytes()));
+
+            rule.is_some_and(|rule| rule.access.includes(Access::Write))
+        }
+    }
+}
+
+/// Removes instances from the catalog, and returns their IDs.
+async fn deregister(call: &Call, instances: Vec<&Instance>) -> Result<Vec<String>, Problem> {
+    // `acl:write` can create any token, so it needs no further permission for this.
+    let unchecked = View::default().authorizer(&catalog::Token::default());
+
+    for some in instances.chunks(DEREGISTERED_AT_ONCE) {
+        let removals =
+            some.iter().map(|it| Command::RemoveInstance(it.node.clone(), it.id.clone()));
+        call.write(call.here(), &unchecked, removals.collect(), "").await?;
+    }
+    Ok(instances.iter().map(|instance| instance.id.to_string()).collect())
+}
+
+/// The ways in which the machine can still do what an operator has just revoked.
+fn remaining_ways(
+    call: &Call,
+    view: &View,
+    machine: Machine<'_>,
+    revoked: &[Right],
+) -> Vec<String> {
+    let name = &machine.record.name;
+    let mut warnings = Vec::new();
+
+    if matches!(machine.record.grant.role, InvitedRole::Server | InvitedRole::Operator) {
+        warnings.push(format!(
+            "The user of {name} has a management token, which may still do everything."
+        ));
+    }
+
+    for right in revoked {
+        if let Right::Service(service) = right
+            && machine.registers(service)
+        {
+            warnings
+                .push(format!("{name} may still register {service}, through a policy or a role."));
+        }
+    }
+
+    if let Some(invitation) = super::removal::valid_invitation(call, view, machine.record)
+        && invitation.grant.rights().any(|right| revoked.contains(&right))
+    {
+        warnings.push(format!(
+            "The invitation {id} is still valid, and grants the same to machines with other names. To prevent that, run \
+             `rutter invite revoke {id}`.",
+            id = invitation.id
+        ));
+    }
+    warnings
+}

@@ -1,0 +1,175 @@
+//! `DELETE /v1/rutter/nodes/NAME`: ends all access of a machine.
+//!
+//! One entry deletes the tokens and shuts the node out. Gossip then counts the node as left, and the leader removes its
+//! vote and its rows. So an interrupted request has either changed nothing, or completes by itself.
+
+use super::amend;
+use super::list::Roster;
+use crate::invitations::log_time;
+use crate::secure::must_manage;
+use api::MachineChange;
+use catalog::acl::machines::Machine;
+use catalog::{NodeKey, View};
+use consul_api::{majority, members};
+use model::acl::{Admission, Invitation, InvitationState, InvitedRole};
+use model::{Folded, Tenant};
+use rutter_core::{Consistency, LogServer, MemberStatus};
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use std::time::Duration;
+use tokio::time::{sleep, timeout};
+use tracing::info;
+use uuid::Uuid;
+
+/// How long the response waits until the node's vote and rows are gone, and how often that is checked.
+const DEPARTURE_LIMIT: Duration = Duration::from_secs(5);
+const DEPARTURE_POLL: Duration = Duration::from_millis(50);
+
+/// `DELETE :name`. A node that is alive is only removed with `?force`.
+pub async fn remove(call: Call) -> Result<Answer, Problem> {
+    Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+    let name = call.required_name("machine")?;
+    let is_forced = crate::agents::flag(&call, "force")?;
+
+    let view = call.here().reader.current(Consistency::Default).await?;
+    let record = removable(&call, &Roster::of(&call, &view), &name, is_forced)?;
+    hand_over_leadership(&call, &record).await?;
+
+    let amended = amend(&call, |view, now| {
+        let roster = Roster::of(&call, view);
+        let record = removable(&call, &roster, &name, is_forced)?;
+        if record.removed().is_some() {
+            return Ok(None);
+        }
+
+        let removal = Machine::new(view, &record).remove(node_id(view, &roster, &record), now);
+        removal.map(Some).map_err(|error| Problem::Invalid(format!("{error}; nothing changed")))
+    });
+    let amended = amended.await?;
+    info!(machine = %record.name, "machine removed");
+
+    let mut warnings = Vec::new();
+    if record.grant.role.is_member()
+        && timeout(DEPARTURE_LIMIT, departure(&call, &record)).await.is_err()
+    {
+        warnings.push(format!(
+            "The leader is still removing {name}; `rutter members` shows when that is done."
+        ));
+    }
+
+    let view = &amended.after;
+    warnings.extend(valid_invitation(&call, view, &record).map(|invitation| {
+        format!(
+            "Its invitation is still valid, so it could join again under another name. To prevent that, run \
+             `rutter invite revoke {}`.",
+            invitation.id
+        )
+    }));
+
+    let roster = Roster::of(&call, view);
+    if Roster::of(&call, &amended.before).stored(&record).is_none() {
+        warnings.push(format!("{name} was set up by hand, so delete its tokens yourself with `rutter acl token delete`."));
+    }
+
+    Ok(Answer::json(&MachineChange {
+        machine: roster.describe(roster.stored(&record).unwrap_or(&record)),
+        changed: record.removed().is_none(),
+        warnings,
+        ..MachineChange::default()
+    }))
+}
+
+/// The record of the named machine, if it may be removed now.
+fn removable(
+    call: &Call,
+    roster: &Roster<'_>,
+    name: &str,
+    is_forced: bool,
+) -> Result<Admission, Problem> {
+    let record = roster.find(name)?;
+    if record.removed().is_some() {
+        return Ok(record);
+    }
+
+    if log_server(call, &record).is_some() {
+        must_manage(call)?;
+
+        if is_last_voter(call, &record) {
+            return Err(Problem::Bad(format!(
+                "{name} is the only server, and the cluster would end with it; nothing changed. Add another server \
+                 first, or run `rutter reset` on it"
+            )));
+        }
+        majority::may_force_leave(&call.context, name)?;
+    }
+
+    let is_alive = roster.member(&record).is_some_and(|it| it.status == MemberStatus::Alive);
+    if is_alive && !is_forced {
+        return Err(Problem::Bad(format!(
+            "{name} is alive; nothing changed. Run `rutter reset` on it first, or use -force to cut it off now"
+        )));
+    }
+    Ok(record)
+}
+
+fn log_server(call: &Call, record: &Admission) -> Option<LogServer> {
+    let is_named =
+        |server: &LogServer| server.name.as_ref().is_some_and(|it| Folded::same(it, &record.name));
+
+    if record.grant.role != InvitedRole::Server {
+        return None;
+    }
+    members::servers(&call.context).into_iter().find(is_named)
+}
+
+/// Whether this machine is a server, and no other server has a vote.
+pub(super) fn is_last_voter(call: &Call, record: &Admission) -> bool {
+    let Some(own) = log_server(call, record) else { return false };
+
+    members::servers(&call.context).iter().all(|server| server.id == own.id || !server.has_vote)
+}
+
+/// The other servers refuse a removed server. If it still led then, the cluster would have to wait for an election.
+async fn hand_over_leadership(call: &Call, record: &Admission) -> Result<(), Problem> {
+    if let Some(membership) = call.membership()
+        && log_server(call, record).is_some_and(|server| server.is_leader)
+    {
+        membership.transfer_leadership(call.credential(), None).await?;
+    }
+    Ok(())
+}
+
+/// The ID of the node that is removed. A machine that was reset has another ID by now, and needs no bar.
+fn node_id(view: &View, roster: &Roster<'_>, record: &Admission) -> Option<Uuid> {
+    if let Some(member) = roster.member(record) {
+        return member.tags.get("id")?.parse().ok();
+    }
+
+    view.node_row(&NodeKey::new(Tenant::DEFAULT, &record.name.as_str().into())).ok()??.id
+}
+
+/// Waits until the leader has removed the node's vote and its rows.
+async fn departure(call: &Call, record: &Admission) {
+    // This server no longer receives the log.
+    if Folded::same(&record.name, call.context.identity.node_name.as_str()) {
+        return;
+    }
+
+    let key = NodeKey::new(Tenant::DEFAULT, &record.name.as_str().into());
+    while log_server(call, record).is_some() || call.here().reader.view().node_row(&key) != Ok(None)
+    {
+        sleep(DEPARTURE_POLL).await;
+    }
+}
+
+/// The invitation that a machine has redeemed last, if further machines can still redeem it.
+pub(super) fn valid_invitation<'v>(
+    call: &Call,
+    view: &'v View,
+    record: &Admission,
+) -> Option<&'v Invitation> {
+    let invitation = view.acl(Tenant::DEFAULT).invitation(record.invitation)?;
+
+    (invitation.state(log_time(call, view)) == InvitationState::Valid).then_some(invitation)
+}

@@ -7,9 +7,10 @@ use super::setup::{self, SetupFlags};
 use anyhow::{Context, anyhow};
 use clap::Args;
 use client::{Query, path};
-use server::joining::Invitation;
+use server::joining::{Invitation, Patience};
 use std::fs::File;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 /// Adds this machine to a cluster.
 #[derive(Args)]
@@ -28,6 +29,9 @@ pub struct Join {
     /// Read the invitation from this file, or from standard input for -
     #[arg(long, alias = "file", value_name = "FILE", conflicts_with = "addresses")]
     invitation_file: Option<PathBuf>,
+    /// With an invitation: wait until its servers respond; by default for 10m
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "10m", value_parser = crate::status::duration)]
+    wait: Option<Duration>,
     #[command(flatten)]
     setup: SetupFlags,
     #[command(flatten)]
@@ -39,8 +43,15 @@ pub struct Join {
 
 impl Join {
     /// Runs the form of the command that the arguments select.
-    pub fn run(self) -> Outcome {
+    pub fn run(mut self) -> Outcome {
+        if let Some(limit) = self.wait {
+            self.setup.patience = Patience::Wait(limit);
+        }
+
         match self.invitation() {
+            None if self.wait.is_some() => {
+                Err("-wait needs an invitation; nothing changed.".into())
+            }
             None => client::run(self.join_addresses()),
             Some(_) if self.wan => {
                 Err("-wan takes only the addresses of servers; nothing changed.".into())

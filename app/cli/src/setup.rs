@@ -6,6 +6,8 @@
 //! | to find | look in |
 //! |---|---|
 //! | what each command decides | `init`, `join`; `datacenter` for the founder of a further datacenter; `laptop` for a person |
+//! | `join` on a machine that is a member already; its edits of `setup.hcl` | `rejoin`; `membership_file` |
+//! | which token the user's credentials get | `saved_token` |
 //! | the steps that both share, and their order | `installation` |
 //! | the directories; the system service | `place`; `systemd` |
 //! | the configuration that is written; the agent's flags in it | `configuration`; `flags` |
@@ -25,8 +27,11 @@ mod join;
 mod laptop;
 mod launch;
 mod load_balancer;
+mod membership_file;
 mod place;
+mod rejoin;
 mod reset;
+mod saved_token;
 mod state;
 mod systemd;
 

@@ -34,6 +34,13 @@ pub struct AccessControl {
     pub audit: Vec<AuditFile>,
 }
 
+impl AccessControl {
+    /// The secret in `acl.tokens.dns`; empty if it is not set.
+    pub fn dns_token(&self) -> &Secret {
+        &self.tokens[TokenUse::Dns as usize]
+    }
+}
+
 /// Resolves the keys. Returns the errors, and adds the warnings.
 pub(super) fn resolve(
     keys: &[Setting],

@@ -273,7 +273,8 @@ pub fn with_token(text: &str, token: &str) -> Option<String> {
     Some(text.replace(&literal, &json!(token).to_string()))
 }
 
-fn members_named(block: Tree, name: &str) -> impl Iterator<Item = Tree> {
+/// The values with this key in a block.
+pub fn members_named(block: Tree, name: &str) -> impl Iterator<Item = Tree> {
     let all = members(block).unwrap_or_default().into_iter();
     all.filter(move |member| member.key.eq_ignore_ascii_case(name)).map(|member| member.tree)
 }

@@ -100,6 +100,7 @@ fn redeem(
         secret,
         datacenter: installation.written.datacenter.clone(),
         roots,
+        patience: installation.patience,
         ..Applicant::default()
     })
 }

@@ -9,6 +9,7 @@ use clap::Args;
 use config::Inputs;
 use gocompat::tree::{self, Tree};
 use serde_json::{Value, json};
+use server::joining::Patience;
 use std::path::{self, PathBuf};
 
 /// How to set up the node.
@@ -20,6 +21,9 @@ pub struct SetupFlags {
     /// Also run `rutter dns install`, so that all programs on this machine resolve the names of services
     #[arg(long)]
     pub dns: bool,
+    /// How long `join` waits for the servers, from a flag of its own.
+    #[arg(skip)]
+    pub patience: Patience,
     #[command(flatten, next_help_heading = "Agent options, which are saved in the configuration")]
     agent: AgentFlags,
 }

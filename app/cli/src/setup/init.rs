@@ -66,9 +66,8 @@ impl Init {
                 "this node was a member of a cluster, but {} has lost its data. No second cluster was created.\n\
                  If other servers still run, create an invitation there, and run `rutter join{flag} INVITATION` here.\n\
                  If all servers are lost, run `rutter init{flag} -restore=FILE`.\n\
-                 To start a new, empty cluster, remove {} and rerun the command.",
+                 To start a new, empty cluster, run `rutter reset{flag}`, and rerun the command.",
                 installation.data.display(),
-                installation.place.records().display(),
                 flag = installation.place.flag(),
             );
             return found(installation, Origin::Init, None);
@@ -102,15 +101,14 @@ fn check_repetition(
         }
         (Origin::Join(_), None) => bail!(
             "this machine has already joined a cluster as {}; nothing changed. To start it, repeat \
-             `rutter join{}`. To create another cluster here, run `rutter leave`, and move {data} and {} away",
+             `rutter join{flag}`. To create another cluster here, run `rutter reset{flag}` first",
             state.node,
-            installation.place.flag(),
-            installation.place.records().display()
+            flag = installation.place.flag(),
         ),
         (_, Some(_)) => bail!(
             "{data} already has the data of a cluster; nothing changed. To take a running cluster back to a backup, \
-             use `rutter snapshot restore`. To rebuild the cluster, stop all servers, move their data directories \
-             away, and rerun the command"
+             use `rutter snapshot restore`. To rebuild the cluster, run `rutter reset` on all servers, and \
+             rerun the command"
         ),
     }
 }

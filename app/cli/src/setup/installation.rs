@@ -3,16 +3,19 @@
 //! Nothing of the node changes before [`Installation::begin`]. That step writes the configuration first, with which the
 //! agent refuses to start until the data directory is secured. So a reboot in between never starts an open node.
 
-use super::configuration::{self, DEFAULTS, FLAGS, Files, MEMBERSHIP, Machine, Membership};
+use super::configuration::{
+    self, DEFAULTS, FLAGS, Files, LOAD_BALANCER, MEMBERSHIP, Machine, Membership,
+};
 use super::flags::{SavedFlags, SetupFlags};
-use super::launch;
 use super::place::{NewDirectories, Place, is_in_use};
-use super::state::{Origin, State};
+use super::state::{Origin, Owed, State};
 use super::systemd;
+use super::{launch, saved_token};
 use crate::output;
 use anyhow::{Context, ensure};
-use config::{Inputs, Loaded, Raw};
+use config::{Config, Inputs, Loaded, Raw};
 use server::data_directory;
+use server::joining::Patience;
 use std::collections::BTreeMap;
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -44,8 +47,8 @@ pub struct Installation {
     installs_dns: bool,
     /// The address to advertise, if the user has left the choice to rutter.
     address: Option<IpAddr>,
-    /// Whether a running service has to be restarted, because its files have changed.
-    pub needs_restart: bool,
+    /// How long `join` waits for the servers.
+    pub patience: Patience,
     pause: Option<systemd::Pause>,
     directories: NewDirectories,
     _lock: File,
@@ -55,6 +58,7 @@ impl Installation {
     /// Locks the place against other commands, and reads what is there.
     pub fn open(place: Place, flags: SetupFlags) -> anyhow::Result<Installation> {
         let installs_dns = flags.dns;
+        let patience = flags.patience;
         let SavedFlags { files, mut config_paths, is_server } = flags.into_saved(&place)?;
 
         let mut directories = NewDirectories::default();
@@ -87,7 +91,7 @@ impl Installation {
             server_flag: is_server,
             installs_dns,
             address: None,
-            needs_restart: false,
+            patience,
             pause: None,
             directories,
             _lock: lock,
@@ -118,6 +122,44 @@ impl Installation {
         self.files.iter().filter(|(name, text)| {
             !fs::read_to_string(self.place.config().join(name)).is_ok_and(|old| old == **text)
         })
+    }
+
+    /// Whether a pending file differs from the file that is there.
+    pub fn has_changed_files(&self) -> bool {
+        self.changed_files().next().is_some()
+    }
+
+    /// What a running agent must do once the pending files are written.
+    fn owed_for_files(&self) -> Option<Owed> {
+        // Joining again changes only tokens and sinks in these two, unless it has asked for a restart itself.
+        let owed = |name: &str| {
+            if [MEMBERSHIP, LOAD_BALANCER].contains(&name) { Owed::Reload } else { Owed::Restart }
+        };
+
+        self.changed_files().map(|(name, _)| owed(name)).max()
+    }
+
+    /// Fails if the command has new flags for an agent that runs in the foreground, where only its user can stop it.
+    pub fn check_flags_can_apply(&self) -> anyhow::Result<()> {
+        if self.place != Place::Service && self.owed_for_files() == Some(Owed::Restart) {
+            self.check_stopped()?;
+        }
+        Ok(())
+    }
+
+    /// Reads the configuration with the pending files, and checks that it is still that of the recorded node.
+    pub fn load_as(&self, state: &State) -> anyhow::Result<Loaded> {
+        let loaded = self.with_inputs(|inputs| inputs.load())?;
+
+        ensure!(
+            loaded.config.node.name.as_str() == state.node
+                && loaded.config.datacenter == state.datacenter,
+            "this node is {} in the datacenter {}, and its certificate and tokens depend on that; nothing changed. \
+             Rerun the command without another name or datacenter",
+            state.node,
+            state.datacenter
+        );
+        Ok(loaded)
     }
 
     /// Reads the configuration as it will be once the pending files are written.
@@ -325,11 +367,7 @@ impl Installation {
     }
 
     /// Writes the pending files. The user may have edited the files that they replace, so those are kept.
-    pub fn write_config(&mut self) -> anyhow::Result<()> {
-        if self.changed_files().next().is_some() {
-            self.needs_restart = true;
-        }
-
+    fn write_config(&self) -> anyhow::Result<()> {
         for (name, text) in self.changed_files() {
             let file = self.place.config().join(name);
             if *name != FLAGS
@@ -347,20 +385,17 @@ impl Installation {
     }
 
     /// Starts a node whose data directory is complete. With `-dir`, this process becomes the agent.
-    pub fn start(mut self, mut state: State) -> anyhow::Result<()> {
-        let config = self.with_inputs(|inputs| inputs.load())?.config;
-        ensure!(
-            config.node.name.as_str() == state.node && config.datacenter == state.datacenter,
-            "this node is {} in the datacenter {}, and its certificate and tokens depend on that; nothing changed. \
-             Rerun the command without another name or datacenter",
-            state.node,
-            state.datacenter
-        );
-
+    pub fn start(self, mut state: State) -> anyhow::Result<()> {
+        let config = self.load_as(&state)?.config;
+        self.check_flags_can_apply()?;
         if self.place == Place::Service {
             systemd::install()?;
-        } else if self.changed_files().next().is_some() {
-            self.check_stopped()?;
+        }
+
+        let earlier = self.member();
+        state.owed = state.owed.max(self.owed_for_files());
+        if let Some(earlier) = &earlier {
+            State { owed: state.owed, ..earlier.clone() }.store(&self.place)?;
         }
         self.write_config()?;
 
@@ -372,21 +407,50 @@ impl Installation {
         // An image of this machine without its data directory must not pass for this node. Usually the file is gone.
         let _ = fs::remove_file(self.place.records().join(MACHINE_SECRET));
 
-        launch::save_credentials(&state, &config, &self.data);
+        let is_new_token = earlier.is_none_or(|earlier| earlier.user_token != state.user_token);
+        saved_token::save(&state, &config, &self.data, is_new_token);
         if state.owes_secret {
             launch::print_recovery_secret(&self.data)?;
             state.owes_secret = false;
             state.store(&self.place)?;
         }
 
-        match &self.place {
-            Place::Service => launch::start_service(&config, self.needs_restart)?,
-            Place::Directory(_) if self.check_stopped().is_err() => {
-                output::print("The agent is already running.");
-            }
-            Place::Directory(directory) => return Err(launch::become_agent(directory, &state)),
+        self.run_agent(&mut state, &config)?;
+        launch::finish(&self.place, &state, &config, launch::OnTimeout::Fail)?;
+
+        state.owed = None;
+        state.store(&self.place)
+    }
+
+    /// Starts or restarts the agent, as far as that is needed. A reload is left to [`launch::finish`].
+    fn run_agent(&self, state: &mut State, config: &Config) -> anyhow::Result<()> {
+        let is_running = match self.place {
+            Place::Service => is_in_use(&self.data),
+            Place::Directory(_) => self.check_stopped().is_err(),
+        };
+        if !is_running {
+            state.owed = None;
+            state.store(&self.place)?;
         }
-        launch::finish(&self.place, &state, &config, launch::OnTimeout::Fail)
+
+        let needs_restart = state.owed == Some(Owed::Restart);
+        match &self.place {
+            Place::Service => launch::start_service(config, needs_restart)?,
+            Place::Directory(directory) if !is_running => {
+                return Err(launch::become_agent(directory, state));
+            }
+            Place::Directory(_) if needs_restart => {
+                crate::local_agent::restart(&self.data)?;
+                output::print("The running agent was restarted.");
+            }
+            Place::Directory(_) => output::print("The agent is already running."),
+        }
+
+        if needs_restart {
+            state.owed = None;
+            state.store(&self.place)?;
+        }
+        Ok(())
     }
 }
 

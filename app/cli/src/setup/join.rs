@@ -1,4 +1,4 @@
-//! `rutter join INVITATION`: makes this machine a node of a secured cluster, or gives an operator access to it.
+//! `rutter join INVITATION`: makes this machine a node of a secured cluster, or gives a person access to it.
 
 use super::configuration::{Machine, Membership};
 use super::flags::SetupFlags;
@@ -8,15 +8,16 @@ use super::place::Place;
 use super::state::{Origin, State};
 use super::systemd;
 use crate::output;
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use config::Config;
 use model::acl::Secret;
-use server::data_directory;
 use server::joining::{self, Applicant, Invitation, InvitedRole, Welcome};
 use server::wiring::founding::check_ports;
 use std::fs;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::Path;
+
+pub(super) const ALREADY_SET_UP: &str = "This node is already set up, and keeps its data.";
 
 /// Sets up the node unless that is done, and starts it. A node that is set up needs no invitation.
 pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow::Result<()> {
@@ -40,11 +41,11 @@ pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow
             super::datacenter::found(&mut installation, &invitation)?
         }
         (None, invitation) => enrol(&mut installation, &invitation?)?,
-        (Some(state), Ok(invitation)) if state.origin != origin(&invitation) => {
-            join_again(&mut installation, state, &invitation)?
+        (Some(state), Ok(invitation)) => {
+            super::rejoin::rejoin(&mut installation, state, &invitation)?
         }
-        (Some(state), _) => {
-            output::print("This node is already set up, and keeps its data.");
+        (Some(state), Err(_)) => {
+            output::print(ALREADY_SET_UP);
             state
         }
     };
@@ -60,7 +61,9 @@ fn enrol(installation: &mut Installation, invitation: &Invitation) -> anyhow::Re
     let Checked { machine, config } =
         check_machine(installation, invitation).context("the invitation was not used")?;
 
-    let welcome = redeem_for_node(installation, invitation, &config)?;
+    let welcome = redeem(invitation, &installation.secret_directory(), |secret| {
+        applicant(installation, &config, secret)
+    })?;
     let mut state = configure(installation, invitation, &machine, &welcome)?;
 
     let written = installation.begin(&mut state).and_then(|()| write_data(installation, &welcome));
@@ -69,13 +72,13 @@ fn enrol(installation: &mut Installation, invitation: &Invitation) -> anyhow::Re
 }
 
 /// A machine on which an agent could start.
-struct Checked {
-    machine: Machine,
+pub(super) struct Checked {
+    pub machine: Machine,
     config: Config,
 }
 
 /// Finds the local causes of failure, before they can cost a use of the invitation.
-fn check_machine(
+pub(super) fn check_machine(
     installation: &mut Installation,
     invitation: &Invitation,
 ) -> anyhow::Result<Checked> {
@@ -95,86 +98,28 @@ fn check_machine(
     Ok(Checked { machine, config: loaded.config })
 }
 
-/// Handles a new invitation on a member. A client agent gets new tokens and the servers' current addresses from it.
-fn join_again(
-    installation: &mut Installation,
-    state: State,
-    invitation: &Invitation,
-) -> anyhow::Result<State> {
-    let afresh = format!(
-        "run `rutter leave`, move {} away, and rerun the command",
-        installation.data.display()
-    );
-    ensure!(
-        invitation.role != InvitedRole::Datacenter,
-        "the invitation founds a new datacenter, but this machine is already a node of {}; nothing changed. Use another \
-         machine, or {afresh}",
-        state.datacenter
-    );
-    ensure!(
-        invitation.is_for(&data_directory::roots(&installation.data)?),
-        "the invitation is for another cluster than the one in which this machine is {}; nothing changed. To move \
-         the machine, {afresh}",
-        state.node
-    );
-    ensure!(
-        state.is_server == (invitation.role == InvitedRole::Server),
-        "this machine is already a member, with another role than the invitation's; nothing changed. To change its \
-         role, {afresh}"
-    );
-
-    if state.is_server {
-        output::print(&format!(
-            "This server is already set up, so the invitation was not used. To join as a new server, {afresh}."
-        ));
-        return Ok(state);
-    }
-    if installation.place != Place::Service {
-        installation.check_stopped()?;
-    }
-
-    let files_of_flags = installation.files.clone();
-    let Checked { machine, config } =
-        check_machine(installation, invitation).context("the invitation was not used")?;
-    ensure!(machine.node == state.node, "this node is {}; to rename it, {afresh}", state.node);
-
-    let welcome = match redeem_for_node(installation, invitation, &config) {
-        Ok(welcome) => welcome,
-        // A boot script with the newest invitation must start the node while the servers are down.
-        Err(error) => {
-            output::eprint(&format!("Warning: the node keeps its earlier tokens: {error:#}"));
-            installation.files = files_of_flags;
-            return Ok(state);
-        }
-    };
-
-    let renewed = configure(installation, invitation, &machine, &welcome)?;
-    write_data(installation, &welcome)?;
-    installation.needs_restart = true;
-    Ok(renewed)
-}
-
 /// The servers whose names resolve. Redeeming the invitation reports the others.
 pub(super) fn server_addresses(invitation: &Invitation) -> Vec<SocketAddr> {
     invitation.servers.iter().filter_map(|server| server.to_socket_addrs().ok()).flatten().collect()
 }
 
-fn redeem_for_node(
-    installation: &Installation,
-    invitation: &Invitation,
-    config: &Config,
-) -> anyhow::Result<Welcome> {
+/// This node as it presents itself to the servers.
+pub(super) fn applicant(installation: &Installation, config: &Config, secret: Secret) -> Applicant {
     let auto = &config.tls.auto;
-    let addresses = auto.addresses.iter().copied().chain([config.advertise]).collect();
 
-    redeem(invitation, &installation.secret_directory(), |secret| Applicant {
+    // Until the node is complete, the data directory may still be that of another node.
+    let has_id = config.node_id_given || installation.member().is_some();
+
+    Applicant {
         node: config.node.name.to_string(),
         secret,
         datacenter: installation.written.datacenter.as_deref().map(str::to_lowercase),
         dns_names: auto.dns_names.clone(),
-        addresses,
+        addresses: auto.addresses.iter().copied().chain([config.advertise]).collect(),
+        node_id: if has_id { joining::node_id(config) } else { None },
+        patience: installation.patience,
         ..Applicant::default()
-    })
+    }
 }
 
 /// Redeems the invitation. The machine's secret is stored in `records` first, so that a repetition takes no further use.
@@ -200,13 +145,8 @@ pub(super) fn redeem(
     Ok(redeemed?)
 }
 
-/// Drafts the configuration for the cluster that has answered, and returns the node's record.
-fn configure(
-    installation: &mut Installation,
-    invitation: &Invitation,
-    machine: &Machine,
-    welcome: &Welcome,
-) -> anyhow::Result<State> {
+/// What the configuration says about the cluster that has answered.
+pub(super) fn membership(invitation: &Invitation, welcome: &Welcome) -> Membership {
     let tokens = [
         ("agent", &welcome.agent_token),
         ("dns", &welcome.dns_token),
@@ -214,41 +154,69 @@ fn configure(
     ];
     let tokens =
         tokens.iter().filter_map(|(key, token)| Some((*key, token.as_ref()?.0.to_string())));
-    let cluster = Membership {
+
+    Membership {
         datacenter: welcome.datacenter.clone(),
         domain: welcome.domain.clone(),
-        servers: welcome.gossip_addresses.clone(),
+        servers: [welcome.gossip_addresses.clone(), named_servers(invitation, welcome)].concat(),
         primary: welcome.primary.clone(),
         wan_servers: Vec::new(),
         tokens: tokens.collect(),
-    };
-
-    let mut load_balancer_token = String::new();
-    if let Some(token) = &welcome.load_balancer_token {
-        load_balancer_token = token.0.to_string();
-        load_balancer::set_token(installation, invitation, &load_balancer_token)?;
     }
-
-    let loaded = installation.configure(machine, &cluster)?;
-    load_balancer::warn_unless_hardened(installation, invitation, &loaded);
-
-    let config = loaded.config;
-    Ok(State {
-        origin: origin(invitation),
-        node: config.node.name.to_string(),
-        datacenter: config.datacenter,
-        is_server: machine.is_server,
-        user_token: welcome.user_token.0.to_string(),
-        load_balancer_token,
-        services: welcome.services.clone(),
-        ..State::default()
-    })
 }
 
-fn write_data(installation: &Installation, welcome: &Welcome) -> anyhow::Result<()> {
-    let data = &installation.data;
-    let machine_secret = fs::read(installation.secret_directory().join(MACHINE_SECRET))?;
+/// The DNS names in the invitation, with the servers' gossip port. They still lead to the cluster when all its servers
+/// have been replaced.
+pub(super) fn named_servers(invitation: &Invitation, welcome: &Welcome) -> Vec<String> {
+    let first = welcome.gossip_addresses.first().and_then(|it| it.parse::<SocketAddr>().ok());
+    let Some(first) = first else { return Vec::new() };
 
+    let names = invitation.servers.iter().filter(|server| server.parse::<SocketAddr>().is_err());
+    let hosts = names.filter_map(|server| Some(server.rsplit_once(':')?.0));
+    hosts.map(|host| format!("{host}:{}", first.port())).collect()
+}
+
+/// Drafts the configuration for the cluster that has answered, and returns the node's record.
+fn configure(
+    installation: &mut Installation,
+    invitation: &Invitation,
+    machine: &Machine,
+    welcome: &Welcome,
+) -> anyhow::Result<State> {
+    load_balancer::set_token(installation, invitation, welcome)?;
+
+    let loaded = installation.configure(machine, &membership(invitation, welcome))?;
+    load_balancer::warn_unless_hardened(installation, invitation, &loaded);
+
+    let state = State {
+        node: loaded.config.node.name.to_string(),
+        datacenter: loaded.config.datacenter,
+        is_server: machine.is_server,
+        ..State::default()
+    };
+    Ok(with_welcome(state, invitation, welcome))
+}
+
+/// The node's record after it has redeemed an invitation.
+pub(super) fn with_welcome(state: State, invitation: &Invitation, welcome: &Welcome) -> State {
+    State {
+        origin: origin(invitation),
+        user_token: welcome.user_token.0.to_string(),
+        load_balancer_token: welcome
+            .load_balancer_token
+            .as_ref()
+            .map(|it| it.0.to_string())
+            .unwrap_or_default(),
+        services: welcome.services.clone(),
+        ..state
+    }
+}
+
+/// Gives the units `rutter-run@NAME` the token of the node's services.
+pub(super) fn write_service_tokens(
+    installation: &Installation,
+    welcome: &Welcome,
+) -> anyhow::Result<()> {
     if installation.place == Place::Service
         && let Some(token) = &welcome.service_token
     {
@@ -256,6 +224,14 @@ fn write_data(installation: &Installation, welcome: &Welcome) -> anyhow::Result<
             systemd::write_for_applications(&format!("{service}.token"), &token.0)?;
         }
     }
+    Ok(())
+}
+
+/// Writes the node's secrets, its keys and its certificate.
+pub(super) fn write_data(installation: &Installation, welcome: &Welcome) -> anyhow::Result<()> {
+    let data = &installation.data;
+    let machine_secret = fs::read(installation.secret_directory().join(MACHINE_SECRET))?;
+    write_service_tokens(installation, welcome)?;
 
     let written = installation.place.as_agent(|| {
         os::files::replace(&data.join(MACHINE_SECRET), machine_secret)?;

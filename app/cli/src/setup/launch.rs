@@ -3,14 +3,13 @@
 use super::configuration::FLAGS;
 use super::init::SECRET_VARIABLE;
 use super::place::Place;
-use super::state::{Origin, State};
+use super::saved_token;
+use super::state::{Origin, Owed, State};
 use super::systemd::{self, systemctl};
 use crate::output::{self, items};
 use anyhow::{Context, anyhow, bail, ensure};
-use client::credentials::{self, Credentials};
 use client::{Client, Query};
 use config::Config;
-use server::data_directory;
 use std::net::{IpAddr, SocketAddr};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -32,29 +31,8 @@ pub enum OnTimeout {
     Warn,
 }
 
-/// Saves the user's credentials. A node must start even without a home directory, so a failure is only a warning.
-pub fn save_credentials(state: &State, config: &Config, data: &Path) {
-    let saved = data_directory::roots(data).and_then(|roots| {
-        Ok(credentials::save(&Credentials {
-            roots,
-            token: state.user_token.clone(),
-            is_operator: state.is_server,
-            agent: local_api(config).map(|address| address.to_string()),
-            data_dir: Some(data.to_owned()),
-            ..Credentials::default()
-        })?)
-    });
-
-    match saved {
-        Ok(file) => output::print(&format!("Your credentials are saved in {}.", file.display())),
-        Err(error) => output::eprint(&format!(
-            "Warning: your credentials were not saved: {error:#}. Correct that, and rerun the command."
-        )),
-    }
-}
-
 /// Where this machine reaches the agent's HTTP port; `None` if it is off, or not known before the start.
-fn local_api(config: &Config) -> Option<SocketAddr> {
+pub fn local_api(config: &Config) -> Option<SocketAddr> {
     let port = config.ports.http.filter(|port| *port != 0)?;
     server::reachable(&Vec::from_iter(config.http.iter().map(|ip| SocketAddr::new(*ip, port))))
 }
@@ -145,20 +123,18 @@ pub fn finish(
         return Ok(());
     };
 
-    // The variables of the user's shell may name another agent or token.
-    let client = Client::new(client::Settings {
-        transport: client::Transport::parse(&address.to_string(), false)?,
-        token: Some(state.user_token.clone()),
-        explain_token: None,
-        auth: None,
-        namespace: None,
-        partition: None,
-        tls: client::Tls::default(),
-    })?;
-    let client = client.without_notice();
-
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    runtime.block_on(wait_until_member(&client, state, config, on_timeout))?;
+    let client = runtime.block_on(async {
+        let client = wait_until_member(address, state, config, on_timeout).await?;
+
+        if state.owed == Some(Owed::Reload) {
+            let reloaded = client.put("/v1/agent/reload", &Query::new(), "").await;
+            reloaded.context(
+                "the running agent has not applied its new configuration; run `rutter reload`",
+            )?;
+        }
+        anyhow::Ok(client)
+    })?;
     server::banner::say(&next_steps(place, state, config));
 
     if state.installs_dns {
@@ -172,12 +148,13 @@ pub fn finish(
     Ok(())
 }
 
+/// Returns a client with a token that works.
 async fn wait_until_member(
-    client: &Client,
+    agent: SocketAddr,
     state: &State,
     config: &Config,
     on_timeout: OnTimeout,
-) -> anyhow::Result<()> {
+) -> anyhow::Result<Client> {
     let began = Instant::now();
     let mut has_warned = false;
     let gossip_port = match config.ports.serf_wan {
@@ -185,7 +162,12 @@ async fn wait_until_member(
         _ => config.ports.serf_lan,
     };
 
-    while let Err(cause) = check_member(client, state, config).await {
+    loop {
+        let cause = match check_with_any_token(agent, state, config).await {
+            Ok(client) => return Ok(client),
+            Err(cause) => cause,
+        };
+
         if began.elapsed() >= READY_TIMEOUT && !has_warned {
             let problem = format!(
                 "{} is set up and keeps trying, but is not yet a full member: {cause:#}. Check that the servers run, \
@@ -202,18 +184,60 @@ async fn wait_until_member(
         // Back off, because many nodes may be waiting for the same busy server.
         tokio::time::sleep((began.elapsed() / 5).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)).await;
     }
-    Ok(())
 }
 
-async fn check_member(client: &Client, state: &State, config: &Config) -> anyhow::Result<()> {
+/// Checks the node with the first of the user's tokens that exists.
+async fn check_with_any_token(
+    agent: SocketAddr,
+    state: &State,
+    config: &Config,
+) -> anyhow::Result<Client> {
+    for token in saved_token::candidates(state, config) {
+        let client = saved_token::client_with(agent, &token)?;
+
+        match check_member(&client, state, config).await {
+            Ok(()) if token == state.user_token => {
+                if let Err(error) = saved_token::replace_dead(state, config, agent).await {
+                    output::eprint(&format!(
+                        "Warning: your saved token was not checked: {error:#}"
+                    ));
+                }
+                return Ok(client);
+            }
+            Ok(()) => return Ok(client),
+            Err(_) if saved_token::is_dead(&client).await => {}
+            Err(cause) => return Err(cause),
+        }
+    }
+
+    // The node needs none of its user's tokens, and its token for DNS may read nodes.
+    let client = saved_token::client_with(agent, &config.access.dns_token().0)?;
+    check_alive(&client, state)
+        .await
+        .context("the cluster accepts none of this machine's tokens")?;
+
+    output::eprint(
+        "Warning: your saved token was deleted. To get a new one, run `rutter join` here with an invitation from \
+         `rutter invite -operator` or `rutter invite -user`.",
+    );
+    Ok(client)
+}
+
+async fn check_alive(client: &Client, state: &State) -> anyhow::Result<()> {
     let query = Query::new().with_timeout(READY_TIMEOUT);
 
     let checks = client.get_json(&client::path("/v1/health/node/", &state.node), &query).await?;
     let is_alive =
         items(&checks).iter().any(|it| it["CheckID"] == "serfHealth" && it["Status"] == "passing");
     ensure!(is_alive, "the leader does not list the node as alive");
+    Ok(())
+}
+
+async fn check_member(client: &Client, state: &State, config: &Config) -> anyhow::Result<()> {
+    check_alive(client, state).await?;
 
     if state.is_server {
+        let query = Query::new().with_timeout(READY_TIMEOUT);
         let raft = client.get_json("/v1/operator/raft/configuration", &query).await?;
         let votes = items(&raft["Servers"])
             .iter()

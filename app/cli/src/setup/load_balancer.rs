@@ -8,7 +8,7 @@ use crate::output;
 use anyhow::{Context, bail};
 use config::Loaded;
 use integration::sink_review::{self, Fitness, Topic};
-use server::joining::Invitation;
+use server::joining::{Invitation, Welcome};
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
@@ -33,15 +33,23 @@ pub fn draft(installation: &mut Installation, invitation: &Invitation, token: &s
     installation.files.insert(LOAD_BALANCER, text);
 }
 
-/// Gives the load balancer the token that the servers have issued.
+/// Gives the load balancer the token that the servers have issued, if they have issued one.
 pub fn set_token(
     installation: &mut Installation,
     invitation: &Invitation,
-    token: &str,
+    welcome: &Welcome,
 ) -> anyhow::Result<()> {
+    let Some(token) = &welcome.load_balancer_token else { return Ok(()) };
+    let token = token.0.as_str();
+
     let file = file(installation);
     if !file.exists() {
-        draft(installation, invitation, token);
+        // A user who has removed the file does not want it back at each boot, or with each further service.
+        let is_repeated =
+            installation.member().is_some_and(|it| it.origin == super::join::origin(invitation));
+        if invitation.is_load_balancer && !is_repeated {
+            draft(installation, invitation, token);
+        }
         return Ok(());
     }
 

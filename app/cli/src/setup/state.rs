@@ -21,6 +21,14 @@ pub enum Origin {
     Join(String),
 }
 
+/// What a running agent must do to apply the files that a command has written. A restart includes a reload.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Owed {
+    Reload,
+    Restart,
+}
+
 /// The record of a node.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -44,6 +52,9 @@ pub struct State {
     pub is_complete: bool,
     /// Whether the recovery secret has yet to be printed.
     pub owes_secret: bool,
+    /// What the running agent has yet to do. It is stored, so that a repeated command continues an interrupted one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub owed: Option<Owed>,
     /// The paths of `-config-file` and `-config-dir`.
     pub config_paths: Vec<PathBuf>,
     /// Whether the last command had `-dns`.

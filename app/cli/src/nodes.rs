@@ -6,9 +6,11 @@ use super::output::{self, Format, escaped};
 use super::{local_time, status};
 use api::{InvitationRole, Machine, MachineChange, MachineRights, MachineStatus};
 use clap::{Args, Subcommand};
-use client::{ClientError, Query, Typed, path};
+use client::{Client, ClientError, Query, Typed, path};
 use http::Method;
 use jiff::tz::TimeZone;
+
+const LIST: &str = "/v1/rutter/nodes";
 
 /// Manages the machines and laptops of a secured cluster.
 #[derive(Subcommand)]
@@ -84,45 +86,43 @@ impl Nodes {
 
 impl List {
     async fn run(self) -> Outcome {
+        let client = self.common.client.client()?;
         let query = Query::new().with_flag("all", self.all);
-        let listed = self
-            .common
-            .client
-            .client()?
-            .get_typed::<Vec<Machine>>("/v1/rutter/nodes", &query)
-            .await;
-        let listed = listed.map_err(|error| failure("listing the machines", error))?;
 
-        self.common.format.print(&listed.json, || table(&listed.body))
+        match client.get_typed::<Vec<Machine>>(LIST, &query).await {
+            Ok(listed) => self.common.format.print(&listed.json, || table(&listed.body)),
+            Err(error) => Err(failure(&client, "listing the machines", error).await),
+        }
     }
 }
 
 impl ChangeRights {
     async fn run(self, method: Method, action: &str) -> Outcome {
-        let rights = MachineRights { services: self.service, policies: self.policy };
-        let body = serde_json::json!(rights).to_string();
-
+        let client = self.common.client.client()?;
         let path = path("/v1/rutter/grants/", &self.name);
-        let response =
-            self.common.client.client()?.request(method, &path, &Query::new(), body).await;
-        let change = response.and_then(|it| it.typed()).map_err(|error| failure(action, error))?;
+        let rights = MachineRights { services: self.service, policies: self.policy };
 
-        self.common.print(&change, new_rights(&change.body))
+        let response = client
+            .request(method, &path, &Query::new(), serde_json::json!(rights).to_string())
+            .await;
+        match response.and_then(|it| it.typed()) {
+            Ok(change) => self.common.print(&change, new_rights(&change.body)),
+            Err(error) => Err(failure(&client, action, error).await),
+        }
     }
 }
 
 impl Remove {
     async fn run(self) -> Outcome {
+        let client = self.common.client.client()?;
         let path = path("/v1/rutter/nodes/", &self.name);
         let query = Query::new().with_flag("force", self.force);
 
-        let response =
-            self.common.client.client()?.request(Method::DELETE, &path, &query, "").await;
-        let change = response
-            .and_then(|it| it.typed())
-            .map_err(|error| failure("removing the machine", error))?;
-
-        self.common.print(&change, removal(&change.body))
+        let response = client.request(Method::DELETE, &path, &query, "").await;
+        match response.and_then(|it| it.typed()) {
+            Ok(change) => self.common.print(&change, removal(&change.body)),
+            Err(error) => Err(failure(&client, "removing the machine", error).await),
+        }
     }
 }
 
@@ -137,15 +137,23 @@ impl Common {
     }
 }
 
-fn failure(action: &str, error: ClientError) -> CommandFailure {
-    let is_not_found = matches!(error, ClientError::ErrorStatus { code: 404, .. });
-    let mut text = format!("Error {action}: {}", status::reason(error));
+async fn failure(client: &Client, action: &str, error: ClientError) -> CommandFailure {
+    // An unknown name has the same status as an unknown route, and an older server blocks what an agent passes on.
+    let is_unclear = matches!(error, ClientError::ErrorStatus { code: 403 | 404, .. });
+    let cause = status::reason(error);
 
-    // An unknown name has the same status as an unknown route.
-    if is_not_found {
-        text += "\nIf the agent or its server does not know this request, upgrade it.";
+    if is_unclear && is_outdated(client).await {
+        return format!("Error {action}: this agent or its server runs a version without `rutter nodes`; upgrade it").into();
     }
-    text.into()
+    format!("Error {action}: {cause}").into()
+}
+
+async fn is_outdated(client: &Client) -> bool {
+    match client.get(LIST, &Query::new()).await.and_then(|response| response.json()) {
+        Err(ClientError::ErrorStatus { code: 404, .. }) => true,
+        Err(error) => error.to_string().contains("Endpoint is blocked"),
+        Ok(_) => false,
+    }
 }
 
 fn new_rights(MachineChange { machine, changed, deregistered, .. }: &MachineChange) -> String {
@@ -176,7 +184,7 @@ fn removal(MachineChange { machine, changed, .. }: &MachineChange) -> String {
             "If you do not trust that machine, replace what every server knows:\n\n  \
              the gossip key       rutter keyring -install, -use and -remove\n  \
              the CA's root        rutter connect ca rotate -force-without-cross-signing\n  \
-             the recovery secret  rutter operator recovery-secret -replace\n  \
+             the recovery secret  rutter operator recovery-secret -replace, on a server of each datacenter\n  \
              all other tokens     rutter acl token list\n  \
              the invitations      rutter invite list"
         }

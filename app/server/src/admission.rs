@@ -12,13 +12,14 @@ use crate::wiring::Role;
 use algorithms::Backoff;
 use anyhow::{Context, bail};
 use catalog::acl::machines::Machine;
-use catalog::{Token, View, Watch};
+use catalog::{Token, Watch};
+use cluster::Client;
 use config::Config;
 use model::acl::{Secret, TokenPurpose};
 use model::{Index, Tenant};
 use rutter_core::{
-    ApiRequest, CatalogReader, FindingKind, Join, LEAVE_LIMIT, Lookup, Reporter, ServerApi,
-    TokenUse,
+    ApiRequest, CatalogReader, FindingKind, Join, LEAVE_LIMIT, Lifecycle, Lookup, Reporter,
+    ServerApi, TokenUse,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,6 +28,10 @@ use tokio::task::block_in_place;
 use tokio::time::{sleep, timeout};
 use tracing::{debug, error, warn};
 use uuid::Uuid;
+
+const REMOVED: &str = "an operator has removed this machine from its cluster";
+const REMEDY: &str =
+    "run `rutter reset` on it; if it is to return, then run `rutter join` with a new invitation";
 
 /// The pauses after a failed request for the record. Older servers refuse every one.
 const RETRIES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(60));
@@ -58,7 +63,13 @@ pub(crate) fn join_with_last_servers(config: &Config) -> Join {
 
 /// Starts the tasks of a node that may have a record.
 pub(crate) fn start(config: &Config, role: &Role, process: &Arc<Process>) {
-    Task::reported("removal").may_finish().spawn(await_removal(config.node_id, role.clone()));
+    let removal = Task::reported("removal").may_finish();
+    match role {
+        Role::Client(client) => {
+            removal.spawn(stop_once_removed(client.clone(), Arc::clone(process)))
+        }
+        Role::Server(_) => removal.spawn(leave_once_removed(config.node_id, role.clone())),
+    };
 
     let Some(cache) = Cache::of(config) else { return };
     if let (Role::Client(_), Some(gossip)) = (role, role.gossip()) {
@@ -68,7 +79,7 @@ pub(crate) fn start(config: &Config, role: &Role, process: &Arc<Process>) {
     let follower = Follower {
         node: config.node.name.to_string(),
         reader: Arc::clone(&role.access().reader),
-        server: role.client().map(cluster::Client::server_api),
+        server: role.client().map(Client::server_api),
         process: Arc::clone(process),
         cache,
     };
@@ -97,35 +108,36 @@ async fn remember_servers(gossip: gossip::Gossip, cache: Cache) {
     }
 }
 
-/// Waits until an operator removes this node. The node then leaves its gossip pools, so that its name is free, and
-/// other datacenters stop calling it. It keeps running, because programs may still need its last answers.
-async fn await_removal(id: Uuid, role: Role) {
+/// Stops a client agent that an operator has removed. It would accept registrations that never reach the catalog, and
+/// give outdated answers for ever.
+async fn stop_once_removed(client: Client, process: Arc<Process>) {
+    client.removed().await;
+    error!(remedy = REMEDY, "{REMOVED}, so the agent stops");
+
+    let _ = timeout(LEAVE_LIMIT, client.membership().leave()).await;
+    process.leave();
+}
+
+/// Takes a removed server out of its gossip pools, so that other datacenters stop calling it.
+///
+/// It keeps running, because the leader may need its vote in order to remove it from the log.
+async fn leave_once_removed(id: Uuid, role: Role) {
     static REMOVAL: Reporter = Reporter::immediate();
 
     let reader = Arc::clone(&role.access().reader);
     let changes = reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
 
-    // The rows that a client agent has saved may be from before it was admitted again.
-    if role.client().is_some() {
-        while is_removed(&reader.view(), id) {
-            changes.changed().await;
-        }
+    // A new server with a fixed node ID may pass the removal of its predecessor while it catches up.
+    if !reader.is_complete() {
+        role.ready().await;
     }
-    while !is_removed(&reader.view(), id) {
+    while !reader.view().acl(Tenant::DEFAULT).is_barred(id) {
         changes.changed().await;
     }
 
-    let detail = "an operator has removed this machine from its cluster";
-    let remedy =
-        "run `rutter reset` on it, and then `rutter join` with a new invitation if it is to return";
-    error!(remedy, "{detail}");
-    REMOVAL.set([FindingKind::NotJoined.finding(detail).with_remedy(remedy)]);
-
+    error!(remedy = REMEDY, "{REMOVED}");
+    REMOVAL.set([FindingKind::NotJoined.finding(REMOVED).with_remedy(REMEDY)]);
     let _ = timeout(LEAVE_LIMIT, role.membership().leave()).await;
-}
-
-fn is_removed(view: &View, id: Uuid) -> bool {
-    view.acl(Tenant::DEFAULT).is_barred(id)
 }
 
 /// Applies each change of this node's record.

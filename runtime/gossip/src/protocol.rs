@@ -125,6 +125,8 @@ pub(crate) struct Protocol {
     /// The generation with which this process began.
     first_generation: u64,
     peers: Peers,
+    /// The IDs of removed nodes. One that still runs must not keep its name from its successor.
+    barred: std::collections::BTreeSet<u128>,
     /// [`MEMBERS_MAX`], except in simulations.
     members_max: usize,
     /// The latest node for which there was no room, and when.
@@ -184,6 +186,7 @@ impl Protocol {
             own: Profile::new(options.id, started_ms, options.name.clone(), &options.tags),
             first_generation: started_ms,
             peers,
+            barred: std::collections::BTreeSet::new(),
             members_max: MEMBERS_MAX,
             unadmitted: None,
             states_paid: Time::ZERO,

@@ -99,16 +99,14 @@ autopilot {{ server_stabilization_time = \"2s\" }}
 
 # Copy these backups to another machine. `rutter init -restore` needs one of them, and the recovery secret.
 snapshot {{
-  path        = {backups}
-  interval    = \"1h\"
-  keep        = 48
-  secret_file = {secret}
+  path     = {backups}
+  interval = \"1h\"
+  keep     = 48
 }}
 ",
         address = json!(machine.https_address),
         port = machine.https_port,
         backups = quoted(&place.writable("backups")),
-        secret = quoted(&machine.data.join(cluster::RECOVERY_SECRET_FILE)),
     )
 }
 

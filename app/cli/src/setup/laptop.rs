@@ -8,10 +8,10 @@ use client::credentials::{self, Credentials, Store};
 use server::joining::{Applicant, Invitation, InvitedRole};
 use std::path::PathBuf;
 
-/// Saves an operator's credentials, and sets up no node.
+/// Saves a user's or an operator's credentials, and sets up no node.
 pub(super) fn join(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Result<()> {
     if flags.dns {
-        bail!("-dns needs an agent, and an operator's invitation starts none; it was not used");
+        bail!("-dns needs an agent, and this invitation starts none; it was not used");
     }
 
     let store = Store::of_user().context("the invitation was not used")?;
@@ -20,6 +20,7 @@ pub(super) fn join(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Resul
     let welcome = redeem(invitation, &directory, |secret| Applicant {
         node: host,
         secret,
+        patience: flags.patience,
         ..Applicant::default()
     })?;
 
@@ -36,8 +37,10 @@ pub(super) fn join(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Resul
     let file = save(&store, &new)
         .context("your credentials were not saved; correct that, and rerun the command")?;
 
+    let role = if new.is_operator { "an operator" } else { "a user" };
+    let command = if new.is_operator { "status" } else { "catalog services" };
     output::print(&format!(
-        "Your credentials are saved in {}.\nYou are an operator of {}, and need no agent. Try `rutter status`.",
+        "Your credentials are saved in {}.\nYou are {role} of {}, and need no agent. Try `rutter {command}`.",
         file.display(),
         welcome.datacenter
     ));

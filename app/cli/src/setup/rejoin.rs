@@ -14,7 +14,7 @@ use super::membership_file::MembershipFile;
 use super::place::is_in_use;
 use super::state::{Owed, State};
 use crate::output;
-use anyhow::{Context, ensure};
+use anyhow::{Context, anyhow, ensure};
 use config::Config;
 use server::data_directory;
 use server::joining::{self, Applicant, Invitation, InvitedRole, Patience, RedeemError, Welcome};
@@ -28,8 +28,9 @@ pub(super) fn rejoin(
     invitation: &Invitation,
 ) -> anyhow::Result<State> {
     let is_repeated = state.origin == join::origin(invitation);
+    let roots = data_directory::roots(&installation.data)?;
     if !is_repeated {
-        check_cluster_and_role(installation, &state, invitation)?;
+        check_cluster_and_role(installation, &state, invitation, &roots)?;
     }
 
     // A server that has lost its admission also has a log that the others no longer accept.
@@ -52,6 +53,7 @@ pub(super) fn rejoin(
 
         Applicant {
             is_repeated,
+            own_roots: roots.clone(),
             patience: if is_in_a_hurry { Patience::Brief } else { usual.patience },
             ..usual
         }
@@ -59,18 +61,41 @@ pub(super) fn rejoin(
 
     match redeemed {
         Ok(welcome) => apply(installation, state, invitation, &welcome),
+        Err(error)
+            if !is_repeated && !invitation.is_for(&roots) && !is_from_own_cluster(&error) =>
+        {
+            Err(of_other_cluster(installation, &state))
+        }
         Err(error) => go_on_without_welcome(error, is_repeated).map(|()| state),
     }
+}
+
+/// Whether a server of this node's cluster has decided. No other server gets to see the application.
+fn is_from_own_cluster(error: &anyhow::Error) -> bool {
+    matches!(
+        error.downcast_ref(),
+        Some(RedeemError::Refused(_) | RedeemError::Removed(_) | RedeemError::Undecided(_))
+    )
 }
 
 fn afresh(installation: &Installation) -> String {
     format!("run `rutter reset{}`, and rerun the command", installation.place.flag())
 }
 
+fn of_other_cluster(installation: &Installation, state: &State) -> anyhow::Error {
+    anyhow!(
+        "the invitation is for another cluster than the one in which this machine is {}; nothing changed. To move the \
+         machine, {}",
+        state.node,
+        afresh(installation)
+    )
+}
+
 fn check_cluster_and_role(
     installation: &Installation,
     state: &State,
     invitation: &Invitation,
+    roots: &str,
 ) -> anyhow::Result<()> {
     let afresh = afresh(installation);
 
@@ -80,12 +105,10 @@ fn check_cluster_and_role(
          machine, or {afresh}",
         state.datacenter
     );
-    ensure!(
-        invitation.is_for(&data_directory::roots(&installation.data)?),
-        "the invitation is for another cluster than the one in which this machine is {}; nothing changed. To move \
-         the machine, {afresh}",
-        state.node
-    );
+    // A client agent that has missed a rotation of the root can still be in the same cluster, so it asks the servers.
+    if !invitation.is_for(roots) && (state.is_server || invitation.role == InvitedRole::Server) {
+        return Err(of_other_cluster(installation, state));
+    }
     ensure!(
         state.is_server == (invitation.role == InvitedRole::Server),
         "this machine is already a member, with another role than the invitation's; nothing changed. To change its \

@@ -54,8 +54,7 @@ pub async fn replace_dead(state: &State, config: &Config, agent: SocketAddr) -> 
 
     for saved in other_tokens(&own) {
         if is_dead(&client_with(agent, &saved.credentials.token)?).await {
-            // Saving alone would keep an operator's token.
-            saved.store.forget(&own.cluster())?;
+            credentials::discard_token(&saved.credentials)?;
             saved.store.save(&own)?;
         }
     }
@@ -80,7 +79,8 @@ pub fn client_with(agent: SocketAddr, token: &str) -> anyhow::Result<Client> {
 pub async fn is_dead(client: &Client) -> bool {
     let response = client.get_json("/v1/acl/token/self", &Query::new()).await;
 
-    matches!(response, Err(ClientError::ErrorStatus { code: 403, .. }))
+    // Consul's API has the same status for a token that no leader can confirm.
+    matches!(response, Err(error @ ClientError::ErrorStatus { code: 403, .. }) if error.to_string().contains("ACL not found"))
 }
 
 fn of_node(state: &State, config: &Config, data: &Path) -> anyhow::Result<Credentials> {

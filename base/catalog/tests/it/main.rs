@@ -17,6 +17,7 @@ mod judging;
 mod laws;
 mod logs;
 mod lone_tasks;
+mod machines;
 mod memory;
 mod ownership;
 mod permits;

@@ -35,13 +35,16 @@ fn put(key: &str) -> Entry {
 
 /// The entries that restore these bytes, in three chunks. They are not compressed, so no library decides their bytes.
 fn steps(id: u128, snapshot: &[u8]) -> Vec<Entry> {
+    steps_in_format(id, snapshot, format_of(snapshot))
+}
+
+fn steps_in_format(id: u128, snapshot: &[u8], format: u32) -> Vec<Entry> {
     let mut stored = DeflateEncoder::new(Vec::new(), Compression::none());
     stored.write_all(snapshot).expect("memory takes every byte");
     let stored = stored.finish().expect("memory takes every byte");
     let chunks =
         stored.chunks(stored.len().div_ceil(3)).map(|it| RestoreStep::Chunk(it.to_vec().into()));
     let id = Uuid::from_u128(id);
-    let format = format_of(snapshot);
     let steps = (0..).zip(chunks.chain([RestoreStep::Finish(ORIGIN)]));
     steps
         .map(|(number, step)| {
@@ -64,6 +67,13 @@ fn run(view: &View, entries: impl IntoIterator<Item = Entry>) -> (View, Outcome)
 
 pub fn restore(view: &View, backup: &View) -> View {
     let (restored, outcome) = run(view, steps(1, &save(&backup.for_backup())));
+    assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    restored
+}
+
+/// Restores a backup with entries of a higher format than its own, as a cluster of newer servers does.
+pub fn restore_in_format(view: &View, backup: &View, format: u32) -> View {
+    let (restored, outcome) = run(view, steps_in_format(1, &save(&backup.for_backup()), format));
     assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
     restored
 }

@@ -241,9 +241,10 @@ fn remaining_ways(
         }
     }
 
-    if let Some(invitation) = super::removal::valid_invitation(call, view, machine.record)
-        && invitation.grant.rights().any(|right| revoked.contains(&right))
-    {
+    let mut invitations = super::removal::valid_invitations(call, view, machine.record);
+    invitations.retain(|it| it.grant.rights().any(|right| revoked.contains(&right)));
+
+    for invitation in invitations {
         warnings.push(format!(
             "The invitation {id} is still valid, and grants the same to machines with other names. To prevent that, run \
              `rutter invite revoke {id}`.",

@@ -11,7 +11,7 @@ use api::MachineChange;
 use catalog::acl::machines::Machine;
 use catalog::{NodeKey, View};
 use consul_api::{majority, members};
-use model::acl::{Admission, Invitation, InvitationState, InvitedRole};
+use model::acl::{Admission, Invitation, InvitationState, InvitedRole, Kind};
 use model::{Folded, Tenant};
 use rutter_core::{Consistency, LogServer, MemberStatus};
 use rutter_http::answer::Answer;
@@ -59,7 +59,7 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
     }
 
     let view = &amended.after;
-    warnings.extend(valid_invitation(&call, view, &record).map(|invitation| {
+    warnings.extend(valid_invitations(&call, view, &record).into_iter().map(|invitation| {
         format!(
             "Its invitation is still valid, so it could join again under another name. To prevent that, run \
              `rutter invite revoke {}`.",
@@ -163,13 +163,16 @@ async fn departure(call: &Call, record: &Admission) {
     }
 }
 
-/// The invitation that a machine has redeemed last, if further machines can still redeem it.
-pub(super) fn valid_invitation<'v>(
+/// The invitations that a machine is known to have redeemed, and that further machines can still redeem.
+pub(super) fn valid_invitations<'v>(
     call: &Call,
     view: &'v View,
     record: &Admission,
-) -> Option<&'v Invitation> {
-    let invitation = view.acl(Tenant::DEFAULT).invitation(record.invitation)?;
+) -> Vec<&'v Invitation> {
+    let now = log_time(call, view);
+    let all = view.acl(Tenant::DEFAULT).all(Kind::Invitation).filter_map(|row| row.invitation());
 
-    (invitation.state(log_time(call, view)) == InvitationState::Valid).then_some(invitation)
+    let redeemed =
+        all.filter(|it| it.id == record.invitation || Folded::same(&it.last_used_by, &record.name));
+    redeemed.filter(|it| it.state(now) == InvitationState::Valid).collect()
 }

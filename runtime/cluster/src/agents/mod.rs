@@ -151,6 +151,9 @@ impl Agents {
 
         // A sender that is shut out may do nothing. A sender whose certificate is missing or unusable may only request
         // a new certificate.
+        if is_removed(&view, &sender.peer) {
+            return Err(RpcFailure::removed());
+        }
         sender.admit(&view)?;
         if let Some(fault) = sender.certificate_fault(&view)
             && activity_of(&operation) != Some(Activity::Certificate)

@@ -115,12 +115,6 @@ impl Sender {
 
     /// Checks that the sender is admitted at all. If this fails, it may not even request a certificate.
     pub fn admit(&self, view: &View) -> Result<(), Denied> {
-        if is_removed(view, &self.peer) {
-            return Err(Denied::Agent(
-                "an operator has removed this machine; run `rutter reset` on it, or join with a new invitation".to_owned(),
-            ));
-        }
-
         let is_local_agent = !self.is_relayed && !self.is_server;
         let stated = is_local_agent.then_some(self.name.as_str());
         let mut names = stated.into_iter().chain(self.certified());

@@ -34,6 +34,8 @@ pub(super) struct Link {
     route: Route,
     pub tokens: Presenter,
     pub contact: watch::Sender<Contact>,
+    /// Whether the last response of a server has said that an operator has removed this machine.
+    pub is_removed: watch::Sender<bool>,
     /// What clients have requested since the present round began.
     next: Mutex<Round>,
     wake: Notify,
@@ -213,6 +215,7 @@ impl Link {
             route,
             tokens,
             contact: watch::Sender::new(contact),
+            is_removed: watch::Sender::new(false),
             next: Mutex::default(),
             wake: Notify::new(),
             pages: AtomicU64::new(0),
@@ -353,6 +356,12 @@ impl Link {
 
         let mut response = Response::decode(bytes)
             .map_err(|error| RpcFailure::new(Cause::Unknown, error.to_string()))?;
+
+        let is_removed = response.failure.as_ref().is_some_and(|failure| failure.is_removed);
+        if *self.is_removed.borrow() != is_removed {
+            self.is_removed.send_replace(is_removed);
+        }
+
         match response.failure.take() {
             Some(failure) => Err(failure),
             None => Ok(response),

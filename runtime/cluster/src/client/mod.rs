@@ -80,6 +80,7 @@ use saved::Saved;
 use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 use supervisor::Task;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
@@ -416,6 +417,22 @@ impl Client {
     /// Waits until this agent holds its own node, as the leader has registered it.
     pub fn ready(&self) -> BoxFuture<'_, ()> {
         Box::pin(self.shared.registered())
+    }
+
+    /// Waits until the servers say that an operator has removed this machine.
+    pub async fn removed(&self) {
+        /// A server that is behind the others may not know yet that the machine was admitted again.
+        const CONFIRMATION: Duration = Duration::from_secs(2);
+
+        let mut is_removed = self.shared.link.is_removed.subscribe();
+        loop {
+            is_removed.wait_for(|is| *is).await.map(drop).expect("this client has the sender");
+
+            let contradiction = is_removed.wait_for(|is| !is);
+            if tokio::time::timeout(CONFIRMATION, contradiction).await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Waits for an error after which the process must exit.

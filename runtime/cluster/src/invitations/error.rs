@@ -15,6 +15,9 @@ pub enum RedeemError {
          by force. The secret was not sent. Create a new invitation with `rutter invite`"
     )]
     OtherCluster(String),
+    /// The invitation is genuine, but the machine is a member of another cluster. The secret was not sent.
+    #[error("this machine is a member of another cluster")]
+    MemberOfOther,
     /// This machine's clock is ahead of the cluster's time by so many seconds, or behind it if they are negative.
     #[error(
         "the clock of this machine is {} {} the cluster's time, so it cannot verify certificates. Correct the wrong \

@@ -75,6 +75,8 @@ pub struct Applicant {
     pub is_repeated: bool,
     /// The ID with which the node will start, unless it gets a random one.
     pub node_id: Option<Uuid>,
+    /// For a machine that is a member: the roots that it has, as PEM. It applies only to the cluster that they are of.
+    pub own_roots: String,
     /// How long it tries.
     pub patience: Patience,
 }
@@ -147,31 +149,39 @@ pub async fn redeem(
         node_id: applicant.node_id.map(|id| id.as_bytes().to_vec()).unwrap_or_default(),
     };
 
+    let cluster =
+        trust::certificates(&applicant.own_roots).first().and_then(Certificate::trust_domain);
+    let errand = Errand { invitation, application, cluster };
+
     let granted = match applicant.patience {
         Patience::Brief => {
-            let once = timeout(BRIEF_LIMIT, attempt(invitation, &invitation.servers, &application));
+            let once = timeout(BRIEF_LIMIT, attempt(&errand, &invitation.servers));
             once.await
                 .map_err(|_| RedeemError::Undecided("no server has responded in time".to_owned()))?
         }
-        Patience::Usual => retry(invitation, &application, Duration::ZERO).await,
-        Patience::Wait(limit) => retry(invitation, &application, limit).await,
+        Patience::Usual => retry(&errand, Duration::ZERO).await,
+        Patience::Wait(limit) => retry(&errand, limit).await,
     };
     Ok(welcome(invitation.role, granted?, &key))
 }
 
+/// What each attempt needs.
+struct Errand<'i> {
+    invitation: &'i Invitation,
+    application: Application,
+    /// The trust domain of the cluster in which the machine is a member already.
+    cluster: Option<String>,
+}
+
 /// Applies until the servers decide, or until both the usual patience and `wait` are over.
-async fn retry(
-    invitation: &Invitation,
-    application: &Application,
-    wait: Duration,
-) -> Result<Granted, RedeemError> {
+async fn retry(errand: &Errand<'_>, wait: Duration) -> Result<Granted, RedeemError> {
     let began = Instant::now();
     let mut backoff = BACKOFF;
-    let mut servers = invitation.servers.clone();
+    let mut servers = errand.invitation.servers.clone();
     let mut may_be_used = false;
 
     loop {
-        let mut error = match attempt(invitation, &servers, application).await {
+        let mut error = match attempt(errand, &servers).await {
             Ok(granted) => return Ok(granted),
             Err(
                 error @ (RedeemError::Refused(_) | RedeemError::Removed(_) | RedeemError::Unneeded),
@@ -208,16 +218,19 @@ async fn retry(
 /// A connection to a server that has proven to be of the invitation's cluster.
 struct Verified {
     stream: Connection,
+    /// The trust domain in its certificate.
+    cluster: Option<String>,
     knows_repetitions: bool,
 }
 
-async fn attempt(
-    invitation: &Invitation,
-    servers: &[String],
-    application: &Application,
-) -> Result<Granted, RedeemError> {
-    let Verified { mut stream, knows_repetitions } =
+async fn attempt(errand: &Errand<'_>, servers: &[String]) -> Result<Granted, RedeemError> {
+    let Errand { invitation, application, .. } = errand;
+    let Verified { mut stream, cluster, knows_repetitions } =
         first_verified(servers.iter().map(|it| reach_host(invitation, it))).await?;
+
+    if errand.cluster.is_some() && errand.cluster != cluster {
+        return Err(RedeemError::MemberOfOther);
+    }
     if application.is_repeated && !knows_repetitions {
         return Err(RedeemError::Unneeded);
     }
@@ -304,7 +317,11 @@ async fn reach(invitation: &Invitation, address: SocketAddr) -> Result<Verified,
 
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     match trust::verify(&invitation.root_hash, &chain, &introduction, now.cast_signed()) {
-        Ok(()) => Ok(Verified { stream, knows_repetitions: introduction.knows_repetitions }),
+        Ok(()) => Ok(Verified {
+            stream,
+            cluster: chain.first().and_then(Certificate::trust_domain),
+            knows_repetitions: introduction.knows_repetitions,
+        }),
         Err(Distrust::OtherCluster) => Err(RedeemError::OtherCluster(address.to_string())),
         Err(Distrust::WrongClock(ahead)) => Err(RedeemError::WrongClock(ahead)),
         Err(Distrust::Expired) => Err(unreachable(address, "its certificate is not valid now")),

@@ -20,6 +20,9 @@ pub(crate) struct RpcFailure {
     /// For `Lacks`, the missing permission and the name of the resource. For `OverQuota`, the names of the limit and the quota.
     #[prost(string, repeated, tag = "5")]
     details: Vec<String>,
+    /// With `AgentDenied`: whether an operator has removed the agent's machine. An older agent only shows the text.
+    #[prost(bool, tag = "6")]
+    pub is_removed: bool,
 }
 
 /// The kinds of failures. A receiver reads a kind that it does not know as `Unknown`: the request may have taken effect.
@@ -47,6 +50,12 @@ pub(crate) enum Cause {
 impl RpcFailure {
     pub fn new(cause: Cause, text: impl Into<String>) -> RpcFailure {
         RpcFailure { cause: cause.into(), text: text.into(), ..RpcFailure::default() }
+    }
+
+    /// The failure for every request of a machine that an operator has removed.
+    pub fn removed() -> RpcFailure {
+        let text = "an operator has removed this machine; run `rutter reset` on it, or join with a new invitation";
+        RpcFailure { is_removed: true, ..RpcFailure::new(Cause::AgentDenied, text) }
     }
 
     /// The reason, if the server does not allow the request.

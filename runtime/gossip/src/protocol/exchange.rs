@@ -354,7 +354,8 @@ impl Protocol {
         if is_same(&profile.name, &self.own.name) {
             return Err(conflict(own).into());
         }
-        let holder = self.namesakes(profile).find(|peer| peer.is_up());
+        let holder =
+            self.namesakes(profile).find(|peer| peer.is_up() && !self.barred.contains(&peer.id));
         match holder.and_then(Peer::run) {
             Some(run) if run.address != sender.address => {
                 Err(Conflict { reason: conflict(run), holder: Some(run) })

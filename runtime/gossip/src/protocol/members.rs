@@ -64,6 +64,16 @@ impl Protocol {
         self.peers.changed.extend(names);
     }
 
+    /// Replaces the IDs of the removed nodes, and makes the members that this concerns count as changed.
+    pub(crate) fn bar(&mut self, ids: &std::collections::BTreeSet<u128>) {
+        let affected =
+            self.barred.symmetric_difference(ids).filter_map(|id| self.peers.get(*id)?.name());
+        let names = Vec::from_iter(affected.map(str::to_lowercase));
+
+        self.peers.changed.extend(names);
+        self.barred.clone_from(ids);
+    }
+
     /// The member with this name in lower case.
     fn listed(&self, name: &str) -> Option<Listed> {
         if name == self.own.name.to_lowercase() {
@@ -74,7 +84,9 @@ impl Protocol {
         }
         // Of several nodes of one name, one is a member: the living one, and if two live, the one that did so first.
         let shown = self.peers.named(name).filter(|peer| peer.status().is_some());
-        let peer = shown.min_by_key(|peer| (!peer.is_up(), peer.changed(), peer.id))?;
+        let peer = shown.min_by_key(|peer| {
+            (self.barred.contains(&peer.id), !peer.is_up(), peer.changed(), peer.id)
+        })?;
         let profile = peer.profile.clone()?;
         let address = peer.run()?.address;
         Some(Listed { profile, address, status: peer.status()? })

@@ -20,15 +20,11 @@ impl Shell {
     pub(crate) fn exclude(&self, new: &Excluded) {
         let old = self.excluded.send_replace(new.clone());
 
-        let mut changed = BTreeSet::from_iter(old.names.symmetric_difference(&new.names).cloned());
-        if old.ids != new.ids {
-            let members = Arc::clone(&self.members.borrow());
-            let affected =
-                members.iter().filter(|it| old.ids.contains(&it.id) != new.ids.contains(&it.id));
-            changed.extend(affected.map(|member| member.name.to_lowercase()));
-        }
+        let mut protocol = self.lock();
+        protocol.republish(old.names.symmetric_difference(&new.names).cloned());
+        protocol.bar(&new.ids);
+        drop(protocol);
 
-        self.lock().republish(changed.into_iter());
         self.publish();
     }
 

@@ -105,6 +105,7 @@ mod mesos_dns;
 mod mesos_example;
 mod metrics;
 mod monitor;
+mod nodes;
 mod older_data;
 mod openapi;
 mod parity;

@@ -65,7 +65,9 @@ impl Reset {
             None => Place::Service,
         };
 
-        let has_leftovers = place.records().exists() || self.delete && aside::exists(&place);
+        let has_leftovers = place.records().exists()
+            || has_unused_unit(&place) && geteuid().is_root()
+            || self.delete && aside::exists(&place);
         if !node::is_set_up(&place) && !has_leftovers {
             if place == Place::Service {
                 return self.reset_laptop();
@@ -175,7 +177,7 @@ impl Reset {
         ])?;
 
         let aside = Aside::new(node);
-        if node.place == Place::Service && !systemd::is_in_use() {
+        if has_unused_unit(&node.place) {
             aside.move_unit()?;
         }
         aside.move_records()?;
@@ -245,6 +247,11 @@ impl Reset {
         ));
         Ok(())
     }
+}
+
+/// Whether `init` or `join` has installed the unit, and has failed before it set up a node.
+fn has_unused_unit(place: &Place) -> bool {
+    *place == Place::Service && systemd::installed_unit().is_some() && !systemd::is_in_use()
 }
 
 /// Takes the lock of `init` and `join`; `None` if the directory of their records is gone.

@@ -95,6 +95,10 @@ impl<'n> Departure<'n> {
             Agent::Stopped => {
                 format!("The agent of {name} does not run, so its cluster is not told.")
             }
+            Agent::Inaccessible(_) if self.node.is_server() => format!(
+                "The server {name} takes no command from here, so it cannot give up its vote. The other servers need \
+                 a majority without it."
+            ),
             Agent::Inaccessible(_) => format!(
                 "The agent of {name} is stopped by a signal, because it takes no command from here."
             ),
@@ -134,14 +138,15 @@ impl<'n> Departure<'n> {
                 }
                 Ok(Left::Only) => {
                     return Ok(Some(format!(
-                        "{name} has left, but the servers have not revoked its tokens. To end them, {removal}."
+                        "{name} has left, but no server has confirmed the end of its access. To end it, {removal}."
                     )));
                 }
                 Err(error) => error.to_string(),
             },
         };
 
-        if self.is_voting {
+        // The agent may have left although its response was lost.
+        if self.is_voting && is_in_use(&self.node.data) {
             bail!(
                 "the server {name} still votes, and could not leave; nothing changed. The cause: {cause}\n\
                  If you cannot remove that cause, run `rutter nodes remove {name} -force` on another server, and rerun \

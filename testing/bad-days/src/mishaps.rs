@@ -26,6 +26,7 @@ mod lose_machine;
 mod lose_rack;
 mod maintenance;
 mod mislabelled_instance;
+mod new_address;
 mod new_marathon_leader;
 mod only_task_crashes;
 mod orchestrator_down;
@@ -78,6 +79,7 @@ pub static ALL: &[&Mishap] = &[
     &cut_from_servers::MISHAP,
     &cut_from_orchestrators::MISHAP,
     &site_dns_down::MISHAP,
+    &new_address::MISHAP,
     &disk_full::MISHAP,
     &disk_read_only::MISHAP,
     &disk_wiped::MISHAP,

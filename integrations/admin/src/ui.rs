@@ -33,6 +33,7 @@ const FILES: &[(&str, &str)] = files![
     "entry-points.js",
     "folder.js",
     "forms.js",
+    "grants.js",
     "instances.js",
     "json.js",
     "keys.js",

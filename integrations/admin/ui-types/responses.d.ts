@@ -18,6 +18,7 @@ declare namespace Api {
     "rutter/history": ChangeList;
     "rutter/instances": Instances;
     "rutter/labels/": LabelList;
+    "rutter/nodes": Machine[];
     "rutter/overview/": Overview;
     "rutter/session-keys/": string[];
     "rutter/sinks": Sink[];
@@ -412,6 +413,19 @@ declare namespace Api {
     MoreTags: number;
     Meta: string[];
     Sources: string[];
+  }
+  export interface Machine {
+    Name: string;
+    Role: string;
+    Status: string;
+    Services: string[];
+    Policies: string[];
+    LoadBalancer: boolean;
+    Version: string;
+    LastContact?: string;
+    Expires?: string;
+    Invitation?: string;
+    HasRecord: boolean;
   }
   export interface Overview {
     Index: number;

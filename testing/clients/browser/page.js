@@ -15,6 +15,7 @@ const { MARKUP: markup, act, api, enter, isAccessible, opened, origin, passing, 
 
 /** @type {Record<string, (page: Page) => Promise<void>>} */
 const CHAPTERS = {
+  ...require("./grants.js"),
   ...require("./instances.js"),
   ...require("./settings.js"),
   ...require("./status.js"),

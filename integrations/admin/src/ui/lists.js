@@ -2,6 +2,7 @@
 
 import { ROOT, contact, datacenter, hidden, lines, place, read, tab, url } from "./api.js";
 import { STATUSES, badge, chips, copyable, digits, h, short, table, update } from "./dom.js";
+import { grants } from "./grants.js";
 import { labels } from "./labels.js";
 import { searchable } from "./search.js";
 
@@ -23,7 +24,7 @@ import { searchable } from "./search.js";
  * @param {string[]} how.columns
  * @param {(row: Row, labels: Api.Labels | undefined) => import("./dom.js").Children} how.cells
  * @param {URLSearchParams} parameters
- * @returns {View}
+ * @returns {View & { show: () => void }}
  */
 function overview(title, { heading = "h1", advice, word, hint, text, severity, columns, cells }, parameters) {
   const list = `${word}s`;
@@ -92,7 +93,7 @@ function overview(title, { heading = "h1", advice, word, hint, text, severity, c
     update(above, advice?.(order));
     if (data.IsWhole || data.Rows.length) shown.set(order.map((name) => /** @type {Row} */ (rows.get(name))));
   };
-  return { title, content: [h(heading, {}, title), above, shown.element], update: refresh, pause: 0 };
+  return { title, content: [h(heading, {}, title), above, shown.element], update: refresh, pause: 0, show: shown.show };
 }
 
 /** @type {(section: string, row: Row) => HTMLElement} */
@@ -167,21 +168,33 @@ export const services = (parameters, heading) =>
 const BUILT_IN = "consul-";
 
 /** @type {(parameters: URLSearchParams) => View} */
-export const nodes = (parameters) =>
-  overview(
+export function nodes(parameters) {
+  const rights = grants(() => list.show());
+  const list = overview(
     "Nodes",
     {
       word: "node",
       hint: "name, address or key=value",
       text: (row) => `${row[0]} ${row[1].toLowerCase()}`,
       severity: (row) => row[3],
-      columns: ["Node", "Health", "Instances", "Address", "Metadata"],
+      columns: ["Node", "Health", "Instances", "Address", "Role", "Grants", "Metadata"],
       cells: (row, found) => [
         badge(STATUSES[row[3]], STATUSES[row[3]]),
         digits(row[2]),
         copyable("address", row[1]),
+        rights.roleOf(row[0]),
+        rights.of(row[0]),
         found && chips(found.Meta.filter((/** @type {string} */ pair) => !pair.startsWith(BUILT_IN))),
       ],
     },
     parameters,
   );
+
+  return {
+    ...list,
+    async update(isFirst, signal) {
+      void rights.follow(signal);
+      await list.update?.(isFirst, signal);
+    },
+  };
+}

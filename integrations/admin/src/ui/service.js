@@ -4,6 +4,7 @@ import { Failure, ROOT, changed, following, place, read, remember } from "./api.
 import { causes, checkList, metadata, traced } from "./details.js";
 import { badge, capital, copier, copyable, digits, facts, h, muted, notice, short, time, update } from "./dom.js";
 import { EntryPoints } from "./entry-points.js";
+import { grants } from "./grants.js";
 import { InstanceTable } from "./instances.js";
 import { nodeButtons } from "./operations.js";
 import { sessionList } from "./sessions.js";
@@ -232,8 +233,8 @@ export function service(name, parameters) {
   return { title: name, content, update: refresh, pause: at ? Infinity : undefined };
 }
 
-/** @type {(why: Ui.Why, node: Api.CheckedNode) => Child} */
-function aboutNode(why, node) {
+/** @type {(why: Ui.Why, node: Api.CheckedNode, rights: [string, Child][]) => Child} */
+function aboutNode(why, node, rights) {
   const { Address, Datacenter = "", Meta, Checks } = node;
   const [dns] = why.Doors;
   const failing = Checks.filter((it) => it.Status !== "passing");
@@ -245,6 +246,7 @@ function aboutNode(why, node) {
       ["Datacenter", short(Datacenter)],
       ["API version", short(Meta?.["consul-version"] ?? "")],
       ["DNS", dns && [copyable("DNS name", dns.Asked.replace(/\.? \w+$/, "")), dns.Reason && muted(dns.Reason)]],
+      ...rights,
     ]),
     failing.length > 0 && checkList(failing.slice(0, MOST_FAILING), failing.length - MOST_FAILING),
   );
@@ -288,6 +290,19 @@ export function node(name, parameters) {
     sessions.set(rows ?? []);
     panels.count({ sessions: rows?.length ?? 0 });
   });
+  /** @type {Ui.Why | undefined} */
+  let explained;
+  const showSummary = () => {
+    if (!explained) return;
+    const known = !explained.Absence && explained.Registration;
+    /** @type {[string, Child][]} */
+    const granted = [
+      ["Role", rights.roleOf(name)],
+      ["Grants", rights.of(name)],
+    ];
+    update(summary, notices(explained), known && aboutNode(explained, known, granted));
+  };
+  const rights = grants(showSummary);
   let isOld = true;
   /** Waits for a change of the node, or of its sessions while they are shown. @type {NonNullable<View["update"]>} */
   const wait = async (isFirst, signal) => {
@@ -304,13 +319,16 @@ export function node(name, parameters) {
   };
   /** @type {View["update"]} */
   const refresh = async (isFirst, signal) => {
+    // The grants of the past are unknown.
+    if (!at) void rights.follow(signal);
     await wait(isFirst, signal);
     if (!isOld) return;
     isOld = false;
     const why = await explain("node", name, { at }, signal);
     const known = !why.Absence && why.Registration;
     update(tools, known && !at && nodeButtons(why));
-    update(summary, notices(why), known && aboutNode(why, known));
+    explained = why;
+    showSummary();
     update(checks, known && h("div", { class: "card" }, checkList(known.Checks, known.MoreChecks)));
     update(meta, known && registration(why, known));
     panels.count({ instances: why.Rows.length + why.More, checks: known ? known.Checks.length + known.MoreChecks : 0 });

@@ -105,6 +105,12 @@ fn a_restart_and_the_end_of_a_token_are_reported_and_lose_nothing_typed() -> Res
 
 #[test]
 #[ignore = "full tier: other programs"]
+fn a_node_shows_its_role_and_its_grants_or_why_they_are_hidden() -> Result<()> {
+    browse("grants", protected(Launch::dev()), |_| Ok(()))
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
 fn markup_and_long_names_stay_text() -> Result<()> {
     browse("texts", Launch::dev(), |_| Ok(()))
 }

@@ -67,6 +67,11 @@ impl Authority {
 
     /// Starts a node that serves TLS and plain text on one port, and returns its address.
     async fn node(&self, names: &[&str]) -> String {
+        self.node_with(names, &[]).await
+    }
+
+    /// Starts a node that also answers the requests that contain these texts.
+    async fn node_with(&self, names: &[&str], routes: &[(&'static str, &str)]) -> String {
         let key = Key::generate(Algorithm::P256).unwrap();
         let dns_names = names.iter().map(ToString::to_string).collect();
         let leaf = self.root.sign(&Terms { dns_names, ..terms() }, &key.public()).unwrap();
@@ -81,12 +86,18 @@ impl Authority {
                 PrivateKeyDer::from_pem_slice(key.pem().as_bytes()).unwrap(),
             );
 
-        serve(Some(TlsAcceptor::from(Arc::new(config.unwrap()))), self.root.certificate().pem())
-            .await
+        let mut routes =
+            Vec::from_iter(routes.iter().map(|(text, body)| (*text, (*body).to_owned())));
+        routes.push(("/ca/roots", self.root.certificate().pem()));
+
+        serve(Some(TlsAcceptor::from(Arc::new(config.unwrap()))), routes).await
     }
 }
 
-async fn serve(acceptor: Option<TlsAcceptor>, roots: String) -> String {
+/// The body of the response to a request that contains a text.
+type Routes = Vec<(&'static str, String)>;
+
+async fn serve(acceptor: Option<TlsAcceptor>, routes: Routes) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
 
@@ -98,10 +109,10 @@ async fn serve(acceptor: Option<TlsAcceptor>, roots: String) -> String {
             match &acceptor {
                 Some(acceptor) if first == [net::tls::HANDSHAKE] => {
                     if let Ok(stream) = acceptor.accept(stream).await {
-                        tokio::spawn(answer(stream, roots.clone()));
+                        tokio::spawn(answer(stream, routes.clone()));
                     }
                 }
-                _ => answer(stream, roots.clone()).await,
+                _ => drop(tokio::spawn(answer(stream, routes.clone()))),
             }
         }
     });
@@ -109,17 +120,20 @@ async fn serve(acceptor: Option<TlsAcceptor>, roots: String) -> String {
     address
 }
 
-async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, roots: String) {
+async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, routes: Routes) {
     let mut buffer = [0; 8192];
-    let Ok(length) = stream.read(&mut buffer).await else { return };
-    let request = String::from_utf8_lossy(&buffer[..length]).to_lowercase();
 
-    let token = request.lines().find_map(|line| line.strip_prefix("x-consul-token: "));
-    let body = if request.contains("/ca/roots") { &roots } else { token.unwrap_or("anonymous") };
+    while let Ok(length @ 1..) = stream.read(&mut buffer).await {
+        let request = String::from_utf8_lossy(&buffer[..length]).to_lowercase();
+        let token = request.lines().find_map(|line| line.strip_prefix("x-consul-token: "));
+        let body = match routes.iter().find(|(text, _)| request.contains(text)) {
+            Some((_, body)) => body,
+            None => token.unwrap_or("anonymous"),
+        };
 
-    let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
-    let _client_has_left = stream.write_all(response.as_bytes()).await;
-    let _client_has_left = stream.shutdown().await;
+        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        let _client_has_left = stream.write_all(response.as_bytes()).await;
+    }
 }
 
 struct User {
@@ -172,7 +186,7 @@ async fn only_a_node_of_its_own_cluster_gets_a_token() {
             Authority::new("own").node(&["localhost"]).await,
             "anonymous",
         ),
-        ("plain HTTP", serve(None, String::new()).await, "anonymous"),
+        ("plain HTTP", serve(None, Vec::new()).await, "anonymous"),
     ];
 
     for (listener, address, expected) in cases {
@@ -222,7 +236,7 @@ async fn a_laptop_fails_over_between_servers_unless_it_runs_an_agent() {
     assert_eq!(user.sends(CLOSED, Address::Default).await, "secret");
     assert!(user.sends(CLOSED, Address::Given).await.contains("connection refused"));
 
-    let development_agent = serve(None, String::new()).await;
+    let development_agent = serve(None, Vec::new()).await;
     assert_eq!(user.sends(&development_agent, Address::Default).await, "anonymous");
 
     let with_stopped_agent = User::with(&Credentials { agent: Some(CLOSED.to_owned()), ..laptop });
@@ -324,4 +338,47 @@ async fn a_running_command_follows_a_newly_saved_token() {
     user.store.save(&own.credentials("second")).unwrap();
 
     assert_eq!(client.get("/", &Query::new()).await.unwrap().body, "second");
+}
+
+const LEADER: (&str, &str) = ("/status/leader", r#""10.0.0.1:8300""#);
+
+/// Runs a command with this token to the end of its refresh, and returns the addresses that are saved then.
+async fn addresses_after_refresh(user: &User, token: Token) -> Vec<String> {
+    let client = Client { token, ..user.client(CLOSED, Address::Default) };
+    client.get("/", &Query::new()).await.unwrap();
+    client.dialer.unwrap().command().refreshed.cancelled().await;
+
+    user.store.load().unwrap()[0].addresses()
+}
+
+#[tokio::test]
+async fn a_server_without_a_leader_is_neither_believed_nor_preferred() {
+    let own = Authority::new("own");
+    let stale =
+        [("/status/leader", r#""""#), ("/admission", r#"{"HTTPSAddresses":["127.0.0.1:2"]}"#)];
+    let removed = own.node_with(&[SERVER_NAME], &stale).await;
+    let current = [LEADER, ("/admission", r#"{"HTTPSAddresses":["127.0.0.1:3"]}"#)];
+    let healthy = own.node_with(&[SERVER_NAME], &current).await;
+
+    let servers = vec![removed.clone(), healthy.clone()];
+    let user = User::with(&Credentials { servers, ..own.credentials("secret") });
+
+    let addresses = addresses_after_refresh(&user, Token::Saved).await;
+    assert_eq!(addresses, [&healthy, &removed, "127.0.0.1:3"]);
+}
+
+#[tokio::test]
+async fn without_the_saved_token_a_laptop_learns_from_the_peers() {
+    let own = Authority::new("own");
+    let routes = [
+        LEADER,
+        ("/admission", r#"{"HTTPSAddresses":["127.0.0.1:3"]}"#),
+        ("/status/peers", r#"["127.0.0.1:8300","127.0.0.2:8300"]"#),
+    ];
+    let server = own.node_with(&[SERVER_NAME], &routes).await;
+    let user =
+        User::with(&Credentials { servers: vec![server.clone()], ..own.credentials("secret") });
+
+    let addresses = addresses_after_refresh(&user, Token::Anonymous).await;
+    assert_eq!(addresses, [server.clone(), server.replace("127.0.0.1", "127.0.0.2")]);
 }

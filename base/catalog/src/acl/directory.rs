@@ -156,10 +156,15 @@ impl<'v> Directory<'v> {
         if self.count() < limit {
             return false;
         }
-        let Some(spare) = self.all(kind).count().checked_sub(limit) else { return false };
 
-        let own =
-            self.of_machines().filter(|key| key.is_of(kind) && self.get(key.clone()).is_some());
+        // The machines of other datacenters have their admissions there, but their tokens name that home.
+        let has_no_home = |row: &&Stored| row.token().is_none_or(|token| token.home.is_empty());
+        let Some(spare) = self.all(kind).filter(has_no_home).count().checked_sub(limit) else {
+            return false;
+        };
+
+        let own = self.of_machines().filter(|key| key.is_of(kind));
+        let own = own.filter_map(|key| self.get(key)).filter(has_no_home);
         own.take(spare + 1).count() <= spare
     }
 
@@ -218,6 +223,11 @@ mod tests {
             admit(&mut rig, id);
         }
         assert_eq!(rig.view.data_of_clients(), None);
+
+        let accessor = Uuid::from_u128(19);
+        let copy =
+            model::acl::Token { accessor, home: "dc2".into(), ..model::acl::Token::default() };
+        create(&mut rig, Object::Token(copy), Some(Secret("of dc2".into())));
 
         // The deleted objects of a machine make no room.
         admit(&mut rig, Uuid::from_u128(20));

@@ -28,6 +28,7 @@ impl<'v> Groups<'v> {
     pub fn member(&self, node: &str) -> Option<&'v Admission> {
         let admission = self.view.acl(TENANT).admission(node)?;
         let is_member = admission.grant.role == InvitedRole::Agent
+            && admission.end.is_none()
             && (admission.is_ephemeral || self.is_reusable(admission.invitation));
 
         is_member.then_some(admission)
@@ -132,7 +133,8 @@ impl Survivors<'_> {
             admissions(self.view).filter(|it| it.grant.is_load_balancer).any(|it| {
                 let node = NodeKey::new(TENANT, &it.name.as_str().into());
 
-                !self.failed.contains(&Folded::new(&it.name))
+                it.end.is_none()
+                    && !self.failed.contains(&Folded::new(&it.name))
                     && matches!(self.view.node_row(&node), Ok(Some(_)))
             })
         })

@@ -96,3 +96,22 @@ fn a_laptop_names_the_cluster_of_a_write_and_the_causes_of_a_lost_token() -> Res
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_users_token_replaces_an_operators_token_only_after_its_end() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let laptop = site.machine("laptop", 2)?;
+    server.init(&[])?;
+    laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
+
+    let kept = notes(&laptop, &["join", &server.rutter(&["invite", "-user"])?])?;
+    ensure!(kept.contains("keep using your operator's token"), "{kept}");
+    laptop.rutter(&["kv", "put", "key", "value"])?;
+
+    server.rutter(&["nodes", "remove", "-force", "laptop"])?;
+    laptop.rutter(&["join", &server.rutter(&["invite", "-user"])?])?;
+    ensure!(laptop.rutter(&["credentials"])?.contains("limited"));
+    laptop.rutter(&["catalog", "services"]).map(drop)
+}

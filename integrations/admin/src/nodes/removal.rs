@@ -24,6 +24,7 @@ use uuid::Uuid;
 
 /// How long the response waits until the node's vote and rows are gone, and how often that is checked.
 const DEPARTURE_LIMIT: Duration = Duration::from_secs(5);
+const OWN_DEPARTURE_LIMIT: Duration = Duration::from_secs(1);
 const DEPARTURE_POLL: Duration = Duration::from_millis(50);
 
 /// `DELETE :name`. A node that is alive is only removed with `?force`.
@@ -151,11 +152,15 @@ fn node_id(view: &View, roster: &Roster<'_>, record: &Admission) -> Option<Uuid>
 
 /// Waits until the leader has removed the node's vote and its rows.
 async fn departure(call: &Call, record: &Admission) {
-    // This server no longer receives the log.
+    // A server that removes itself may get no further entries, and so never sees the end.
     if Folded::same(&record.name, call.context.identity.node_name.as_str()) {
-        return;
+        let _ = timeout(OWN_DEPARTURE_LIMIT, rows_and_vote_gone(call, record)).await;
+    } else {
+        rows_and_vote_gone(call, record).await;
     }
+}
 
+async fn rows_and_vote_gone(call: &Call, record: &Admission) {
     let key = NodeKey::new(Tenant::DEFAULT, &record.name.as_str().into());
     while log_server(call, record).is_some() || call.here().reader.view().node_row(&key) != Ok(None)
     {

@@ -416,7 +416,12 @@ impl Situation {
 
         for server in gone {
             let Some((name, reason)) = self.why_removed(server, servers, joining) else { continue };
-            if has_majority_without(&self.voters, server.id, &alive) {
+
+            // A server that an operator has removed counts as left, but may still run, and then confirms its own removal.
+            let mut voting = alive.clone();
+            voting.extend(self.replicating.get(&server.id));
+
+            if has_majority_without(&self.voters, server.id, &voting) {
                 return Some(Change::Remove { name, id: server.id, reason });
             }
         }

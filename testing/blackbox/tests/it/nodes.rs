@@ -56,7 +56,7 @@ fn saved_token(machine: &Machine) -> Result<String> {
 }
 
 fn starts(machine: &Machine) -> usize {
-    machine.log().matches("agent running").count()
+    machine.log().matches("rutter agent running!").count()
 }
 
 #[test]

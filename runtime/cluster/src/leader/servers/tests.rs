@@ -195,3 +195,12 @@ fn members_that_cannot_join_are_refused_and_change_nothing() {
     let joined_other = "OtherCluster(\"b\"), remove b 2: it has joined another cluster";
     check("1", "2", &["a alive", "b alive other"], joined_other);
 }
+
+#[test]
+fn one_of_two_servers_is_removed_only_while_it_still_takes_the_log() {
+    let members = ["a alive", "b left"];
+    let takes_the_log = |it: &mut Situation| it.replicating = BTreeSet::from([2]);
+
+    check_with(|_| {}, "1 2", "", &members, "");
+    check_with(takes_the_log, "1 2", "", &members, "remove b 2: it has left");
+}

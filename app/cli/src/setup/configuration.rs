@@ -120,7 +120,7 @@ pub fn membership(machine: &Machine, membership: &Membership) -> String {
     }
 
     format!(
-        "# This node's place in its cluster. Joining again rewrites this file, so keep your own settings in another.
+        "# This node's place in its cluster. `rutter join` maintains this file, so keep your own settings in another.
 
 node_name  = {node}
 datacenter = {datacenter}

@@ -223,6 +223,29 @@ fn data_of_format_17_is_served_unchanged_with_its_invitations() -> Result<()> {
     check_with(17, &acl).map(drop)
 }
 
+/// It is from `rutter init`, without its keys. The agent a1 has lost one of its services, and a2 was removed.
+#[test]
+fn data_of_format_19_keeps_grants_revocations_and_removals() -> Result<()> {
+    let token = "901de000-0000-4000-8000-000000000019";
+    let acl = format!(
+        r#"acl {{ enabled = true default_policy = "deny" tokens {{ default = "{token}" }} }}"#
+    );
+    let server = check_with(19, &acl)?;
+
+    let machines = server.client().get_json("/v1/rutter/nodes?all")?;
+    let machines = machines.as_array().into_iter().flatten();
+    let summary = machines
+        .map(|it| format!("{} {} {} {}", it["Name"], it["Role"], it["Services"], it["Policies"]));
+    let expected = [
+        r#""a1" "agent" ["web"] ["settings"]"#,
+        r#""a2" "agent" [] []"#,
+        r#""n1" "server" [] []"#,
+        r#""pc" "user" [] ["settings"]"#,
+    ];
+    ensure!(summary.clone().eq(expected), "{:#?}", Vec::from_iter(summary));
+    Ok(())
+}
+
 /// The release e4f95ea3 has written it, in the old encodings of what format 18 stores as types.
 #[test]
 fn data_of_format_16_keeps_drains_minimums_and_silences() -> Result<()> {

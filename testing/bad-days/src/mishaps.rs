@@ -37,6 +37,7 @@ mod rebuild_secondary;
 mod recover;
 mod reinstall;
 mod reload;
+mod removal;
 mod replace_server;
 mod restore;
 mod rotate_gossip_key;
@@ -89,6 +90,7 @@ pub static ALL: &[&Mishap] = &[
     &recover::MISHAP,
     &replace_server::MISHAP,
     &reinstall::MISHAP,
+    &removal::MISHAP,
     &rotate_root::MISHAP,
     &rotate_gossip_key::MISHAP,
     &delete_dns_token::MISHAP,
@@ -178,6 +180,11 @@ impl Mishap {
         // The backup of such a cluster lacks its keys, so the rebuilt cluster would be a stranger to dc2.
         if self.name == rebuild_primary::MISHAP.name && protection == Protection::OperatorSecure {
             return false;
+        }
+
+        // The machines of other clusters come without an invitation.
+        if self.name == removal::MISHAP.name {
+            return protection == Protection::Init;
         }
 
         !self.needs_protection || protection != Protection::None

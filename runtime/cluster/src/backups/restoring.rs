@@ -92,7 +92,7 @@ impl Restorer {
         if keeps_settings {
             formats.push(stored.max(Restore::KEEPS_SETTINGS));
         }
-        if keeps_settings && stored >= Restore::HAS_LAPTOPS {
+        if protection.settings.is_some() && stored >= Restore::HAS_LAPTOPS {
             formats.push(stored.max(Restore::KEEPS_LAPTOPS));
         }
         let entry_format = formats.pop().expect("it has the stored format");

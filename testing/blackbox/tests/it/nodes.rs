@@ -240,3 +240,20 @@ fn a_repeated_init_keeps_the_token_that_works() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_backup_in_an_older_format_does_not_readmit_a_removed_operator() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let laptop = site.machine("pc", 2)?;
+    server.init(&[])?;
+    laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
+
+    server.rutter(&["snapshot", "save", "backup.snap"])?;
+    contains(&fs::read_to_string(server.dir().join("data/identity"))?, &["\nformat 17\n"])?;
+
+    server.rutter(&["nodes", "remove", "pc"])?;
+    server.rutter(&["snapshot", "restore", "backup.snap"])?;
+    refused(laptop.rutter(&["catalog", "nodes"]), "ACL not found")
+}

@@ -214,7 +214,7 @@ fn table(machines: &[Machine]) -> String {
         };
 
         let mut granted =
-            if machine.has_record { grants(machine) } else { "(set up by hand)".to_owned() };
+            if machine.has_record { grants(machine) } else { "(no record)".to_owned() };
         if let Some(time) = &machine.expires {
             granted =
                 format!("{granted} until {}", local_time::time(time, &zone)).trim().to_owned();

@@ -2,7 +2,7 @@
 
 use api::{AffectedAgent, AgentRulesChange};
 use catalog::acl::Change;
-use catalog::acl::machines::MAX_EXCLUSIONS;
+use catalog::acl::machines::room_for_exclusion;
 use catalog::{Command, NodeKey, View};
 use consul_api::members;
 use model::acl::{AgentRules, Exclusion, Kind, Object};
@@ -86,15 +86,16 @@ pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
             "no node is named {node:?}, so nothing was changed; -force shuts the name out nevertheless"
         )));
     }
-    if objects.all(Kind::Exclusion).count() >= MAX_EXCLUSIONS {
-        return Err(Problem::Invalid(format!(
-            "{MAX_EXCLUSIONS} nodes were shut out, which is the limit; nothing was changed"
-        )));
-    }
+
+    let room = room_for_exclusion(objects)
+        .map_err(|error| Problem::Invalid(format!("{error}; nothing was changed")))?;
+    let mut changes =
+        Vec::from_iter(room.filter(|key| *key != Kind::Exclusion.key(&node)).map(Change::Remove));
 
     let barred = objects.exclusion(&node).map(|it| it.barred.clone()).unwrap_or_default();
     let exclusion = Exclusion { node: node.into(), lifted: None, barred };
-    write(&call, vec![objects.put(Object::Exclusion(exclusion))]).await?;
+    changes.push(objects.put(Object::Exclusion(exclusion)));
+    write(&call, changes).await?;
     Ok(Answer::json(&true))
 }
 

@@ -18,7 +18,7 @@ mod redemption;
 mod tokens;
 
 pub use adoption::missing_records;
-pub use amendments::{MAX_EXCLUSIONS, NoRoom};
+pub use amendments::{NoRoom, room_for_exclusion};
 pub use redemption::redemption;
 pub use tokens::Mint;
 

@@ -216,7 +216,10 @@ impl<'v> Roster<'v> {
             |it| matches!(it.latest(), Version::Check(check) if check.id.as_str() == LIVENESS),
         );
 
-        of_liveness.map(|change| change.entry.time).or(record.absent_since)
+        let time = of_liveness.map(|change| change.entry.time).or(record.absent_since)?;
+
+        // A restore brings the rows of a former node back for a moment.
+        Some(record.end.map_or(time, |end| end.time.min(time)))
     }
 }
 

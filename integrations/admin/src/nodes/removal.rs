@@ -3,8 +3,8 @@
 //! One entry deletes the tokens and shuts the node out. Gossip then counts the node as left, and the leader removes its
 //! vote and its rows. So an interrupted request has either changed nothing, or completes by itself.
 
-use super::amend;
 use super::list::Roster;
+use super::{Amended, amend};
 use crate::invitations::log_time;
 use crate::secure::must_manage;
 use api::MachineChange;
@@ -13,7 +13,7 @@ use catalog::{NodeKey, View};
 use consul_api::{majority, members};
 use model::acl::{Admission, Invitation, InvitationState, InvitedRole, Kind};
 use model::{Folded, Tenant};
-use rutter_core::{Consistency, LogServer, MemberStatus};
+use rutter_core::{Consistency, LogServer, MemberStatus, ServerRef, WriteError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -37,17 +37,16 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
     let record = removable(&call, &Roster::of(&call, &view), &name, is_forced)?;
     hand_over_leadership(&call, &record).await?;
 
-    let amended = amend(&call, |view, now| {
-        let roster = Roster::of(&call, view);
-        let record = removable(&call, &roster, &name, is_forced)?;
-        if record.removed().is_some() {
-            return Ok(None);
+    let amended = match end_access(&call, &name, is_forced).await {
+        // A lost server that was never upgraded would prevent the new format for ever.
+        Err(Problem::Write(WriteError::Unsupported(_)))
+            if is_only_outdated_server(&call, &record) =>
+        {
+            remove_vote(&call, &record).await?;
+            end_access(&call, &name, is_forced).await?
         }
-
-        let removal = Machine::new(view, &record).remove(node_id(view, &roster, &record), now);
-        removal.map(Some).map_err(|error| Problem::Invalid(format!("{error}; nothing changed")))
-    });
-    let amended = amended.await?;
+        ended => ended?,
+    };
     info!(machine = %record.name, "machine removed");
 
     let mut warnings = Vec::new();
@@ -79,6 +78,41 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
         warnings,
         ..MachineChange::default()
     }))
+}
+
+async fn end_access(call: &Call, name: &str, is_forced: bool) -> Result<Amended, Problem> {
+    let amended = amend(call, |view, now| {
+        let roster = Roster::of(call, view);
+        let record = removable(call, &roster, name, is_forced)?;
+        if record.removed().is_some() {
+            return Ok(None);
+        }
+
+        let removal = Machine::new(view, &record).remove(node_id(view, &roster, &record), now);
+        removal.map(Some).map_err(|error| Problem::Invalid(format!("{error}; nothing changed")))
+    });
+    amended.await
+}
+
+/// Whether this machine is a server with another version than all the others.
+fn is_only_outdated_server(call: &Call, record: &Admission) -> bool {
+    let members = members::of_datacenter(&call.context);
+    let version =
+        |name: &str| members.iter().find(|it| Folded::same(&it.name, name))?.version.as_ref();
+    let own = version(call.context.identity.node_name.as_str());
+
+    let servers = members::servers(&call.context);
+    let mut outdated =
+        servers.iter().filter_map(|it| it.name.as_deref()).filter(|name| version(name) != own);
+    outdated.next().is_some_and(|name| Folded::same(name, &record.name))
+        && outdated.next().is_none()
+}
+
+async fn remove_vote(call: &Call, record: &Admission) -> Result<(), Problem> {
+    if let (Some(membership), Some(server)) = (call.membership(), log_server(call, record)) {
+        membership.remove_server(call.credential(), ServerRef::Id(server.id)).await?;
+    }
+    Ok(())
 }
 
 /// The record of the named machine, if it may be removed now.

@@ -227,6 +227,8 @@ impl Findings {
         }
 
         let mut subscribers: Vec<_> = self.feeds.subscribers().values().cloned().collect();
+        // A removed machine has lost its tokens on purpose.
+        subscribers.retain(|it| !super::is_removed(&view, &it.sender.peer));
         subscribers.sort_by_key(|it| it.noted);
         // An agent that has just restarted is listed twice. Its newer entry overwrites the older entry.
         let mut by_name = BTreeMap::new();

@@ -2,7 +2,7 @@
 
 use super::Machine;
 use super::tokens::{Mint, NewToken};
-use crate::acl::{Amendment, NewObject};
+use crate::acl::{Amendment, Directory, NewObject};
 use model::Timestamp;
 use model::acl::{
     AccessEnd, Admission, Contact, EndCause, Exclusion, IssuedToken, Key, Kind, Object, Revocation,
@@ -11,7 +11,7 @@ use model::acl::{
 use uuid::Uuid;
 
 /// The most names that are or were shut out. Every agent has them all.
-pub const MAX_EXCLUSIONS: usize = 10_000;
+const MAX_EXCLUSIONS: usize = 10_000;
 
 /// The most revocations that one record remembers. The oldest are forgotten first.
 const MAX_REVOCATIONS: usize = 1024;
@@ -19,7 +19,7 @@ const MAX_REVOCATIONS: usize = 1024;
 /// The most removed machines that are remembered under one name. The oldest are forgotten first.
 const MAX_BARRED: usize = 32;
 
-/// A node cannot be removed, because operators have shut out [`MAX_EXCLUSIONS`] names by hand.
+/// A node cannot be shut out, because operators have shut out too many names by hand.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("{MAX_EXCLUSIONS} nodes were shut out, which is the limit")]
 pub struct NoRoom;
@@ -105,7 +105,7 @@ impl Machine<'_> {
         let mut barred = match self.objects().exclusion(name) {
             Some(earlier) => earlier.barred.clone(),
             None => {
-                amendment.removals.extend(self.room_for_exclusion()?);
+                amendment.removals.extend(room_for_exclusion(self.objects())?);
                 Vec::new()
             }
         };
@@ -134,22 +134,6 @@ impl Machine<'_> {
             && modified(Kind::Exclusion.key(&self.record.name)) <= modified(self.record.key())
     }
 
-    /// At the limit, the exclusion of the node that was removed first. Its certificate has long expired by then.
-    fn room_for_exclusion(self) -> Result<Option<Key>, NoRoom> {
-        let objects = self.objects();
-        if objects.all(Kind::Exclusion).count() < MAX_EXCLUSIONS {
-            return Ok(None);
-        }
-
-        let of_removals = objects.all(Kind::Exclusion).filter(|row| {
-            let Object::Exclusion(exclusion) = &row.claim else { return false };
-            let record = objects.admission(&exclusion.node);
-
-            !exclusion.barred.is_empty() || record.is_some_and(|it| it.removed().is_some())
-        });
-        of_removals.min_by_key(|row| row.modified).map(|row| Some(row.key())).ok_or(NoRoom)
-    }
-
     /// All tokens, even those whose links will not change.
     ///
     /// A client agent receives the row of its own token, but not its record. So a write of that row is what tells the
@@ -166,6 +150,21 @@ impl Machine<'_> {
             checked_at: self.view.index(),
         }
     }
+}
+
+/// At the limit, the exclusion to remove: that of the node that was removed first, whose certificate has long expired.
+pub fn room_for_exclusion(objects: Directory<'_>) -> Result<Option<Key>, NoRoom> {
+    if objects.all(Kind::Exclusion).count() < MAX_EXCLUSIONS {
+        return Ok(None);
+    }
+
+    let of_removals = objects.all(Kind::Exclusion).filter(|row| {
+        let Object::Exclusion(exclusion) = &row.claim else { return false };
+        let record = objects.admission(&exclusion.node);
+
+        !exclusion.barred.is_empty() || record.is_some_and(|it| it.removed().is_some())
+    });
+    of_removals.min_by_key(|row| row.modified).map(|row| Some(row.key())).ok_or(NoRoom)
 }
 
 fn note_revocation(record: &mut Admission, right: &Right, time: Timestamp) {

@@ -180,6 +180,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let Opened { consensus, core, kept, addresses, messenger, identity } = opened;
     let recovery = RecoverySource::new(&options);
     let Options { authority, data, server, acl_setup, format, limits, network, .. } = options;
+    let secrets = SecretsSetup { authority, data, recovery };
 
     // The comparison of this server's clock with the other servers' clocks must exist before anything can append an
     // entry.
@@ -192,19 +193,8 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let autopilot = autopilot_settings(network.as_ref(), &access);
     let gossip_timing = network.as_ref().map(|network| network.timing.clone()).unwrap_or_default();
 
-    let reader = Arc::clone(&access.reader);
-    let secret = SecretExchange::new(data.clone(), reader, consensus.clone(), messenger.clone());
-    let signer = Signer::new(
-        authority,
-        data,
-        access.clone(),
-        core.clock(),
-        consensus.clone(),
-        messenger.clone(),
-    );
-    let backups =
-        ServerBackups::new(&access, consensus.clone(), Arc::clone(&signer), recovery, secret);
-    let backups = Arc::new(backups);
+    let Keepers { signer, backups } =
+        Keepers::new(secrets, &access, &core, &consensus, messenger.as_ref());
     let certificates = signer.local(server.node.name.to_string());
     let feeds = Arc::new(Feeds::new(Arc::clone(&access.reader), consensus.clone()));
 
@@ -254,6 +244,45 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
         failure,
         tasks: Arc::new(tasks),
     })
+}
+
+/// Where a server finds the root's key and the recovery secret.
+struct SecretsSetup {
+    authority: crate::AuthoritySetup,
+    data: Option<std::path::PathBuf>,
+    recovery: RecoverySource,
+}
+
+/// The parts that hold the secrets which are not in the log, and that exchange them with the other servers.
+struct Keepers {
+    signer: Arc<Signer>,
+    backups: Arc<ServerBackups>,
+}
+
+impl Keepers {
+    fn new(
+        SecretsSetup { authority, data, recovery }: SecretsSetup,
+        access: &CatalogAccess,
+        core: &Core,
+        consensus: &Consensus,
+        messenger: Option<&Arc<dyn Messenger>>,
+    ) -> Keepers {
+        let reader = Arc::clone(&access.reader);
+        let secret =
+            SecretExchange::new(data.clone(), reader, consensus.clone(), messenger.cloned());
+        let signer = Signer::new(
+            authority,
+            data,
+            access.clone(),
+            core.clock(),
+            consensus.clone(),
+            messenger.cloned(),
+        );
+        let backups =
+            ServerBackups::new(access, consensus.clone(), Arc::clone(&signer), recovery, secret);
+
+        Keepers { signer, backups: Arc::new(backups) }
+    }
 }
 
 fn start_duties(

@@ -266,6 +266,12 @@ pub(super) fn of_state(state: &State) -> u32 {
     if !state.cloud_map.is_empty() {
         return CLOUD_MAP;
     }
+
+    of_single_rows(state)
+}
+
+/// The format that leases, holds, instances, outcomes and the history need, in a state without any newer table.
+fn of_single_rows(state: &State) -> u32 {
     let leases = if state.leases.is_empty() { 1 } else { SERVERS };
     let holds = if state.holds.is_empty() { 1 } else { HOLDS };
     let instances = state.instances.iter().map(|(_, row)| of_instance(row));

@@ -219,7 +219,8 @@ fn move_into(destination: &Path, path: &Path) -> anyhow::Result<()> {
 fn rename_into(destination: &Path, path: &Path) -> io::Result<()> {
     match path.symlink_metadata() {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        found => drop(found?),
+        Err(error) => return Err(error),
+        Ok(_) => {}
     }
 
     let target = destination.join(path.file_name().unwrap_or_default());

@@ -18,8 +18,7 @@ use config::Config;
 use model::acl::{Secret, TokenPurpose};
 use model::{Index, Tenant};
 use rutter_core::{
-    ApiRequest, CatalogReader, FindingKind, Join, LEAVE_LIMIT, Lifecycle, Lookup, Reporter,
-    ServerApi, TokenUse,
+    ApiRequest, CatalogReader, Join, LEAVE_LIMIT, Lifecycle, Lookup, ServerApi, TokenUse,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -32,6 +31,9 @@ use uuid::Uuid;
 const REMOVED: &str = "an operator has removed this machine from its cluster";
 const REMEDY: &str =
     "run `rutter reset` on it; if it is to return, then run `rutter join` with a new invitation";
+
+/// How long a removed server keeps running, so that it can answer the request that has removed it.
+const LAST_RESPONSE_TIME: Duration = Duration::from_secs(2);
 
 /// The pauses after a failed request for the record. Older servers refuse every one.
 const RETRIES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(60));
@@ -66,9 +68,13 @@ pub(crate) fn start(config: &Config, role: &Role, process: &Arc<Process>) {
     let removal = Task::reported("removal").may_finish();
     match role {
         Role::Client(client) => {
-            removal.spawn(stop_once_removed(client.clone(), Arc::clone(process)))
+            removal.spawn(stop_agent_once_removed(client.clone(), Arc::clone(process)))
         }
-        Role::Server(_) => removal.spawn(leave_once_removed(config.node_id, role.clone())),
+        Role::Server(_) => removal.spawn(stop_server_once_removed(
+            config.node_id,
+            role.clone(),
+            Arc::clone(process),
+        )),
     };
 
     let Some(cache) = Cache::of(config) else { return };
@@ -110,7 +116,7 @@ async fn remember_servers(gossip: gossip::Gossip, cache: Cache) {
 
 /// Stops a client agent that an operator has removed. It would accept registrations that never reach the catalog, and
 /// give outdated answers for ever.
-async fn stop_once_removed(client: Client, process: Arc<Process>) {
+async fn stop_agent_once_removed(client: Client, process: Arc<Process>) {
     client.removed().await;
     error!(remedy = REMEDY, "{REMOVED}, so the agent stops");
 
@@ -118,12 +124,8 @@ async fn stop_once_removed(client: Client, process: Arc<Process>) {
     process.leave();
 }
 
-/// Takes a removed server out of its gossip pools, so that other datacenters stop calling it.
-///
-/// It keeps running, because the leader may need its vote in order to remove it from the log.
-async fn leave_once_removed(id: Uuid, role: Role) {
-    static REMOVAL: Reporter = Reporter::immediate();
-
+/// Stops a server that an operator has removed, so that laptops and other datacenters turn to the other servers.
+async fn stop_server_once_removed(id: Uuid, role: Role, process: Arc<Process>) {
     let reader = Arc::clone(&role.access().reader);
     let changes = reader.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
 
@@ -135,9 +137,22 @@ async fn leave_once_removed(id: Uuid, role: Role) {
         changes.changed().await;
     }
 
-    error!(remedy = REMEDY, "{REMOVED}");
-    REMOVAL.set([FindingKind::NotJoined.finding(REMOVED).with_remedy(REMEDY)]);
-    let _ = timeout(LEAVE_LIMIT, role.membership().leave()).await;
+    error!(remedy = REMEDY, "{REMOVED}, so the server stops");
+    let membership = role.membership();
+    let _ = timeout(LEAVE_LIMIT, membership.leave()).await;
+
+    // One of two servers must stay until it has lost its vote, because the leader cannot take that vote alone. A server
+    // that an operator has recovered alone stays too.
+    let own = id.to_string();
+    loop {
+        sleep(LAST_RESPONSE_TIME).await;
+
+        let voters =
+            Vec::from_iter(membership.servers().into_iter().filter(|server| server.has_vote));
+        if voters.len() > 2 || voters.iter().all(|voter| voter.id != own) {
+            return process.leave();
+        }
+    }
 }
 
 /// Applies each change of this node's record.

@@ -33,7 +33,7 @@ pub use life::{Plan, run};
 use net::connections::Connections;
 use protection::Secrets;
 pub(crate) use restart::Successor;
-pub use restart::{SIGNAL as RESTART_SIGNAL, release_sockets};
+pub use restart::{SIGNAL as RESTART_SIGNAL, own_program, release_sockets};
 use role::Ports;
 pub use role::Role;
 use rutter_core::{CatalogAccess, Datacenters};

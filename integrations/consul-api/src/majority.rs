@@ -4,8 +4,12 @@
 
 use super::members::{of_datacenter, servers};
 use rutter_core::MemberStatus;
+use rutter_http::call::Call;
 use rutter_http::context::Context;
 use rutter_http::problem::Problem;
+
+const RECOVERY_ADVICE: &str =
+    "First bring those back; if they are lost, see `rutter operator raft recover`";
 
 /// The servers with a vote that have not left, by name, and whether each is alive.
 struct Voters(Vec<(String, bool)>);
@@ -22,6 +26,27 @@ impl Voters {
             }
         });
         Voters(voters.collect())
+    }
+
+    /// Gossip needs seconds to notice a failure, so the voters are also asked directly before one of them goes.
+    async fn confirmed(call: &Call, leaving: &str) -> Voters {
+        let mut voters = Voters::of(&call.context);
+        let is_voter = voters.0.iter().any(|(name, _)| name.eq_ignore_ascii_case(leaving));
+        if !is_voter || voters.0.len() == 1 || !call.here().reader.contact().has_leader {
+            return voters;
+        }
+
+        let Some(membership) = call.membership() else { return voters };
+        let examined = membership.servers_at_leader(call.credential()).await.unwrap_or_default();
+
+        for silent in examined.iter().filter(|health| health.last_contact.is_none()) {
+            for (name, is_alive) in &mut voters.0 {
+                if silent.server.name.as_ref() == Some(name) {
+                    *is_alive = false;
+                }
+            }
+        }
+        voters
     }
 
     fn have_majority(&self) -> bool {
@@ -45,17 +70,22 @@ impl Voters {
 }
 
 /// Whether this node may leave. It may if the majority is lost already.
-pub fn may_leave(context: &Context) -> Result<(), Problem> {
-    let voters = Voters::of(context);
+pub async fn may_leave(call: &Call) -> Result<(), Problem> {
+    let own = call.context.identity.node_name.as_str();
+    let voters = Voters::confirmed(call, own).await;
     if !voters.have_majority() {
         return Ok(());
     }
     let advice = "First bring those back or remove them with `rutter force-leave`";
-    voters.can_spare(context.identity.node_name.as_str(), advice)
+    voters.can_spare(own, advice)
 }
 
 /// Whether a member may be declared as one that has left.
-pub fn may_force_leave(context: &Context, name: &str) -> Result<(), Problem> {
-    let advice = "First bring those back; if they are lost, see `rutter operator raft recover`";
-    Voters::of(context).can_spare(name, advice)
+pub(super) fn may_force_leave(context: &Context, name: &str) -> Result<(), Problem> {
+    Voters::of(context).can_spare(name, RECOVERY_ADVICE)
+}
+
+/// Whether a server may be removed, although it may still run and vote.
+pub async fn may_remove(call: &Call, name: &str) -> Result<(), Problem> {
+    Voters::confirmed(call, name).await.can_spare(name, RECOVERY_ADVICE)
 }

@@ -165,7 +165,7 @@ pub async fn force_leave(call: Call) -> Result<Answer, Problem> {
 /// `PUT leave`: this node leaves the cluster, and the process stops after the response.
 pub async fn leave(call: Call) -> Result<Answer, Problem> {
     must_write_agent(&call)?;
-    majority::may_leave(&call.context)?;
+    majority::may_leave(&call).await?;
 
     depart(&call).await;
     Ok(Answer::empty())

@@ -78,10 +78,8 @@ pub fn later_paths(config_paths: &[PathBuf], flags: Option<PathBuf>) -> Vec<Path
 
 /// Replaces this process by the agent, which also takes the invitation out of the process list. Returns only an error.
 pub fn become_agent(directory: &Path, state: &State) -> anyhow::Error {
-    let program = match std::env::current_exe() {
-        Ok(program) => program,
-        Err(error) => return anyhow!("cannot find this program to start the agent: {error}"),
-    };
+    // The agent restarts by this path, so a link that an upgrade redirects must stay a link.
+    let program = server::wiring::own_program();
     let config = Place::Directory(directory.to_owned()).config();
     let flags = Some(config.join(FLAGS)).filter(|file| file.exists());
 

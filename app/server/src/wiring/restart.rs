@@ -109,7 +109,7 @@ async fn try_program(program: &Path) -> anyhow::Result<()> {
 }
 
 /// The path by which this program was started. Links are not resolved, because an upgrade may redirect them.
-fn own_program() -> PathBuf {
+pub fn own_program() -> PathBuf {
     let name = PathBuf::from(std::env::args_os().next().unwrap_or_default());
     let Ok(running) = std::env::current_exe() else { return name };
 

@@ -6,7 +6,7 @@ use api::{MachineChange, MachineRights};
 use catalog::acl::machines::{Machine, Mint};
 use catalog::acl::{Access, Resource};
 use catalog::{Command, NodeKey, View};
-use model::acl::{Admission, InvitedRole, Right, TokenPurpose};
+use model::acl::{Admission, GLOBAL_MANAGEMENT, InvitedRole, Right, TokenPurpose};
 use model::{Instance, Tenant};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -46,6 +46,7 @@ pub async fn revoke(mut call: Call) -> Result<Answer, Problem> {
     let amended = amend(&call, |view, now| {
         let rights = request.rights(view)?;
         let record = request.admitted(&call, view)?;
+        check_revocation(&record, &rights)?;
         Ok(Some(Machine::new(view, &record).revoke(&rights, now)))
     });
     let amended = amended.await?;
@@ -151,6 +152,21 @@ fn check_grant(machine: Machine<'_>, rights: &[Right]) -> Result<(), Problem> {
     if all.len() > MAX_RIGHTS {
         return Err(Problem::Bad(format!(
             "a machine has at most {MAX_RIGHTS} services and policies; nothing changed. Grant one policy for many services"
+        )));
+    }
+    Ok(())
+}
+
+/// What a role brings is no grant. Without it, an operator would lock itself out, and still be listed as an operator.
+fn check_revocation(record: &Admission, rights: &[Right]) -> Result<(), Problem> {
+    let manages = matches!(record.grant.role, InvitedRole::Server | InvitedRole::Operator);
+    let of_role = if manages { Some(GLOBAL_MANAGEMENT) } else { record.policy };
+
+    if of_role.is_some_and(|id| rights.contains(&Right::Policy(id))) {
+        return Err(Problem::Bad(format!(
+            "that policy comes with the role of {name}; nothing changed. Run `rutter nodes remove {name}`, and invite \
+             the machine again with a narrower role",
+            name = record.name
         )));
     }
     Ok(())

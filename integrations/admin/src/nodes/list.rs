@@ -31,7 +31,7 @@ pub async fn list(call: Call) -> Result<Answer, Problem> {
     let roster = Roster::of(&call, &view);
 
     let mut records = Vec::from_iter(roster.records().cloned());
-    if !call.query.has("all") {
+    if !crate::agents::flag(&call, "all")? {
         records.retain(|record| roster.has_access(record));
     }
 

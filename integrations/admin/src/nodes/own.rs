@@ -85,7 +85,7 @@ pub async fn give_up(mut call: Call) -> Result<Answer, Problem> {
 /// `POST retire`: this node gives its access up, leaves the cluster, and stops after the response.
 pub async fn retire(call: Call) -> Result<Answer, Problem> {
     permissions::must_write_agent(&call)?;
-    majority::may_leave(&call.context)?;
+    majority::may_leave(&call).await?;
 
     if call.context.identity.server {
         end_own_record(&call).await?;

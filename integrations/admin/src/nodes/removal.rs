@@ -35,6 +35,9 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
 
     let view = call.here().reader.current(Consistency::Default).await?;
     let record = removable(&call, &Roster::of(&call, &view), &name, is_forced)?;
+    if record.removed().is_none() && log_server(&call, &record).is_some() {
+        majority::may_remove(&call, &record.name).await?;
+    }
     hand_over_leadership(&call, &record).await?;
 
     let amended = match end_access(&call, &name, is_forced).await {
@@ -84,11 +87,14 @@ async fn end_access(call: &Call, name: &str, is_forced: bool) -> Result<Amended,
     let amended = amend(call, |view, now| {
         let roster = Roster::of(call, view);
         let record = removable(call, &roster, name, is_forced)?;
-        if record.removed().is_some() {
+        let machine = Machine::new(view, &record);
+
+        // A restore during an upgrade can bring back the token of a removed laptop.
+        if record.removed().is_some() && machine.tokens().next().is_none() {
             return Ok(None);
         }
 
-        let removal = Machine::new(view, &record).remove(node_id(view, &roster, &record), now);
+        let removal = machine.remove(node_id(view, &roster, &record), now);
         removal.map(Some).map_err(|error| Problem::Invalid(format!("{error}; nothing changed")))
     });
     amended.await
@@ -136,7 +142,6 @@ fn removable(
                  first, or run `rutter reset` on it"
             )));
         }
-        majority::may_force_leave(&call.context, name)?;
     }
 
     let is_alive = roster.member(&record).is_some_and(|it| it.status == MemberStatus::Alive);

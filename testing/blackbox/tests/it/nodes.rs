@@ -80,6 +80,10 @@ fn a_running_machine_gains_and_loses_services_and_policies() -> Result<()> {
         "no policy is named",
     )?;
     refused(server.rutter(&["nodes", "grant", "a9", "-service=db"]), "no machine is named")?;
+    refused(
+        server.rutter(&["nodes", "revoke", "s1", "-policy=global-management"]),
+        "comes with the role",
+    )?;
     has_services(&server, "a1", "")?;
 
     server.rutter(&["nodes", "grant", "a1", "-service=db,web", "-policy=settings"])?;

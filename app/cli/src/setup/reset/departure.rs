@@ -138,7 +138,8 @@ impl<'n> Departure<'n> {
                 }
                 Ok(Left::Only) => {
                     return Ok(Some(format!(
-                        "{name} has left, but no server has confirmed the end of its access. To end it, {removal}."
+                        "{name} has left, but no server has confirmed the end of its access. Unless this machine is a copy \
+                         of a node that still runs, {removal}."
                     )));
                 }
                 Err(error) => error.to_string(),

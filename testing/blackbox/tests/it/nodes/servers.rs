@@ -45,8 +45,12 @@ fn a_removed_server_stays_out_also_when_its_name_is_used_again() -> Result<()> {
 
     // The server is down, so it never learns of its removal, and its own copy of its token stays valid.
     third.kill();
-    has_failed(&first, "s3")?;
+
+    // Gossip has not noticed that yet.
     refused(first.rutter(&["nodes", "remove", "-force", "s2"]), "would not be a majority")?;
+    refused(second.rutter(&["reset", "-dir=node", "-force"]), "would not be a majority")?;
+
+    has_failed(&first, "s3")?;
     contains(&first.rutter(&["nodes", "remove", "s3"])?, &["gossip key", "recovery secret"])?;
     has_voters(&first, &["s1", "s2"])?;
     ensure!(!is_valid(&first, &token)?);
@@ -64,6 +68,7 @@ fn a_removed_server_stays_out_also_when_its_name_is_used_again() -> Result<()> {
     first.rutter(&["nodes", "remove", "-force", "s1"])?;
     has_voters(&second, &["s2", "s3"])?;
     ensure!(!is_valid(&second, &token)?);
+    eventually("its end", || refused(first.rutter(&["members"]), "connection refused"))?;
 
     // With two servers, the leader needs the vote of the server that it removes.
     second.rutter(&["nodes", "remove", "-force", "s3"])?;

@@ -229,7 +229,8 @@ mod tests {
     #[test]
     fn only_parameters_whose_value_the_agent_reads_are_booleans() {
         // Before you add a name, make sure that its handler treats `false` as off. Otherwise give it `enum: [true]`.
-        let parsed = "connect dry-run enable force local-only passing pem replace-existing-checks";
+        let parsed =
+            "all connect dry-run enable force local-only passing pem replace-existing-checks";
 
         let mut document = crate::document();
         let mut lists = vec![document["components"]["parameters"].take()];

@@ -33,13 +33,21 @@ pub struct Ran {
 #[derive(Debug, Clone)]
 pub struct Cli {
     program: std::path::PathBuf,
+    /// The arguments before those of each command.
+    leading: Vec<std::ffi::OsString>,
     env: Vec<(String, String)>,
 }
 
 impl Cli {
     /// Commands that do not need an agent.
     pub fn new() -> Cli {
-        Cli { program: rutter().into(), env: Vec::new() }
+        Cli { program: rutter().into(), leading: Vec::new(), env: Vec::new() }
+    }
+
+    /// Commands that begin with the program and the arguments of `start`, which ends with the path of rutter.
+    pub fn through(start: &Command) -> Cli {
+        let leading = start.get_args().map(ToOwned::to_owned).collect();
+        Cli { program: start.get_program().into(), leading, env: Vec::new() }
     }
 
     /// Commands that query this server, whose address is in the environment.
@@ -62,6 +70,7 @@ impl Cli {
     /// The command, not started, without the `CONSUL_*` variables of the test's own environment.
     pub fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
+        command.args(&self.leading);
         for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("CONSUL_")) {
             command.env_remove(name);
         }

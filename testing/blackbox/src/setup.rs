@@ -11,6 +11,7 @@ use tempfile::TempDir;
 
 use crate::binary::rutter;
 use crate::cluster::eventually;
+use crate::commands::Cli;
 use crate::netns::{Host, Network};
 use crate::server::Process;
 use crate::several_servers;
@@ -76,6 +77,13 @@ impl Machine {
         command.env_clear().env("HOME", self.home());
         command.env("PATH", std::env::var_os("PATH").unwrap_or_default());
         command
+    }
+
+    /// The command line of its user, for the helpers that take one.
+    pub fn cli(&self) -> Cli {
+        Cli::through(&self.command(&[]))
+            .env("HOME", &self.home().to_string_lossy())
+            .env("XDG_CONFIG_HOME", "")
     }
 
     /// The standard output of a command that must succeed, without its last line break.

@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::expect::contains;
+use blackbox::findings::Finding;
 use blackbox::setup::{Machine, Site};
 use blackbox::tools::require;
 use blackbox::wait::until;
@@ -71,7 +72,7 @@ fn a_node_takes_its_new_address_or_is_withdrawn_until_it_can() -> Result<()> {
 
     resolves(&server, "moving", "10.0.0.22")?;
     resolves(&server, "fixed", "")?;
-    reports(&server, &["address-lost", "10.0.0.3", "change advertise_addr"])?;
+    let finding = Finding::wait_for(&server.cli(), "address-lost", &["10.0.0.3"])?;
     eventually("the cause", || contains(&cut.log(), &["10.8.0.5 is on another interface"]))?;
 
     let roots = moving.home().join("roots.pem").display().to_string();
@@ -85,8 +86,10 @@ fn a_node_takes_its_new_address_or_is_withdrawn_until_it_can() -> Result<()> {
     fixed.rutter(&["restart"])?;
     eventually("the cause", || contains(&fixed.log(), &["stay withdrawn"]))?;
 
-    fs::write(fixed.dir().join("config/zzz.hcl"), "advertise_addr = \"10.0.0.33\"")?;
-    fixed.rutter(&["restart"])?;
+    finding.ends_by("change advertise_addr", || {
+        fs::write(fixed.dir().join("config/zzz.hcl"), "advertise_addr = \"10.0.0.33\"")?;
+        fixed.rutter(&["restart"])
+    })?;
     cut.change_address(5)?;
 
     resolves(&server, "fixed", "10.0.0.33")?;

@@ -120,19 +120,14 @@ fn servers_with_different_secrets_are_reported_until_a_replacement() -> Result<(
     configure(&second, r#"snapshot { secret_file = "own.secret" }"#)?;
     second.spawn(&["join"])?;
 
-    let status = || Ok::<_, anyhow::Error>(first.command(&["status"]).output()?.stdout);
-    let is_reported = |expected| {
-        let status = String::from_utf8(status()?)?;
-        ensure!(status.contains("recovery-secrets-differ") == expected, "{status}");
-        Ok(())
-    };
-    eventually("the finding", || is_reported(true))?;
+    let finding = Finding::wait_for(&first.cli(), "recovery-secrets-differ", &[])?;
 
     fs::write(first.home().join("chosen"), "a chosen secret\n")?;
-    let output = first.rutter(&[&REPLACE[..], &["-secret-file=chosen"]].concat())?;
+    let replace = || first.rutter(&[&REPLACE[..], &["-secret-file=chosen"]].concat());
+    let output = finding.ends_by("rutter operator recovery-secret -replace", replace)?;
+
     contains(&output, &["on 2 of 2 servers", "10.0.0.2:8300 still use the secret in own.secret"])?;
-    has_secret(&second, "a chosen secret")?;
-    eventually("the end of the finding", || is_reported(false))
+    has_secret(&second, "a chosen secret")
 }
 
 #[test]

@@ -51,7 +51,7 @@ const NOT_COMPARED: &[(&str, &str)] = &[
         "/metrics /v1/agent/self /v1/agent/version /v1/agent/host /v1/agent/members /v1/agent/metrics /v1/agent/monitor \
       /v1/agent/services /v1/agent/service/{id} /v1/agent/checks /v1/agent/health/service/id/{id} \
       /v1/agent/health/service/name/{service} /v1/event/list /v1/coordinate/datacenters \
-      /v1/rutter/ready /v1/rutter/ready/dns /v1/rutter/status /v1/rutter/doctor /v1/rutter/health \
+      /v1/rutter/ready /v1/rutter/ready/dns /v1/rutter/restart /v1/rutter/status /v1/rutter/doctor /v1/rutter/health \
       /v1/rutter/converge /v1/rutter/sources /v1/rutter/secure /v1/rutter/audit /v1/rutter/openapi.json",
     ),
     (

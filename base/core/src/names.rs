@@ -59,6 +59,11 @@ pub trait Names: Send + Sync {
         Vec::new()
     }
 
+    /// Waits until an agent that has just started has asked its servers for their zones, for a few seconds at most.
+    fn zones_settled(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+
     /// The full domain name of a service, optionally with a tag; `None` if it has no valid domain name.
     fn of_service(&self, service: &str, tag: Option<&str>) -> Option<String>;
 

@@ -207,6 +207,10 @@ kinds! {
     ZoneHidden = "zone-hidden", Problem,
         "give the namespaces different names, or list the networks of their VPCs in cloud_map.vpcs";
 
+    /// A DNS port that other machines reach serves a public zone together with the catalog and the recursors.
+    DnsExposed = "dns-exposed", Problem,
+        "serve the public zones on ports.dns_public, and keep ports.dns for your own network";
+
     /// A Cloud Map service has a health check, but an instance has no address or port to probe.
     NotProbed = "not-probed", Problem,
         "register the instance with an IP address and AWS_INSTANCE_PORT";

@@ -140,12 +140,14 @@ add_network() {
 #!/bin/sh
 namespaces=$EXAMPLE_DIR/$1
 shift
+export XDG_CONFIG_HOME="$namespaces.config"
 exec nsenter --net="$namespaces.net" --uts="$namespaces.uts" "$@"
 END
     chmod +x "$dir/bin/on"
 }
 
-# add_host NAME ADDRESS   Adds a host to that network. It has its own name and ports, but shares the files of this machine.
+# add_host NAME ADDRESS   Adds a host to that network. It has its own name, ports and saved credentials, but shares
+# the other files of this machine.
 add_host() {
     touch "$dir/$1.net" "$dir/$1.uts"
     unshare --net="$dir/$1.net" --uts="$dir/$1.uts" hostname "$1"
@@ -153,6 +155,16 @@ add_host() {
     ip link set "$1" master switch up
     on "$1" sh -ec "ip link set lo up; ip address add $2/24 dev eth0; ip link set eth0 up"
 }
+
+# work_in_copy   Continues in a copy of the example, because its commands write files and the original may be read-only.
+work_in_copy() {
+    mkdir "$dir/work"
+    cp -r ./* "$dir/work"
+    cd "$dir/work" || exit
+}
+
+# until_ready [on HOST]   Waits until the node there has become a full member, and its user's token is saved.
+until_ready() { until_it "$@" rutter status -ready -wait; }
 
 # use_resolver ADDRESS   Makes all programs of the example send their DNS queries there.
 use_resolver() {
@@ -174,6 +186,10 @@ ip link set lo up
 # Your settings for real clusters and accounts must not apply here.
 for name in $(env | sed -En 's/^((AWS|CONSUL)_[A-Z0-9_]*)=.*/\1/p'); do unset "$name"; done
 unset http_proxy HTTP_PROXY https_proxy HTTPS_PROXY all_proxy ALL_PROXY
+
+# `init` and `join` save credentials, and under sudo also for the caller. The example's must not end up among yours.
+unset SUDO_USER SUDO_UID SUDO_GID
+export XDG_CONFIG_HOME="$dir/config"
 
 mkdir "$dir/bin"
 ln -s "$RUTTER_BIN" "$dir/bin/rutter"

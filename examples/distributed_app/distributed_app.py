@@ -2,6 +2,7 @@
 
 uwsgi.ini gives it ELEMENT and PORT. CONSUL_HTTP_ADDR names the agent (127.0.0.1:8500). Where several hosts share one
 agent, CONSUL_SERVICE_ID tells their elements apart and CONSUL_SERVICE_ADDRESS says where this one is.
+CONSUL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN supplies the token on a secured cluster.
 """
 
 import os

@@ -2,7 +2,7 @@
 """Finds the elements of an application in the catalog and in DNS, and calls each.
 
 The name is resolved by the system's resolver, which must ask rutter for `consul.`; with --dns the question goes to
-that server instead.
+that server instead. The catalog is read with the token in CONSUL_HTTP_TOKEN_FILE or CONSUL_HTTP_TOKEN.
 """
 
 import argparse
@@ -16,12 +16,14 @@ import time
 import urllib.request
 from collections.abc import Iterator
 
+from agent_request import agent_request
+
 PATIENCE_SECONDS = 5
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
-def get(url: str) -> str:
-    with OPENER.open(url, timeout=PATIENCE_SECONDS) as answer:
+def get(request: str | urllib.request.Request) -> str:
+    with OPENER.open(request, timeout=PATIENCE_SECONDS) as answer:
         text: str = answer.read().decode()
         return text
 
@@ -71,7 +73,7 @@ def joined(words: list[str]) -> str:
 
 def elements(service: str, agent: str, dns: str | None) -> Iterator[tuple[str, list[str]]]:
     """The URL of each element, and two sentences about it."""
-    for row in json.loads(get(f"http://{agent}/v1/catalog/service/{service}")):
+    for row in json.loads(get(agent_request(agent, f"/v1/catalog/service/{service}"))):
         name = f"{service}.service.consul"
         found = by_a_server(name, dns) if dns else by_the_system(name)
         address, port = row["ServiceAddress"] or row["Address"], row["ServicePort"]
@@ -107,7 +109,7 @@ def main() -> None:
         follow(words.service, words.agent, words.dns)
     found = list(elements(words.service, words.agent, words.dns))
     if not found:
-        sys.exit(f"no element of {words.service} is registered")
+        sys.exit(f"no element of {words.service} is registered, or CONSUL_HTTP_TOKEN may not read it")
     for url, sentences in found:
         print(" ".join(sentences))
         print(get(url), end="")

@@ -6,6 +6,8 @@ import urllib.error
 import urllib.request
 from typing import Any
 
+from agent_request import agent_request
+
 TTL_SECONDS = 10
 PATIENCE_SECONDS = 5
 
@@ -15,7 +17,7 @@ OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 class Registration:
     def __init__(self, agent: str, service: str, identity: str, address: str, port: int) -> None:
-        self.base = agent if "://" in agent else "http://" + agent
+        self.agent = agent
         self.service, self.identity, self.address, self.port = service, identity, address, port
         self.ended = threading.Event()
         self.thread = threading.Thread(target=self.keep, daemon=True)
@@ -49,7 +51,7 @@ class Registration:
                 self.ended.wait(1)
             except OSError as error:
                 # An agent that is away has its registrations in its store when it comes back.
-                log(f"no answer from the agent: {error}")
+                log(f"cannot ask the agent: {error}")
                 self.ended.wait(1)
 
     def register(self) -> None:
@@ -66,7 +68,7 @@ class Registration:
 
     def put(self, path: str, body: dict[str, Any] | None = None) -> None:
         data = b"" if body is None else json.dumps(body).encode()
-        request = urllib.request.Request(f"{self.base}/v1/agent/{path}", data, method="PUT")
+        request = agent_request(self.agent, f"/v1/agent/{path}", "PUT", data)
         with OPENER.open(request, timeout=PATIENCE_SECONDS) as answer:
             answer.read()
 

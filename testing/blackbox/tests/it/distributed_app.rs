@@ -1,6 +1,6 @@
 //! The example `distributed_app` with uWSGI on two hosts, and its client on a third host without an instance.
 //!
-//! Its script runs a server on each host. In the other test only host1 has an agent, with which the element on host2
+//! Its script runs a joined agent on each host. In the other test only host1 has an agent, with which the element on host2
 //! registers under its own id and address, as the example's README describes.
 
 use std::net::Ipv4Addr;
@@ -147,8 +147,8 @@ fn the_client_of_the_example_follows_the_application_on_three_hosts() -> Result<
     let play = Play::start("examples/distributed_app/play", &tools, |launch| launch)?;
     let output = play.finish(PLAY)?;
 
-    let members = outputs_of(&output, "on host3 rutter members").concat();
-    ensure!(members.matches("alive server").count() == 3, "{output}");
+    let machines = outputs_of(&output, "rutter nodes list").concat();
+    ensure!(machines.matches(" service=distributed_app ").count() == 2, "{output}");
 
     let runs = outputs_of(&output, "on host3 python3 distributed_client.py");
     let [before, after] = &runs[..] else { panic!("the client runs twice:\n{output}") };

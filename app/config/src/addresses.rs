@@ -80,6 +80,20 @@ pub(super) fn client_addresses(raw: &Raw) -> anyhow::Result<(Vec<IpAddr>, Vec<Ip
     Ok((http, of("addresses.dns", given(&raw.addresses.dns))?))
 }
 
+/// The addresses of the DNS port for public zones; none if it is off.
+///
+/// The default is not the wildcard address, on which port 53 collides with the stub of systemd-resolved.
+pub(super) fn public_dns_addresses(raw: &Raw, advertise: IpAddr) -> anyhow::Result<Vec<IpAddr>> {
+    if raw.ports.dns_public.is_none_or(|port| port < 0) {
+        return Ok(Vec::new());
+    }
+
+    match given(&raw.addresses.dns_public) {
+        Some(own) => ip_list("addresses.dns_public", own),
+        None => Ok(vec![advertise]),
+    }
+}
+
 /// As in Consul, an empty `client_addr` means that nothing listens.
 fn for_clients(raw: &Raw) -> anyhow::Result<Vec<IpAddr>> {
     match raw.client_addr.as_deref().unwrap_or("127.0.0.1") {

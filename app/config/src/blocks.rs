@@ -18,6 +18,18 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
+/// Which zones of its servers a client agent serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum ServerZones {
+    /// On an invited machine, those whose names it would refuse otherwise.
+    #[default]
+    Auto,
+    /// All but those in `zone_recursors`.
+    All,
+    /// None.
+    None,
+}
+
 /// The settings that Consul does not have.
 #[derive(Clone, Default)]
 pub struct Own {
@@ -31,6 +43,8 @@ pub struct Own {
     pub replica_idle_time: Duration,
     /// The most bytes of the requested rows that it holds.
     pub replica_max_bytes: u64,
+    /// Which zones of its servers a client agent serves.
+    pub server_zones: ServerZones,
     /// The sources defined by `source` blocks.
     pub sources: Vec<sources::Configured>,
     /// The sinks defined by `sink` blocks.
@@ -66,6 +80,7 @@ impl Own {
             http: config.http.clone(),
             dns_addresses: config.dns_addresses.clone(),
             dns_port: config.ports.dns,
+            dns_public_addresses: config.dns_public_addresses.clone(),
             dns: config.dns.clone(),
             domains: own.into_iter().chain(added).flatten().collect(),
             sources: self.sources.clone(),
@@ -114,13 +129,14 @@ impl Own {
 }
 
 /// The addresses of the agent's own protocols, by the key of their port.
-fn ports_of(config: &Config) -> [(&'static str, Vec<SocketAddr>); 3] {
+fn ports_of(config: &Config) -> [(&'static str, Vec<SocketAddr>); 4] {
     let at = |ips: &[IpAddr], port: Option<u16>| {
         ips.iter().filter_map(|ip| Some(SocketAddr::new(*ip, port?))).collect()
     };
     [
         ("ports.http", at(&config.http, config.ports.http)),
         ("ports.dns", at(&config.dns_addresses, config.ports.dns)),
+        ("ports.dns_public", at(&config.dns_public_addresses, config.ports.dns_public)),
         ("ports.server", at(&[config.bind], Some(config.ports.server))),
     ]
 }
@@ -194,6 +210,7 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
     own.is_full_replica = is_full_replica(&settings, typed, &mut diagnostics);
     own.replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
     own.replica_max_bytes = settings.whole(&own::REPLICA_MAX_BYTES).unsigned_abs();
+    own.server_zones = server_zones(&settings, typed, &mut diagnostics);
     own.flap_damping = damping.unwrap_or_default();
     own.format = format(&settings, typed, &mut diagnostics);
     (own, diagnostics)
@@ -245,6 +262,26 @@ fn is_full_replica(
         diagnostics.push(format!("{place}: replica = {replica:?}: use \"partial\" or \"full\""));
     }
     replica == "full"
+}
+
+/// Reads the key `server_zones`.
+fn server_zones(
+    settings: &Settings,
+    typed: &[OwnSetting],
+    diagnostics: &mut Vec<String>,
+) -> ServerZones {
+    match settings.text(&own::SERVER_ZONES).to_ascii_lowercase().as_str() {
+        "auto" => ServerZones::Auto,
+        "all" => ServerZones::All,
+        "none" => ServerZones::None,
+        other => {
+            let place = place(typed, own::SERVER_ZONES.name);
+            diagnostics.push(format!(
+                "{place}: server_zones = {other:?}: use \"auto\", \"all\" or \"none\""
+            ));
+            ServerZones::default()
+        }
+    }
 }
 
 fn snapshot_layers(typed: &[OwnSetting]) -> Option<Layers<'_>> {

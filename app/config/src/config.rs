@@ -53,6 +53,8 @@ pub struct Config {
     pub https: Result<Vec<IpAddr>, InvalidHttpsAddresses>,
     /// The addresses for DNS.
     pub dns_addresses: Vec<IpAddr>,
+    /// The addresses of the DNS port for public zones; none if it is off.
+    pub dns_public_addresses: Vec<IpAddr>,
     /// The data directory; `None` keeps all data in memory.
     pub data: Option<PathBuf>,
     /// Whether `-dev` is set: JSON responses are indented.

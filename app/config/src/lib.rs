@@ -59,7 +59,7 @@ pub mod watches;
 pub use acl::AccessControl;
 pub use addresses::InvalidHttpsAddresses;
 pub use audit::AuditFile;
-pub use blocks::Own;
+pub use blocks::{Own, ServerZones};
 pub use config::Config;
 pub use format::{Format, UnknownFormat};
 pub use http_api::SocketAccess;

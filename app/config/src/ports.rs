@@ -1,6 +1,6 @@
 //! The configured ports, and the check that no two listeners have the same one.
 
-use crate::addresses::{addresses, client_addresses};
+use crate::addresses::{addresses, client_addresses, public_dns_addresses};
 use crate::members::GOSSIP_PORT;
 use crate::raw::Raw;
 use anyhow::{Context, bail, ensure};
@@ -18,6 +18,8 @@ pub struct Ports {
     pub dns_tls: Option<u16>,
     /// DNS over UDP and TCP.
     pub dns: Option<u16>,
+    /// DNS for the public zones alone.
+    pub dns_public: Option<u16>,
     /// Connections from other servers.
     pub server: u16,
     /// Gossip in the datacenter, over UDP and TCP.
@@ -48,6 +50,7 @@ pub(super) fn ports(raw: &Raw) -> anyhow::Result<Ports> {
         https: typed.https.and_then(|port| port.try_into().ok()),
         dns_tls: port("dns_tls", typed.dns_tls.or(Some(-1)), 0)?,
         dns: port("dns", typed.dns, 8600)?,
+        dns_public: port("dns_public", typed.dns_public.or(Some(-1)), 0)?,
         server: needed(
             "server",
             typed.server.filter(|port| *port >= 0 || raw.server == Some(true)),
@@ -89,6 +92,11 @@ pub(super) fn check_ports(raw: &Raw) -> anyhow::Result<()> {
     let gossip = raw.ports.serf_lan.map(|_| ports.serf_lan);
     let faces = [
         ("ports.http", ports.http, http),
+        (
+            "ports.dns_public",
+            ports.dns_public,
+            public_dns_addresses(raw, own.advertise).unwrap_or_default(),
+        ),
         ("ports.dns", ports.dns, dns),
         ("ports.server", Some(ports.server), vec![own.bind]),
         ("ports.serf_lan", gossip, vec![own.bind]),

@@ -108,6 +108,7 @@ blocks! {
     /// The block `addresses`: addresses for HTTP and DNS that replace `client_addr`.
     pub struct RawAddresses {
         pub dns: Option<String>,
+        pub dns_public: Option<String>,
         pub http: Option<String>,
         pub https: Option<String>,
     }
@@ -149,6 +150,7 @@ blocks! {
         pub grpc_tls: Option<i64>,
         pub http: Option<i64>,
         pub https: Option<i64>,
+        pub dns_public: Option<i64>,
         pub dns_tls: Option<i64>,
         pub serf_lan: Option<i64>,
         pub serf_wan: Option<i64>,

@@ -122,6 +122,7 @@ fn fill_in(mut raw: Raw, dev: bool) -> anyhow::Result<Config> {
         advertise: addresses.advertise,
         http,
         dns_addresses,
+        dns_public_addresses: crate::addresses::public_dns_addresses(&raw, addresses.advertise)?,
         dev,
         log_level: log_level(raw.log_level.as_deref().unwrap_or("info"))?,
         log: log_to(&raw)?,

@@ -17,6 +17,8 @@ pub struct Bound {
     pub https: Vec<SocketAddr>,
     /// The addresses for DNS over TLS.
     pub dns_tls: Vec<SocketAddr>,
+    /// The DNS addresses for public zones.
+    pub dns_public: Vec<SocketAddr>,
     /// The ports of the integrations.
     pub added: Vec<BoundPort>,
     /// The DNS addresses, one for each client address.
@@ -34,7 +36,8 @@ pub struct Bound {
 impl Bound {
     /// The addresses of all TCP listeners. Gossip counts for all addresses, because only its ports are known here.
     pub fn listeners(&self) -> Vec<SocketAddr> {
-        let mut all = [&self.http[..], &self.https, &self.dns, &self.dns_tls].concat();
+        let mut all =
+            [&self.http[..], &self.https, &self.dns, &self.dns_tls, &self.dns_public].concat();
         all.extend(self.server);
         all.extend(self.added.iter().flat_map(|added| &added.port.addresses));
 
@@ -92,6 +95,7 @@ fn banner(config: &Config, bound: &Bound, as_consul: bool) -> String {
         let bind = config.wan.bind.unwrap_or(config.bind);
         text += &format!(" wan={}", SocketAddr::new(bind, bound.wan_port));
     }
+    text += &optional("dns_public", &bound.dns_public);
     text + &optional("https", &bound.https) + &optional("dns_tls", &bound.dns_tls) + "\n"
 }
 

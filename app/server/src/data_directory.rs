@@ -17,7 +17,7 @@ use tracing::warn;
 /// The files and directories that rutter creates in the data directory.
 const OWN: &str = "acl-tokens.json admission.json adopting agent ca clone cluster held held-changes identity incomplete \
                    joinable left lock log members node-id node-secret raft recovery.generation recovery.secret removed \
-                   reserve secure.json serf servers services.token snapshots synced wan-members";
+                   reserve secure.json serf servers services.token snapshots synced wan-members zones.json";
 
 /// The bit of a directory that several users share.
 const STICKY: u32 = 0o1000;

@@ -1,5 +1,6 @@
 //! What the integrations serve in this agent, with their ports.
 
+use crate::zones::Descriptions;
 use anyhow::Context;
 use integration::{Extension, Integration, OwnPorts, Parts, Port, Setup};
 use rutter_core::Subscribers;
@@ -58,6 +59,14 @@ impl Extensions {
 
     pub fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
         self.all.iter().try_for_each(|(_, it)| it.add_names(setup, dns))
+    }
+
+    /// Describes the names that this node serves by its own configuration.
+    pub fn describe_names(&self, setup: &Setup, view: Option<&catalog::View>) -> Descriptions {
+        let described = self.all.iter().filter_map(|(of, extension)| {
+            Some((of.name.to_owned(), extension.describe_names(setup, view)?))
+        });
+        described.collect()
     }
 
     pub fn reconfigure(&self, setup: &Setup) {

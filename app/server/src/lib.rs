@@ -38,5 +38,6 @@ mod sockets;
 mod tls;
 mod watches;
 pub mod wiring;
+mod zones;
 
 pub use sockets::reachable;

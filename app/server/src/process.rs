@@ -11,6 +11,7 @@ use crate::notify::Manager;
 use crate::snapshots::LastBackup;
 use crate::watches;
 use crate::wiring::Successor;
+use crate::zones::{self, Zones};
 use algorithms::sync::lock;
 use config::{Fingerprint, Inputs, Loaded, Own};
 use rutter_core::{
@@ -62,6 +63,8 @@ pub struct Process {
     pub manager: Manager,
     /// What the integrations serve.
     pub extensions: Extensions,
+    /// The DNS zones of the servers.
+    pub zones: Zones,
     /// The parts that accept new settings; empty until they run.
     parts: OnceLock<Parts>,
     /// The proxies of all hosts; empty until the parts run.
@@ -117,6 +120,7 @@ impl Process {
         let watches = OnceLock::new();
         let rates = Arc::new(Rates::default());
         rates.set(loaded.config.http_api.rates);
+        let setup = loaded.own.setup(&loaded.config);
         Process {
             successor: Successor::find(&inputs),
             restarting: CancellationToken::new(),
@@ -132,7 +136,8 @@ impl Process {
             pending_restart: Reporter::immediate(),
             advice: Reporter::immediate(),
             last_backup: LastBackup::default(),
-            extensions: Extensions::new(loaded.own.setup(&loaded.config)),
+            extensions: Extensions::new(setup.clone()),
+            zones: Zones::new(zones::Settings { setup, choice: loaded.own.server_zones }),
             level,
             leaving,
             manager,
@@ -219,6 +224,11 @@ impl Process {
         }
     }
 
+    /// Keeps reloads and changes of tokens away until the result is dropped.
+    pub async fn between_reloads(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.reloading.lock().await
+    }
+
     /// Waits for a request to leave.
     pub async fn leaving(&self) {
         self.leaving.cancelled().await;
@@ -270,6 +280,8 @@ impl Process {
             config.dns.translates_wan = started.translates_wan;
             let setup = loaded.own.setup(&config);
             self.extensions.add_names(&setup, &mut config.dns)?;
+            let zones = zones::Settings { setup: setup.clone(), choice: loaded.own.server_zones };
+            config.dns.adopted = zones::adopted(self, &zones);
             block_in_place(|| parts.protection.check(&config.tls)).map_err(anyhow::Error::msg)?;
             let registered = parts.registrar.instances();
             let definitions = loaded.definitions(registered.clone())?;
@@ -289,6 +301,7 @@ impl Process {
             self.rates.set(config.http_api.rates);
             self.follow(&loaded.own);
             self.extensions.reconfigure(&setup);
+            self.zones.reconfigure(zones);
         }
         if let Some(running) = self.watches.get() {
             running.follow(&loaded.own.watches);

@@ -51,9 +51,12 @@ impl Sockets {
             .context("HTTPS (-https-port, -client)")?;
         let dns_tls = listen(&config.dns_addresses, config.ports.dns_tls, handover)
             .context("DNS over TLS (ports.dns_tls)")?;
-        let dns =
+        let mut dns =
             dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns, handover)
                 .context("DNS (-dns-port, -client)")?;
+        let public = addresses(&config.dns_public_addresses, config.ports.dns_public);
+        dns.bind_public(&public, &config.dns, handover)
+            .context("DNS for public zones (ports.dns_public, addresses.dns_public)")?;
 
         let server = config.server.then(|| {
             let address = SocketAddr::new(config.bind, config.ports.server);

@@ -99,6 +99,7 @@ async fn start(
         https: local_addresses(&sockets.https)?,
         added,
         dns: sockets.dns.addresses(),
+        dns_public: sockets.dns.public_addresses(),
         dns_tls: add_dns_tls(&mut sockets.dns, sockets.dns_tls, &secrets.tls.ports)?,
         server: sockets.server.as_ref().map(TcpListener::local_addr).transpose()?,
         gossip_port: identity.serf_lan_port,
@@ -247,6 +248,7 @@ fn serve(
         cluster.schedule(config, &loaded.own, &process.last_backup, &mut numbers.registry);
 
     let dns = start_dns(config, sockets.dns, &shares, &table, &cluster, &numbers.dns)?;
+    crate::zones::start(config, &cluster, dns.live(), process);
     SelfCheck::start(config, process, &access.reader, &numbers.dns, &http_limits.pool);
     process.runs(Parts {
         role: cluster.clone(),

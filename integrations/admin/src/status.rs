@@ -59,7 +59,7 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     let own = call.context.identity.node_name.as_str();
     if permissions.agent_read(own) || may_name(&permissions, own, call.context.identity.server) {
         status.node = Some(own.to_owned());
-        status.dns = dns(&call);
+        status.dns = dns(&call).await;
     }
 
     status.leader = leader(&call, &permissions);
@@ -71,9 +71,14 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     Ok(Answer::json(&status))
 }
 
-fn dns(call: &Call) -> Option<DnsSummary> {
+async fn dns(call: &Call) -> Option<DnsSummary> {
     let names = call.names()?;
     let address = names.local_address()?;
+
+    // `join -dns` asks at once, and must forward the servers' zones too.
+    if call.here().reader.contact().has_leader {
+        names.zones_settled().await;
+    }
 
     let mut zones = names.zones_for(address.ip());
     let omitted_zones = zones.len().saturating_sub(MAX_ZONES);

@@ -3,6 +3,7 @@
 use crate::block::dns::desired;
 use crate::block::{BLOCK, CloudMap, keys};
 use crate::findings::Inspector;
+use crate::naming::adoption;
 use crate::probes::CloudMapHealth;
 use crate::{CloudMapDns, Settings, SharedSettings};
 use arc_swap::ArcSwap;
@@ -26,6 +27,7 @@ pub static INTEGRATION: Integration = Integration {
         holds: &[catalog::Interest::CloudMap(model::Tenant::DEFAULT)],
     }),
     tls_name: Some(BLOCK),
+    adopt_names: adoption::adopt,
     extension: |setup| Some(new(setup)),
     ..Integration::new("aws")
 };
@@ -95,6 +97,14 @@ impl Extension for Aws {
         let names = desired(setup, Option::clone(&self.names.load()));
         dns.schemes.extend(names.map(CloudMapDns::schemes).transpose()?.into_iter().flatten());
         Ok(())
+    }
+
+    fn describe_names(
+        &self,
+        setup: &Setup,
+        view: Option<&catalog::View>,
+    ) -> Option<serde_json::Value> {
+        adoption::describe(&desired(setup, Option::clone(&self.names.load()))?, view)
     }
 
     /// Any server may become the leader, so each is ready to probe the instances, also without the block.

@@ -3,9 +3,11 @@
 //! Each DNS namespace is a hosted zone whose scope is the id of the namespace, because several may have the same
 //! name. So the key of `web.tutorial` is `web.ns-t7e7zfqbjoubhvaz`, and that of the service `.` is the id alone.
 //! `model::cloud_map` has the records of an instance, and `data_hosts` the names that SDKs need for discovery.
+//! `adoption` has what a server tells its agents.
 //!
 //! Source: AWS Cloud Map API Reference, `DnsConfig`, `DnsRecord` and `RegisterInstance`.
 
+pub(crate) mod adoption;
 mod data_hosts;
 
 use catalog::assessment::policy;
@@ -52,6 +54,8 @@ pub struct CloudMapDns {
     pub name_servers: NameServers,
     /// The addresses of the name servers whose names are in a zone.
     pub listeners: Vec<IpAddr>,
+    /// Their addresses in public zones, if those are published on a listener of their own.
+    pub public_listeners: Vec<IpAddr>,
     /// The host names and addresses by which clients reach the API. Each has a name with `data-` before it.
     pub api_hosts: Vec<String>,
     /// The addresses of the API, for those of these host names that cannot be resolved.
@@ -66,6 +70,7 @@ impl Default for CloudMapDns {
             unmapped_vpcs_are_open: true,
             name_servers: NameServers::default(),
             listeners: Vec::new(),
+            public_listeners: Vec::new(),
             api_hosts: Vec::new(),
             api_addresses: Vec::new(),
         }
@@ -75,17 +80,68 @@ impl Default for CloudMapDns {
 impl CloudMapDns {
     /// The naming schemes, to add to [`Config::schemes`](dns::Config::schemes).
     pub fn schemes(self) -> Result<[Arc<dyn Scheme>; 2], BadDomain> {
+        self.schemes_for(None)
+    }
+
+    /// The schemes for these zones, or else for the namespaces in the catalog.
+    fn schemes_for(
+        self,
+        zones: Option<Vec<HostedZone>>,
+    ) -> Result<[Arc<dyn Scheme>; 2], BadDomain> {
         // Invalid names of servers are reported now, because zones are made later.
         self.apex("example", None)?;
-        Ok([Arc::new(DataHosts::new(&self)?), Arc::new(Namespaces(self))])
+
+        let adopted = zones.map(|zones| self.apexes(zones));
+        Ok([Arc::new(DataHosts::new(&self)?), Arc::new(Namespaces { settings: self, adopted })])
+    }
+
+    /// The zones of the DNS namespaces, the oldest first.
+    fn hosted_zones(&self, view: &View) -> Vec<HostedZone> {
+        let Ok(directory) = view.cloud_map(TENANT) else { return Vec::new() };
+        let mut namespaces: Vec<_> = directory.namespaces().collect();
+        namespaces.sort_by_key(|row| row.created);
+
+        let zones = namespaces.into_iter().filter_map(|namespace| {
+            Some(HostedZone {
+                soa_ttl: namespace.zone.as_ref()?.soa_ttl,
+                id: namespace.id.to_string(),
+                domain: namespace.domain(),
+                audience: self.audience(namespace),
+            })
+        });
+        zones.collect()
+    }
+
+    /// A private namespace may have a name that is not a domain name; it has no apex then.
+    fn apexes(&self, zones: Vec<HostedZone>) -> Vec<Apex> {
+        let apexes =
+            zones.into_iter().filter_map(|HostedZone { id, domain, soa_ttl, audience }| {
+                let is_published =
+                    audience == Audience::Public && !self.public_listeners.is_empty();
+                let listeners = if is_published { &self.public_listeners } else { &self.listeners };
+
+                let apex = self.apex_at(&domain, soa_ttl, listeners).ok()?;
+                Some(apex.scoped(&id).hosted(audience))
+            });
+        apexes.collect()
     }
 
     /// The apex of a zone, without scope and audience.
     pub(crate) fn apex(&self, domain: &str, soa_ttl: Option<u32>) -> Result<Apex, BadDomain> {
+        self.apex_at(domain, soa_ttl, &self.listeners)
+    }
+
+    /// The apex of a zone whose name servers have these addresses.
+    fn apex_at(
+        &self,
+        domain: &str,
+        soa_ttl: Option<u32>,
+        listeners: &[IpAddr],
+    ) -> Result<Apex, BadDomain> {
         let [refresh, retry, expire] = NameServers::SOA_TIMES;
         let min_ttl = soa_ttl.unwrap_or(NameServers::NEGATIVE_TTL);
         let apex = Apex::with_room(domain, Soa { refresh, retry, expire, min_ttl }, 0)?;
-        apex.with_servers(&self.name_servers.of(domain), NameServers::TTL, &self.listeners)
+        apex.with_servers(&self.name_servers.of(domain), NameServers::TTL, listeners)
     }
 
     pub(crate) fn audience(&self, namespace: &Namespace) -> Audience {
@@ -100,25 +156,38 @@ impl CloudMapDns {
     }
 }
 
+/// The zone of a namespace.
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct HostedZone {
+    /// The id of the namespace.
+    id: String,
+    domain: String,
+    soa_ttl: Option<u32>,
+    audience: Audience,
+}
+
 /// The scheme of the namespaces.
-#[derive(Debug, PartialEq)]
-struct Namespaces(CloudMapDns);
+#[derive(Debug)]
+struct Namespaces {
+    settings: CloudMapDns,
+    /// The zones that the servers have listed, so that a client agent knows them without caching any row.
+    adopted: Option<Vec<Apex>>,
+}
 
 impl Scheme for Namespaces {
-    /// The oldest first. A private namespace may have a name that is not a domain name; it has no zone then.
     fn zones(&self, view: &View) -> Vec<Apex> {
-        let Ok(directory) = view.cloud_map(TENANT) else { return Vec::new() };
-        let mut namespaces: Vec<_> = directory.namespaces().collect();
-        namespaces.sort_by_key(|row| row.created);
-        let apex = |namespace: &Namespace| {
-            let apex = self.0.apex(&namespace.domain(), namespace.zone.as_ref()?.soa_ttl).ok()?;
-            Some(apex.scoped(&namespace.id).hosted(self.0.audience(namespace)))
-        };
-        namespaces.into_iter().filter_map(|row| apex(row)).collect()
+        match &self.adopted {
+            Some(apexes) => apexes.clone(),
+            None => self.settings.apexes(self.settings.hosted_zones(view)),
+        }
     }
 
     fn zones_depend_on(&self) -> Option<Interest> {
-        Some(Interest::CloudMap(TENANT))
+        self.adopted.is_none().then_some(Interest::CloudMap(TENANT))
+    }
+
+    fn rows_depend_on(&self) -> Interest {
+        Interest::CloudMap(TENANT)
     }
 
     fn look_up<'n>(&self, name: &'n Name, before: usize, _: u16) -> Lookup<'n> {
@@ -143,7 +212,7 @@ impl Scheme for Namespaces {
     }
 
     fn has_same_rows_as(&self, previous: &dyn Scheme) -> bool {
-        previous.downcast() == Some(self)
+        previous.downcast::<Namespaces>().is_some_and(|it| it.settings == self.settings)
     }
 
     fn ttl(&self, view: &View, key: &Folded) -> Ttl {
@@ -162,7 +231,7 @@ impl Scheme for Namespaces {
         match service.and_then(|(service, _)| service.dns.as_ref()).map(|dns| dns.routing) {
             None => Selection::All,
             Some(Routing::Weighted) => Selection::Weighted,
-            Some(Routing::Multivalue) => match self.0.multivalue_max {
+            Some(Routing::Multivalue) => match self.settings.multivalue_max {
                 0 => Selection::Multivalue(u32::MAX),
                 most => Selection::Multivalue(most),
             },

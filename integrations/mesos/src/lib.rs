@@ -29,6 +29,7 @@ pub static INTEGRATION: Integration = Integration {
     sources: &[marathon::FACTORY, mesos::FACTORY],
     block: Some(dns_block::extension::BLOCK),
     tls_name: Some(dns_block::BLOCK),
+    adopt_names: dns_block::extension::adopt_names,
     extension: dns_block::extension::new,
     importers: &[dns_import::COMMAND],
     ..Integration::new("mesos")

@@ -5,6 +5,7 @@
 //! | `settings` | the keys of the block |
 //! | `table`, `endpoints` | pure: the virtual IPs of a view, with their endpoints |
 //! | `naming`, `api` | their names in DNS, and the endpoints of HTTP |
+//! | `zones` | serves those names beside the sink, and on the agents of a server that has it |
 //! | `planner` | pure: makes a `plan` from the catalog's table of virtual IPs |
 //! | `sink` | follows the catalog, and adds this node's ranges to it |
 //! | `explanation` | pure: which fronts lead to an instance, or why none does |
@@ -34,12 +35,12 @@ mod settings;
 mod sink;
 mod table;
 mod user;
+mod zones;
 
 #[doc(hidden)] // For the replay of Marathon's recordings.
 pub use table::Table;
 
 use integration::{Command, ConfigError, Integration};
-use integration::{Extension, Setup};
 use sinks::SinkFactory;
 
 /// What it adds to the program.
@@ -49,7 +50,8 @@ pub static INTEGRATION: Integration = Integration {
     commands: &[Command::of::<cli::Vip>("vip", "List, explain and test virtual IPs")],
     routes: api::ROUTES,
     add_entry_points: entry_points::add,
-    extension: |_| Some(Box::new(Names)),
+    adopt_names: zones::adopt_names,
+    extension: |_| Some(Box::new(zones::Zones)),
     ..Integration::new("vip")
 };
 
@@ -65,18 +67,3 @@ const FACTORY: SinkFactory = SinkFactory {
     check: |settings| ConfigError::each(settings::check(settings)),
     open: sink::open,
 };
-
-/// Serves the directory zones while the sink is configured.
-struct Names;
-
-impl Extension for Names {
-    fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
-        for sink in setup.sinks.iter().filter(|sink| sink.factory.kind == FACTORY.kind) {
-            let cluster_id = sink.settings.text(&settings::CLUSTER_ID).to_owned();
-            let ranges = settings::Options::of(&sink.settings).0.ranges;
-            let directory = naming::Directory { ranges, cluster_id, address: setup.advertise };
-            dns.schemes.extend(directory.schemes()?);
-        }
-        Ok(())
-    }
-}

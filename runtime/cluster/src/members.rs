@@ -85,6 +85,8 @@ pub(crate) struct Members {
     pub tls: Option<net::tls::Tls>,
     /// The certificate authority.
     pub signer: Arc<crate::authority::Signer>,
+    /// The description of this server's DNS zones, once its catalog is complete.
+    pub zones: Mutex<Option<crate::ZoneOffer>>,
     /// Executes the requests that agents pass on, once the HTTP API runs.
     pub api: std::sync::OnceLock<Arc<dyn rutter_core::ServerApi>>,
     /// Supplies what invited machines need from this process, once it runs.

@@ -498,6 +498,11 @@ impl Cluster {
         self.members.api.get_or_init(|| api);
     }
 
+    /// Sets the description of this server's DNS zones that client agents get from now on.
+    pub fn offer_zones(&self, offer: crate::ZoneOffer) {
+        *algorithms::sync::lock(&self.members.zones) = Some(offer);
+    }
+
     /// Admits invited machines from now on. Only the first call has an effect.
     pub fn serve_invitations(&self, host: Arc<dyn crate::invitations::Host>) {
         self.members.host.get_or_init(|| host);

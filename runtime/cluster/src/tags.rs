@@ -7,6 +7,7 @@
 //! | `rutter_version` | the version of rutter; `build` has the version of Consul's API |
 //! | `rutter_backup` | the node's last backup: seconds since 1970, a colon, and `scheduled` or `manual` |
 //! | `rutter_proxy` | the node runs a proxy: `ports` if one opens service ports, otherwise 1 |
+//! | `rutter_zones` | of a server: a digest of the description of its DNS zones |
 //! | `rutter_log` | the server's ID in the log, in hexadecimal digits |
 //! | `rutter_cluster` | the cluster's ID; only with entries in the log |
 //! | `rutter_former` | the cluster's ID before a recovery, on the server that was recovered |
@@ -29,6 +30,9 @@ pub(crate) const PRIVATE: &str = "rutter_";
 
 /// The tag with a node's version of rutter, which is among the tags that the node starts with.
 pub const VERSION_TAG: &str = "rutter_version";
+
+/// The tag by which client agents notice that the DNS zones of a server have changed.
+pub(crate) const ZONES_TAG: &str = "rutter_zones";
 
 const BACKUP_TAG: &str = "rutter_backup";
 

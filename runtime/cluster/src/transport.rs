@@ -245,6 +245,7 @@ impl Transport<'_> {
             liveness: Default::default(),
             tls,
             signer: self.signer,
+            zones: Default::default(),
             api: Default::default(),
             host: Default::default(),
             autopilot: self.autopilot,

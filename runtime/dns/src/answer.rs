@@ -65,6 +65,13 @@ pub(crate) struct Context<'a> {
     pub hosts: Option<&'a Hosts>,
 }
 
+impl Context<'_> {
+    /// Whether this client may use the recursors.
+    fn offers_recursion(&self) -> bool {
+        self.options.recurses && !self.viewer.is_outside()
+    }
+}
+
 /// Describes a response that was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Reply {
@@ -193,7 +200,9 @@ fn respond<'q, 'b>(
         return Ok(answer.finish(rcode::BADVERS, false));
     }
     match place {
-        ZoneMatch::Foreign if context.forwards => Err(Detour::Foreign),
+        ZoneMatch::Foreign if context.forwards && context.offers_recursion() => {
+            Err(Detour::Foreign)
+        }
         ZoneMatch::Foreign => Ok(answer.refuse()),
         ZoneMatch::Reverse { before, six } => answer.reverse(before, six),
         ZoneMatch::Inside(..) if question.qtype == rtype::AXFR => {
@@ -492,7 +501,9 @@ impl<'a> Answer<'a, '_, '_> {
         if self.context.encoded.has_unknown_token {
             return self.fail_for_token();
         }
-        if self.context.encoded.zones.has_apex_below(&self.question.name) && self.rules.has_parents
+        if self.context.encoded.zones.has_apex_below(&self.question.name)
+            && self.rules.has_parents
+            && !self.context.viewer.is_outside()
         {
             return self.no_data(Absence::OnlyBelow);
         }
@@ -564,7 +575,7 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Refuses a name outside all zones. Like Consul, it sends no OPT record, even to clients that sent one.
     fn refuse(self) -> Reply {
-        let recursion_available = self.context.options.recurses;
+        let recursion_available = self.context.offers_recursion();
         let head = Head { rcode: rcode::REFUSED, recursion_available, ..Head::default() };
         let length = self.writer.finish(head);
         let qtype = self.question.qtype;
@@ -575,7 +586,7 @@ impl<'a> Answer<'a, '_, '_> {
     fn finish(mut self, code: u8, authoritative: bool) -> Reply {
         self.put_opt(code);
         let sets_tc = self.rules.sets_tc.unwrap_or(self.context.options.sets_tc);
-        let recurses = self.context.options.recurses;
+        let recurses = self.context.offers_recursion();
         let head = Head {
             authoritative,
             truncated: self.is_chain_cut || sets_tc && (self.overflowed || self.omits_error),

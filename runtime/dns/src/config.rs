@@ -1,5 +1,6 @@
 //! The configuration of the DNS face, after defaults were applied.
 
+use crate::adopted::Adopted;
 use crate::naming::Scheme;
 use model::Text;
 use std::collections::BTreeMap;
@@ -59,6 +60,8 @@ pub struct Config {
     /// Naming schemes other than Consul's, each with its own zones; none by default. If several schemes
     /// have a zone of the same name, the first one serves it.
     pub schemes: Vec<Arc<dyn Scheme>>,
+    /// The schemes that a client agent has adopted from its servers; none by default.
+    pub adopted: Adopted,
     /// Resolvers for names outside our zones; none by default, so such names are REFUSED.
     pub recursors: Recursors,
     /// Number of threads for UDP; default 0: one per CPU, at most four.
@@ -166,6 +169,7 @@ impl Default for Config {
             max_stale: None,
             soa: Soa::default(),
             schemes: Vec::new(),
+            adopted: Adopted::default(),
             recursors: Recursors::default(),
             threads: 0,
             limits: Limits::default(),

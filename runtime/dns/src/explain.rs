@@ -110,6 +110,15 @@ impl Names for Live {
         zones
     }
 
+    fn zones_settled(&self) -> BoxFuture<'_, ()> {
+        const LIMIT: std::time::Duration = std::time::Duration::from_secs(3);
+
+        Box::pin(async move {
+            let mut is_settled = self.settings.zones_settled.subscribe();
+            let _else_as_known = tokio::time::timeout(LIMIT, is_settled.wait_for(|it| *it)).await;
+        })
+    }
+
     fn of_service(&self, service: &str, tag: Option<&str>) -> Option<String> {
         let domain = self.domain();
         let tagged = tag.map_or(String::new(), |tag| format!("{tag}."));

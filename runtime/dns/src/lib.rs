@@ -9,6 +9,7 @@
 //! | `config`, `options` | the configuration; the same, prepared for the hot path |
 //! | `naming` | what a name means and which rows answer it, one file per naming scheme |
 //! | `zone` | finds the zone of a name for a client, and with it the naming scheme |
+//! | `adopted` | which zones of its servers a client agent serves |
 //! | `encoded`, `table` | the catalog's rows in wire form, and how they follow the catalog |
 //! | `pick`, `answer` | random selection of instances; the response as a pure function |
 //! | `direct` | makes a response without a socket, for the modules below |
@@ -21,11 +22,12 @@
 //! | `responder` | what each thread needs to answer: table, settings, scratch memory |
 //! | `serve`, `tcp`, `slow`, `server` | sockets, threads and tasks |
 //!
-//! Decisions 0003, 0007, 0013 and 0051.
+//! Decisions 0003, 0007, 0013, 0051 and 0093.
 
 mod config;
 mod options;
 
+mod adopted;
 mod naming;
 mod zone;
 
@@ -54,6 +56,7 @@ mod slow;
 mod staleness;
 mod tcp;
 
+pub use adopted::Adopted;
 pub use answer::{Channel, Cut, DetourReason, Outcome, Reply, Why};
 pub use config::{Config, Limits, Prefer, Recursors, Soa, Strategy};
 pub use endpoints::{Destination, Endpoint, Undecided, ZoneName};

@@ -3,6 +3,7 @@
 //! Each batch of queries loads the current settings with an atomic pointer, without a lock. Replaced settings
 //! are kept until no batch uses them, and are freed by the caller of `reconfigure`, never by a DNS thread.
 
+use crate::adopted::Adopted;
 use crate::config::Config;
 use crate::options::Options;
 use crate::other::Other;
@@ -14,6 +15,7 @@ use algorithms::sync::lock;
 use arc_swap::{ArcSwap, Guard};
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex};
+use tokio::sync::watch;
 
 /// The current settings.
 #[derive(Debug)]
@@ -21,6 +23,8 @@ pub(crate) struct Settings {
     options: ArcSwap<Options>,
     retired: Mutex<Vec<Arc<Options>>>,
     pub staleness: Staleness,
+    /// False until a client agent has asked its servers for their zones.
+    pub zones_settled: watch::Sender<bool>,
 }
 
 impl Settings {
@@ -29,6 +33,7 @@ impl Settings {
             options: ArcSwap::from_pointee(options),
             retired: Mutex::default(),
             staleness: Staleness::default(),
+            zones_settled: watch::Sender::new(true),
         }
     }
 
@@ -53,6 +58,8 @@ pub struct Live {
     pub(crate) changing: Arc<Mutex<()>>,
     /// The addresses that the server listens on.
     pub(crate) own: Vec<SocketAddr>,
+    /// Whether it also has a listener for the public zones alone.
+    pub(crate) has_public_listener: bool,
     /// What forwards queries; `None` without sockets.
     pub(crate) recursion: Option<Arc<Recursion>>,
     /// The other datacenter whose table this is, if it only explains the names of that.
@@ -67,6 +74,18 @@ impl Live {
         self.table.reconfigure(&self.table.encoder().config_with(token));
     }
 
+    /// Replaces the zones that come from the servers.
+    pub fn set_adopted(&self, adopted: Adopted) {
+        let _changing = lock(&self.changing);
+        let encoder = self.table.encoder();
+        self.table.reconfigure(&Config { adopted, ..encoder.config().clone() });
+    }
+
+    /// Says whether this node has asked its servers for their zones. Until then, a list of its zones is delayed.
+    pub fn set_zones_settled(&self, is_settled: bool) {
+        self.settings.zones_settled.send_replace(is_settled);
+    }
+
     /// Settings for a table without sockets, to explain names with.
     pub fn over(config: &Config, table: &Arc<Table>) -> Result<Live, BadDomain> {
         let options = Options::new(config, Vec::new(), &[])?;
@@ -76,6 +95,7 @@ impl Live {
             table: Arc::clone(table),
             changing: Arc::default(),
             own: Vec::new(),
+            has_public_listener: false,
             recursion: None,
             elsewhere: None,
             own_datacenter: None,

@@ -40,6 +40,11 @@ pub trait Scheme: Any + fmt::Debug + Send + Sync {
         None
     }
 
+    /// The rows of the catalog that its records are made from. A client agent fetches them for the first query.
+    fn rows_depend_on(&self) -> Interest {
+        Interest::Registry(Tenant::DEFAULT)
+    }
+
     /// What a name refers to. Its first `before` labels, at least one, are below the apex. In a zone with
     /// a scope ([`Apex::scoped`]), the last of them is the scope.
     ///

@@ -8,7 +8,7 @@ use crate::live::Settings;
 use crate::options::Options;
 use crate::pick::Scratch;
 use crate::table::Table;
-use crate::zone::{BadDomain, Viewer};
+use crate::zone::{BadDomain, Reach, Viewer};
 use arc_swap::Guard;
 use dnswire::Question;
 use std::net::IpAddr;
@@ -23,6 +23,7 @@ pub struct Responder {
     settings: Arc<Settings>,
     table: Arc<Table>,
     scratch: Scratch,
+    pub(crate) reach: Reach,
 }
 
 /// Answers the packets of one batch, all from the same encoded view.
@@ -34,17 +35,18 @@ pub struct Round<'r> {
     now: u32,
     age_s: u32,
     needs_leader: bool,
+    reach: Reach,
 }
 
 impl Responder {
     /// A responder for this datacenter only.
     pub fn new(config: &Config, table: &Arc<Table>) -> Result<Responder, BadDomain> {
         let options = Options::new(config, Vec::new(), &[])?;
-        Ok(Responder::with(Arc::new(Settings::new(options)), Arc::clone(table)))
+        Ok(Responder::with(Arc::new(Settings::new(options)), Arc::clone(table), Reach::Internal))
     }
 
-    pub(crate) fn with(settings: Arc<Settings>, table: Arc<Table>) -> Responder {
-        Responder { settings, table, scratch: Scratch::new() }
+    pub(crate) fn with(settings: Arc<Settings>, table: Arc<Table>, reach: Reach) -> Responder {
+        Responder { settings, table, scratch: Scratch::new(), reach }
     }
 
     /// Resets the scratch memory after a panic.
@@ -69,7 +71,7 @@ impl Responder {
             return outcome;
         };
 
-        let viewer = Viewer::Client(client);
+        let viewer = round.reach.viewer(client);
         let context =
             context(&round.options, &round.encoded, channel, &viewer, round.now, round.age_s);
         let obtain = |part: &Part| table.with_part(part).ok();
@@ -91,6 +93,7 @@ impl Responder {
             now: now(),
             age_s: self.settings.staleness.age_s(),
             needs_leader,
+            reach: self.reach,
         }
     }
 }
@@ -110,7 +113,7 @@ impl Round<'_> {
         packet: &[u8],
         out: &mut [u8],
     ) -> Outcome {
-        let viewer = Viewer::Client(client);
+        let viewer = self.reach.viewer(client);
         let context = context(&self.options, &self.encoded, channel, &viewer, self.now, self.age_s);
         match answer::packet(context, packet, out, self.scratch) {
             Outcome::Reply(_) if self.needs_leader => Outcome::Detour(DetourReason::NotCached),

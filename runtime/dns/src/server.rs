@@ -1,6 +1,6 @@
 //! Starts and stops the DNS server: addresses, threads, tasks.
 
-use crate::config::Config;
+use crate::config::{Config, Limits};
 use crate::live::{Live, Settings};
 use crate::metrics::{Metrics, Path, Snapshot, Transport};
 use crate::options::Options;
@@ -12,7 +12,7 @@ use crate::slow::{BufferPool, Job, Lanes, Slow};
 use crate::staleness;
 use crate::table::Table;
 use crate::tcp::Acceptor;
-use crate::zone::BadDomain;
+use crate::zone::{BadDomain, Reach};
 use net::Handover;
 use net::connections::Connections;
 use net::tls::Tls;
@@ -62,17 +62,59 @@ const MAX_THREADS: usize = 4;
 
 /// Addresses that are bound but not served yet.
 #[derive(Debug)]
-pub struct Sockets(Vec<Bound>, Vec<(std::net::TcpListener, Tls)>);
+pub struct Sockets {
+    internal: Listeners,
+    public: Listeners,
+}
+
+/// The sockets that serve the same names.
+#[derive(Debug, Default)]
+struct Listeners {
+    plain: Vec<Bound>,
+    with_tls: Vec<(std::net::TcpListener, Tls)>,
+}
+
+impl Listeners {
+    fn bind(
+        listen: &[SocketAddr],
+        config: &Config,
+        handover: &mut Handover,
+    ) -> Result<Listeners, BindError> {
+        let threads = threads(config);
+        let plain = listen.iter().map(|address| handover.bind_with_udp(*address, threads));
+        Ok(Listeners { plain: plain.collect::<Result<_, _>>()?, with_tls: Vec::new() })
+    }
+
+    fn addresses(&self) -> Vec<SocketAddr> {
+        self.plain.iter().map(|bound| bound.address).collect()
+    }
+}
 
 impl Sockets {
-    /// The addresses that are bound for UDP and TCP.
+    /// The addresses that are bound for UDP and TCP, without those of [`Sockets::bind_public`].
     pub fn addresses(&self) -> Vec<SocketAddr> {
-        self.0.iter().map(|bound| bound.address).collect()
+        self.internal.addresses()
+    }
+
+    /// The addresses that serve only the public zones.
+    pub fn public_addresses(&self) -> Vec<SocketAddr> {
+        self.public.addresses()
     }
 
     /// Adds a port for DNS over TLS.
     pub fn add_tls(&mut self, listener: std::net::TcpListener, tls: Tls) {
-        self.1.push((listener, tls));
+        self.internal.with_tls.push((listener, tls));
+    }
+
+    /// Binds the addresses that serve only the public hosted zones, and refuse all other names.
+    pub fn bind_public(
+        &mut self,
+        listen: &[SocketAddr],
+        config: &Config,
+        handover: &mut Handover,
+    ) -> Result<(), StartError> {
+        self.public = Listeners::bind(listen, config, handover)?;
+        Ok(())
     }
 }
 
@@ -84,10 +126,8 @@ pub fn bind(
     config: &Config,
     handover: &mut Handover,
 ) -> Result<Sockets, StartError> {
-    let threads = threads(config);
-    let bound: Result<Vec<Bound>, BindError> =
-        listen.iter().map(|address| handover.bind_with_udp(*address, threads)).collect();
-    Ok(Sockets(bound?, Vec::new()))
+    let internal = Listeners::bind(listen, config, handover)?;
+    Ok(Sockets { internal, public: Listeners::default() })
 }
 
 fn threads(config: &Config) -> usize {
@@ -113,8 +153,8 @@ pub fn start(
     datacenters: Option<Vec<(String, Arc<dyn CatalogReader>)>>,
     metrics: &Metrics,
 ) -> Result<Server, StartError> {
-    let Sockets(bound, with_tls) = sockets;
-    let own: Vec<SocketAddr> = bound.iter().map(|bound| bound.address).collect();
+    let own = sockets.addresses();
+    let has_public_listener = !sockets.public.plain.is_empty();
     let mut options = Options::new(config, Vec::new(), &own)?;
     options.awaits_others = datacenters.is_none();
 
@@ -127,6 +167,7 @@ pub fn start(
         elsewhere: None,
         own_datacenter: Some(Other { name, table: Arc::clone(table), reader: Arc::clone(&reader) }),
         own: own.clone(),
+        has_public_listener,
         recursion: Some(Arc::clone(&recursion)),
     };
     if let Some(datacenters) = datacenters
@@ -147,37 +188,19 @@ pub fn start(
         live: live.clone(),
     };
     let staleness = staleness::follow(Arc::clone(&live.settings), Arc::clone(&reader));
-    spawn_until(stopped.clone(), staleness);
-    let slow = Arc::new(slow(config, &live, reader, recursion));
-    let limits = config.limits;
-    let (jobs, taken) = mpsc::channel(limits.slow_questions);
-    let tally = metrics.tally(Transport::Udp, Path::Slow);
-    let run =
-        Arc::clone(&slow).run(taken, limits.slow_questions, tally, server.draining.subscribe());
-    spawn_until(stopped.clone(), Task::fatal("dns-slow-path").may_finish().supervise(run));
-    let acceptor = Arc::new(Acceptor {
-        slow,
-        connections: Connections::new(limits.tcp_connections_per_client, limits.tcp_connections),
-        idle: limits.tcp_idle,
-        tally: metrics.tally(Transport::Tcp, Path::Hot),
-        slow_tally: metrics.tally(Transport::Tcp, Path::Slow),
-        stop: stopped,
-        draining: server.draining.subscribe(),
-    });
-    for (listener, tls) in with_tls {
-        listener.set_nonblocking(true)?;
-        TCP_LISTENER.spawn(Arc::clone(&acceptor).run(TcpListener::from_std(listener)?, Some(tls)));
+    spawn_until(stopped, staleness);
+
+    // Each kind of listener has its own queue and connections, so that a flood from outside cannot take the others'.
+    let mut limits = config.limits;
+    if has_public_listener {
+        limits.tcp_connections = limits.tcp_connections.div_ceil(2);
+
+        let slow = slow(config, &live, Arc::clone(&reader), Arc::clone(&recursion), Reach::Public);
+        server.serve(sockets.public, slow, limits)?;
     }
-    for Bound { address, tcp, udp } in bound {
-        let listener = TcpListener::from_std(tcp)?;
-        TCP_LISTENER.spawn(Arc::clone(&acceptor).run(listener, None));
-        let threads = udp.len();
-        for (nth, socket) in udp.into_iter().enumerate() {
-            let responder = Responder::with(Arc::clone(&live.settings), Arc::clone(table));
-            server.spawn(nth, socket, responder, &jobs)?;
-        }
-        tracing::info!(%address, threads, "dns listens");
-    }
+
+    let slow = slow(config, &live, reader, recursion, Reach::Internal);
+    server.serve(sockets.internal, slow, limits)?;
     Ok(server)
 }
 
@@ -186,6 +209,7 @@ fn slow(
     live: &Live,
     own: Arc<dyn CatalogReader>,
     recursion: Arc<Recursion>,
+    reach: Reach,
 ) -> Slow {
     let settings = Arc::clone(&live.settings);
     let table = Arc::clone(&live.table);
@@ -197,6 +221,7 @@ fn slow(
         pool: BufferPool::default(),
         recursion,
         lanes: Lanes::default(),
+        reach,
     }
 }
 
@@ -210,6 +235,59 @@ fn spawn_until(mut stop: watch::Receiver<bool>, work: impl Future<Output = ()> +
 }
 
 impl Server {
+    /// Starts the threads and tasks for one kind of listener.
+    fn serve(
+        &mut self,
+        listeners: Listeners,
+        slow: Slow,
+        limits: Limits,
+    ) -> Result<(), StartError> {
+        let reach = slow.reach;
+        let slow = Arc::new(slow);
+
+        let (jobs, taken) = mpsc::channel(limits.slow_questions);
+        let tally = self.metrics.tally(Transport::Udp, Path::Slow);
+        let run =
+            Arc::clone(&slow).run(taken, limits.slow_questions, tally, self.draining.subscribe());
+        let run = Task::fatal("dns-slow-path").may_finish().supervise(run);
+        spawn_until(self.stop_tasks.subscribe(), run);
+
+        let acceptor = Arc::new(Acceptor {
+            slow,
+            connections: Connections::new(
+                limits.tcp_connections_per_client,
+                limits.tcp_connections,
+            ),
+            idle: limits.tcp_idle,
+            tally: self.metrics.tally(Transport::Tcp, Path::Hot),
+            slow_tally: self.metrics.tally(Transport::Tcp, Path::Slow),
+            stop: self.stop_tasks.subscribe(),
+            draining: self.draining.subscribe(),
+        });
+        for (listener, tls) in listeners.with_tls {
+            listener.set_nonblocking(true)?;
+            TCP_LISTENER
+                .spawn(Arc::clone(&acceptor).run(TcpListener::from_std(listener)?, Some(tls)));
+        }
+
+        for Bound { address, tcp, udp } in listeners.plain {
+            TCP_LISTENER.spawn(Arc::clone(&acceptor).run(TcpListener::from_std(tcp)?, None));
+
+            let threads = udp.len();
+            for (nth, socket) in udp.into_iter().enumerate() {
+                let Live { settings, table, .. } = &self.live;
+                let responder = Responder::with(Arc::clone(settings), Arc::clone(table), reach);
+                self.spawn(nth, socket, responder, &jobs)?;
+            }
+
+            match reach {
+                Reach::Internal => tracing::info!(%address, threads, "dns listens"),
+                Reach::Public => tracing::info!(%address, threads, "dns listens for public zones"),
+            }
+        }
+        Ok(())
+    }
+
     fn spawn(
         &mut self,
         nth: usize,

@@ -19,7 +19,7 @@ use crate::recurse::{Hosts, Recursion};
 use crate::responder::now;
 use crate::staleness;
 use crate::table::Table;
-use crate::zone::Viewer;
+use crate::zone::{Reach, Viewer};
 use algorithms::sync::lock;
 use dnswire::{HEADER, Question, Verdict, rcode};
 use domain::base::Message;
@@ -49,6 +49,7 @@ pub(crate) struct Slow {
     pub pool: BufferPool,
     pub recursion: Arc<Recursion>,
     pub lanes: Lanes,
+    pub reach: Reach,
 }
 
 /// The client of a query.
@@ -165,7 +166,7 @@ impl Slow {
         let encoded = self.table.load();
         let options = self.settings.load();
         let context = self.context(&options, channel, &encoded);
-        let viewer = &Viewer::Client(Some(client));
+        let viewer = &self.reach.viewer(Some(client));
         let context = Context { forwards: options.recurses, viewer, ..context };
         self.pool.with(|buffers| {
             match answer::packet(context, packet, &mut buffers.out, &mut buffers.scratch) {
@@ -279,7 +280,7 @@ impl Slow {
             let options = self.settings.load();
             let forwards = options.recurses && !obtained.is_local;
             let hosts = Some(&obtained.hosts);
-            let viewer = &Viewer::Client(Some(client));
+            let viewer = &self.reach.viewer(Some(client));
             let context =
                 Context { forwards, hosts, viewer, ..self.context(&options, channel, encoded) };
             let age_s = obtained.datacenter.as_ref().map_or(context.age_s, Other::age_s);
@@ -326,7 +327,10 @@ impl Slow {
         channel: Channel,
         encoded: &'a EncodedView,
     ) -> Context<'a> {
-        let viewer = &Viewer::Client(None);
+        let viewer = match self.reach {
+            Reach::Internal => &Viewer::Client(None),
+            Reach::Public => &Viewer::Outside,
+        };
         let age_s = self.settings.staleness.age_s();
         Context {
             options,

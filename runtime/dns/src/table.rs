@@ -6,6 +6,7 @@
 
 mod demand;
 
+use crate::adopted::Adopted;
 use crate::config::Config;
 use crate::encoded::{EncodedView, Encoder};
 use algorithms::sync::lock;
@@ -68,7 +69,12 @@ fn table_of(config: &Config, datacenter: &str) -> Arc<Table> {
 /// The settings for the table of another datacenter. It needs no other naming scheme, because only Consul's names
 /// can select a datacenter.
 fn only_consul(config: &Config) -> Config {
-    Config { is_translated: config.translates_wan, schemes: Vec::new(), ..config.clone() }
+    Config {
+        is_translated: config.translates_wan,
+        schemes: Vec::new(),
+        adopted: Adopted::default(),
+        ..config.clone()
+    }
 }
 
 impl Table {

@@ -3,7 +3,7 @@
 mod hosted;
 
 pub use hosted::Audience;
-pub(crate) use hosted::Viewer;
+pub(crate) use hosted::{Reach, Viewer};
 
 use crate::config::Soa;
 use crate::naming::{Lookup, ResponseRules, Scheme};
@@ -310,6 +310,10 @@ impl Zones {
     /// The zone that a name is in for a client.
     #[inline]
     pub fn find_for(&self, name: &Name, viewer: &Viewer) -> ZoneMatch<'_> {
+        if viewer.is_outside() {
+            return self.hosted.find(name, viewer);
+        }
+
         match self.find(name) {
             ZoneMatch::Foreign => self.hosted.find(name, viewer),
             found => found,
@@ -348,6 +352,11 @@ impl Zones {
         };
         let hidden = self.hosted.apexes().filter(is_hidden);
         hidden.map(|apex| String::from_utf8_lossy(&apex.dotted).into_owned()).collect()
+    }
+
+    /// The public hosted zones.
+    pub fn public(&self) -> impl Iterator<Item = &Zone> {
+        self.hosted.public()
     }
 
     /// Whether there is an apex of a hosted zone below `name` that a client sees.

@@ -23,6 +23,8 @@ pub struct Setup {
     pub dns_addresses: Vec<IpAddr>,
     /// That port; `None` if it is off.
     pub dns_port: Option<u16>,
+    /// The addresses of the DNS port for public zones; none if it is off.
+    pub dns_public_addresses: Vec<IpAddr>,
     /// The settings of DNS, without the names of integrations.
     pub dns: dns::Config,
     /// The domains of the agent and of all blocks.
@@ -68,6 +70,18 @@ pub trait Extension: Send + Sync {
     /// Adds its names to the settings of DNS, at the start and in each reload, which may still fail.
     fn add_names(&self, _setup: &Setup, _dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
         Ok(())
+    }
+
+    /// Describes the names that it serves, for [`Integration::adopt_names`](crate::Integration::adopt_names) on client
+    /// agents; `None` if it serves none. Without a view, the description leaves out what comes from the catalog.
+    ///
+    /// Agents store the description, and may be of another version. So it holds no secret, and its fields never change.
+    fn describe_names(
+        &self,
+        _setup: &Setup,
+        _view: Option<&catalog::View>,
+    ) -> Option<serde_json::Value> {
+        None
     }
 
     /// Called before sinks start and clients are served. The returned task runs until the agent ends.

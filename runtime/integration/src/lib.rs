@@ -46,6 +46,9 @@ pub fn blocks() -> impl Iterator<Item = &'static Block> + Clone {
 /// Starts a task with what the endpoints of the agent share.
 pub type Task = fn(Arc<rutter_http::call::HttpState>) -> rutter_core::BoxFuture<'static, ()>;
 
+/// Naming schemes of DNS.
+pub type Schemes = Vec<Arc<dyn dns::Scheme>>;
+
 /// The parts of an integration.
 pub struct Integration {
     /// The name of its crate.
@@ -81,6 +84,8 @@ pub struct Integration {
     pub block: Option<Block>,
     /// The name of its ports in `tls.dialects`.
     pub tls_name: Option<&'static str>,
+    /// Makes the naming schemes with which a client agent serves what [`Extension::describe_names`] has described.
+    pub adopt_names: fn(&serde_json::Value, &Setup) -> anyhow::Result<Schemes>,
     /// Makes what it serves, with the settings at the start.
     pub extension: fn(&Setup) -> Option<Box<dyn Extension>>,
 }
@@ -105,6 +110,7 @@ impl Integration {
             importers: &[],
             block: None,
             tls_name: None,
+            adopt_names: |_, _| Ok(Vec::new()),
             extension: |_| None,
         }
     }

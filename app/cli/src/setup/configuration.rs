@@ -79,6 +79,11 @@ pid_file                = {}
     }
     if machine.is_server {
         text += &server_defaults(place, machine);
+    } else {
+        text += "
+# Answer the servers' zones, such as those of Mesos-DNS and Cloud Map, before asking any recursor.
+server_zones = \"all\"
+";
     }
     text
 }

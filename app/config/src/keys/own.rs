@@ -46,6 +46,13 @@ pub const REPLICA_MAX_BYTES: Key = Key::whole(
     i64::MAX,
 );
 
+/// Which zones of its servers a client agent serves.
+pub const SERVER_ZONES: Key = Key::text_or(
+    "server_zones",
+    "which [zones of its servers](dns.md#the-zones-of-the-servers) a client agent answers: `all`, `none`, or `auto` for all on an invited machine without `recursors`",
+    "auto",
+);
+
 /// The newest format that a server reads.
 pub const MAX_FORMAT: Key = Key::whole(
     "max_format",
@@ -59,8 +66,15 @@ pub const MAX_FORMAT: Key = Key::whole(
 pub const LOWEST_MAX_FORMAT: u32 = 6;
 
 /// All keys outside of blocks.
-pub const KEYS: &[Key] =
-    &[DISK_RESERVE_BYTES, DRAIN_SCOPE, MAX_FORMAT, REPLICA, REPLICA_IDLE_TIME, REPLICA_MAX_BYTES];
+pub const KEYS: &[Key] = &[
+    DISK_RESERVE_BYTES,
+    DRAIN_SCOPE,
+    MAX_FORMAT,
+    REPLICA,
+    REPLICA_IDLE_TIME,
+    REPLICA_MAX_BYTES,
+    SERVER_ZONES,
+];
 
 /// The block that defines a source: `source "KIND" "NAME" { … }`.
 pub const SOURCE: &str = "source";

@@ -223,6 +223,7 @@ pub const TOP_LEVEL: &[Key] = &[
     own_key(&own::REPLICA),
     own_key(&own::REPLICA_IDLE_TIME),
     own_key(&own::REPLICA_MAX_BYTES),
+    own_key(&own::SERVER_ZONES).reloadable(),
     own_block(own::SOURCE, "a [source](sources.md) of services").reloadable(),
     own_block(own::SINK, "a [sink](deployments.md#sinks-and-taking-a-service-out-of-use) that follows the catalog").reloadable(),
     own_block(own::ZONE_RECURSORS, "the [resolvers](dns.md#recursors) for single zones").reloadable(),
@@ -280,6 +281,7 @@ const ACL_TOKENS: &[Key] = &[
 #[rustfmt::skip]
 const ADDRESSES: &[Key] = &[
     field("dns", Text, "the addresses for DNS"),
+    field("dns_public", Text, "the addresses for `ports.dns_public`; the advertised address by default"),
     field("http", Text, "the addresses and unix sockets for HTTP"),
     field("https", Text, "the addresses for HTTPS"),
     unused("grpc", NO_MESH),
@@ -444,6 +446,7 @@ const PERFORMANCE: &[Key] = &[
 #[rustfmt::skip]
 const PORTS: &[Key] = &[
     field("dns", Integer, "the port for DNS"),
+    field("dns_public", Integer, "the port for DNS that serves only [public zones](public-zones.md); off by default"),
     field("dns_tls", Integer, "the port for DNS over TLS"),
     field("grpc", Integer, "only affects `/v1/agent/self`; nothing listens there").warns(NO_MESH),
     field("grpc_tls", Integer, "only affects `/v1/agent/self`; nothing listens there").warns(NO_MESH),

@@ -6,7 +6,7 @@ use super::{Running, start};
 use crate::banner::{self, Bound};
 use crate::process::Process;
 use crate::sockets::Sockets;
-use crate::{access, identity, logs, pages, pid, sample};
+use crate::{access, identity, logs, pages, pid, sample, zones};
 use agent::Return;
 use config::{Config, Inputs, Loaded};
 use std::os::fd::OwnedFd;
@@ -120,6 +120,8 @@ async fn run_until_stopped(
     config.node_id = identity::node_id(&config)?;
     config.node.id = Some(config.node_id);
     process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
+    process.zones.load(&config);
+    config.dns.adopted = zones::adopted(&process, &process.zones.settings());
     process.load_tokens(&mut config)?;
 
     let running = tokio::select! {

@@ -82,18 +82,22 @@ pub fn desired(config: &Setup, before: Option<CloudMapDns>) -> Option<CloudMapDn
         None if has_source || config.dev => CloudMapDns::default(),
         None => return None,
     };
-    let reachable = |listeners: &[IpAddr]| {
-        let or_advertised = |ip: &IpAddr| if ip.is_unspecified() { config.advertise } else { *ip };
-        Vec::from_iter(listeners.iter().map(or_advertised).collect::<BTreeSet<_>>())
-    };
     let api = block.and_then(|block| block.addresses.as_ref()).unwrap_or(&config.http);
-    names.listeners = reachable(&config.dns_addresses);
-    names.api_addresses = reachable(api);
+    names.listeners = reachable(&config.dns_addresses, config);
+    names.public_listeners = reachable(&config.dns_public_addresses, config);
+    names.api_addresses = reachable(api, config);
     let literals = names.api_addresses.iter().filter(|ip| ip.is_ipv4()).map(IpAddr::to_string);
     names
         .api_hosts
         .extend(["localhost", "127.0.0.1"].map(str::to_owned).into_iter().chain(literals));
     Some(names)
+}
+
+/// The addresses at which clients reach these listeners.
+pub fn reachable(listeners: &[IpAddr], setup: &Setup) -> Vec<IpAddr> {
+    let addresses =
+        listeners.iter().map(|ip| if ip.is_unspecified() { setup.advertise } else { *ip });
+    Vec::from_iter(addresses.collect::<BTreeSet<_>>())
 }
 
 fn name_servers(texts: &[String]) -> Result<Vec<String>, String> {

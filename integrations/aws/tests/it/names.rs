@@ -34,6 +34,7 @@ pub fn schemes(words: &str) -> Vec<Arc<dyn Scheme>> {
         unmapped_vpcs_are_open: !has("closed"),
         name_servers: if has("named") { named } else { NameServers::default() },
         listeners: vec![IpAddr::from([10, 0, 0, 53])],
+        public_listeners: Vec::new(),
         api_hosts: hosts.map(str::to_owned).into(),
         api_addresses: vec![IpAddr::from([10, 0, 0, 85])],
     };

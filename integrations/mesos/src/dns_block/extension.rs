@@ -2,7 +2,9 @@
 
 use super::{MesosDns, keys};
 use crate::dns_api;
-use integration::{Block, ConfigError, Extension, Port, Setup};
+use integration::{Block, ConfigError, Extension, Port, Schemes, Setup};
+use serde::Deserialize;
+use serde_json::Value;
 use std::sync::Arc;
 
 pub const BLOCK: Block = Block {
@@ -24,6 +26,26 @@ pub fn new(setup: &Setup) -> Option<Box<dyn Extension>> {
         api: Arc::new(dns_api::MesosDns::new(at_start.report(setup))),
         at_start,
     }))
+}
+
+/// Serves the zone of the servers, without the HTTP API.
+pub fn adopt_names(description: &Value, setup: &Setup) -> anyhow::Result<Schemes> {
+    let zone = crate::MesosDns::deserialize(description)?;
+    Ok(vec![scheme(zone, setup)?])
+}
+
+/// The scheme of a zone whose name server is this node.
+fn scheme(
+    mut zone: crate::MesosDns,
+    setup: &Setup,
+) -> Result<Arc<dyn dns::Scheme>, dns::BadDomain> {
+    zone.listeners.clone_from(&setup.dns_addresses);
+    zone.listeners.retain(|ip| !ip.is_unspecified());
+    if zone.listeners.is_empty() {
+        zone.listeners.push(setup.advertise);
+    }
+
+    zone.scheme()
 }
 
 impl Extension for Served {
@@ -53,17 +75,16 @@ impl Extension for Served {
 
     /// Also adds the resolvers of other zones, unless `zone_recursors` has them.
     fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
-        let MesosDns { mut zone, zone_resolvers, .. } = self.at_start.reloaded(setup.blocks.get());
-        zone.listeners = setup.dns_addresses.clone();
-        zone.listeners.retain(|ip| !ip.is_unspecified());
-        if zone.listeners.is_empty() {
-            zone.listeners.push(setup.advertise);
-        }
-        dns.schemes.push(zone.scheme()?);
+        let MesosDns { zone, zone_resolvers, .. } = self.at_start.reloaded(setup.blocks.get());
+        dns.schemes.push(scheme(zone, setup)?);
         for (zone, resolvers) in zone_resolvers {
             dns.recursors.zones.entry(zone).or_insert(resolvers);
         }
         Ok(())
+    }
+
+    fn describe_names(&self, setup: &Setup, _: Option<&catalog::View>) -> Option<Value> {
+        serde_json::to_value(self.at_start.reloaded(setup.blocks.get()).zone).ok()
     }
 
     fn reconfigure(&self, setup: &Setup) {

@@ -2,12 +2,14 @@
 
 use dns::Soa;
 use model::{AddressSource, LabelRules};
+use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
-/// The settings of a zone with Mesos-DNS names.
+/// The settings of a zone with Mesos-DNS names. Servers send them to their agents as JSON, so never rename a field.
 ///
 /// Source: Mesos-DNS, "Mesos-DNS configuration parameters".
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
 pub struct MesosDns {
     /// The zone; default `mesos`.
     pub domain: String,
@@ -32,6 +34,7 @@ pub struct MesosDns {
     /// The SOA record's expiry time in seconds; default 86400.
     pub soa_expire: u32,
     /// The addresses that clients reach this server at; none by default.
+    #[serde(skip)]
     pub listeners: Vec<IpAddr>,
     /// Set RA in responses; default true.
     pub recurse_on: bool,
@@ -84,7 +87,8 @@ impl MesosDns {
 }
 
 /// Where a task's address can be taken from.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub enum IpSource {
     /// The agent.
     Host,
@@ -115,6 +119,20 @@ impl IpSource {
             IpSource::Status(AddressSource::DockerLabel) => "docker",
             IpSource::Status(AddressSource::MesosLabel) => "mesos",
         }
+    }
+}
+
+impl From<IpSource> for String {
+    fn from(source: IpSource) -> String {
+        source.name().to_owned()
+    }
+}
+
+impl TryFrom<String> for IpSource {
+    type Error = &'static str;
+
+    fn try_from(name: String) -> Result<IpSource, &'static str> {
+        IpSource::parse(&name).ok_or("unknown source of addresses")
     }
 }
 
@@ -174,7 +192,7 @@ impl Quirk {
 pub struct UnknownQuirk(pub String);
 
 /// The quirks that are kept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Compat(u32);
 
 impl Compat {

@@ -30,6 +30,7 @@ mod reported;
 mod sender;
 mod turns;
 mod writes;
+pub(crate) mod zones;
 
 use crate::backups::ServerBackups;
 use crate::members::Members;

@@ -25,6 +25,8 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
         | Operation::ReleaseName(()) => Ok(()),
         // A missing token is often the very finding. `execute` checks that the sender is the node that it names.
         Operation::ReportFindings(_) => Ok(()),
+        // `zones` shows the agent only what its DNS token may read.
+        Operation::ReadZones(_) => Ok(()),
         // These continue an authorized request, whose random ID only its sender knows.
         Operation::NextPage(_) | Operation::NextSaved(_) => Ok(()),
         // Renewing requires `session:write` for the session's node. `execute` looks that node up and checks it.

@@ -16,6 +16,7 @@
 //! | saving and restoring the catalog | `backups` |
 //! | the rows after a restart | `saved`, `journal` |
 //! | how its findings reach the servers | `findings` |
+//! | the DNS zones of the servers | `zones` |
 //! | the members; how the servers are found again | `members`; `search`, `known_servers` |
 //! | what clients see when the agent returns from a network cut | `comeback` |
 //!
@@ -47,6 +48,7 @@ pub(crate) mod servers;
 mod tokens;
 mod transfer;
 mod writer;
+pub(crate) mod zones;
 
 use crate::authority::Local;
 use crate::backups::restoring::Restorer;

@@ -41,7 +41,7 @@ pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
 pub(crate) struct Request {
     #[prost(
         oneof = "Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 20, 30, 31, 32, 33, 40, 50"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 30, 31, 32, 33, 40, 50"
     )]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
@@ -114,6 +114,9 @@ pub(crate) enum Operation {
     /// Replaces the findings of the sender by this list, which the module `findings` encodes.
     #[prost(bytes, tag = "13")]
     ReportFindings(Bytes),
+    /// Reads the description of the server's DNS zones.
+    #[prost(message, tag = "14")]
+    ReadZones(ZoneRequest),
     /// Reads the configuration of autopilot. The value says whether a stale result is acceptable.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),
@@ -132,6 +135,17 @@ pub(crate) enum Operation {
     /// When the recovery secret was replaced. The response has that time as `clock_ms`, unless there is no secret.
     #[prost(message, tag = "33")]
     SecretReplacedAt(()),
+}
+
+/// Which description of a server's DNS zones an agent wants.
+#[derive(Clone, Copy, PartialEq, Eq, Message)]
+pub struct ZoneRequest {
+    /// Whether the agent wants one even if it was not invited.
+    #[prost(bool, tag = "1")]
+    pub also_uninvited: bool,
+    /// Whether it wants the namespaces of Cloud Map, which its token must then be allowed to list.
+    #[prost(bool, tag = "2")]
+    pub lists_namespaces: bool,
 }
 
 /// Begins a backup.
@@ -336,6 +350,9 @@ pub(crate) struct Response {
     /// With changes: the requested interests that were not added, and that the agent must request again.
     #[prost(bytes = "vec", repeated, tag = "18")]
     pub deferred: Vec<Vec<u8>>,
+    /// With a description of zones: its version, as in the gossip tag.
+    #[prost(string, tag = "19")]
+    pub zones_version: String,
 }
 
 impl Response {

@@ -238,6 +238,13 @@ impl<'a> Answer<'a, '_, '_> {
         };
         self.writer.set_limit(self.limit.bytes);
         self.why = self.final_why(code);
+
+        // Extended errors name checks and the state of the cluster, which are not for strangers.
+        if self.context.viewer.is_outside() {
+            let _ = self.writer.opt(edns, code, None);
+            return;
+        }
+
         if self.why != Why::Complete {
             self.make_room(edns.answer_length() + SHORT_ROOM);
             self.why = self.final_why(code);

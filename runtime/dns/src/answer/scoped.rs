@@ -247,6 +247,11 @@ impl<'a> Answer<'a, '_, '_> {
 
     /// Writes the records that recursors have for a host name.
     fn put_foreign(&mut self, host: &[u8], chain: Chain<'a>) {
+        // A public listener uses the recursors only for aliases, whose targets its clients cannot follow themselves.
+        if self.context.viewer.is_outside() && !chain.is_flat {
+            return;
+        }
+
         let records = self.foreign_records(host);
         let shortest = records.iter().map(|record| record.ttl).fold(chain.ttl, u32::min);
         for record in records {

@@ -22,6 +22,7 @@ pub(crate) use query::{QUERY_KEY, QueryFacts, QueryRequest, QueryResult};
 use super::service::ServiceDraft;
 use super::view::{CONSUL, EncodedView, SchemeRows};
 use super::{Draft, NodeFacts};
+use crate::adopted::Claim;
 use crate::config::Config;
 use crate::naming::consul::{self, Consul};
 use crate::naming::{RowInput, Rows, Scheme, Selection, Subject, Ttl};
@@ -116,7 +117,8 @@ impl Encoder {
 
     fn with_hasher(config: &Config, datacenter: &str, hasher: RandomState) -> Encoder {
         let consul: Arc<dyn Scheme> = Arc::new(Consul::new(config, datacenter));
-        let schemes = std::iter::once(consul).chain(config.schemes.iter().cloned());
+        let others = config.schemes.iter().chain(&config.adopted.schemes);
+        let schemes = std::iter::once(consul).chain(others.cloned());
         let node = Node::default();
         let no_node =
             NodeFacts::new(&NodeKey::new(TENANT, &node.name), &node, datacenter, 0, false);
@@ -157,7 +159,17 @@ impl Encoder {
             let zone = move |apex| Zone::new(apex, scheme, number);
             scheme.zones(view).into_iter().map(zone)
         });
-        Arc::new(Zones::new(zones.collect()))
+
+        let Config { adopted, recursors, .. } = &self.config;
+        let served = zones.filter(|zone| {
+            !self.is_adopted(zone.number) || adopted.claim(&zone.apex, recursors) == Claim::Served
+        });
+        Arc::new(Zones::new(served.collect()))
+    }
+
+    /// Whether the scheme with this number comes from the servers.
+    pub fn is_adopted(&self, scheme: usize) -> bool {
+        scheme > self.config.schemes.len()
     }
 
     fn empty_rows(&self, at: usize) -> SchemeRows {

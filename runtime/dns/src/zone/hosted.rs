@@ -39,6 +39,34 @@ pub(crate) enum Viewer {
     Inside(usize, Option<IpAddr>),
     /// One who sees all zones.
     Operator,
+    /// A client of a public listener, for which only the public zones exist.
+    Outside,
+}
+
+/// What a listener serves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Reach {
+    /// All zones and the recursors.
+    Internal,
+    /// Only the public zones.
+    Public,
+}
+
+impl Reach {
+    /// The viewer for a client of such a listener.
+    pub fn viewer(self, client: Option<IpAddr>) -> Viewer {
+        match self {
+            Reach::Internal => Viewer::Client(client),
+            Reach::Public => Viewer::Outside,
+        }
+    }
+}
+
+impl Viewer {
+    /// Whether it is the client of a public listener.
+    pub fn is_outside(&self) -> bool {
+        matches!(self, Viewer::Outside)
+    }
 }
 
 /// A zone for one group of clients.
@@ -128,6 +156,10 @@ impl HostedZones {
         self.apexes().flat_map(networks).any(|network| network.contains(address))
     }
 
+    pub fn public(&self) -> impl Iterator<Item = &Zone> {
+        self.zones.iter().filter(|zone| zone.apex.audience == Some(Audience::Public))
+    }
+
     pub fn apexes(&self) -> impl Iterator<Item = &Apex> {
         self.zones.iter().map(|zone| &zone.apex)
     }
@@ -200,6 +232,7 @@ impl Access {
     fn admits(&self, viewer: &Viewer) -> bool {
         let address = match *viewer {
             Viewer::Operator => return true,
+            Viewer::Outside => return matches!(self.clients, Clients::AllOfPublic),
             Viewer::Inside(zone, _) if zone == self.zone => return true,
             Viewer::Client(address) | Viewer::Inside(_, address) => address,
         };

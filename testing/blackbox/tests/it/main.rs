@@ -149,4 +149,5 @@ mod why;
 mod wildcard;
 mod without_agent;
 mod wrapper;
+mod zones;
 mod zookeeper;

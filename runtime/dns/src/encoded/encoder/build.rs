@@ -74,6 +74,10 @@ impl Encoder {
         readable: &ReadableView<'_>,
         scheme: usize,
     ) -> IfCached<()> {
+        // The scheme may have been removed since the query asked for its rows.
+        let Some(naming) = self.schemes.get(scheme) else { return Ok(()) };
+        readable.view.require(naming.rows_depend_on())?;
+
         let mut by_key: HashMap<Folded, Vec<Draft>, RandomState> =
             HashMap::with_hasher(self.hasher.clone());
 
@@ -86,7 +90,7 @@ impl Encoder {
             let Some(input) = self.input(readable, &facts, entity) else { continue };
 
             let mut rows = Rows::at(&input, None);
-            self.schemes[scheme].rows(entity.subject(readable.view), &mut rows);
+            naming.rows(entity.subject(readable.view), &mut rows);
             for (key, draft) in rows.into_drafts() {
                 by_key.entry(key).or_default().push(draft);
             }

@@ -341,6 +341,7 @@ impl Router<'_> {
 
         if has_closed {
             self.has_conflicts = true;
+            variants::drop_unreachable(plan, self.options);
             *claims = claims_of(plan, self.options);
         }
     }

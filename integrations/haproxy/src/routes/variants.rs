@@ -72,12 +72,18 @@ pub fn yield_to_siblings(plan: &mut Plan<'_>, holders: &Holders, options: &Optio
             hosts.into_iter().filter(|host| !is_taken(host, route, app, holders)).collect();
     }
 
-    // Only the app itself is reached by its id.
-    if app.variant_of.is_some() {
-        let has_host = |route: &Route| options.bind_http_https && !route.hosts.is_empty();
-        plan.ports.retain(|port| port.route.port > 0 || has_host(&port.route));
-    }
+    drop_unreachable(plan, options);
     true
+}
+
+/// Removes the routes of a variant that have neither a port nor a host. Only the app itself is reached by its id.
+pub fn drop_unreachable(plan: &mut Plan<'_>, options: &Options) {
+    if plan.app.variant_of.is_none() {
+        return;
+    }
+
+    let has_host = |route: &Route| options.bind_http_https && !route.hosts.is_empty();
+    plan.ports.retain(|port| port.route.port > 0 || has_host(&port.route));
 }
 
 /// Whether a sibling gets the requests for an entry of the route's hosts. A path must not take a part of a host either.

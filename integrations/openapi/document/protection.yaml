@@ -173,7 +173,7 @@ paths:
       operationId: refreshAdmission
       tags: [protection]
       summary: Ask for what a machine needs to keep itself current
-      x-permissions: "Any token but the anonymous token."
+      x-permissions: "Any token. A request without one is refused for lack of `acl:read`."
       x-traits: [body]
       requestBody:
         description: What the machine says about itself. The servers record the version of a laptop.
@@ -188,7 +188,7 @@ paths:
       operationId: giveUpAdmission
       tags: [protection]
       summary: Delete the tokens of the machine that sends the request
-      x-permissions: "The token of that machine's user or agent."
+      x-permissions: "The token of that machine's user or agent. A request without a token is refused for lack of `acl:read`."
       x-traits: [body]
       requestBody:
         description: A node names itself here.

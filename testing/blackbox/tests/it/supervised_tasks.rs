@@ -12,11 +12,15 @@ use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::{Finding, entries};
 use blackbox::own_machine::on_own_machine;
-use blackbox::server::{Launch, Server};
+use blackbox::server::{Launch, Process, Server};
+use blackbox::setup::Site;
 use blackbox::tools::printed;
 use blackbox::wait::{SOON, until};
 
 const PANIC: &str = "RUTTER_PANIC_IN_TASK";
+
+/// The tasks that run only on a machine that has joined by an invitation.
+const OF_JOINED_MACHINES: [&str; 2] = ["admission", "last-servers"];
 
 const ACLS: &str = r#"acl { enabled = true default_policy = "allow" down_policy = "allow" }"#;
 
@@ -144,6 +148,23 @@ fn reports(task: &str, launch: &Launch) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: namespaces"]
+fn the_tasks_of_a_joined_machine_are_reported_when_they_panic() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    server.init(&[])?;
+
+    for (number, task) in (2..).zip(OF_JOINED_MACHINES) {
+        let machine = site.machine(task, number)?;
+        let mut join = machine.command(&["join", "-dir=node", &server.rutter(&["invite"])?]);
+        let _agent = Process::log_to(join.env(PANIC, task), &machine.home().join("rutter.log"))?;
+
+        let _reported = Finding::wait_for(&server.cli(), "task-failed", &[&format!("({task})")])?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
 fn each_task_that_panics_ends_the_process_or_is_reported() -> Result<()> {
     on_own_machine(&[], || {
         let mut tasks = BTreeMap::new();
@@ -151,6 +172,8 @@ fn each_task_that_panics_ends_the_process_or_is_reported() -> Result<()> {
             collect_tasks(&workspace().join(layer), &mut tasks)?;
         }
         ensure!(tasks.get("client-replicator") == Some(&Rule::Fatal), "{tasks:?}");
+
+        tasks.retain(|task, _| !OF_JOINED_MACHINES.contains(&task.as_str()));
 
         let peer = Launch::durable().args(&["-datacenter=main", "-serf-wan-port=18302"]).start()?;
         let mut failures = Vec::new();

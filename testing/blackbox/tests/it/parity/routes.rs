@@ -75,7 +75,8 @@ const NOT_COMPARED: &[(&str, &str)] = &[
 
 /// The fields that name the node that answers, say how far it has read the log, or measure time. `why` on a client
 /// agent also lacks the description of an author, because the agent does not get the tokens of others.
-const OF_THE_NODE: &[&str] = &["Agent", "Index", "AgeSeconds", "StableSince", "ActorDescription"];
+const OF_THE_NODE: &[&str] =
+    &["Agent", "Index", "AgeSeconds", "StableSince", "LastContact", "ActorDescription"];
 
 /// The requests that also report what the node's own DNS serves. The narrow agent's DNS has no token for that.
 const WITH_OWN_DNS: &[&str] = &["rutter/why/", "rutter/drain/", "rutter/drain-tag/"];

@@ -118,12 +118,13 @@ impl Datapaths {
             planned.addresses.iter().filter(|ip| !ip.is_loopback()).copied().collect();
         let result = match &mut self.kernel {
             None => Ok(()),
-            Some(Ok(kernel)) => kernel.apply(&of_kernel, &addresses).map_err(|error| {
-                Finding::failure(
-                    "kernel's table cannot be changed",
-                    format!("{error}; it stays as it is, and is tried again"),
-                )
-            }),
+            Some(Ok(kernel)) => {
+                let resolved = kernel.resolve_mapped_ports(&of_kernel, &planned.own_addresses);
+                kernel.apply(&resolved, &addresses).map_err(|error| {
+                    let detail = format!("{error}; it stays as it is, and is tried again");
+                    Finding::failure("kernel's table cannot be changed", detail)
+                })
+            }
             Some(Err(error)) => Err(Finding::failure(
                 "kernel datapath cannot be used",
                 format!("nftables: {error}; {PRIVILEGES}"),
@@ -137,9 +138,11 @@ impl Datapaths {
         result
     }
 
-    /// When a further [`Datapaths::sweep`] is needed after one that begins now.
-    pub fn next_sweep(&self) -> Option<Instant> {
-        self.kernel.iter().flatten().next()?.next_sweep(Instant::now())
+    /// When the same plan must be applied and swept again, after a [`Datapaths::sweep`] that begins now.
+    pub fn next_due(&self) -> Option<Instant> {
+        let kernel = self.kernel.iter().flatten().next()?;
+
+        kernel.next_sweep(Instant::now()).into_iter().chain(kernel.next_probe()).min()
     }
 
     /// Ends the kernel's flows to endpoints that were removed, and the unanswered flows to withheld endpoints.
@@ -185,7 +188,11 @@ impl Datapaths {
         for (front, targets) in &self.planned.plan {
             let mut endpoints = BTreeMap::new();
             for target in targets.iter() {
-                let open = flows.get(&(*front, target.address)).copied().unwrap_or_default();
+                let destination = match &self.kernel {
+                    Some(Ok(kernel)) => kernel.destination(target.address, front.protocol),
+                    _ => target.address,
+                };
+                let open = flows.get(&(*front, destination)).copied().unwrap_or_default();
                 endpoints.insert(
                     target.address,
                     LocalEndpoint { is_near: target.is_near, open, ..LocalEndpoint::default() },

@@ -5,6 +5,7 @@
 
 mod batch;
 mod conntrack;
+mod mappings;
 mod monitor;
 mod rule;
 mod table;
@@ -22,6 +23,7 @@ use nix::sys::socket::SockProtocol;
 
 use self::batch::Batch;
 use self::conntrack::Flow;
+use self::mappings::Mappings;
 pub use self::monitor::Monitor;
 use self::withheld::{Route, Withheld};
 use super::plan::{Front, Plan, Protocol, Target};
@@ -45,6 +47,7 @@ pub struct Kernel {
     /// The fronts that were removed since the last sweep.
     removed: BTreeSet<Front>,
     withheld: Withheld,
+    mappings: Mappings,
 }
 
 impl Kernel {
@@ -65,6 +68,7 @@ impl Kernel {
             needs_sweep: false,
             removed: BTreeSet::new(),
             withheld: Withheld::default(),
+            mappings: Mappings::default(),
         })
     }
 
@@ -86,6 +90,22 @@ impl Kernel {
         self.addresses.clone_from(addresses);
         self.is_known = true;
         Ok(())
+    }
+
+    /// The plan with the containers in place of the mapped ports at this machine's `own` addresses.
+    pub fn resolve_mapped_ports(&mut self, plan: &Plan, own: &BTreeSet<IpAddr>) -> Plan {
+        self.mappings.follow(&mut self.socket, plan, own, Instant::now());
+        self.mappings.translate(plan)
+    }
+
+    /// What [`Kernel::resolve_mapped_ports`] has made of an endpoint.
+    pub fn destination(&self, endpoint: SocketAddr, protocol: Protocol) -> SocketAddr {
+        self.mappings.destination(endpoint, protocol)
+    }
+
+    /// When [`Kernel::resolve_mapped_ports`] may have another result for the same plan.
+    pub fn next_probe(&self) -> Option<Instant> {
+        self.mappings.next_due()
     }
 
     /// Makes the next [`Kernel::apply`] replace the whole table.

@@ -36,6 +36,8 @@ const MAX_DELETIONS: usize = 64;
 pub(super) struct Flow {
     /// Where the client sends to.
     pub(super) front: Front,
+    /// The port that the client sends from.
+    pub(super) client_port: u16,
     /// Where replies come from.
     pub(super) target: SocketAddr,
     /// False for a TCP connection that is closing or closed.
@@ -95,6 +97,7 @@ impl Flow {
         let state = [PROTOCOL_INFO, TCP_INFO, TCP_STATE].into_iter().try_fold(entry, attribute);
         Some(Self {
             front: Front { address: DESTINATION.parse(original)?, protocol },
+            client_port: SOURCE.parse(original)?.port(),
             target: SOURCE.parse(attribute(entry, REPLY_TUPLE)?)?,
             is_open: !matches!(state, Some([state]) if CLOSING_STATES.contains(state)),
             is_unanswered: matches!(state, Some([CONNECTING_STATE])),

@@ -261,6 +261,40 @@ fn containers_reach_themselves_and_each_other_from_the_address_of_the_node() {
 
 #[test]
 #[ignore = "full tier: other programs"]
+fn a_mapped_port_of_this_machine_leads_to_its_container_once_that_listens() {
+    isolated(|| {
+        add_bridge();
+        let mut kernel = start();
+        let front = tcp_front(FRONTS[0]);
+        let [mapped, ordinary, container] =
+            ["10.9.0.1:31000", "10.9.0.1:31001", "10.9.0.2:80"].map(|text| text.parse().unwrap());
+        shell(
+            "nft 'add table ip mapper; add chain ip mapper out { type nat hook output priority -100; }
+             add rule ip mapper out fib daddr type local tcp dport 31000 dnat to 10.9.0.2:80'",
+        );
+
+        // Podman reserves the port with a listener that never accepts.
+        let _placeholder = Endpoint::at(mapped);
+        let program = Endpoint::at(ordinary);
+        let plan = Plan::from([(front, [target(mapped, 1), target(ordinary, 1)].into())]);
+        let own = BTreeSet::from([mapped.ip()]);
+        kernel.resolve_mapped_ports(&plan, &own);
+
+        let endpoints = [in_container(2, || Endpoint::at(container)), program];
+        let resolved = eventually(|| {
+            let resolved = kernel.resolve_mapped_ports(&plan, &own);
+            (resolved != plan).then_some(resolved)
+        });
+        assert!(endpoints.iter().all(|one| one.accept().is_none()), "a probe was accepted");
+
+        kernel.apply(&resolved, &addresses()).unwrap();
+        assert_eq!(reached(front, &endpoints, 4), [0, 1, 0, 1]);
+        assert_eq!(in_container(3, || reached(front, &endpoints, 2)), [0, 1]);
+    });
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
 fn only_a_foreign_change_of_the_table_is_reported_and_then_repaired() {
     isolated(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();

@@ -19,7 +19,7 @@ const PATH: &str = "/v1/rutter/invitations";
     args_conflicts_with_subcommands = true,
     long_about = "Prints an invitation, with which `rutter join` adds a machine to this secured cluster. By default it \
                   admits one client agent within an hour. Treat it like a password.",
-    after_help = "Examples:\n  $ rutter invite -server -uses=2\n  $ rutter invite -service=web\n  \
+    after_help = "Examples:\n  $ rutter invite -server -uses=2\n  $ rutter invite -service=web -proxy\n  \
                   $ rutter invite -service=web -uses=unlimited -ttl=2160h\n  $ rutter invite -datacenter=paris\n  \
                   $ rutter invite -load-balancer -hardened\n  $ rutter invite -user -policy=settings -access-ttl=8h\n  \
                   $ rutter invite list"
@@ -69,6 +69,9 @@ struct Create {
     /// port, and keep ports 9090 and 9091 on loopback
     #[arg(long)]
     hardened: bool,
+    /// Let programs on the machines reach every service port on 127.0.0.1, and the named virtual IPs
+    #[arg(long, conflicts_with_all = ["operator", "user", "datacenter"])]
+    proxy: bool,
     /// How many machines may join, or `unlimited`
     #[arg(long, value_name = "N", default_value = "1", value_parser = parse_uses)]
     uses: Uses,
@@ -149,8 +152,11 @@ impl Create {
         } else {
             InvitationRole::Agent
         };
-        let is_of_newer_version =
-            self.hardened || self.user || self.access_ttl.is_some() || !self.policy.is_empty();
+        let is_of_newer_version = self.hardened
+            || self.proxy
+            || self.user
+            || self.access_ttl.is_some()
+            || !self.policy.is_empty();
         let request = InvitationRequest {
             role,
             datacenter: self.datacenter,
@@ -159,6 +165,7 @@ impl Create {
             access_ttl: self.access_ttl,
             load_balancer: self.load_balancer,
             hardened: self.hardened,
+            proxy: self.proxy,
             max_uses: if let Uses::AtMost(count) = self.uses { Some(count) } else { None },
             unlimited_uses: self.uses == Uses::Unlimited,
             ttl: Some(self.ttl),
@@ -181,10 +188,13 @@ impl Create {
             Err(error) => return Err(failure("creating the invitation", error)),
         };
 
-        let CreatedInvitation { text, hardened, invitation } = &created.body;
+        let CreatedInvitation { text, hardened, proxy, invitation } = &created.body;
         let mut granted = grants(invitation);
         if *hardened {
             granted += ",hardened";
+        }
+        if *proxy {
+            granted += ",proxy";
         }
 
         self.format.print(&created.json, || text.clone())?;

@@ -11,7 +11,7 @@
 //! | the steps that both share, and their order | `installation` |
 //! | the directories; the system service | `place`; `systemd` |
 //! | the configuration that is written; the agent's flags in it | `configuration`; `flags` |
-//! | the file and the checks of a load balancer | `load_balancer` |
+//! | the file and the checks of a load balancer; the file of `-proxy` | `load_balancer`; `proxy` |
 //! | what a repeated command remembers | `state` |
 //! | starting the agent, and the advice that follows | `launch` |
 //! | `rutter reset`, which undoes both commands | `reset` |
@@ -29,6 +29,7 @@ mod launch;
 mod load_balancer;
 mod membership_file;
 mod place;
+mod proxy;
 mod rejoin;
 mod reset;
 mod saved_token;

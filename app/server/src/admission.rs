@@ -155,6 +155,14 @@ async fn stop_server_once_removed(id: Uuid, role: Role, process: Arc<Process>) {
     }
 }
 
+/// What a node learns of its record.
+#[derive(Default)]
+struct OwnRecord {
+    services_token: Option<Secret>,
+    /// The accessor IDs of the tokens that the node's grants reach.
+    grantees: Vec<Uuid>,
+}
+
 /// Applies each change of this node's record.
 struct Follower {
     node: String,
@@ -210,7 +218,10 @@ impl Follower {
     }
 
     async fn apply_record(&self, is_change: bool) -> anyhow::Result<()> {
-        let token = match self.fetch_services_token().await? {
+        let record = self.fetch_record().await?;
+        self.process.tokens().set_grantees(record.grantees);
+
+        let token = match record.services_token {
             Some(secret) => Some(self.in_place_of_configured(secret).await),
             None => None,
         };
@@ -225,12 +236,17 @@ impl Follower {
             .context("cannot store the token of this node's services")
     }
 
-    async fn fetch_services_token(&self) -> anyhow::Result<Option<Secret>> {
+    async fn fetch_record(&self) -> anyhow::Result<OwnRecord> {
         let Some(server) = &self.server else {
             let view = self.reader.view();
-            return Ok(Machine::node(&view, &self.node)
-                .and_then(|it| it.secret(TokenPurpose::Services))
-                .cloned());
+            let Some(machine) = Machine::node(&view, &self.node) else {
+                return Ok(OwnRecord::default());
+            };
+
+            return Ok(OwnRecord {
+                services_token: machine.secret(TokenPurpose::Services).cloned(),
+                grantees: machine.grantees().collect(),
+            });
         };
 
         let body = api::AdmissionRequest {
@@ -253,7 +269,10 @@ impl Follower {
         // The parser's error may quote a secret.
         let admission: api::Admission =
             serde_json::from_slice(&response.body).ok().context("invalid response")?;
-        Ok(admission.services_token.map(|secret| Secret(secret.into())))
+        Ok(OwnRecord {
+            services_token: admission.services_token.map(|secret| Secret(secret.into())),
+            grantees: admission.grantees.iter().filter_map(|id| id.parse().ok()).collect(),
+        })
     }
 
     /// The record's token stands in for a configured token that was deleted, but never for one that works.

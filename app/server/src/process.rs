@@ -368,7 +368,11 @@ impl Process {
     /// Loads the agent's tokens at the start, and gives DNS its own.
     pub fn load_tokens(&self, config: &mut config::Config) -> anyhow::Result<()> {
         *lock(&self.tokens) = Tokens::load(&config.access, config.data.as_deref())?;
-        self.use_services_token(Cache::of(config).and_then(|cache| cache.services_token()));
+        if let Some(cache) = Cache::of(config) {
+            self.tokens().mark_as_joined();
+            self.use_services_token(cache.services_token());
+        }
+
         config.dns.token = self.tokens().get(TokenUse::Dns);
         Ok(())
     }

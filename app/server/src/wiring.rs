@@ -397,7 +397,8 @@ fn start_sources(
 ) -> anyhow::Result<Arc<sources::Running>> {
     let mut addresses = net::host::addresses().context("the addresses of this host")?;
     addresses.push(config.advertise);
-    let this = sources::ThisNode { name: config.node.name.clone(), addresses };
+    let tokens = settings.tokens.clone();
+    let this = sources::ThisNode { name: config.node.name.clone(), addresses, tokens };
     let catalog = Arc::clone(&access.reader);
     let definitions = config::read_definitions;
     let node = this.name.clone();
@@ -432,7 +433,11 @@ fn start_sinks(
         http: reachable(&bound.http),
         ports: Arc::new(ports),
         shared,
-        tokens: sinks::Tokens::new(process.tokens()),
+        tokens: sinks::Tokens::new(
+            process.tokens(),
+            Arc::clone(&access.reader),
+            config.node.name.clone(),
+        ),
         node: config.node.name.clone(),
         address: Some(config.advertise),
         writer: Some(Arc::clone(&access.writer)),

@@ -48,6 +48,10 @@ pub struct InvitationRequest {
     /// With `LoadBalancer`: whether the load balancers get the stricter settings. Older servers refuse this field.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub hardened: bool,
+    /// Whether the machines open all service ports on loopback, and serve the named virtual IPs. Older servers refuse
+    /// this field.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub proxy: bool,
     /// How many machines may redeem it. The default is 1.
     pub max_uses: Option<u32>,
     /// Whether any number of machines may redeem it.
@@ -113,6 +117,9 @@ pub struct CreatedInvitation {
     /// Whether the load balancers get the stricter settings. Only the text records that, so the list does not show it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub hardened: bool,
+    /// Whether the machines get a local proxy. The list does not show that either.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub proxy: bool,
     /// Its terms.
     #[serde(flatten)]
     pub invitation: Invitation,

@@ -107,4 +107,7 @@ pub struct Admission {
     /// Only for a node's agent token: the secret of the token for the node's services, if it has one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub services_token: Option<String>,
+    /// Only for a node's agent token: the accessor IDs of the tokens that the node's grants reach.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub grantees: Vec<String>,
 }

@@ -25,6 +25,8 @@ pub struct JoinInstructions {
     pub addresses: Vec<String>,
     /// Whether its load balancer gets the stricter settings.
     pub is_hardened: bool,
+    /// Whether it gets a local proxy for service ports and virtual IPs.
+    pub is_proxy: bool,
 }
 
 /// An invitation that is not stored yet.

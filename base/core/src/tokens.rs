@@ -3,6 +3,7 @@
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Token};
 use tokio::sync::watch;
+use uuid::Uuid;
 
 /// What a token of an agent is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -84,12 +85,21 @@ pub fn writable_resources(permissions: &Authorizer) -> Vec<&'static str> {
 
 /// The present tokens of an agent. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct AgentTokens(watch::Sender<[Token; TokenUse::ALL.len()]>);
+pub struct AgentTokens(watch::Sender<Present>);
+
+#[derive(Debug, Default)]
+struct Present {
+    tokens: [Token; TokenUse::ALL.len()],
+    /// Whether the cluster has issued these tokens for this machine.
+    is_joined: bool,
+    /// The accessor IDs of the tokens that this machine's grants reach, as far as they are known.
+    grantees: Vec<Uuid>,
+}
 
 impl AgentTokens {
     /// The token for a use; the anonymous one if none is set. DNS has the default token then.
     pub fn get(&self, of: TokenUse) -> Token {
-        let all = self.0.borrow();
+        let all = &self.0.borrow().tokens;
         match &all[of as usize] {
             none if none.is_anonymous() && of == TokenUse::Dns => &all[TokenUse::Default as usize],
             token => token,
@@ -97,9 +107,42 @@ impl AgentTokens {
         .clone()
     }
 
+    /// Whether sinks and sources without a token of their own use the machine's tokens (decision 0092).
+    ///
+    /// That is so on a joined machine without a default token. An agent that was configured by hand lends no token, because
+    /// its operator has chosen each token for one purpose.
+    pub fn lends_tokens(&self) -> bool {
+        let present = self.0.borrow();
+
+        present.is_joined && present.tokens[TokenUse::Default as usize].is_anonymous()
+    }
+
+    /// The token for a use, if it is set and the agent [lends its tokens](AgentTokens::lends_tokens).
+    pub fn lend(&self, of: TokenUse) -> Option<Token> {
+        Some(self.get(of)).filter(|token| !token.is_anonymous() && self.lends_tokens())
+    }
+
+    /// Notes that the cluster has issued these tokens for this machine.
+    pub fn mark_as_joined(&self) {
+        self.0.send_modify(|present| present.is_joined = true);
+    }
+
+    /// Whether `rutter nodes grant` for this machine reaches the token with this accessor ID.
+    pub fn is_grantee(&self, accessor: Uuid) -> bool {
+        self.0.borrow().grantees.contains(&accessor)
+    }
+
+    /// Replaces the tokens that [`AgentTokens::is_grantee`] knows. No permission depends on them, so nobody is woken.
+    pub fn set_grantees(&self, accessors: Vec<Uuid>) {
+        self.0.send_if_modified(|present| {
+            present.grantees = accessors;
+            false
+        });
+    }
+
     /// The tokens of these uses, each with the key of the configuration as its purpose.
     pub fn in_use(&self, uses: &[TokenUse]) -> Vec<TokenInUse> {
-        let all = self.0.borrow();
+        let all = &self.0.borrow().tokens;
         let in_use = |of: &TokenUse| {
             TokenInUse::new(all[*of as usize].clone(), format!("acl.tokens.{}", of.names()[0]))
         };
@@ -110,13 +153,13 @@ impl AgentTokens {
     /// Whether this is the recovery token.
     pub fn is_recovery(&self, token: &Token) -> bool {
         !token.is_anonymous()
-            && self.0.borrow()[TokenUse::Recovery as usize].digest() == token.digest()
+            && self.0.borrow().tokens[TokenUse::Recovery as usize].digest() == token.digest()
     }
 
     /// Replaces a token.
     pub fn set(&self, of: TokenUse, token: Token) {
-        self.0.send_if_modified(|all| {
-            std::mem::replace(&mut all[of as usize], token.clone()) != token
+        self.0.send_if_modified(|present| {
+            std::mem::replace(&mut present.tokens[of as usize], token.clone()) != token
         });
     }
 

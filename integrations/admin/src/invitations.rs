@@ -47,8 +47,11 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     let view = call.here().reader.current(Consistency::Default).await?;
     let now = log_time(&call, &view);
     let terms = terms(&view, &request, now)?;
-    let instructions =
-        JoinInstructions { addresses: request.addresses, is_hardened: request.hardened };
+    let instructions = JoinInstructions {
+        addresses: request.addresses,
+        is_hardened: request.hardened,
+        is_proxy: request.proxy,
+    };
     let draft = securing(&call)?.draft_invitation(&view, terms, instructions).await;
     let draft = draft.map_err(|error| Problem::Bad(error.to_string()))?;
 
@@ -63,7 +66,12 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     }
 
     let text = draft.text.0.to_string();
-    Ok(Answer::json(&CreatedInvitation { text, hardened: request.hardened, invitation }))
+    Ok(Answer::json(&CreatedInvitation {
+        text,
+        hardened: request.hardened,
+        proxy: request.proxy,
+        invitation,
+    }))
 }
 
 /// `DELETE :id`. The machines that have already joined keep their access.
@@ -154,6 +162,9 @@ fn grant(view: &View, request: &InvitationRequest) -> Result<Grant, Problem> {
     }
     if role == InvitedRole::User && request.load_balancer {
         return Err(Problem::bad("a user's machine runs no agent, and so no load balancer"));
+    }
+    if request.proxy && !matches!(role, InvitedRole::Agent | InvitedRole::Server) {
+        return Err(Problem::bad("only a client agent or a server can be invited with a proxy"));
     }
     if request.access_ttl.is_some() && !role.is_remote() {
         return Err(Problem::bad(

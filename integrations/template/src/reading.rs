@@ -82,12 +82,13 @@ pub struct Denied {
 }
 
 impl Denied {
-    pub fn finding(&self) -> Finding {
-        let consequence = match &self.datacenter {
-            Some(name) => {
+    pub fn finding(&self, permissions: &sinks::permissions::Permissions) -> Finding {
+        let consequence = match (&self.datacenter, permissions.advice(&self.missing)) {
+            (Some(name), _) => {
                 format!("the datacenter {name:?} denies that, and the file stays as it is")
             }
-            None => "the file stays as it is".to_owned(),
+            (None, Some(advice)) => format!("the file stays as it is; {advice}"),
+            (None, None) => "the file stays as it is".to_owned(),
         };
 
         sinks::permissions::denied(&self.missing, &consequence)

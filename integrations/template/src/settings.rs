@@ -108,6 +108,7 @@ pub const KEYS: &[Key] = &[
     XPROXY,
     LISTEN,
     sinks::permissions::TOKEN,
+    sinks::permissions::PREFER_MACHINE_TOKEN,
 ];
 
 /// The language of a template.

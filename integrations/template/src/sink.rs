@@ -135,7 +135,7 @@ fn with_permissions(
 
     let mut rendered = function(&reading);
     if let Some(denied) = &rendered.reads.denied {
-        let finding = invalid_token.unwrap_or_else(|| denied.finding());
+        let finding = invalid_token.unwrap_or_else(|| denied.finding(permissions));
         rendered.text = Err(finding.into());
     }
 

@@ -7,7 +7,7 @@
 //! | `naming`, `api` | their names in DNS, and the endpoints of HTTP |
 //! | `zones` | serves those names beside the sink, and on the agents of a server that has it |
 //! | `planner` | pure: makes a `plan` from the catalog's table of virtual IPs |
-//! | `sink` | follows the catalog, and adds this node's ranges to it |
+//! | `sink`, `ranges` | follows the catalog; adds this node's ranges to it |
 //! | `explanation` | pure: which fronts lead to an instance, or why none does |
 //! | `datapaths` | divides a plan between the two datapaths, and reads their counts |
 //! | `kernel` | the datapath with nftables |
@@ -29,6 +29,7 @@ mod local;
 mod naming;
 mod plan;
 mod planner;
+mod ranges;
 mod routes;
 mod service_ports;
 mod settings;
@@ -61,6 +62,7 @@ const FACTORY: SinkFactory = SinkFactory {
     about: "balances connections to virtual IPs and service ports on this node, and serves their names",
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
     keys: settings::KEYS,
+    uses_grants: false,
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: Some("serves all virtual IPs"),

@@ -34,6 +34,8 @@ pub struct Planned {
     pub plan: Plan,
     /// The addresses of virtual IPs, also of held names, at which connections are refused.
     pub addresses: BTreeSet<IpAddr>,
+    /// The addresses at which other machines reach this one. An endpoint there may be the mapped port of a container.
+    pub own_addresses: BTreeSet<IpAddr>,
     pub served: BTreeMap<Front, Served>,
     /// Removed endpoints whose connections go on, and until when.
     pub leaving: BTreeMap<(Front, SocketAddr), (Endpoint, Instant)>,
@@ -116,7 +118,8 @@ impl Planner {
             let zone = own.and_then(|node| node.availability_zone());
             let zone = zone.cloned().or(configured.map(Text::new));
             let is_same_zone = std::mem::replace(&mut self.zone, zone) == self.zone;
-            let mut planned = Planned::default();
+            let own_addresses = self.own.iter().filter(|ip| !ip.is_loopback()).copied().collect();
+            let mut planned = Planned { own_addresses, ..Planned::default() };
             self.add_vips(&mut planned, is_same_zone && !has_new_own);
             self.add_service_ports(&mut planned);
             planned.plan =

@@ -1,7 +1,7 @@
 //! The keys of `sink "vip"`.
 
 use super::user;
-use catalog::vip::Range;
+use catalog::vip::{DEFAULT_HOLD, DEFAULT_RANGE, DEFAULT_RANGE_V6, Range};
 use gocompat::settings::{Key, Settings};
 use model::Nanos;
 use net::Network;
@@ -24,17 +24,17 @@ const DATAPATH: Key = Key::text_or(
 const RANGE: Key = Key::text_or(
     "range",
     "the IPv4 addresses of names, as `ADDRESS/PREFIX` or `FIRST-LAST`; inside 127.0.0.0/8 no privileges are needed",
-    "11.0.0.0/8",
+    DEFAULT_RANGE,
 );
 const RANGE_V6: Key = Key::text_or(
     "range_v6",
     "the IPv6 addresses of names; not used if empty, or if `range` is inside 127.0.0.0/8",
-    "fd01:c::/64",
+    DEFAULT_RANGE_V6,
 );
 const ADDRESS_HOLD: Key = Key::duration(
     "address_hold",
     "how long a name without instances keeps its address; less frees a small range sooner",
-    Duration::from_secs(24 * 3600),
+    DEFAULT_HOLD,
     Duration::ZERO,
     YEAR,
 );
@@ -137,6 +137,7 @@ pub const KEYS: &[Key] = &[
     MAX_CONNECTIONS,
     THREADS,
     sinks::permissions::TOKEN,
+    sinks::permissions::PREFER_MACHINE_TOKEN,
 ];
 
 /// Which datapath serves the addresses outside of 127.0.0.0/8.

@@ -1,19 +1,17 @@
-//! Follows the catalog: adds this node's ranges to it, and gives each plan to the datapaths.
+//! Follows the catalog, and gives each plan to the datapaths.
 
 use super::datapaths::Datapaths;
 use super::explanation::InEffect;
 use super::kernel::Monitor;
 use super::planner::{Planned, Planner};
+use super::ranges::Ranges;
 use super::settings::{Datapath, Options};
 use crate::local::{LocalFront, LocalVips};
 use algorithms::sync::lock;
-use catalog::vip::MAX_RANGES;
-use catalog::{Claim, Command, InstanceKey, NodeKey, Outcome, Reply, View, Watch};
+use catalog::{InstanceKey, NodeKey, View, Watch};
 use gocompat::settings::Settings;
-use model::{Author, Origin, Owner, Tenant};
-use rutter_core::{
-    Applied, AtEdge, BoxFuture, Credential, Finding, Page, Proposal, Sink, SinkAccess,
-};
+use model::Tenant;
+use rutter_core::{Applied, AtEdge, BoxFuture, Finding, Page, Sink, SinkAccess};
 use sinks::ports::PortWatch;
 use sinks::{Metrics, ServerState, Tools, Way};
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,20 +26,14 @@ const RETRY: Duration = Duration::from_secs(1);
 /// The time between two checks of the routes, and for which a repair is reported.
 const CHECK: Duration = Duration::from_secs(30);
 
-/// How long a write of ranges may delay a plan.
-const WRITE_LIMIT: Duration = Duration::from_secs(2);
-
 struct VipSink {
-    /// With which it adds its ranges.
-    credential: Credential,
+    ranges: Ranges,
     options: Options,
     tools: Tools,
     planner: Planner,
     ports: PortWatch,
     access: Arc<Access>,
     monitor: Option<Monitor>,
-    /// Whether the catalog has had this node's `address_hold`. Another node may set its own afterwards.
-    has_set_hold: bool,
     is_table_foreign: bool,
     repaired: Option<Instant>,
     checked: Instant,
@@ -65,10 +57,7 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
     let source = tools.address.filter(|ip| !ip.is_loopback() && own.contains(ip));
     let datapaths = Arc::new(Mutex::new(Datapaths::new(options.clone(), source)));
     Box::new(VipSink {
-        credential: Credential {
-            is_own: true,
-            ..Credential::of(tools.tokens.of_sink(settings).own())
-        },
+        ranges: Ranges::new(&options, tools, settings),
         planner: Planner::new(
             options.clone(),
             tools.node.clone(),
@@ -83,7 +72,6 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         options,
         tools: tools.clone(),
         monitor: None,
-        has_set_hold: false,
         is_table_foreign: false,
         repaired: None,
         checked: Instant::now(),
@@ -141,7 +129,7 @@ impl VipSink {
     async fn follow(&mut self, view: &Arc<View>) -> Applied {
         let has_ranges =
             self.options.ranges.iter().all(|own| view.vip_ranges(TENANT).any(|(it, _)| it == *own));
-        let mut diagnostics = Vec::from_iter(self.add_ranges(view).await.err());
+        let mut diagnostics = Vec::from_iter(self.ranges.add_missing(view).await.err());
         let now = Instant::now();
         let repairs = std::mem::take(&mut self.is_table_foreign);
         let checks = repairs || now >= self.checked + CHECK;
@@ -176,10 +164,10 @@ impl VipSink {
         };
         // Each change of any instance comes here, and most change no virtual IP.
         let is_due = checks || now >= self.next || !Arc::ptr_eq(&self.last.0, &planned);
-        let mut next_sweep = None;
+        let mut next_due = None;
         if is_due {
             self.last = self.access.with(apply).await;
-            next_sweep = self.access.with(|datapaths| datapaths.next_sweep()).await;
+            next_due = self.access.with(|datapaths| datapaths.next_due()).await;
             // It goes on in the background.
             drop(self.access.with(Datapaths::sweep));
         }
@@ -190,7 +178,7 @@ impl VipSink {
             let next = if diagnostics.is_empty() { self.checked + CHECK } else { now + RETRY };
             let ends = planned.leaving.values().map(|(_, until)| *until);
             self.next =
-                ends.chain(self.ports.next_release()).chain(next_sweep).fold(next, Instant::min);
+                ends.chain(self.ports.next_release()).chain(next_due).fold(next, Instant::min);
         }
         diagnostics
             .extend(planned.refused.iter().map(|(_, it)| it).chain(&planned.diagnostics).cloned());
@@ -201,56 +189,6 @@ impl VipSink {
             diagnostics.push(Finding::failure("kernel's table was changed", detail).into_note());
         }
         Applied { is_complete, diagnostics }
-    }
-
-    /// Adds the ranges that the catalog lacks, and sets their hold time once.
-    async fn add_ranges(&mut self, view: &View) -> Result<(), Finding> {
-        let hold = self.options.address_hold;
-        let known = BTreeMap::from_iter(view.vip_ranges(TENANT));
-        let is_missing =
-            |range: &&_| known.get(*range).is_none_or(|it| *it != hold && !self.has_set_hold);
-        let missing = self.options.ranges.iter().filter(is_missing);
-        let commands: Vec<Command> =
-            missing.map(|range| Command::PutVipRange(*range, hold)).collect();
-        let writer = match &self.tools.writer {
-            Some(writer) if !commands.is_empty() => writer,
-            _ => {
-                self.has_set_hold = true;
-                return Ok(());
-            }
-        };
-        let actor = self.tools.node.text().clone();
-        let proposal = Proposal {
-            author: Author { actor, origin: Origin::Agent, ..Author::default() },
-            owner: Owner::agent(&self.tools.node.fold()),
-            claim: Claim::Reconcile,
-            credential: self.credential.clone(),
-            tenant: TENANT,
-            request: None,
-            fence: None,
-            commands,
-        };
-        let full = format!(
-            "the catalog has {MAX_RANGES} ranges; use one of them, see `rutter vip list -format=json`"
-        );
-        let is_new = |range| !known.contains_key(range);
-        let detail = if known.len() >= MAX_RANGES && self.options.ranges.iter().any(is_new) {
-            full
-        } else {
-            match tokio::time::timeout(WRITE_LIMIT, writer.propose(proposal)).await {
-                Ok(Ok(done)) => match done.outcome {
-                    Outcome::Done(replies) if replies.contains(&Reply::ConditionFailed) => full,
-                    Outcome::Done(_) => {
-                        self.has_set_hold = true;
-                        return Ok(());
-                    }
-                    Outcome::Refused(refusal) => refusal.to_string(),
-                },
-                Ok(Err(error)) => format!("{error}; it is tried again"),
-                Err(_) => "the servers do not respond; it is tried again".to_owned(),
-            }
-        };
-        Err(Finding::failure("range cannot be added to the catalog", detail))
     }
 }
 

@@ -42,6 +42,7 @@ const FACTORY: SinkFactory = SinkFactory {
     about: "a receiver of alerts",
     keys: settings::KEYS,
     holds: ROWS,
+    uses_grants: false,
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: None,

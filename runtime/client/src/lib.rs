@@ -570,6 +570,11 @@ impl ClientError {
         }
     }
 
+    /// Whether the agent has already said how an operator grants the missing permission.
+    pub fn tells_how_to_grant(&self) -> bool {
+        matches!(self, ClientError::ErrorStatus { code: 403, body } if body.contains("`rutter nodes grant "))
+    }
+
     fn lacks_agent_read(&self) -> bool {
         self.known_cause() == Some(KnownCause::LacksAgentRead)
     }

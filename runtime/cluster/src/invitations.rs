@@ -109,6 +109,7 @@ fn draft(
         role: terms.grant.role,
         is_load_balancer: terms.grant.is_load_balancer,
         is_hardened: instructions.is_hardened,
+        is_proxy: instructions.is_proxy,
         servers,
         root_hash: root.key_hash(),
         secret: pki::random_serial().map_err(no_randomness)?,

@@ -20,7 +20,8 @@ use crate::call::Call;
 use crate::context::Context;
 use crate::problem::{Denial, Problem, Unverified};
 use algorithms::sync::lock;
-use catalog::acl::{Access, Resource};
+use catalog::acl::Lack;
+use catalog::acl::machines::{Machine, how_to_grant};
 use catalog::{Authorizer, Token, View};
 use http::HeaderName;
 use rutter_core::{AgentTokens, Consistency, LeaderContact};
@@ -98,18 +99,32 @@ impl Caller {
         if permissions.is_unknown() {
             return unknown();
         }
-        let needed = right
-            .split_once(':')
-            .and_then(|(resource, access)| Resource::named(resource).zip(Access::named(access)));
-        let reason = match needed {
-            Some((resource, access)) if self.may_inspect(&view) => {
-                Some(permissions.reason(resource, &name, access))
+
+        let mut denial = Denial { accessor: permissions.accessor(), reason: None, advice: None };
+        if let Some(missing) = Lack::named(right, &name) {
+            if self.may_inspect(&view) {
+                denial.reason = Some(permissions.reason(missing.resource, &name, missing.access));
             }
-            _ => None,
-        };
-        let denial = Some(Box::new(Denial { accessor: permissions.accessor(), reason }));
-        Problem::Denied { right, name, denial }
+
+            let machine = denial.accessor.and_then(|id| machine_of(context, &view, id));
+            denial.advice = machine.map(|machine| how_to_grant(&machine, &missing));
+        }
+        Problem::Denied { right, name, denial: Some(Box::new(denial)) }
     }
+}
+
+/// The machine whose grants reach a token, by the name that `rutter nodes grant` takes.
+fn machine_of(context: &Context, view: &View, accessor: uuid::Uuid) -> Option<String> {
+    // Anybody can send requests without a token, and must not make a server search its records.
+    if accessor == model::acl::ANONYMOUS {
+        return None;
+    }
+
+    // A client agent has no records, and knows only its own machine.
+    if context.settings.access.tokens.is_grantee(accessor) {
+        return Some(context.identity.node_name.to_string());
+    }
+    Some(Machine::granting_to(view, accessor)?.record.name.to_string())
 }
 
 impl Call {

@@ -100,6 +100,8 @@ pub struct Denial {
     pub accessor: Option<uuid::Uuid>,
     /// The deciding rule, for those who may read ACLs.
     pub reason: Option<String>,
+    /// How an operator supplies the right, if the token belongs to a machine.
+    pub advice: Option<String>,
 }
 
 /// Why a token is not accepted.

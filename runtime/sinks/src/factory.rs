@@ -19,6 +19,10 @@ pub struct SinkFactory {
     pub keys: &'static [Key],
     /// The rows that a client agent with such a block always holds.
     pub holds: &'static [catalog::Interest],
+    /// Whether it reads more than instances, and therefore with what its machine was granted.
+    ///
+    /// A sink that answers anonymous clients must not, because a grant would then widen what they see.
+    pub uses_grants: bool,
     /// Those whose values two sinks of this kind cannot share, such as the file that is written.
     pub exclusive: fn(&Settings) -> Vec<Key>,
     /// Whether those values are also compared as paths, and with those of other kinds.

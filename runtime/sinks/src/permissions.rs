@@ -1,17 +1,27 @@
-//! Limits what a sink reads to what its token may.
+//! Chooses the token of a sink, and limits what the sink reads to what that token may. Decision 0092.
 
+use crate::factory::SinkFactory;
 use algorithms::sync::lock;
+use catalog::acl::machines::how_to_grant;
 use catalog::acl::{Access, Lack, Resource};
 use catalog::{Authorizer, Token, View};
 use gocompat::settings::{Key, Settings};
-use rutter_core::{AgentTokens, Finding, TokenUse};
+use model::NodeName;
+use rutter_core::{AgentTokens, CatalogReader, Finding, TokenUse};
 use std::sync::{Arc, Mutex, Weak};
 
 /// The key of every sink for its token.
 pub const TOKEN: Key = Key::text_or(
     "token",
-    "with ACLs, the secret of the token with which the sink reads; without it, the agent's default token",
+    "with ACLs, the secret of the token with which the sink reads; without it, the agent's default token, or else a token of the joined machine",
     "",
+);
+
+/// The key of every sink that passes over the anonymous token.
+pub const PREFER_MACHINE_TOKEN: Key = Key::truth(
+    "prefer_machine_token",
+    "on a joined machine, whether the sink uses the machine's token even if the anonymous token may read something",
+    false,
 );
 
 /// The cause of the finding for a token that may read no service, or no node.
@@ -35,6 +45,11 @@ type Filtered = (Weak<View>, Authorizer, Weak<View>);
 #[derive(Clone, Default)]
 pub struct Tokens {
     agent: AgentTokens,
+    /// `None` outside of an agent.
+    reader: Option<Arc<dyn CatalogReader>>,
+    node: NodeName,
+    /// The value of `SinkFactory::uses_grants` for the sink that has these tools.
+    uses_grants: bool,
     filtered: Arc<Mutex<Vec<Filtered>>>,
 }
 
@@ -43,18 +58,38 @@ pub struct Tokens {
 pub struct Permissions {
     tokens: Tokens,
     own: Token,
+    prefers_machine_token: bool,
 }
 
 impl Tokens {
-    /// For the sinks of an agent with these tokens.
-    pub fn new(agent: AgentTokens) -> Tokens {
-        Tokens { agent, filtered: Arc::default() }
+    /// For the sinks of the agent on `node`.
+    pub fn new(agent: AgentTokens, reader: Arc<dyn CatalogReader>, node: NodeName) -> Tokens {
+        Tokens { agent, reader: Some(reader), node, ..Tokens::default() }
+    }
+
+    /// The same tokens for the sinks of one kind.
+    pub(crate) fn for_kind(&self, factory: &SinkFactory) -> Tokens {
+        Tokens { uses_grants: factory.uses_grants, ..self.clone() }
     }
 
     /// The permissions of the sink with these settings.
     pub fn of_sink(&self, settings: &Settings) -> Permissions {
-        Permissions { tokens: self.clone(), own: Token::new(settings.text(&TOKEN)) }
+        Permissions {
+            tokens: self.clone(),
+            own: Token::new(settings.text(&TOKEN)),
+            prefers_machine_token: settings.truth(&PREFER_MACHINE_TOKEN),
+        }
     }
+
+    /// How an operator lets this machine write what it may not; `None` unless it writes with its grants.
+    pub fn how_to_grant(&self, missing: &Lack) -> Option<String> {
+        self.agent.lends_tokens().then(|| how_to_grant(self.node.as_str(), missing))
+    }
+}
+
+/// Whether a token may read at least one service and one node.
+fn reads_instances(permissions: &Authorizer) -> bool {
+    [Resource::Service, Resource::Node].iter().all(|it| permissions.allows_any(*it, Access::Read))
 }
 
 impl Permissions {
@@ -63,13 +98,69 @@ impl Permissions {
         &self.own
     }
 
-    /// The sink's token at the moment.
+    /// The sink's token at the moment: its own, or else the agent's default token, or else one of the machine.
     pub fn token(&self) -> Token {
-        if self.own.is_anonymous() {
-            self.tokens.agent.get(TokenUse::Default)
-        } else {
-            self.own.clone()
+        if !self.own.is_anonymous() {
+            return self.own.clone();
         }
+
+        self.token_of_machine().unwrap_or_else(|| self.tokens.agent.get(TokenUse::Default))
+    }
+
+    fn token_of_machine(&self) -> Option<Token> {
+        let Tokens { agent, reader, uses_grants, .. } = &self.tokens;
+        let reading = agent.lend(TokenUse::Dns)?;
+        let view = reader.as_ref()?.view();
+
+        if !self.prefers_machine_token && self.works_without_token(&view) {
+            return None;
+        }
+        if !uses_grants {
+            return Some(reading);
+        }
+
+        // A token whose row has not arrived yet is still the right one. The reading token would hide the keys.
+        let granted = agent.lend(TokenUse::Registration).filter(|token| {
+            let permissions = view.authorizer(token);
+            permissions.is_unknown() || reads_instances(&permissions)
+        });
+        Some(granted.unwrap_or(reading))
+    }
+
+    /// Whether an operator has opened something to the anonymous token that this sink reads. Such a sink must neither lose
+    /// that, nor publish more than it did.
+    fn works_without_token(&self, view: &View) -> bool {
+        let anonymous = view.authorizer(&Token::default());
+        if !self.tokens.uses_grants {
+            return reads_instances(&anonymous);
+        }
+
+        let readable = [Resource::Service, Resource::Node, Resource::Key];
+        readable.iter().any(|resource| anonymous.allows_any(*resource, Access::Read))
+    }
+
+    /// The tokens among which [`Permissions::token`] chooses. A change of any of them can change the choice.
+    pub(crate) fn candidates(&self) -> Vec<Token> {
+        let of_machine = [TokenUse::Dns, TokenUse::Registration];
+        let lent = of_machine.into_iter().filter_map(|of| self.tokens.agent.lend(of));
+
+        // The anonymous token is also written when the leader enables or disables ACLs.
+        lent.chain([self.token(), Token::default()]).collect()
+    }
+
+    /// How the sink gets a permission that it lacks; `None` unless a grant would reach it.
+    pub fn advice(&self, missing: &Lack) -> Option<String> {
+        if !self.own.is_anonymous() || !self.tokens.uses_grants {
+            return None;
+        }
+
+        let grant = self.tokens.how_to_grant(missing)?;
+        if self.token().is_anonymous() {
+            return Some(format!(
+                "set `prefer_machine_token = true`, and if that is not enough, {grant}"
+            ));
+        }
+        Some(grant)
     }
 
     /// Completes when the agent's tokens change after this call.
@@ -93,8 +184,9 @@ impl Permissions {
     pub fn of(&self, view: &View, reads_keys: bool) -> Result<Authorizer, Finding> {
         let permissions = self.of_valid_token(view)?;
 
-        let any = |resource| permissions.allows_any(resource, Access::Read);
-        if any(Resource::Service) && any(Resource::Node) || reads_keys && any(Resource::Key) {
+        if reads_instances(&permissions)
+            || reads_keys && permissions.allows_any(Resource::Key, Access::Read)
+        {
             return Ok(permissions);
         }
 

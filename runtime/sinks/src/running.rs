@@ -9,8 +9,9 @@ use crate::Metrics;
 use crate::factory::{Configured, Tools};
 use crate::gauges::Gauges;
 use crate::leases::{self, SinkJob};
+use crate::permissions::Permissions;
 use algorithms::sync::lock;
-use catalog::{Authorizer, Interest, View, Watch};
+use catalog::{Authorizer, Interest, Token, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{
@@ -50,6 +51,7 @@ pub struct Running {
 /// The handle of one sink's task.
 struct RunningSink {
     configured: Configured,
+    permissions: Permissions,
     metrics: Metrics,
     access: Arc<dyn SinkAccess>,
     position: Arc<Position>,
@@ -130,6 +132,7 @@ impl Running {
             metrics: metrics.clone(),
             label: label(configured),
             runs_on: Some(runs_on),
+            tokens: self.tools.tokens.for_kind(configured.factory),
             ..self.tools.clone()
         };
 
@@ -153,7 +156,7 @@ impl Running {
             label: label(configured),
             reader: Arc::clone(&self.reader),
             watches,
-            permissions: self.tools.tokens.of_sink(&configured.settings),
+            permissions: tools.tokens.of_sink(&configured.settings),
             applied_with: None,
             is_denied: false,
             position: Arc::clone(&position),
@@ -172,6 +175,7 @@ impl Running {
 
         RunningSink {
             configured: configured.clone(),
+            permissions: tools.tokens.of_sink(&configured.settings),
             metrics,
             access,
             position,
@@ -250,7 +254,7 @@ impl Sinks for Running {
         proxies
             .map(|proxy| ProxyToken {
                 sink: label(&proxy.configured),
-                token: self.tools.tokens.of_sink(&proxy.configured.settings).token(),
+                token: proxy.permissions.token(),
             })
             .collect()
     }
@@ -288,7 +292,7 @@ struct Runner {
     label: String,
     reader: Arc<dyn CatalogReader>,
     watches: Vec<Watch>,
-    permissions: crate::permissions::Permissions,
+    permissions: Permissions,
     /// The permissions with which the last view was applied.
     applied_with: Option<Authorizer>,
     /// Whether its token may read nothing, so that it is not applied.
@@ -327,10 +331,8 @@ impl Runner {
 
             // Both subscriptions begin before the view is loaded, so that no change of the permissions is missed.
             let token_changed = self.permissions.changed();
-            // The second key is touched when the leader enables or disables ACLs.
-            let permission_changes = self
-                .reader
-                .subscribe(&[self.permissions.token().watch(), catalog::Token::default().watch()]);
+            let candidates = Vec::from_iter(self.permissions.candidates().iter().map(Token::watch));
+            let permission_changes = self.reader.subscribe(&candidates);
 
             rutter_core::introduce(&*self.reader, &self.permissions.token()).await;
             let view = self.whole_view().await;

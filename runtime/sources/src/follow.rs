@@ -196,6 +196,7 @@ impl SetWriter {
         let mut logged = LoggedDiagnostics::default();
         let mut handover = Handover::default();
         let mut checked = self.prober.changed();
+        let mut permissions = Box::pin(self.this.tokens.changed());
         let mut restores = rutter_core::Restores::of(&self.access.reader);
 
         loop {
@@ -218,6 +219,11 @@ impl SetWriter {
                     // A new result of a probe is in neither the set nor the catalog, so an earlier match proves nothing.
                     checked = self.prober.changed();
                     self.matched = None;
+                    self.applied = None;
+                }
+                () = &mut permissions => {
+                    // What the servers have denied may be granted now.
+                    permissions = Box::pin(self.this.tokens.changed());
                     self.applied = None;
                 }
                 () = restores.next() => self.applied = None,
@@ -315,7 +321,14 @@ impl SetWriter {
         let commands = evaluate(reader, view, HOLD_LIMIT, compare).await?;
 
         let reconciled = reconciler.propose(&*self.access.writer, commands, true, |_| {}).await?;
-        Ok(diagnostics(&[], &reconciled))
+        Ok(diagnostics(&[], &reconciled, self.grantee()))
+    }
+
+    /// This machine's name, if the source writes with the machine's grants.
+    fn grantee(&self) -> Option<&str> {
+        let uses_grants = !self.limit.has_token() && self.this.tokens.lends_tokens();
+
+        uses_grants.then(|| self.this.name.as_str())
     }
 
     /// Whether the catalog has matched this set, and neither has changed since.
@@ -349,7 +362,8 @@ impl SetWriter {
         let writer = &*self.access.writer;
         let reconciled = reconciler.propose(writer, commands, true, |_| {}).await?;
         *view = reader.current(Consistency::Default).await?;
-        Ok(unwritten(&reconciled, &|command: &Command| provisioner.subject(command)).collect())
+        let subject = |command: &Command| provisioner.subject(command);
+        Ok(unwritten(&reconciled, &subject, self.grantee()).collect())
     }
 
     /// The identity under which the differences to this view are written.

@@ -8,6 +8,7 @@
 
 use catalog::{IfCached, View};
 use model::{Index, NodeName, Owner, Tenant, Text};
+use rutter_core::AgentTokens;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
@@ -18,6 +19,8 @@ pub struct ThisNode {
     pub name: NodeName,
     /// The addresses of the machine.
     pub addresses: Vec<IpAddr>,
+    /// The agent's tokens, with which a source writes unless its block names one.
+    pub tokens: AgentTokens,
 }
 
 /// The nodes that agents serve, by what a source may call their hosts.
@@ -136,6 +139,7 @@ mod tests {
         let this = ThisNode {
             name: "n1".into(),
             addresses: vec!["10.0.0.1".parse().expect("an address")],
+            ..ThisNode::default()
         };
         let places = Places::new(&this, &view).expect("all is held");
         for (host, node, address, is_made) in [

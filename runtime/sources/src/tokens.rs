@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The key of every source for its token.
 pub const TOKEN: Key = Key::text_or(
     "token",
-    "with ACLs, the secret of the token with which the source writes; without it, the agent's own permissions",
+    "with ACLs, the secret of the token with which the source writes; without it, the permissions of the agent and the machine's grants",
     "",
 );
 
@@ -48,6 +48,11 @@ impl TokenLimit {
             token: Token::new(settings.text(&TOKEN)),
             is_enforced: settings.truth(&ENFORCE_PERMISSIONS),
         }
+    }
+
+    /// Whether the source's block names a token.
+    pub(crate) fn has_token(&self) -> bool {
+        !self.token.is_anonymous()
     }
 
     /// Whether the limit allows the instances of a service, as long as they are not proxies.

@@ -21,6 +21,9 @@ pub struct SetupFlags {
     /// Also run `rutter dns install`, so that all programs on this machine resolve the names of services
     #[arg(long)]
     pub dns: bool,
+    /// Let programs on this machine reach every service port on 127.0.0.1, and the named virtual IPs
+    #[arg(long)]
+    pub proxy: bool,
     /// How long `join` waits for the servers, from a flag of its own.
     #[arg(skip)]
     pub patience: Patience,
@@ -61,7 +64,12 @@ impl SetupFlags {
         let inputs = self.agent.clone().into_inputs();
         let has_files = !inputs.paths.is_empty() || !inputs.fragments.is_empty();
 
-        self.dir.is_some() || self.dns || inputs.dev || has_files || !settings(&inputs).is_null()
+        self.dir.is_some()
+            || self.dns
+            || self.proxy
+            || inputs.dev
+            || has_files
+            || !settings(&inputs).is_null()
     }
 
     /// Adds the agent's flags to those that earlier commands have saved.

@@ -10,7 +10,7 @@ use super::flags::{SavedFlags, SetupFlags};
 use super::place::{NewDirectories, Place, is_in_use};
 use super::state::{Origin, Owed, State};
 use super::systemd;
-use super::{launch, saved_token};
+use super::{launch, proxy, saved_token};
 use crate::output;
 use anyhow::{Context, ensure};
 use config::{Config, Inputs, Loaded, Raw};
@@ -45,6 +45,8 @@ pub struct Installation {
     config_paths: Vec<PathBuf>,
     server_flag: Option<bool>,
     installs_dns: bool,
+    /// Whether a flag or a new invitation asks for the local proxy.
+    pub wants_proxy: bool,
     /// The address to advertise, if the user has left the choice to rutter.
     address: Option<IpAddr>,
     /// How long `join` waits for the servers.
@@ -58,6 +60,7 @@ impl Installation {
     /// Locks the place against other commands, and reads what is there.
     pub fn open(place: Place, flags: SetupFlags) -> anyhow::Result<Installation> {
         let installs_dns = flags.dns;
+        let wants_proxy = flags.proxy;
         let patience = flags.patience;
         let SavedFlags { files, mut config_paths, is_server } = flags.into_saved(&place)?;
 
@@ -90,6 +93,7 @@ impl Installation {
             config_paths,
             server_flag: is_server,
             installs_dns,
+            wants_proxy,
             address: None,
             patience,
             pause: None,
@@ -131,9 +135,12 @@ impl Installation {
 
     /// What a running agent must do once the pending files are written.
     fn owed_for_files(&self) -> Option<Owed> {
-        // Joining again changes only tokens and sinks in these two, unless it has asked for a restart itself.
-        let owed = |name: &str| {
-            if [MEMBERSHIP, LOAD_BALANCER].contains(&name) { Owed::Reload } else { Owed::Restart }
+        let owed = |name: &str| match name {
+            // Joining again changes only tokens and sinks in these two, unless it has asked for a restart itself.
+            MEMBERSHIP | LOAD_BALANCER => Owed::Reload,
+            // The system service gets its new capability only at a restart.
+            proxy::FILE if self.place != Place::Service => Owed::Reload,
+            _ => Owed::Restart,
         };
 
         self.changed_files().map(|(name, _)| owed(name)).max()
@@ -385,12 +392,18 @@ impl Installation {
     }
 
     /// Starts a node whose data directory is complete. With `-dir`, this process becomes the agent.
-    pub fn start(self, mut state: State) -> anyhow::Result<()> {
-        let config = self.load_as(&state)?.config;
+    pub fn start(mut self, mut state: State) -> anyhow::Result<()> {
+        let loaded = self.load_as(&state)?;
+        if self.wants_proxy {
+            proxy::draft(&mut self, &loaded);
+        }
+
+        let config = loaded.config;
         self.check_flags_can_apply()?;
         if self.place == Place::Service {
             systemd::install()?;
         }
+        proxy::grant_capability(&self)?;
 
         let earlier = self.member();
         state.owed = state.owed.max(self.owed_for_files());

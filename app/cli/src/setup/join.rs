@@ -36,6 +36,9 @@ pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow
     let mut installation = Installation::open(place, flags)?;
 
     let member = installation.member().map(|state| State { awaits_primary: false, ..state });
+    let earlier_origin = member.as_ref().map(|state| state.origin.clone());
+    let origin_with_proxy = invitation.as_ref().ok().filter(|it| it.is_proxy).map(origin);
+
     let state = match (member, invitation) {
         (None, Ok(invitation)) if invitation.role == InvitedRole::Datacenter => {
             super::datacenter::found(&mut installation, &invitation)?
@@ -49,6 +52,12 @@ pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow
             state
         }
     };
+
+    // A user who has removed the proxy's file does not want it back at each boot.
+    let is_new_invitation = earlier_origin.as_ref() != Some(&state.origin);
+    if is_new_invitation && origin_with_proxy.as_ref() == Some(&state.origin) {
+        installation.wants_proxy = true;
+    }
     installation.start(state)
 }
 

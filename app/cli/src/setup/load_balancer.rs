@@ -31,6 +31,7 @@ pub fn draft(installation: &mut Installation, invitation: &Invitation, token: &s
     };
     let text = configuration::load_balancer(&installation.place, &balancer);
     installation.files.insert(LOAD_BALANCER, text);
+    super::proxy::yield_ports(installation);
 }
 
 /// Gives the load balancer the token that the servers have issued, if they have issued one.

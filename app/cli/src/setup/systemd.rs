@@ -12,6 +12,7 @@ use std::process::{Command, Stdio};
 const UNIT: &str = "rutter.service";
 const UNIT_TEXT: &str = include_str!("../../../../packaging/debian/service");
 const UNIT_FILE: &str = "/etc/systemd/system/rutter.service";
+const DROP_INS: &str = "/etc/systemd/system/rutter.service.d";
 const USER: &str = "rutter";
 
 /// The settings of the units that run applications.
@@ -56,6 +57,19 @@ pub fn install() -> anyhow::Result<()> {
 /// Makes systemd notice a unit that was added or removed.
 pub fn reload_units() -> anyhow::Result<()> {
     if is_running() { run("systemctl", &["daemon-reload"]) } else { Ok(()) }
+}
+
+/// The path of a drop-in of the unit.
+pub fn drop_in(name: &str) -> PathBuf {
+    Path::new(DROP_INS).join(name)
+}
+
+/// Adds settings to the unit. They apply from the next start of the service.
+pub fn write_drop_in(name: &str, text: &str) -> anyhow::Result<()> {
+    fs::create_dir_all(DROP_INS).with_context(|| format!("cannot create {DROP_INS}"))?;
+    install_file(&format!("{DROP_INS}/{name}"), text.as_bytes(), 0o644)?;
+
+    reload_units()
 }
 
 /// The unit that [`install`] has written. `None` for the package's unit, and for one that a user has written or edited.

@@ -79,6 +79,11 @@ fn ensure_tolerable(run: &Run, error: &ClientError) -> Result<(), String> {
         ClientError::Unreachable(_) if !run.allow_missing_agent => {
             format!("{error}; start the agent, or pass -allow-missing-agent")
         }
+        _ if error.known_cause() == Some(KnownCause::LacksServiceWrite)
+            && error.tells_how_to_grant() =>
+        {
+            error.to_string()
+        }
         // The permission that the agent names would not be enough to register.
         _ if error.known_cause() == Some(KnownCause::LacksServiceRead) => format!(
             "Permission denied: you need a token with 'service:write' on {name:?}; {}",

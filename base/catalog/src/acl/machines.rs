@@ -8,16 +8,19 @@
 //! | which tokens a machine has, and which rights each carries | `tokens` |
 //! | what an invitation adds to a machine | `redemption` |
 //! | grants, revocations and the end of a machine's access | `amendments` |
+//! | the commands that give a machine a missing permission | `advice` |
 //! | the records for machines that versions before format 19 have admitted | `adoption` |
 //!
 //! Decision 0089.
 
 mod adoption;
+mod advice;
 mod amendments;
 mod redemption;
 mod tokens;
 
 pub use adoption::missing_records;
+pub use advice::{MAX_SERVICE_NAME_BYTES, how_to_grant, is_plain_service_name};
 pub use amendments::{NoRoom, room_for_exclusion};
 pub use redemption::redemption;
 pub use tokens::Mint;
@@ -27,6 +30,7 @@ use crate::View;
 use model::acl::{Admission, Kind, Right, Secret, Token, TokenPurpose};
 use model::{Tenant, Text};
 use std::collections::BTreeSet;
+use uuid::Uuid;
 
 /// The record of a machine in a view of a server.
 #[derive(Clone, Copy)]
@@ -55,6 +59,24 @@ impl<'v> Machine<'v> {
     /// The node with this name, if it has a record.
     pub fn node(view: &'v View, name: &str) -> Option<Machine<'v>> {
         Some(Machine::new(view, view.acl(Tenant::DEFAULT).admission(name)?))
+    }
+
+    /// The machine whose grants reach the token with this accessor ID. It reads all records, so it is for error messages.
+    pub fn granting_to(view: &'v View, accessor: Uuid) -> Option<Machine<'v>> {
+        let records =
+            view.acl(Tenant::DEFAULT).all(Kind::Admission).filter_map(|row| row.admission());
+        let mut machines = records.map(|record| Machine::new(view, record));
+
+        machines.find(|machine| machine.grantees().any(|id| id == accessor))
+    }
+
+    /// The accessor IDs of the tokens that its grants reach.
+    pub fn grantees(self) -> impl Iterator<Item = Uuid> {
+        let issued = self.record.tokens.iter();
+
+        issued
+            .filter(|it| matches!(it.purpose, TokenPurpose::User | TokenPurpose::Services))
+            .map(|it| it.accessor)
     }
 
     fn objects(self) -> Directory<'v> {

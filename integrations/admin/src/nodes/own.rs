@@ -51,6 +51,7 @@ pub async fn refresh(mut call: Call) -> Result<Answer, Problem> {
 
     if machine.token(TokenPurpose::Agent).is_some_and(|held| held.token.accessor == accessor) {
         response.services_token = machine.secret(TokenPurpose::Services).map(|it| it.0.to_string());
+        response.grantees = machine.grantees().map(|id| id.to_string()).collect();
     }
 
     if machine.record.grant.role.is_remote() && reader.contact().has_leader {

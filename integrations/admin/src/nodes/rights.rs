@@ -1,15 +1,13 @@
 //! Services and policies by the names that requests and responses use.
 
 use catalog::View;
+use catalog::acl::machines::{MAX_SERVICE_NAME_BYTES, is_plain_service_name};
 use model::acl::{Kind, Object, Right};
 use model::{Folded, Tenant};
 use rutter_http::problem::Problem;
 
 /// The most services of one request, and the most policies.
 const MAX_NAMED: usize = 64;
-
-/// The most bytes of a service's name.
-const MAX_NAME_BYTES: usize = 256;
 
 /// The rights with these names. Each policy must exist.
 pub fn parse(view: &View, services: &[String], policies: &[String]) -> Result<Vec<Right>, Problem> {
@@ -24,11 +22,10 @@ pub fn parse(view: &View, services: &[String], policies: &[String]) -> Result<Ve
 }
 
 fn service(name: &str) -> Result<Right, Problem> {
-    let is_plain = name.chars().all(|it| it.is_alphanumeric() || "-_.".contains(it));
-    if !is_plain || !name.starts_with(char::is_alphanumeric) || name.len() > MAX_NAME_BYTES {
+    if !is_plain_service_name(name) {
         return Err(Problem::Bad(format!(
-            "{name:?} is no valid service name: use up to {MAX_NAME_BYTES} letters, digits, `-`, `_` and `.`, and \
-             begin with a letter or a digit"
+            "{name:?} is no valid service name: use up to {MAX_SERVICE_NAME_BYTES} letters, digits, `-`, `_` and \
+             `.`, and begin with a letter or a digit"
         )));
     }
     if Folded::same(name, "consul") {

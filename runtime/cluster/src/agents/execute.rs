@@ -177,7 +177,8 @@ impl Agents {
                     // A source writes with a token of its own. `respond` reports only refusals of the agent's token to
                     // operators, so this refusal is reported here.
                     if failure.denied().is_some() && entry.owner.is_source() {
-                        self.members.agents.refused(sender, Activity::Write, &failure.text);
+                        let cause = writes::refusal_with_advice(&view, sender, &failure);
+                        self.members.agents.refused(sender, Activity::Write, &cause);
                     }
                     return Err(failure);
                 };

@@ -9,11 +9,14 @@
 //! |---|---|
 //! | remove its own rows, and report the results of its own checks | always: a lost token must neither keep dead instances in use, nor healthy ones out of use |
 //! | write its node with instances and checks | it has no `acl.tokens.agent`, and the cluster does not require one |
+//! | have a standard range of virtual IPs created | it has a valid token, and the range is missing |
 //! | write all that sources and sinks do | agents are trusted, unless its token is invalid |
 
 use super::sender::Sender;
+use crate::protocol::agents::RpcFailure;
+use catalog::acl::machines::{Machine, how_to_grant};
 use catalog::acl::{Forbidden, quotas};
-use catalog::{Authorizer, Claim, Command, Entry, NodeKey, Outcome, Reply, Token, View};
+use catalog::{Authorizer, Claim, Command, Entry, NodeKey, Outcome, Reply, Token, View, vip};
 use model::{Folded, NodeName, Origin, Owner, Tenant, Text};
 use rutter_core::Denied;
 use std::cell::LazyCell;
@@ -64,6 +67,18 @@ pub(super) fn authorize(view: &View, sender: &Sender, entry: &mut Entry) -> Resu
     let first_used = used.iter().flatten().next().map(|at| &permissions[*at]);
     set_author(entry, sender, &permissions, first_used);
     Ok(())
+}
+
+/// Why a write was refused, with the command that allows it if the sender's grants apply to it.
+pub(super) fn refusal_with_advice(view: &View, sender: &Sender, failure: &RpcFailure) -> String {
+    let uses_grants = sender.own.is_some() && Machine::node(view, &sender.name).is_some();
+
+    match failure.denied() {
+        Some(Denied::Lacks(missing)) if uses_grants => {
+            format!("{}; {}", failure.text, how_to_grant(&sender.name, &missing))
+        }
+        _ => failure.text.clone(),
+    }
 }
 
 /// Removes the rows from the result of a transaction that the sender may not read.
@@ -158,6 +173,14 @@ fn needs_no_token(
         return true;
     }
 
+    if let Some(token) = &sender.own
+        && !token.is_anonymous()
+        && !view.authorizer(token).is_unknown()
+        && adds_standard_range(view, command)
+    {
+        return true;
+    }
+
     match &sender.own {
         None => false,
         Some(token) if token.is_anonymous() && rules.need_tokens => false,
@@ -185,6 +208,18 @@ fn maintains_own_rows(view: &View, owner: &Owner, command: &Command) -> bool {
         }
         _ => false,
     }
+}
+
+/// Whether a command adds a standard range of virtual IPs, and overrides nothing that an operator has set.
+fn adds_standard_range(view: &View, command: &Command) -> bool {
+    let Command::PutVipRange(range, hold) = command else { return false };
+    let is_default_hold = u128::try_from(hold.0) == Ok(vip::DEFAULT_HOLD.as_nanos());
+
+    // Another agent may have been faster, so a range that is already as requested is fine.
+    let mut stored = view.vip_ranges(Tenant::DEFAULT);
+    let is_overriding = stored.any(|(known, its_hold)| known == *range && its_hold != *hold);
+
+    range.is_standard() && is_default_hold && !is_overriding
 }
 
 /// Whether a command changes only this node.

@@ -59,17 +59,16 @@ impl Presenter {
     /// The sender's name and the tokens, by which the server authorizes a request with this
     /// credential.
     pub fn statement(&self, credential: &Credential) -> Statement {
-        let own = match &self.agent {
-            Some(agent) if credential.is_own => {
-                Some(Tokens::of(&[agent.get(TokenUse::Agent), agent.get(TokenUse::Default)]))
-            }
-            _ => None,
-        };
+        let agent = self.agent.as_ref().filter(|_| credential.is_own);
+        let own = agent.map(|it| Tokens::of(&[it.get(TokenUse::Agent), it.get(TokenUse::Default)]));
+
+        // On a joined machine, the agent's own permissions include what the machine was granted.
+        let granted = agent.and_then(|it| it.lend(TokenUse::Registration));
 
         Statement {
             node: self.node.clone(),
             is_server: self.agent.is_none(),
-            tokens: Some(Tokens::of(&credential.tokens)),
+            tokens: Some(Tokens::of(credential.tokens.iter().chain(&granted))),
             own,
         }
     }

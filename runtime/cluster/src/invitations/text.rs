@@ -6,8 +6,8 @@
 //! ```
 //!
 //! The length tells a truncated invitation from a mistyped one. The role and the flags only let `join` check the
-//! machine before it takes a use: a server grants what it has stored. Whether a load balancer is hardened is no grant, but
-//! a setting of the machine, so only the text records it.
+//! machine before it takes a use: a server grants what it has stored. A hardened load balancer and a local proxy are no
+//! grants, but settings of the machine, so only the text records them.
 
 use bytes::{Buf, BufMut};
 use model::acl::{InvitationId, InvitedRole};
@@ -27,6 +27,9 @@ const LOAD_BALANCER: u8 = 1;
 /// It is no flag, because older programs ignore unknown flags, and would set up a load balancer without the stricter
 /// settings. They refuse an unknown role, and ask for an upgrade.
 const HARDENED: u8 = 0x80;
+
+/// The bit in the role's byte that asks for a local proxy. Older programs must not ignore it either.
+const PROXY: u8 = 0x40;
 
 /// The bytes of the length and the checksum.
 const ENVELOPE_BYTES: usize = 2 + 4;
@@ -52,6 +55,8 @@ pub struct Invitation {
     pub is_load_balancer: bool,
     /// Whether that load balancer gets the stricter settings.
     pub is_hardened: bool,
+    /// Whether the machine opens the service ports on loopback, and serves the named virtual IPs.
+    pub is_proxy: bool,
     /// The servers' port of each server, as `host:port`.
     pub servers: Vec<String>,
     pub(super) root_hash: [u8; 32],
@@ -147,8 +152,9 @@ impl Invitation {
 
     fn from_fields(mut fields: &[u8]) -> Option<Invitation> {
         let role_byte = fields.try_get_u8().ok()?;
-        let role = InvitedRole::from_number((role_byte & !HARDENED).into())?;
+        let role = InvitedRole::from_number((role_byte & !(HARDENED | PROXY)).into())?;
         let is_hardened = role_byte & HARDENED != 0;
+        let is_proxy = role_byte & PROXY != 0;
 
         let is_load_balancer = fields.try_get_u8().ok()? & LOAD_BALANCER != 0;
         let id = InvitationId(fields.try_get_u64().ok()?);
@@ -166,6 +172,7 @@ impl Invitation {
             role,
             is_load_balancer,
             is_hardened,
+            is_proxy,
             servers,
             root_hash: *root_hash,
             secret,
@@ -176,8 +183,9 @@ impl Invitation {
     pub(super) fn encode(&self) -> String {
         let flags = if self.is_load_balancer { LOAD_BALANCER } else { 0 };
         let hardened = if self.is_hardened { HARDENED } else { 0 };
+        let proxy = if self.is_proxy { PROXY } else { 0 };
 
-        let mut fields = vec![self.role.number() | hardened, flags];
+        let mut fields = vec![self.role.number() | hardened | proxy, flags];
         fields.put_u64(self.id.0);
         fields.put_u128(self.secret);
         fields.put_slice(&self.root_hash);
@@ -297,9 +305,18 @@ mod tests {
             role: InvitedRole::Server,
             is_load_balancer: true,
             is_hardened: false,
+            is_proxy: false,
             servers: vec!["10.0.0.1:8300".into(), "[::1]:1".into()],
             root_hash: [9; 32],
             secret: 8,
+        }
+    }
+
+    #[test]
+    fn the_settings_of_the_machine_are_independent() {
+        for (is_hardened, is_proxy) in [(false, true), (true, true)] {
+            let invitation = Invitation { is_hardened, is_proxy, ..sample() };
+            assert_eq!(Invitation::parse(&invitation.encode()), Ok(invitation));
         }
     }
 

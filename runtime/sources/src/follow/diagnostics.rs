@@ -1,25 +1,31 @@
 //! What the loop reports about the rows of a source.
 
 use catalog::Command;
+use catalog::acl::machines::how_to_grant;
 use reconcile::Conflict;
 use reconcile::doctor;
-use rutter_core::{Finding, Item, Reconciled, Set};
+use rutter_core::{Denied, Finding, Item, Reconciled, Set};
 
-/// The rows that could not be written, with the reason.
-pub fn diagnostics(conflicts: &[Conflict], reconciled: &Reconciled) -> Vec<Finding> {
+/// The rows that could not be written, with the reason. `grantee` is the machine with whose grants the source writes.
+pub fn diagnostics(
+    conflicts: &[Conflict],
+    reconciled: &Reconciled,
+    grantee: Option<&str>,
+) -> Vec<Finding> {
     let conflicts = conflicts.iter().map(|conflict| {
         Finding::bad_input(
             "row belongs to another owner",
             format!("{} belongs to {}; give one of them another id", conflict.row, conflict.owner),
         )
     });
-    conflicts.chain(unwritten(reconciled, &subject)).collect()
+    conflicts.chain(unwritten(reconciled, &subject, grantee)).collect()
 }
 
 /// The commands that could not be written, each with its `subject` and the reason.
 pub fn unwritten(
     reconciled: &Reconciled,
     subject: &impl Fn(&Command) -> String,
+    grantee: Option<&str>,
 ) -> impl Iterator<Item = Finding> {
     let refused = reconciled.refused.iter().map(move |(command, refusal)| {
         Finding::bad_input("catalog refuses a row", format!("{}: {refusal}", subject(command)))
@@ -28,10 +34,12 @@ pub fn unwritten(
         Finding::bad_input("row is too large", format!("{}: {error}", subject(command)))
     });
     let denied = reconciled.denied.iter().map(move |(command, why)| {
-        Finding::failure(
-            "permission denied",
-            format!("{}: {why}; set the source's `token`", subject(command)),
-        )
+        let advice = match (grantee, why) {
+            (Some(machine), Denied::Lacks(missing)) => how_to_grant(machine, missing),
+            _ => "set the source's `token`".to_owned(),
+        };
+
+        Finding::failure("permission denied", format!("{}: {why}; {advice}", subject(command)))
     });
     refused.chain(too_large).chain(denied)
 }

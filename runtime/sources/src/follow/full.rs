@@ -168,7 +168,7 @@ impl SetWriter {
 
             progress.held = held;
             progress.is_contested = is_waiting || !conflicts.is_empty();
-            progress.diagnostics = diagnostics(&conflicts, &reconciled);
+            progress.diagnostics = diagnostics(&conflicts, &reconciled, self.grantee());
             progress.diagnostics.extend(self.not_run.iter().cloned());
             progress.diagnostics.extend(wrong.into_iter().chain(refused.iter().cloned()));
 

@@ -1,6 +1,8 @@
 //! `rutter nodes`, and `rutter join` on a machine that is a member already.
 
+mod lent_tokens;
 mod lives;
+mod proxy;
 mod servers;
 
 use std::fs;

@@ -12,6 +12,9 @@ use std::fs;
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+/// The drop-ins of the unit that `init` and `join` may have written.
+const DROP_INS: [&str; 1] = [crate::setup::proxy::DROP_IN];
+
 const PREFIX: &str = "reset.";
 
 const BACKUPS: &str = "backups";
@@ -102,12 +105,20 @@ impl<'n> Aside<'n> {
         systemd::files_for_applications().iter().try_for_each(|file| move_into(&destination, file))
     }
 
-    /// Moves the unit if `init` or `join` has installed it. The program stays, because the next command needs it.
+    /// Moves the unit and the drop-ins that `init` or `join` has installed. The program stays, because the next command
+    /// needs it.
     pub fn move_unit(&self) -> anyhow::Result<()> {
-        let Some(unit) = systemd::installed_unit() else { return Ok(()) };
+        let mut files = Vec::from(DROP_INS.map(systemd::drop_in));
+        files.retain(|file| file.exists());
+        files.extend(systemd::installed_unit().map(Path::to_owned));
+        if files.is_empty() {
+            return Ok(());
+        }
 
-        move_into(&self.of_settings(), unit)?;
-        output::print(&format!("Removed {}.", unit.display()));
+        for file in &files {
+            move_into(&self.of_settings(), file)?;
+            output::print(&format!("Removed {}.", file.display()));
+        }
         systemd::reload_units()
     }
 

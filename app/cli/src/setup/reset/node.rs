@@ -11,7 +11,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 /// The configuration files that `init` and `join` write.
-pub const GENERATED: [&str; 5] = [LOAD_BALANCER, FRAGMENTS, FLAGS, DEFAULTS, MEMBERSHIP];
+pub const GENERATED: [&str; 6] =
+    [crate::setup::proxy::FILE, LOAD_BALANCER, FRAGMENTS, FLAGS, DEFAULTS, MEMBERSHIP];
 
 /// A node, or the remains of one.
 pub struct Node {

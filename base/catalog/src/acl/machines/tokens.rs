@@ -54,8 +54,8 @@ impl Mint<'_> {
             TokenPurpose::Agent => {
                 Links { nodes: vec![self.identity(&admission.name)], ..Links::default() }
             }
-            TokenPurpose::Services => Links::default(),
-            TokenPurpose::Dns | TokenPurpose::LoadBalancer => {
+            // Templates read with the token of the services, which may have been granted only a policy.
+            TokenPurpose::Services | TokenPurpose::Dns | TokenPurpose::LoadBalancer => {
                 Links { templated: reading, ..Links::default() }
             }
         }

@@ -1,0 +1,129 @@
+//! Sinks and sources on a joined machine, whose blocks name no token.
+
+use std::fs;
+
+use anyhow::{Context, Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::expect::contains;
+use blackbox::setup::{Machine, Site};
+
+use super::has_services;
+
+const ANONYMOUS: &str = "-id=00000000-0000-0000-0000-000000000002";
+
+fn configure(machine: &Machine, name: &str, block: &str) -> Result<()> {
+    fs::write(machine.dir().join(format!("config/{name}.hcl")), block)?;
+    machine.rutter(&["reload"]).map(drop)
+}
+
+/// Adds a sink that renders a Go template into the file `NAME.txt`.
+fn render(machine: &Machine, name: &str, template: &str, keys: &str) -> Result<()> {
+    let source = machine.home().join(format!("{name}.ctmpl"));
+    let destination = machine.home().join(format!("{name}.txt"));
+    fs::write(&source, template)?;
+
+    let files =
+        format!("source = \"{}\" destination = \"{}\"", source.display(), destination.display());
+    configure(machine, name, &format!("sink \"template\" {name:?} {{ {files} {keys} }}"))
+}
+
+fn is_rendered(machine: &Machine, name: &str, expected: &str) -> Result<()> {
+    eventually(&format!("{expected:?} in {name}.txt"), || {
+        let text = fs::read_to_string(machine.home().join(format!("{name}.txt")))?;
+        ensure!(text == expected, "{text:?}");
+        Ok(())
+    })
+}
+
+/// Waits until a command says how to grant a permission, and runs those commands in the operator's shell.
+fn follow_advice(server: &Machine, agent: &Machine, command: &[&str]) -> Result<()> {
+    let advice = eventually("the advice", || {
+        let output = agent.command(command).output()?;
+        let said = String::from_utf8([output.stdout, output.stderr].concat())?;
+
+        let line = said.lines().find_map(|line| line.split_once("an operator can run "));
+        Ok(line.with_context(|| said.clone())?.1.to_owned())
+    })?;
+
+    for quoted in advice.split('`').skip(1).step_by(2) {
+        let arguments = quoted.strip_prefix("rutter ").context("another program")?;
+        let words = server.host.run(&["sh", "-c", &format!("printf '%s\\n' {arguments}")])?;
+        server.rutter(&Vec::from_iter(words.lines()))?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn each_refusal_prints_the_grant_that_ends_it() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let mut agent = site.machine("a1", 2)?;
+    server.init(&[])?;
+    server.rutter(&["kv", "put", "app/it's", "live"])?;
+    agent.join(&server.rutter(&["invite"])?, &[])?;
+
+    render(&agent, "services", "{{range services}}{{.Name}} {{end}}", "")?;
+    is_rendered(&agent, "services", "consul ")?;
+
+    render(&agent, "mode", r#"{{key "app/it's"}} {{range service "consul"}}{{.Node}}{{end}}"#, "")?;
+    follow_advice(&server, &agent, &["sinks"])?;
+    is_rendered(&agent, "mode", "live s1")?;
+
+    let list = agent.home().join("list.txt");
+    fs::write(&list, "db :5432\n")?;
+    configure(
+        &agent,
+        "list",
+        &format!("source \"file\" \"list\" {{ path = \"{}\" }}", list.display()),
+    )?;
+    follow_advice(&server, &agent, &["sources"])?;
+    has_services(&server, "a1", "db")?;
+    is_rendered(&agent, "services", "consul db ")?;
+
+    for command in
+        [&["services", "register", "-name=web", "-port=80"][..], &["kv", "put", "b/c", "1"]]
+    {
+        follow_advice(&server, &agent, command)?;
+        eventually("the permission", || agent.rutter(command))?;
+    }
+    eventually("a content status", || server.rutter(&["status"]))?;
+
+    server.rutter(&["nodes", "revoke", "a1", "-service=db"])?;
+    has_services(&server, "a1", "web")?;
+
+    // The machine's tokens are lent to its blocks, and never to a request without a token.
+    let listed =
+        agent.host.run(&["curl", "-s", "--noproxy", "*", "127.0.0.1:8500/v1/catalog/services"])?;
+    ensure!(listed.trim() == "{}", "{listed}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_sink_keeps_the_anonymous_token_and_the_default_token() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let mut agent = site.machine("a1", 2)?;
+    server.init(&[])?;
+    for name in ["web", "db"] {
+        server.rutter(&["services", "register", &format!("-name={name}"), "-port=80"])?;
+        let rules = format!(
+            r#"service "{name}" {{ policy = "read" }} node_prefix "" {{ policy = "read" }}"#
+        );
+        server.rutter(&["acl", "policy", "create", &format!("-name={name}"), "-rules", &rules])?;
+    }
+    server.rutter(&["acl", "token", "update", ANONYMOUS, "-policy-name=web"])?;
+    agent.join(&server.rutter(&["invite"])?, &[])?;
+
+    let names = "{{range services}}{{.Name}} {{end}}";
+    render(&agent, "usual", names, "")?;
+    render(&agent, "preferring", names, "prefer_machine_token = true")?;
+    is_rendered(&agent, "usual", "web ")?;
+    is_rendered(&agent, "preferring", "consul db web ")?;
+
+    let token = server.rutter(&["acl", "token", "create", "-policy-name=db", "-secret-only"])?;
+    contains(&agent.rutter(&["acl", "set-agent-token", "default", &token])?, &["successfully"])?;
+    is_rendered(&agent, "usual", "db ")?;
+    is_rendered(&agent, "preferring", "db ")
+}

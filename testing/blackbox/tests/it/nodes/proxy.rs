@@ -1,0 +1,98 @@
+//! `rutter invite -proxy`, and virtual IPs on a joined machine.
+
+use std::fs;
+
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::expect::contains;
+use blackbox::setup::{Machine, Site};
+
+use super::{join_again, refused, starts};
+
+/// Offers the server's own HTTP API as the service `api`.
+fn offer_api(server: &mut Machine) -> Result<()> {
+    server.init(&["-hcl", r#"addresses { http = "0.0.0.0" }"#])?;
+
+    let ways = ["-port=8500", "-service-port=10000", "-meta=VIP_0=/api:8080"];
+    server.rutter(&[&["services", "register", "-name=api"], &ways[..]].concat()).map(drop)
+}
+
+fn ask(machine: &Machine, address: &str) -> Result<()> {
+    let url = format!("http://{address}/v1/status/leader");
+    let leader = machine.host.run(&["curl", "-fsS", "-m", "2", "--noproxy", "*", &url])?;
+
+    contains(&leader, &["10.0.0.1"])
+}
+
+/// Waits until the service responds at its virtual IP, and returns that address.
+fn ask_by_name(machine: &Machine) -> Result<String> {
+    eventually("the virtual IP", || {
+        let name = "api.consul.l4lb.thisdcos.directory";
+        let address = machine.host.run(&["dig", "+short", "@127.0.0.1", "-p", "8600", name])?;
+
+        ask(machine, &format!("{}:8080", address.trim()))?;
+        Ok(address)
+    })
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn an_invited_proxy_serves_service_ports_on_loopback_and_named_virtual_ips() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let mut agent = site.machine("a1", 2)?;
+    offer_api(&mut server)?;
+    refused(server.rutter(&["invite", "-proxy", "-user"]), "-user")?;
+
+    let invitation = server.rutter(&["invite", "-proxy"])?;
+    agent.join(&invitation, &[])?;
+    eventually("the service port", || ask(&agent, "127.0.0.1:10000"))?;
+    ensure!(ask_by_name(&agent)?.starts_with("11."));
+    ensure!(ask(&server, "10.0.0.2:10000").is_err(), "other machines reach the service port");
+    eventually("a content status", || server.rutter(&["status"]))?;
+
+    // A boot script does not bring back what the user has removed.
+    let file = agent.dir().join("config/proxy.hcl");
+    let text = fs::read_to_string(&file)?;
+    fs::remove_file(&file)?;
+    join_again(&agent, &invitation)?;
+    ensure!(!file.exists());
+
+    agent.rutter(&["join", "-dir=node", "-proxy"])?;
+    ensure!(fs::read_to_string(&file)? == text);
+
+    agent.rutter(&["reset", "-dir=node", "-force"])?;
+    let tables = agent.host.run(&["nft", "list", "tables"])?;
+    ensure!(!file.exists() && !tables.contains("rutter"), "{tables}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_running_machine_gains_a_proxy_that_keeps_the_operators_hold_time() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let mut agent = site.machine("a1", 2)?;
+    fs::create_dir_all(server.dir().join("config"))?;
+    fs::write(server.dir().join("config/vip.hcl"), r#"sink "vip" "l4lb" { address_hold = "1h" }"#)?;
+    offer_api(&mut server)?;
+    let address = ask_by_name(&server)?;
+
+    agent.join(&server.rutter(&["invite"])?, &[])?;
+    join_again(&agent, &server.rutter(&["invite", "-proxy"])?)?;
+
+    eventually("the service port", || ask(&agent, "127.0.0.1:10000"))?;
+    ensure!(ask_by_name(&agent)? == address && starts(&agent) == 1, "{}", agent.log());
+    eventually("a sink without findings", || agent.rutter(&["sinks"]))?;
+
+    // Any other range is an operator's decision.
+    fs::write(
+        agent.dir().join("config/proxy.hcl"),
+        r#"sink "vip" "proxy" { range = "12.0.0.0/8" }"#,
+    )?;
+    agent.rutter(&["reload"])?;
+    eventually("the refusal", || {
+        let said = String::from_utf8(agent.command(&["sinks"]).output()?.stdout)?;
+        contains(&said, &["operator:write", "rutter nodes grant a1"])
+    })
+}

@@ -1,32 +1,76 @@
-//! Runs the examples of a manual page in one shell in its own namespaces, and compares their output.
+//! Reads the examples of a manual page, and compares their output with what the page shows.
 //!
-//! The namespaces have their own network, processes and host name, so the printed ports are free, and everything that
-//! an example starts ends with the page. `docs/testing.md` describes how examples are written.
+//! The machines of a page follow from the text that its reader sees, so a page that omits a right fails.
+//! `docs/testing.md` describes how examples are written.
 
-use std::fmt::Write as _;
-use std::path::Path;
-use std::process::{Command, Stdio};
-
-use anyhow::{Context, Result, ensure};
-use tempfile::TempDir;
-
-use crate::binary::rutter;
-use crate::files::copy_directory;
+mod run;
 
 /// A command of a page and its output.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Example {
+    /// The machine on which the reader types it.
+    pub machine: Machine,
     /// The command as it is typed, possibly over several lines.
     pub command: String,
     /// The output, line by line.
     pub prints: Vec<String>,
 }
 
-/// The code blocks of a page, by what a test can do with them.
+/// A machine of a guide.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Machine {
+    /// The server `s1`, whose user is an operator. Its prompt is `s1$`.
+    Server,
+    /// The reader's machine `n1`. Its prompt is `$`.
+    Own,
+}
+
+impl Machine {
+    /// Its host name.
+    pub fn name(self) -> &'static str {
+        match self {
+            Machine::Server => "s1",
+            Machine::Own => "n1",
+        }
+    }
+}
+
+/// What runs before the first example.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Setup {
+    /// Nothing, because the examples start what they need.
+    Nothing,
+    /// One agent with this command.
+    Agent(String),
+    /// A cluster from `rutter init` on `s1`, which `n1` has joined.
+    Joined(Admission),
+}
+
+/// How `n1` joins its cluster.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Admission {
+    /// The flags of `rutter invite`; `None` if the page names no invitation.
+    pub invite: Option<String>,
+    /// The flags of `rutter join`.
+    pub join: Option<String>,
+}
+
+/// A configuration whose first line says where it belongs, as `# /etc/rutter/dns.hcl on s1` does.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PlacedFile<'p> {
+    /// The machine that has it.
+    pub machine: Machine,
+    /// Its name in the configuration directory.
+    pub name: &'p str,
+    /// Its contents.
+    pub text: &'p str,
+}
+
+/// The code blocks of a page, by what a test can do with them.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Page {
-    /// The command of the server that runs during the examples, if any.
-    pub server: Option<String>,
+    /// What runs during the examples.
+    pub setup: Setup,
     /// The commands in their order.
     pub examples: Vec<Example>,
     /// Configuration files of an agent.
@@ -44,12 +88,6 @@ struct Block<'t> {
     lines: Vec<&'t str>,
 }
 
-/// Separates the outputs of two commands.
-const MARK: &str = "-----8<-----";
-
-/// How long a page may take, in seconds, on a busy machine too.
-const LIMIT: &str = "120";
-
 /// Divides a page into parts that each get a shell and a server of their own.
 const NEW_SERVER: &str = "<!-- new server -->";
 
@@ -58,23 +96,36 @@ const NEW_SERVER: &str = "<!-- new server -->";
 const AFTER_A_MOMENT: &str = "# after a moment";
 
 impl Page {
-    /// Reads a page whose parts run independently of each other.
+    /// Reads a page whose parts run independently of each other. A part that names no invitation has the first part's.
     pub fn read_parts(text: &str) -> Vec<Page> {
-        text.split(NEW_SERVER).map(Page::read).collect()
+        let mut parts = Vec::from_iter(text.split(NEW_SERVER).map(Page::read));
+        let Setup::Joined(first) = parts[0].setup.clone() else { return parts };
+
+        for part in &mut parts {
+            if part.setup == Setup::Joined(Admission::default()) {
+                part.setup = Setup::Joined(first.clone());
+            }
+        }
+        parts
     }
 
     /// Reads a page as a whole.
     pub fn read(text: &str) -> Page {
-        let server = (!text.contains("<!-- server: none -->")).then(|| "rutter dev".to_owned());
-        let mut page = Page { server, ..Page::default() };
+        let setup = match text.contains("<!-- server: none -->") {
+            true => Setup::Nothing,
+            false => Setup::Joined(admission(text)),
+        };
+        let mut page =
+            Page { setup, examples: Vec::new(), configurations: Vec::new(), others: Vec::new() };
+
         let is_setting = |line: &&str| line.contains(" = ") && !line.starts_with("rutter ");
         for Block { language, section, lines } in blocks(text) {
             let text = lines.join("\n").trim_end().to_owned();
             match language {
-                "server" => page.server = Some(text),
+                "server" => page.setup = Setup::Agent(text),
                 "hcl" => page.configurations.push(text),
                 "text" => {}
-                "" | "sh" if text.starts_with("$ ") => page.examples.extend(examples(&text)),
+                "" | "sh" if after_prompt(&text).is_some() => page.examples.extend(examples(&text)),
                 "" if section == "Synopsis" && !lines.iter().any(is_setting) => {}
                 _ => page.others.push(text),
             }
@@ -82,57 +133,46 @@ impl Page {
         page
     }
 
-    /// Runs the examples, in a copy of the directory `files` or in an empty one. Returns the output of each, in order.
-    pub fn run(&self, files: Option<&Path>) -> Result<Vec<String>> {
-        let home = TempDir::with_prefix("rutter-manual-")?;
-        let bin = home.path().join("bin");
-        let here = home.path().join("here");
-        std::fs::create_dir(&bin)?;
-        std::fs::create_dir(&here)?;
-        files.map_or(Ok(()), |files| copy_directory(files, &here))?;
-        for name in ["rutter", "consul"] {
-            std::os::unix::fs::symlink(std::path::absolute(rutter())?, bin.join(name))?;
-        }
-        crate::aws::write_command(&bin.join("aws"))?;
-        // Without a terminal, curl would print a progress bar.
-        std::fs::write(home.path().join(".curlrc"), "silent\nshow-error\nmax-time=30\n")?;
-        let script = home.path().join("script");
-        std::fs::write(&script, self.script(&home.path().join("server")))?;
-        let output = shell(&script, &bin, home.path(), &here)?;
-        let mut output: Vec<String> = output.split(MARK).map(str::to_owned).collect();
-        ensure!(
-            output.len() == self.examples.len() + 2 && output.remove(0).is_empty(),
-            "the server or the shell ended early:\n{}\n{}",
-            output.join("\n"),
-            std::fs::read_to_string(home.path().join("server")).unwrap_or_default()
-        );
-        output.pop();
-        Ok(output)
+    /// The configurations that the machines have from their start.
+    pub fn placed_files(&self) -> Vec<PlacedFile<'_>> {
+        self.configurations.iter().filter_map(|text| placed_file(text)).collect()
     }
+}
 
-    fn script(&self, log: &Path) -> String {
-        let mut script = "ip link set lo up || exit\nhostname n1 || exit\n".to_owned();
-        if let Some(server) = &self.server {
-            let services = match server.starts_with("rutter dev") {
-                true => "consul hello",
-                false => "consul",
-            };
-            let log = log.display();
-            write!(
-                script,
-                "{server} > {log} 2>&1 &\nfor service in {services}; do\n\
-                 until curl --fail \"http://127.0.0.1:8500/v1/health/service/$service?passing\" \
-                 2>&1 | grep -q Node; do kill -0 $! || exit; sleep 0.05; done\ndone\n"
-            )
-            .expect("a string");
-        }
-        writeln!(script, "printf %s '{MARK}'").expect("a string");
-        for example in &self.examples {
-            let command = example.for_shell();
-            let status = "status=$?; test $status = 0 || echo \"(status $status)\"";
-            writeln!(script, "{command}\n{status}\nprintf %s '{MARK}'").expect("a string");
-        }
-        script
+fn placed_file(text: &str) -> Option<PlacedFile<'_>> {
+    let place = text.lines().next()?.strip_prefix("# /etc/rutter/")?;
+    let (name, host) = place.split_once(" on ")?;
+    let machine = [Machine::Server, Machine::Own].into_iter().find(|it| it.name() == host)?;
+
+    Some(PlacedFile { machine, name, text })
+}
+
+/// The admission that the text names before its first command.
+fn admission(text: &str) -> Admission {
+    let before = text.lines().take_while(|line| after_prompt(line.trim_start()).is_none());
+    let introduction = Vec::from_iter(before).join(" ");
+
+    Admission {
+        invite: quoted_flags(&introduction, "rutter invite"),
+        join: quoted_flags(&introduction, "rutter join"),
+    }
+}
+
+/// The flags of the first `command` in backticks. Placeholders such as `INVITATION` are left out.
+fn quoted_flags(text: &str, command: &str) -> Option<String> {
+    let (_, rest) = text.split_once(&format!("`{command}"))?;
+    let (arguments, _) = rest.split_once('`')?;
+    let flags = arguments.split_whitespace().filter(|word| word.starts_with('-'));
+
+    Some(Vec::from_iter(flags).join(" "))
+}
+
+/// The machine and the command of a line that begins with a prompt.
+fn after_prompt(line: &str) -> Option<(Machine, &str)> {
+    match line.split_once("$ ")? {
+        ("", command) => Some((Machine::Own, command)),
+        ("s1", command) => Some((Machine::Server, command)),
+        _ => None,
     }
 }
 
@@ -166,38 +206,13 @@ fn blocks(text: &str) -> Vec<Block<'_>> {
 fn examples(block: &str) -> Vec<Example> {
     let mut examples: Vec<Example> = Vec::new();
     for line in block.lines() {
-        match (examples.last_mut(), line.strip_prefix("$ ")) {
+        match (examples.last_mut(), after_prompt(line)) {
             (Some(last), _) if is_open(&last.command) => last.command += &format!("\n{line}"),
-            (_, Some(command)) => {
-                examples.push(Example { command: command.to_owned(), prints: Vec::new() });
-            }
+            (_, Some((machine, command))) => examples.push(Example::silent(machine, command)),
             (last, None) => last.expect("a command precedes it").prints.push(line.to_owned()),
         }
     }
     examples
-}
-
-/// Runs a script in its own namespaces, which end with it.
-fn shell(script: &Path, bin: &Path, home: &Path, here: &Path) -> Result<String> {
-    let mut paths = vec![bin.to_owned()];
-    paths.extend(std::env::split_paths(&std::env::var_os("PATH").unwrap_or_default()));
-    paths.extend(["/usr/sbin", "/sbin"].map(Into::into));
-    let as_root = nix::unistd::geteuid().is_root();
-    let mut command = Command::new("timeout");
-    command.args(["--kill-after=5", LIMIT, "unshare"]).args((!as_root).then_some("-r"));
-    command.args(["--net", "--uts", "--pid", "--fork", "--kill-child", "--mount-proc"]);
-    command.args(["sh", "-c", "exec sh \"$0\" 2>&1"]).arg(script);
-    command.env("PATH", std::env::join_paths(paths)?).env("HOME", home).current_dir(here);
-    // With these, `rutter init` would save credentials outside that home directory.
-    command.env_remove("XDG_CONFIG_HOME").env_remove("SUDO_USER");
-    for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CONSUL_") {
-            command.env_remove(name);
-        }
-    }
-    command.env("NO_COLOR", "1").stdin(Stdio::null());
-    let output = command.output().context("unshare, with a network of its own")?;
-    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// Whether the command continues on the next line.
@@ -227,6 +242,11 @@ fn quote_is_open(text: &str) -> bool {
 }
 
 impl Example {
+    /// A command that prints nothing.
+    pub fn silent(machine: Machine, command: &str) -> Example {
+        Example { machine, command: command.to_owned(), prints: Vec::new() }
+    }
+
     /// The command, in a loop of at most 30 s of sleep if it ends with [`AFTER_A_MOMENT`].
     pub fn for_shell(&self) -> String {
         let Some(command) = self.command.strip_suffix(AFTER_A_MOMENT) else {
@@ -286,7 +306,7 @@ mod tests {
 
     fn example(command: &str, prints: &[&str]) -> Example {
         let prints = prints.iter().map(|&line| line.to_owned()).collect();
-        Example { command: command.to_owned(), prints }
+        Example { machine: Machine::Own, command: command.to_owned(), prints }
     }
 
     #[test]
@@ -296,7 +316,7 @@ mod tests {
              -d '{\n    }'\n    true\nOr\n\n    curl forgotten\n```sh\n$ cat > f <<'END'\n$ not\n\nEND\n$ d\n\nout\n```\n\
              ```json\n$ e\n```\n```text\noutput\n```\n```hcl\na = 1\n```\n## Synopsis\n\n    curl known\nOr\n\n    b = 2\n",
         );
-        assert_eq!(page.server.as_deref(), Some("rutter agent -dev"));
+        assert_eq!(page.setup, Setup::Agent("rutter agent -dev".to_owned()));
         assert_eq!(
             page.examples,
             [
@@ -308,8 +328,35 @@ mod tests {
         );
         assert_eq!(page.configurations, ["a = 1"]);
         assert_eq!(page.others, ["curl forgotten", "$ e", "b = 2"]);
-        assert_eq!(Page::read("<!-- server: none -->").server, None);
-        assert_eq!(Page::read("").server.as_deref(), Some("rutter dev"));
+        assert_eq!(Page::read("<!-- server: none -->").setup, Setup::Nothing);
+    }
+
+    #[test]
+    fn the_invitation_is_the_first_that_the_reader_sees_before_a_command() {
+        for (text, invite) in [
+            ("Join with `rutter invite\n-service=a`, not `rutter invite -server`.", Some("-service=a")),
+            ("Join with [`rutter invite`](invitations.md).", Some("")),
+            ("Run:\n\n    s1$ true\n\nThen run `rutter invite -server`.", None),
+            ("`rutter invite -proxy`\n<!-- new server -->\nMore.", Some("-proxy")),
+            ("`rutter invite -proxy`\n<!-- new server -->\n`rutter invite`", Some("")),
+        ] {
+            let admission = Admission { invite: invite.map(str::to_owned), join: None };
+            let last = Page::read_parts(text).pop().expect("a part");
+            assert_eq!(last.setup, Setup::Joined(admission), "{text}");
+        }
+    }
+
+    #[test]
+    fn prompts_and_first_lines_name_the_machine() {
+        let page = Page::read(
+            "\n    s1$ a\n    $ b\n\n```hcl\n# /etc/rutter/x.hcl on s1\n```\n```hcl\n# /etc/rutter/y.hcl\n```",
+        );
+
+        let expected = [Example::silent(Machine::Server, "a"), Example::silent(Machine::Own, "b")];
+        assert_eq!(page.examples, expected);
+
+        let text = "# /etc/rutter/x.hcl on s1";
+        assert_eq!(page.placed_files(), [PlacedFile { machine: Machine::Server, name: "x.hcl", text }]);
     }
 
     #[test]

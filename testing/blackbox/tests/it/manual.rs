@@ -4,10 +4,13 @@
 use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
+use std::sync::Mutex;
+use std::thread;
 
+use algorithms::sync::lock;
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
-use blackbox::manual::{Example, Page};
+use blackbox::manual::{Example, Machine, Page, Setup};
 use blackbox::server::Launch;
 use blackbox::tools::{installed, require, run};
 
@@ -86,6 +89,36 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
 /// The pages that a new user follows one after the other.
 const FIRST_STEPS: [&str; 2] = ["README.md", "tutorial.md"];
 
+/// Pages that still run on `rutter dev`, as long as they name no invitation.
+const NOT_CONVERTED: &[&str] = &[
+    "checks.md",
+    "cli.md",
+    "coming-from-consul.md",
+    "config-entries.md",
+    "deployments.md",
+    "dns.md",
+    "findings.md",
+    "go-templates.md",
+    "http-api.md",
+    "import-consul.md",
+    "kv.md",
+    "limits.md",
+    "metrics.md",
+    "queries.md",
+    "secure.md",
+    "service-alerts.md",
+    "service-ports.md",
+    "sink-template.md",
+    "status.md",
+    "traffic.md",
+    "troubleshooting.md",
+    "watches.md",
+    "why.md",
+];
+
+/// How many pages run at the same time. A page mostly waits.
+const READERS: usize = 3;
+
 /// Pages that have no example.
 const PROSE: &[&str] =
     &["coming-from-consul-k8s.md", "comparison.md", "concepts.md", "credentials.md", "liveness.md"];
@@ -140,19 +173,51 @@ fn every_example_works_as_printed() -> Result<()> {
     require(&["curl", "dig", "haproxy", "ip", "openssl", "python3", "sh", "timeout", "unshare"]);
     installed("aws");
 
-    let mut wrong = Vec::new();
+    let selection = std::env::var("PAGES").ok();
+    let mut parts = Vec::new();
     for (name, text) in texts()? {
-        if listed(&name).contains(&ALL) || FIRST_STEPS.contains(&name.as_str()) {
-            continue;
-        }
-
-        for part in Page::read_parts(&text).iter().filter(|part| !part.examples.is_empty()) {
-            wrong.extend(differences(&name, part));
+        let is_selected = selection.as_ref().is_none_or(|it| it.split(',').any(|it| it == name));
+        if is_selected && !listed(&name).contains(&ALL) && !FIRST_STEPS.contains(&name.as_str()) {
+            parts.extend(parts_of(&name, &text).into_iter().map(|part| (name.clone(), part)));
         }
     }
+    ensure!(!parts.is_empty(), "PAGES names no page with examples, such as dns.md");
+
+    let queue = Mutex::new(parts);
+    let wrong = thread::scope(|scope| {
+        let readers = [(); READERS].map(|()| scope.spawn(|| follow_all(&queue)));
+        readers.map(|reader| reader.join().expect("a reader does not panic")).concat()
+    });
 
     ensure!(wrong.is_empty(), "{}", wrong.join("\n\n"));
     Ok(())
+}
+
+/// The parts of a page that have examples.
+fn parts_of(name: &str, text: &str) -> Vec<Page> {
+    let mut parts = Page::read_parts(text);
+    parts.retain(|part| !part.examples.is_empty());
+
+    for part in &mut parts {
+        let names_no_invitation = matches!(&part.setup, Setup::Joined(it) if it.invite.is_none());
+        if NOT_CONVERTED.contains(&name) && names_no_invitation {
+            part.setup = Setup::Agent("rutter dev".to_owned());
+        }
+    }
+    parts
+}
+
+/// Runs parts of pages until none is left, and describes those that fail.
+fn follow_all(queue: &Mutex<Vec<(String, Page)>>) -> Vec<String> {
+    let mut wrong = Vec::new();
+    loop {
+        let Some((name, part)) = lock(queue).pop() else { return wrong };
+
+        let files = name.starts_with("examples/").then(|| workspace().join(&name));
+        if let Err(error) = part.check(files.as_deref()) {
+            wrong.push(format!("=== {name}\n{error:#}"));
+        }
+    }
 }
 
 #[test]
@@ -168,40 +233,16 @@ fn the_readme_and_the_tutorial_work_in_one_shell_in_their_printed_order() -> Res
     $ make --assume-old=program TARGET=target dev > dev.log 2>&1 &
     $ until grep -qs 'is up' dev.log; do kill -0 $! || exit; sleep 0.05; done\n";
     let mut page = Page::read(&text.replacen("\n    make dev\n", in_its_terminal, 1));
-    page.server = None;
+    page.setup = Setup::Nothing;
 
     // Nothing is installed: the program is only where the build leaves it in a clone.
     let clone = format!(
         r#"mkdir -p target/debug && mv "$HOME/bin/rutter" target/debug && cp '{}' ."#,
         workspace().join("Makefile").display()
     );
-    page.examples.insert(0, Example { command: clone, prints: Vec::new() });
+    page.examples.insert(0, Example::silent(Machine::Own, &clone));
 
-    let wrong = differences("the first steps", &page);
-    ensure!(wrong.is_empty(), "{}", wrong.join("\n\n"));
-    Ok(())
-}
-
-/// Runs a part of the page `name`, and describes each example that prints something else than the page shows.
-fn differences(name: &str, part: &Page) -> Vec<String> {
-    let files = name.starts_with("examples/").then(|| workspace().join(name));
-    let outputs = match part.run(files.as_deref()) {
-        Ok(outputs) => outputs,
-        Err(error) => return vec![format!("{name}: {error:#}")],
-    };
-
-    let mut differences = Vec::new();
-    for (example, output) in part.examples.iter().zip(outputs) {
-        if !example.fits(&output) {
-            let command = &example.command;
-            let prints = example.prints.join("\n");
-            differences.push(format!(
-                "{name}: {command}\n--- the page\n{prints}\n--- the output\n{output}"
-            ));
-        }
-    }
-
-    differences
+    page.check(None)
 }
 
 #[test]

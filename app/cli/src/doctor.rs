@@ -83,6 +83,9 @@ fn explanation(skipped: &Skipped) -> &'static str {
         Skipped::Hidden => {
             "ACLs may hide problems: only services and nodes that the token may read were examined\n"
         }
+        Skipped::Findings => {
+            "The cluster's findings are not listed; that needs operator:read and an agent of the datacenter\n"
+        }
         Skipped::Catalog => "The catalog was not examined; that needs a leader, or -stale\n",
         Skipped::Dns => {
             "Names were not examined; that needs an agent of the datacenter that serves DNS\n"

@@ -28,6 +28,7 @@ words! {
         Dns = "dns",
         Clocks = "clocks",
         Hidden = "hidden",
+        Findings = "findings",
     }
 }
 

@@ -35,6 +35,8 @@ struct ClusterFindings {
     findings: Vec<Finding>,
     silenced: Vec<Silenced>,
     has_compared_clocks: bool,
+    /// Whether the list covers all nodes, and not only the caller's agent and services.
+    is_complete: bool,
 }
 
 /// Examines what the token may read; 200 whatever is found.
@@ -62,6 +64,9 @@ pub async fn doctor(call: Call) -> Result<Answer, Problem> {
     }
     if !cluster.has_compared_clocks {
         skipped.push(Skipped::Clocks);
+    }
+    if !cluster.is_complete {
+        skipped.push(Skipped::Findings);
     }
     if !permissions.reads_registry() {
         skipped.push(Skipped::Hidden);
@@ -110,7 +115,7 @@ async fn of_cluster(call: &Call) -> ClusterFindings {
     findings.extend(report.findings.into_iter().filter(|it| it.kind != FindingKind::Clock));
     findings.extend(report.advice);
 
-    ClusterFindings { findings, silenced: report.silenced, has_compared_clocks }
+    ClusterFindings { findings, silenced: report.silenced, has_compared_clocks, is_complete: true }
 }
 
 /// Merges the findings about the catalog with the others, and applies the silences and the bound.

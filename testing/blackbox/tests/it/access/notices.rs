@@ -21,8 +21,11 @@ fn commands_say_that_a_token_may_not_see_everything() -> Result<()> {
         );
         ensure!(root.run(&words)?.err.is_empty(), "{line}");
     }
-    ensure!(anonymous.output(&["doctor"])?.contains("ACLs may hide"));
-    ensure!(!root.run(&["doctor"])?.out.contains("ACLs may hide"));
+
+    for notice in ["ACLs may hide", "findings are not listed"] {
+        ensure!(anonymous.output(&["doctor"])?.contains(notice), "{notice}");
+        ensure!(!root.run(&["doctor"])?.out.contains(notice), "{notice}");
+    }
     Ok(())
 }
 

@@ -334,7 +334,10 @@ mod tests {
     #[test]
     fn the_invitation_is_the_first_that_the_reader_sees_before_a_command() {
         for (text, invite) in [
-            ("Join with `rutter invite\n-service=a`, not `rutter invite -server`.", Some("-service=a")),
+            (
+                "Join with `rutter invite\n-service=a`, not `rutter invite -server`.",
+                Some("-service=a"),
+            ),
             ("Join with [`rutter invite`](invitations.md).", Some("")),
             ("Run:\n\n    s1$ true\n\nThen run `rutter invite -server`.", None),
             ("`rutter invite -proxy`\n<!-- new server -->\nMore.", Some("-proxy")),
@@ -356,7 +359,10 @@ mod tests {
         assert_eq!(page.examples, expected);
 
         let text = "# /etc/rutter/x.hcl on s1";
-        assert_eq!(page.placed_files(), [PlacedFile { machine: Machine::Server, name: "x.hcl", text }]);
+        assert_eq!(
+            page.placed_files(),
+            [PlacedFile { machine: Machine::Server, name: "x.hcl", text }]
+        );
     }
 
     #[test]

@@ -78,4 +78,6 @@ set_up() {
         kill -0 $! || return
         sleep 0.1
     done
+
+    ln -s ../backups /var/lib/rutter/backups
 }

@@ -90,31 +90,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
 const FIRST_STEPS: [&str; 2] = ["README.md", "tutorial.md"];
 
 /// Pages that still run on `rutter dev`, as long as they name no invitation.
-const NOT_CONVERTED: &[&str] = &[
-    "checks.md",
-    "cli.md",
-    "coming-from-consul.md",
-    "config-entries.md",
-    "deployments.md",
-    "dns.md",
-    "findings.md",
-    "go-templates.md",
-    "http-api.md",
-    "import-consul.md",
-    "kv.md",
-    "limits.md",
-    "metrics.md",
-    "queries.md",
-    "secure.md",
-    "service-alerts.md",
-    "service-ports.md",
-    "sink-template.md",
-    "status.md",
-    "traffic.md",
-    "troubleshooting.md",
-    "watches.md",
-    "why.md",
-];
+const NOT_CONVERTED: &[&str] = &["dns.md", "service-ports.md", "sink-template.md"];
 
 /// How many pages run at the same time. A page mostly waits.
 const READERS: usize = 3;

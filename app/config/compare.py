@@ -21,6 +21,7 @@ MANUAL = Path(__file__).resolve().parents[2] / "docs/manual"
 # The blocks whose keys are listed on a page of their own.
 PAGES = {
     "cloud_map": "cloud-map.md",
+    "containers": "source-docker.md",
     "external_checks": "definitions.md",
     "flap_damping": "checks.md",
     "mesos_dns": "mesos-dns.md",

@@ -101,6 +101,16 @@ pub async fn install(client: &Client) -> Outcome {
     Options::default().run(client).await
 }
 
+/// Whether this machine has a resolver that `rutter dns install` can configure.
+pub fn can_install() -> bool {
+    machine::resolver().is_some()
+}
+
+/// Whether that resolver is dnsmasq, which usually listens on port 53 of all addresses.
+pub fn has_dnsmasq() -> bool {
+    machine::resolver().is_some_and(|resolver| resolver != setup::Resolver::SystemdResolved)
+}
+
 /// Whether `rutter dns install` has connected the resolver to the agent with this DNS port. In doubt it has.
 pub fn is_installed_for(port: Option<u16>) -> bool {
     match (installed::current(), port) {

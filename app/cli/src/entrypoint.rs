@@ -1,19 +1,27 @@
 //! `rutter entrypoint ARGUMENT…`: the entry point of the container image, which has no shell for a script.
 //!
 //! Flags without a command are those of `agent`. An agent gets the image's defaults, and reads the variables of
-//! Consul's image. Other commands run unchanged.
+//! Consul's image. So do `init` and `join`, which keep their node in the volume. Other commands run unchanged.
 
 use super::flags::variable;
 use anyhow::Context;
-use config::{Config, Inputs, Raw, RawPorts};
+use config::{Config, Inputs, Raw};
 use std::ffi::OsString;
 use std::net::IpAddr;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// The first argument that selects this mode.
 pub const WORD: &str = "entrypoint";
 
-const DATA: &str = "/consul/data";
+/// The variable that the image sets for all its processes.
+const MARKER: &str = "RUTTER_IN_IMAGE";
+
+/// Where users mount a volume.
+pub const DATA: &str = "/consul/data";
+
+/// The default of `-dir`. The volume itself is open to all users, so that `--user` works.
+pub const NODE: &str = "/consul/data/node";
+
 const CONFIGURATION: &str = "/consul/config";
 
 /// Flags that are meant for the program, not for an agent.
@@ -32,11 +40,35 @@ pub fn command_line(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
+/// Whether this process runs in the image, whatever has started it.
+pub fn has_marker() -> bool {
+    variable(MARKER).is_some()
+}
+
 /// Adds the image's defaults and the variables to the inputs of an agent.
 pub fn prepare(inputs: &mut Inputs) -> anyhow::Result<()> {
-    if Path::new(CONFIGURATION).is_dir() {
-        inputs.paths.insert(0, CONFIGURATION.into());
+    add_configuration(&mut inputs.paths);
+    add_settings(inputs)?;
+    inputs.defaults.data_dir = Some(DATA.into());
+
+    let mut own = net::host::addresses().context("the addresses of this container")?;
+    own.push(inputs.load()?.config.advertise);
+    let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
+    inputs.defaults.recursors = Some(recursors(&resolv_conf, &own));
+    Ok(())
+}
+
+/// Puts the image's directory for configuration files first, unless it has a place already.
+pub fn add_configuration(paths: &mut Vec<PathBuf>) {
+    let directory = PathBuf::from(CONFIGURATION);
+
+    if directory.is_dir() && !paths.contains(&directory) {
+        paths.insert(0, directory);
     }
+}
+
+/// Adds the variables, and the image's addresses and ports.
+pub fn add_settings(inputs: &mut Inputs) -> anyhow::Result<()> {
     inputs.local_config = variable("CONSUL_LOCAL_CONFIG");
     let Raw { bind_addr, client_addr, .. } = &mut inputs.flags;
     for (name, flag) in
@@ -53,16 +85,9 @@ pub fn prepare(inputs: &mut Inputs) -> anyhow::Result<()> {
             .with_context(|| format!("{name}: no interface {interface:?} has an IPv4 address"))?;
         *flag = Some(address.to_string());
     }
-    inputs.defaults = Raw {
-        data_dir: Some(DATA.into()),
-        client_addr: Some("0.0.0.0".to_owned()),
-        ports: RawPorts { dns: Some(53), ..RawPorts::default() },
-        ..Raw::default()
-    };
-    let mut own = net::host::addresses().context("the addresses of this container")?;
-    own.push(inputs.load()?.config.advertise);
-    let resolv_conf = std::fs::read_to_string("/etc/resolv.conf").unwrap_or_default();
-    inputs.defaults.recursors = Some(recursors(&resolv_conf, &own));
+
+    inputs.defaults.client_addr = Some("0.0.0.0".to_owned());
+    inputs.defaults.ports.dns = Some(53);
     Ok(())
 }
 

@@ -33,7 +33,7 @@ pub struct Join {
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "10m", value_parser = crate::status::duration)]
     wait: Option<Duration>,
     #[command(flatten)]
-    setup: SetupFlags,
+    pub(crate) setup: SetupFlags,
     #[command(flatten)]
     client: ClientFlags,
     /// An invitation or its file; or addresses of members: HOST or HOST:PORT

@@ -300,8 +300,14 @@ pub fn run(
     let parsed = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
     match parsed {
         Ok(Arguments { mut command }) => {
-            if let Command::Agent(flags) = &mut command {
-                flags.is_in_image = is_in_image;
+            // `docker exec` bypasses the entry point, but must find the same node.
+            let has_image = is_in_image || entrypoint::has_marker();
+            match &mut command {
+                Command::Agent(flags) => flags.is_in_image = is_in_image,
+                Command::Init(init) => init.setup.is_in_image = has_image,
+                Command::Join(join) => join.setup.is_in_image = has_image,
+                Command::Reset(reset) => reset.is_in_image = has_image,
+                _ => {}
             }
             end(command.run(&invoked_as, commit))
         }

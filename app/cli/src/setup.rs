@@ -11,7 +11,8 @@
 //! | the steps that both share, and their order | `installation` |
 //! | the directories; the system service | `place`; `systemd` |
 //! | the configuration that is written; the agent's flags in it | `configuration`; `flags` |
-//! | the file and the checks of a load balancer; the file of `-proxy` | `load_balancer`; `proxy` |
+//! | the file and the checks of a load balancer | `load_balancer` |
+//! | what `-proxy` and `-docker` add | `proxy`, `docker` |
 //! | what a repeated command remembers | `state` |
 //! | starting the agent, and the advice that follows | `launch` |
 //! | `rutter reset`, which undoes both commands | `reset` |
@@ -20,6 +21,7 @@
 
 mod configuration;
 mod datacenter;
+mod docker;
 mod flags;
 mod init;
 mod installation;

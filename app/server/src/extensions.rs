@@ -1,9 +1,10 @@
 //! What the integrations serve in this agent, with their ports.
 
+use crate::process::Process;
 use crate::zones::Descriptions;
 use anyhow::Context;
 use integration::{Extension, Integration, OwnPorts, Parts, Port, Setup};
-use rutter_core::Subscribers;
+use rutter_core::{Lifecycle, Subscribers};
 use rutter_http::Listener;
 use rutter_http::dialect::Dialect;
 use std::collections::BTreeSet;
@@ -57,6 +58,11 @@ impl Extensions {
         Ok(bound)
     }
 
+    /// Where the agent serves the machine's containers.
+    pub fn bridge(&self) -> Option<integration::Bridge> {
+        self.all.iter().find_map(|(_, it)| it.bridge())
+    }
+
     pub fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
         self.all.iter().try_for_each(|(_, it)| it.add_names(setup, dns))
     }
@@ -104,13 +110,25 @@ impl Extensions {
         access: &rutter_core::CatalogAccess,
         sources: Arc<dyn rutter_core::Sources>,
         agent: &agent::Config,
+        process: &Arc<Process>,
     ) -> (JoinSet<()>, http::Extensions) {
         let mut shared = http::Extensions::new();
         let sources = &sources;
+        let tokens = &process.tokens();
+        let lifecycle: &Arc<dyn Lifecycle> = &(Arc::clone(process) as _);
+
         let tasks = self.all.iter().filter_map(|(of, extension)| {
             let own = ports.iter().filter(|it| it.of.name == of.name);
             let addresses = own.flat_map(|it| it.port.addresses.clone()).collect();
-            let parts = Parts { access, sources, agent, addresses, for_sinks: &mut shared };
+            let parts = Parts {
+                access,
+                sources,
+                agent,
+                tokens,
+                lifecycle,
+                addresses,
+                for_sinks: &mut shared,
+            };
             let work = extension.start(&self.setup, parts)?;
 
             Some(Task::reported("integration").supervise(work))

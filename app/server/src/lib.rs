@@ -40,4 +40,4 @@ mod watches;
 pub mod wiring;
 mod zones;
 
-pub use sockets::reachable;
+pub use sockets::{covers, reachable};

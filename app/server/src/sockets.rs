@@ -1,7 +1,10 @@
 //! The sockets of an agent. They are bound first, so that a second process with the same ports fails before it changes
 //! anything.
 
+mod bridge;
 mod unix;
+
+pub use bridge::{ContainerApi, covers};
 
 use crate::tls::Ports;
 use anyhow::Context;
@@ -18,6 +21,8 @@ pub struct Sockets {
     pub http: Vec<TcpListener>,
     /// For HTTP on unix sockets.
     pub unix: Vec<std::os::fd::OwnedFd>,
+    /// For the HTTP of containers.
+    pub containers: Option<ContainerApi>,
     /// For HTTPS.
     pub https: Vec<TcpListener>,
     /// For DNS over TLS.
@@ -39,7 +44,11 @@ impl Sockets {
     /// Binds all addresses of the configuration.
     ///
     /// Only the sockets for clients are handed over. Other nodes must be refused during a restart, so that they fail over.
-    pub fn bind(config: &Config, handover: &mut Handover) -> anyhow::Result<Sockets> {
+    pub fn bind(
+        config: &Config,
+        bridge: Option<integration::Bridge>,
+        handover: &mut Handover,
+    ) -> anyhow::Result<Sockets> {
         let http = listen(&config.http, config.ports.http, handover)
             .context("HTTP (-http-port, -client)")?;
         let https_addresses = match config.ports.https {
@@ -51,9 +60,12 @@ impl Sockets {
             .context("HTTPS (-https-port, -client)")?;
         let dns_tls = listen(&config.dns_addresses, config.ports.dns_tls, handover)
             .context("DNS over TLS (ports.dns_tls)")?;
+
+        let bridge = bridge.map(|it| bridge::bind(it, config, handover)).unwrap_or_default();
+        let mut dns_addresses = addresses(&config.dns_addresses, config.ports.dns);
+        dns_addresses.extend(bridge.dns);
         let mut dns =
-            dns::bind(&addresses(&config.dns_addresses, config.ports.dns), &config.dns, handover)
-                .context("DNS (-dns-port, -client)")?;
+            dns::bind(&dns_addresses, &config.dns, handover).context("DNS (-dns-port, -client)")?;
         let public = addresses(&config.dns_public_addresses, config.ports.dns_public);
         dns.bind_public(&public, &config.dns, handover)
             .context("DNS for public zones (ports.dns_public, addresses.dns_public)")?;
@@ -74,6 +86,7 @@ impl Sockets {
         Ok(Sockets {
             unix: unix.collect::<Result<_, _>>()?,
             http,
+            containers: bridge.api,
             https,
             dns_tls,
             dns,

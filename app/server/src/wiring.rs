@@ -25,7 +25,7 @@ use crate::metrics::Numbers;
 use crate::nofile;
 use crate::process::{Parts, Process};
 use crate::self_check::SelfCheck;
-use crate::sockets::{Sockets, add_dns_tls, local_addresses, reachable};
+use crate::sockets::{ContainerApi, Sockets, add_dns_tls, local_addresses, reachable};
 use agent::Return;
 use anyhow::Context;
 use config::{Config, Loaded};
@@ -153,7 +153,7 @@ async fn start(
     let mut http =
         [sockets.http, sockets.https].map(|all| Vec::from_iter(all.into_iter().map(OwnedFd::from)));
     http[0].extend(sockets.unix);
-    let sockets = ClientSockets { http, dns: sockets.dns, bound };
+    let sockets = ClientSockets { http, containers: sockets.containers, dns: sockets.dns, bound };
     let mut running = serve(config, loaded, identity, core, sockets, process)?;
 
     process.follow(&loaded.own);
@@ -219,6 +219,7 @@ struct Core {
 struct ClientSockets {
     /// Without and with TLS.
     http: [Vec<OwnedFd>; 2],
+    containers: Option<ContainerApi>,
     dns: dns::Sockets,
     bound: Bound,
 }
@@ -237,7 +238,7 @@ fn serve(
     let access = cluster.access().clone();
     let datacenters = Datacenters::only(&config.datacenter, access.clone()).with(cluster.wan());
     let (mut tasks, shared) =
-        process.extensions.start(&sockets.bound.added, &access, sources.clone(), &checks);
+        process.extensions.start(&sockets.bound.added, &access, sources.clone(), &checks, process);
     let sinks =
         start_sinks(config, &sockets.bound, shared, &datacenters, &cluster, &sources, process);
 
@@ -297,7 +298,8 @@ fn serve(
         metrics: numbers.http,
         exposition: crate::metrics::expose(numbers.registry, config)?,
     };
-    let http = serve_http(sockets.http, &mut bound, &secrets, process, context)?;
+    let http =
+        serve_http(sockets.http, sockets.containers, &mut bound, &secrets, process, context)?;
     Ok(Running { cluster, agent, dns, http, bound, joining: None, tasks, snapshots })
 }
 
@@ -323,6 +325,7 @@ fn start_dns(
 /// Serves the agent's own ports without and with TLS, and those of the integrations.
 fn serve_http(
     own: [Vec<OwnedFd>; 2],
+    containers: Option<ContainerApi>,
     bound: &mut Bound,
     secrets: &Secrets,
     process: &Process,
@@ -335,7 +338,10 @@ fn serve_http(
         sockets.into_iter().map(|it| Listener::new(it, dialects.clone()).secured(Some(tls)))
     });
     let added = bound.added.iter_mut().flat_map(|port| port.take_listeners(&tls.https));
-    rutter_http::serve(own.chain(added).collect(), consul, context).context("cannot serve HTTP")
+    let containers = containers.map(|api| api.into_listener(Arc::clone(&consul)));
+
+    rutter_http::serve(own.chain(added).chain(containers).collect(), consul, context)
+        .context("cannot serve HTTP")
 }
 
 /// Starts what needs the whole catalog: now, or when this node has joined its cluster.

@@ -20,6 +20,10 @@ const PORT: u16 = 2375;
 /// How much of the body of an error is read.
 const MAX_ERROR: usize = 64 << 10;
 
+/// The usual cause of a socket that may not be opened.
+const MISSING_GROUP: &str =
+    "; the agent's user needs the group docker, which `rutter join -docker` gives to the service";
+
 /// The address of a Docker daemon.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Daemon {
@@ -135,7 +139,10 @@ impl Daemon {
             Daemon::Unix(path) => match UnixStream::connect(path).await {
                 Ok(stream) => Ok(Box::new(stream)),
                 Err(error) => {
-                    let why = dial::call_text("connect", &error);
+                    let mut why = dial::call_text("connect", &error);
+                    if error.kind() == std::io::ErrorKind::PermissionDenied {
+                        why += MISSING_GROUP;
+                    }
                     Err(format!("dial unix {}: {why}", path.display()))
                 }
             },

@@ -37,6 +37,16 @@ impl Handover {
         Ok(listener)
     }
 
+    /// Claims an address that the host may get only later, and that it may lose for a while. The next call of
+    /// [`listen`](Self::listen) or [`bind_with_udp`](Self::bind_with_udp) for this address returns its sockets.
+    pub fn bind_ahead(&mut self, address: SocketAddr) -> Result<(), BindError> {
+        let bind = || crate::listen::bind_ahead(address).map(Socket::from);
+        let socket = self.take(address, Type::STREAM).pop().map_or_else(bind, Ok);
+
+        self.inherited.push(socket.map_err(|error| refused(address, "TCP", error))?);
+        Ok(())
+    }
+
     /// Works like [`udp::bind()`], but prefers inherited sockets. Surplus UDP sockets are closed with their packets.
     pub fn bind_with_udp(&mut self, address: SocketAddr, count: usize) -> Result<Bound, BindError> {
         let inherited = self.take(address, Type::DGRAM).into_iter().map(Into::into).collect();

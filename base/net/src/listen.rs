@@ -25,14 +25,25 @@ pub fn listen(address: SocketAddr) -> Result<TcpListener, BindError> {
 
 pub(crate) fn bind(address: SocketAddr) -> io::Result<TcpListener> {
     for_both_families(address, |address| {
-        let socket = open(address, Type::STREAM, Protocol::TCP)?;
-        // On Linux this only allows binding while old connections are in TIME_WAIT.
-        socket.set_reuse_address(true)?;
-        socket.set_nonblocking(true)?;
-        socket.bind(&address.into())?;
-        socket.listen(BACKLOG)?;
-        Ok(socket.into())
+        listen_with(open(address, Type::STREAM, Protocol::TCP)?, address)
     })
+}
+
+/// Listens on an address that the host may get only later (IP_FREEBIND).
+pub(crate) fn bind_ahead(address: SocketAddr) -> io::Result<TcpListener> {
+    let socket = open(address, Type::STREAM, Protocol::TCP)?;
+    socket.set_freebind_v4(true)?;
+
+    listen_with(socket, address)
+}
+
+fn listen_with(socket: Socket, address: SocketAddr) -> io::Result<TcpListener> {
+    // On Linux this only allows binding while old connections are in TIME_WAIT.
+    socket.set_reuse_address(true)?;
+    socket.set_nonblocking(true)?;
+    socket.bind(&address.into())?;
+    socket.listen(BACKLOG)?;
+    Ok(socket.into())
 }
 
 /// Opens a socket for an address from `for_both_families`. A socket for `::` also accepts IPv4.

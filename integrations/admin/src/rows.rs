@@ -72,7 +72,7 @@ pub async fn rows(call: Call) -> Result<Answer, Problem> {
 /// Adds what templates and commands must know of the agent. `agent/self` needs the right to read its whole configuration.
 fn with_identity(call: &Call, mut answer: Answer) -> Answer {
     let own = &call.context.identity;
-    let address = own.address.to_string();
+    let address = call.address_of_client_host().to_string();
 
     for (name, value) in [
         ("x-rutter-node", own.node_name.as_str()),

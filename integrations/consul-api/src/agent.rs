@@ -11,7 +11,7 @@ use super::services::agent_service;
 use super::sidecar;
 use super::types::{AgentService, CheckShape};
 use super::{local_rows, permissions};
-use model::{Check, CheckId, Instance, Status, Text};
+use model::{Check, CheckId, Instance, Registration, Status, Text};
 use rutter_core::{ExistingChecks, GuestId, RegisterError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -25,12 +25,16 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     let registrar = &call.context.registrar;
     let sidecar = sidecar
         .map(|given| sidecar::complete(*given, &registration.instance, &registrar.instances()));
-    let registrations = [Some(registration), sidecar.transpose()?];
+    let mut registrations = [Some(registration), sidecar.transpose()?];
 
     registrations.iter().flatten().try_for_each(check_registration)?;
     let authorizer = call.authorizer();
     for registration in registrations.iter().flatten() {
         permissions::allow_with_agent(&call, &authorizer, registration)?;
+    }
+
+    for Registration { instance, checks, .. } in registrations.iter_mut().flatten() {
+        call.translate_addresses(Some(instance), checks).await?;
     }
 
     let node = &call.context.identity.node_name;
@@ -101,6 +105,7 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
     let mut check = definition.into_check_of_request();
     check_check(&check)?;
     permissions::allow_replacing(&call, &call.authorizer(), &check)?;
+    call.translate_addresses(None, std::slice::from_mut(&mut check)).await?;
 
     check.node = call.context.identity.node_name.clone();
     if let Some(instance) = instance {

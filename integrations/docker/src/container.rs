@@ -64,6 +64,7 @@ pub struct HealthRun {
 #[serde(default, rename_all = "PascalCase")]
 pub struct Config {
     pub image: String,
+    pub hostname: String,
     pub healthcheck: Option<HealthDefinition>,
     #[serde(deserialize_with = "or_default")]
     pub env: Vec<String>,
@@ -122,6 +123,9 @@ pub struct Attachment {
     pub ipv6: String,
     #[serde(rename = "GlobalIPv6PrefixLen")]
     pub ipv6_prefix: u8,
+    /// The container's further names there, such as the name of its service in Compose.
+    #[serde(rename = "Aliases", deserialize_with = "or_default")]
+    pub aliases: Vec<String>,
 }
 
 impl Container {

@@ -71,7 +71,7 @@ fn shared_address(container: &Container, rules: &Rules) -> Option<IpAddr> {
 
 /// The addresses in a network, each with the length of its prefix.
 fn addresses(attachment: &Attachment) -> impl Iterator<Item = (IpAddr, u8)> {
-    let Attachment { ipv4, ipv4_prefix, ipv6, ipv6_prefix } = attachment;
+    let Attachment { ipv4, ipv4_prefix, ipv6, ipv6_prefix, .. } = attachment;
     let both = [(ipv4, *ipv4_prefix), (ipv6, *ipv6_prefix)];
     both.into_iter().filter_map(|(ip, prefix)| Some((ip.parse().ok()?, prefix)))
 }

@@ -9,10 +9,14 @@
 //! | `attributes` | reads its `SERVICE_*` variables and labels |
 //! | `endpoints` | decides at which address and port it is reached |
 //! | `instances`, `checks` | convert it to instances with checks |
+//! | `bridge` | the block `containers`, with which containers reach the agent |
+//! | `token_file` | keeps the token that they mount |
+//! | `self_registration` | translates the addresses that they register |
 //!
-//! Decision 0023.
+//! Decisions 0023 and 0094.
 
 mod attributes;
+mod bridge;
 mod checks;
 mod container;
 mod endpoints;
@@ -20,6 +24,8 @@ mod events;
 mod follow;
 mod instances;
 mod known;
+mod self_registration;
+mod token_file;
 
 use follow::Containers;
 use gocompat::settings::{Key, Settings};
@@ -66,8 +72,12 @@ const TIMEOUT: Key = Key::duration(
 );
 
 /// What it adds to the program.
-pub static INTEGRATION: Integration =
-    Integration { sources: &[FACTORY], ..Integration::new("docker") };
+pub static INTEGRATION: Integration = Integration {
+    sources: &[FACTORY],
+    block: Some(bridge::BLOCK),
+    extension: bridge::extension,
+    ..Integration::new("docker")
+};
 
 /// The source.
 const FACTORY: SourceFactory = SourceFactory {
@@ -105,6 +115,22 @@ struct Rules {
     is_daemon_of_checks: bool,
 }
 
+impl Rules {
+    fn new(settings: &Settings, node: NodeName, address: IpAddr) -> Rules {
+        let daemons = Daemon::from_environment().ok().zip(daemon(settings).ok());
+
+        Rules {
+            node,
+            address,
+            networks: settings.texts(&NETWORKS).to_vec(),
+            is_explicit: settings.truth(&EXPLICIT),
+            tags: settings.texts(&TAGS).to_vec(),
+            runs_host_scripts: settings.truth(&HOST_SCRIPTS),
+            is_daemon_of_checks: daemons.is_some_and(|(of_checks, own)| is_same(&of_checks, &own)),
+        }
+    }
+}
+
 fn daemon(settings: &Settings) -> Result<Daemon, String> {
     match settings.text(&HOST) {
         "" => Daemon::from_environment().map_err(|error| error.to_string()),
@@ -114,15 +140,7 @@ fn daemon(settings: &Settings) -> Result<Daemon, String> {
 
 fn open(settings: &Settings, tools: Tools) -> Box<dyn Source> {
     let daemon = daemon(settings).expect("the settings were checked");
-    let rules = Rules {
-        node: tools.node,
-        address: tools.address,
-        networks: settings.texts(&NETWORKS).to_vec(),
-        is_explicit: settings.truth(&EXPLICIT),
-        tags: settings.texts(&TAGS).to_vec(),
-        runs_host_scripts: settings.truth(&HOST_SCRIPTS),
-        is_daemon_of_checks: Daemon::from_environment().is_ok_and(|own| is_same(&own, &daemon)),
-    };
+    let rules = Rules::new(settings, tools.node, tools.address);
     let interval = settings.duration(&INTERVAL);
     let timeout = settings.duration(&TIMEOUT);
     Box::new(Containers { daemon, rules, interval, timeout })

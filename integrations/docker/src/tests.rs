@@ -49,6 +49,70 @@ fn inspection(name: &str, words: &str) -> Value {
     container
 }
 
+/// Translates for a container at 172.17.0.2 that publishes port 80 as 8080, and has the host name `abc`.
+fn with_inside<T>(work: impl FnOnce(&self_registration::Inside<'_>) -> T) -> T {
+    let mut inspection = inspection("c", "80/tcp>0.0.0.0:8080 53/udp>0.0.0.0:5353 81/tcp");
+    inspection["Config"]["Hostname"] = "abc".into();
+    let container = Container::parse(inspection.to_string().as_bytes()).unwrap();
+
+    let address = [172, 17, 0, 2].into();
+    work(&self_registration::Inside { container: &container, address, rules: &rules() })
+}
+
+#[test]
+fn a_container_that_registers_itself_gets_the_endpoint_that_clients_reach() {
+    for (address, port, expected) in [
+        ("", 80, Some(":8080")),
+        ("localhost", 80, Some(":8080")),
+        ("ABC", 80, Some(":8080")),
+        ("172.17.0.2", 80, Some(":8080")),
+        ("", 53, Some(":5353")),
+        ("", 8080, Some(":8080")),
+        ("abc", 0, Some(":0")),
+        ("db.example.com", 80, Some("db.example.com:80")),
+        ("172.17.0.2", 81, Some("172.17.0.2:81")),
+        ("", 81, None),
+    ] {
+        let mut instance = model::Instance { address: address.into(), port, ..Default::default() };
+        let copy = model::ServiceAddress { address: address.into(), port };
+        instance.tagged_addresses = Some([("lan_ipv4".into(), copy)].into());
+
+        let result = with_inside(|inside| inside.translate_instance(&mut instance));
+
+        let found = result.ok().map(|()| format!("{}:{}", instance.address, instance.port));
+        assert_eq!(found.as_deref(), expected, "{address}:{port}");
+        for copy in instance.tagged_addresses.iter().flat_map(|tagged| tagged.values()) {
+            assert_eq!((&copy.address, copy.port), (&instance.address, instance.port));
+        }
+    }
+}
+
+#[test]
+fn the_checks_of_such_a_container_lead_to_it() {
+    for (given, expected) in [
+        ("http://localhost/a?b=c:1", "http://10.0.0.1:8080/a?b=c:1"),
+        ("http://u:p@[::1]:80", "http://u:p@10.0.0.1:8080"),
+        ("https://abc?a", "https://172.17.0.2:443?a"),
+        ("http://example.com/", "http://example.com/"),
+        ("127.0.0.1:81", "172.17.0.2:81"),
+        (":80/grpc.Service", "10.0.0.1:8080/grpc.Service"),
+        ("10.0.0.9:80", "10.0.0.9:80"),
+    ] {
+        let mut definition = model::CheckDefinition::default();
+        if given.contains("://") {
+            definition.http = given.into();
+        } else {
+            definition.grpc = given.into();
+        }
+        let mut check = model::Check { definition: Some(definition.into()), ..Default::default() };
+
+        with_inside(|inside| inside.translate_check(&mut check));
+
+        let model::CheckDefinition { http, grpc, tcp, .. } = *check.definition.unwrap();
+        assert_eq!(format!("{http}{grpc}{tcp}"), expected);
+    }
+}
+
 fn set_of(rules: &Rules, inspections: &[Value]) -> Set {
     let mut known = Known::default();
     for inspection in inspections {

@@ -2,6 +2,7 @@
 
 use crate::admission::Class;
 use crate::cache::ResponseCache;
+use crate::containers::Containers;
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints};
 use crate::problem::{Problem, Stop};
@@ -99,6 +100,8 @@ pub struct Call {
     pub is_identified: bool,
     /// The request id, as the value of its header.
     pub id: HeaderValue,
+    /// The machine's containers, if the request has arrived on their port.
+    pub containers: Option<Arc<dyn Containers>>,
 }
 
 impl Deref for Call {

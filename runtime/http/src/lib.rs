@@ -18,6 +18,7 @@ pub mod answer;
 pub mod blocked;
 pub mod cache;
 pub mod call;
+pub mod containers;
 pub mod context;
 mod datacenter;
 pub mod diagnostics;

@@ -16,6 +16,7 @@ use crate::admission::Class;
 use crate::answer::{Answer, Encoding, accepts_gzip};
 use crate::cache::ResponseCache;
 use crate::call::{Call, HttpState};
+use crate::containers::Containers;
 use crate::context::Context;
 use crate::dialect::{Dialect, Hints, Matched, Routing};
 use crate::metrics::EndpointMetrics;
@@ -62,12 +63,19 @@ pub struct Listener {
     pub dialects: Vec<Arc<dyn Dialect>>,
     /// The port's TLS settings; `None` for plain text only.
     pub tls: Option<Tls>,
+    /// The machine's containers, if the port is for them.
+    pub containers: Option<Arc<dyn Containers>>,
 }
 
 impl Listener {
     /// A port without TLS for these dialects.
     pub fn new(socket: impl Into<OwnedFd>, dialects: Vec<Arc<dyn Dialect>>) -> Listener {
-        Listener { socket: socket.into(), dialects, tls: None }
+        Listener { socket: socket.into(), dialects, tls: None, containers: None }
+    }
+
+    /// Makes this the port for containers, which demands a token and translates the addresses of registrations.
+    pub fn for_containers(self, containers: Arc<dyn Containers>) -> Listener {
+        Listener { containers: Some(containers), ..self }
     }
 
     /// The same port with this TLS.
@@ -89,7 +97,7 @@ pub fn serve(
     // The dialects of all ports are kept in one list, in which each port has a range.
     let mut sockets = Vec::new();
     let mut mounted = Vec::new();
-    for Listener { socket, dialects, tls } in listeners {
+    for Listener { socket, dialects, tls, containers } in listeners {
         if dialects.is_empty() {
             let error = "a port for HTTP without a dialect";
             return Err(std::io::Error::new(ErrorKind::InvalidInput, error));
@@ -97,7 +105,7 @@ pub fn serve(
 
         let first = mounted.len();
         mounted.extend(dialects.into_iter().map(Mounted::new));
-        sockets.push((socket, first..mounted.len(), tls));
+        sockets.push((socket, first..mounted.len(), tls, containers));
     }
 
     let own = mounted.len();
@@ -116,16 +124,23 @@ pub fn serve(
     });
 
     let ids = Arc::new(RequestIds::new());
-    let router_for = |port, dialects, tls| -> Arc<dyn Service> {
-        Arc::new(Router { shared: Arc::clone(&shared), ids: Arc::clone(&ids), port, dialects, tls })
+    let router_for = |port, dialects, tls, containers| -> Arc<dyn Service> {
+        Arc::new(Router {
+            shared: Arc::clone(&shared),
+            ids: Arc::clone(&ids),
+            port,
+            dialects,
+            tls,
+            containers,
+        })
     };
-    let listeners = sockets
-        .into_iter()
-        .enumerate()
-        .map(|(port, (socket, dialects, tls))| (socket, router_for(Some(port), dialects, tls)));
+    let listeners =
+        sockets.into_iter().enumerate().map(|(port, (socket, dialects, tls, containers))| {
+            (socket, router_for(Some(port), dialects, tls, containers))
+        });
 
     let server = net::http::serve(listeners.collect(), limits, traffic, ending)?;
-    let local = server.local(router_for(None, own..own + 1, None));
+    let local = server.local(router_for(None, own..own + 1, None, None));
     shared.dialects[own].dialect.start(&shared);
 
     Ok(Server {
@@ -202,6 +217,7 @@ struct Router {
     /// The port's dialects, as a range of `HttpState::dialects`.
     dialects: Range<usize>,
     tls: Option<Tls>,
+    containers: Option<Arc<dyn Containers>>,
 }
 
 impl Service for Router {
@@ -238,8 +254,9 @@ impl Service for Router {
         }
 
         let mut call = exchange.new_call(route, request, matched);
+        call.containers.clone_from(&self.containers);
         call.find_datacenter();
-        if let Err(problem) = call.check_forwarded() {
+        if let Err(problem) = call.admit_container().and_then(|()| call.check_forwarded()) {
             return exchange.refuse(route, problem);
         }
 
@@ -372,6 +389,7 @@ impl Exchange {
             filter: OnceLock::new(),
             rest: matched.rest,
             id: self.id.clone(),
+            containers: None,
         })
     }
 

@@ -2,6 +2,7 @@
 
 use crate::ConfigError;
 use rutter_core::{BoxFuture, CatalogAccess, Datacenters, Subscribers};
+use rutter_http::containers::Containers;
 use rutter_http::dialect::Dialect;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -62,6 +63,11 @@ pub trait Extension: Send + Sync {
         Vec::new()
     }
 
+    /// Where the agent serves the machine's containers.
+    fn bridge(&self) -> Option<Bridge> {
+        None
+    }
+
     /// The APIs that it serves on the agent's HTTP port, before Consul's.
     fn dialects(&self) -> Vec<Arc<dyn Dialect>> {
         Vec::new()
@@ -112,6 +118,23 @@ pub struct Port {
     pub banner: Option<fn(&str) -> String>,
 }
 
+/// The address at which containers reach the agent's API and DNS. The machine may get it only later.
+pub struct Bridge {
+    /// The address.
+    pub address: IpAddr,
+    /// The port of the API; `None` if it is off.
+    pub http_port: Option<u16>,
+    /// The port of DNS; `None` if it is off.
+    pub dns_port: Option<u16>,
+    /// How the containers are reached from outside.
+    pub containers: Arc<dyn Containers>,
+}
+
+impl Bridge {
+    /// The file in the data directory that users mount into containers, with the token of the machine's services.
+    pub const TOKEN_FILE: &str = "containers/token";
+}
+
 /// The running parts of the agent.
 pub struct Parts<'p> {
     /// The catalog.
@@ -120,6 +143,10 @@ pub struct Parts<'p> {
     pub sources: &'p Arc<dyn rutter_core::Sources>,
     /// The settings of this node's checks.
     pub agent: &'p agent::Config,
+    /// The agent's own tokens.
+    pub tokens: &'p rutter_core::AgentTokens,
+    /// Restarts the agent.
+    pub lifecycle: &'p Arc<dyn rutter_core::Lifecycle>,
     /// The bound addresses of the integration's ports, in their order.
     pub addresses: Vec<SocketAddr>,
     /// What its sinks get as [`sinks::Tools::shared`].

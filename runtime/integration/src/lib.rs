@@ -15,7 +15,7 @@ use rutter_http::dialect::{Route, WebPage};
 use std::ffi::OsString;
 use std::sync::{Arc, OnceLock};
 
-pub use extension::{Extension, OwnPorts, Parts, Port, Served, Setup};
+pub use extension::{Bridge, Extension, OwnPorts, Parts, Port, Served, Setup};
 pub use gocompat::settings::ConfigError;
 pub use key_error::KeyError;
 

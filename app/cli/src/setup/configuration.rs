@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 pub const DEFAULTS: &str = "00-defaults.hcl";
+pub const DOCKER_HOST: &str = "docker-host.hcl";
 pub const LOAD_BALANCER: &str = "load-balancer.hcl";
 pub const MEMBERSHIP: &str = "setup.hcl";
 pub const FLAGS: &str = "zz-flags.json";

@@ -4,6 +4,7 @@
 use super::configuration::{FLAGS, FRAGMENTS, Files};
 use super::place::Place;
 use crate::agent::AgentFlags;
+use crate::entrypoint;
 use anyhow::{Context, ensure};
 use clap::Args;
 use config::Inputs;
@@ -24,6 +25,13 @@ pub struct SetupFlags {
     /// Let programs on this machine reach every service port on 127.0.0.1, and the named virtual IPs
     #[arg(long)]
     pub proxy: bool,
+    /// Register Docker's containers by their labels, and let them resolve names and use the API; for the system service,
+    /// this includes -dns where that can work
+    #[arg(long)]
+    pub docker: bool,
+    /// Whether the command runs in the container image.
+    #[arg(skip)]
+    pub is_in_image: bool,
     /// How long `join` waits for the servers, from a flag of its own.
     #[arg(skip)]
     pub patience: Patience,
@@ -67,9 +75,28 @@ impl SetupFlags {
         self.dir.is_some()
             || self.dns
             || self.proxy
+            || self.docker
             || inputs.dev
             || has_files
             || !settings(&inputs).is_null()
+    }
+
+    /// The place that `-dir` or the image selects. `command` is shown in the advice if there is none.
+    pub(super) fn place(&self, command: &str) -> anyhow::Result<Place> {
+        if self.dir.is_some() || !self.is_in_image {
+            return Place::choose(self.dir.as_deref(), command);
+        }
+
+        // The new node would silently start without that data.
+        let place = Place::Directory(entrypoint::NODE.into());
+        ensure!(
+            place.records().exists()
+                || !server::data_directory::has_data(entrypoint::DATA.as_ref()),
+            "{} has the data of an agent that neither `init` nor `join` has set up; nothing changed. Use a new volume, \
+             or secure that agent with `rutter operator secure`",
+            entrypoint::DATA
+        );
+        Ok(place)
     }
 
     /// Adds the agent's flags to those that earlier commands have saved.

@@ -2,7 +2,6 @@
 
 use super::flags::SetupFlags;
 use super::installation::Installation;
-use super::place::Place;
 use super::state::{Origin, State};
 use crate::flags::variable;
 use crate::output;
@@ -43,7 +42,7 @@ pub struct Init {
     #[arg(long, value_name = "FILE", requires = "restore")]
     secret_file: Option<PathBuf>,
     #[command(flatten)]
-    setup: SetupFlags,
+    pub(crate) setup: SetupFlags,
 }
 
 impl Init {
@@ -51,7 +50,7 @@ impl Init {
     pub fn run(self) -> anyhow::Result<()> {
         let restore = self.restore.as_deref();
         let command = restore.map_or("init".into(), |it| format!("init -restore={}", it.display()));
-        let place = Place::choose(self.setup.dir.as_deref(), &command)?;
+        let place = self.setup.place(&command)?;
         let installation = Installation::open(place, self.setup)?;
 
         if let Some(state) = installation.member() {

@@ -4,14 +4,14 @@
 //! agent refuses to start until the data directory is secured. So a reboot in between never starts an open node.
 
 use super::configuration::{
-    self, DEFAULTS, FLAGS, Files, LOAD_BALANCER, MEMBERSHIP, Machine, Membership,
+    self, DEFAULTS, DOCKER_HOST, FLAGS, Files, LOAD_BALANCER, MEMBERSHIP, Machine, Membership,
 };
 use super::flags::{SavedFlags, SetupFlags};
 use super::place::{NewDirectories, Place, is_in_use};
 use super::state::{Origin, Owed, State};
 use super::systemd;
-use super::{launch, proxy, saved_token};
-use crate::output;
+use super::{docker, launch, proxy, saved_token};
+use crate::{entrypoint, output};
 use anyhow::{Context, ensure};
 use config::{Config, Inputs, Loaded, Raw};
 use server::data_directory;
@@ -47,6 +47,9 @@ pub struct Installation {
     installs_dns: bool,
     /// Whether a flag or a new invitation asks for the local proxy.
     pub wants_proxy: bool,
+    serves_docker: bool,
+    /// Whether the settings of the container image apply.
+    pub is_in_image: bool,
     /// The address to advertise, if the user has left the choice to rutter.
     address: Option<IpAddr>,
     /// How long `join` waits for the servers.
@@ -59,9 +62,14 @@ pub struct Installation {
 impl Installation {
     /// Locks the place against other commands, and reads what is there.
     pub fn open(place: Place, flags: SetupFlags) -> anyhow::Result<Installation> {
-        let installs_dns = flags.dns;
-        let wants_proxy = flags.proxy;
-        let patience = flags.patience;
+        let SetupFlags {
+            dns: installs_dns,
+            proxy: wants_proxy,
+            docker: serves_docker,
+            is_in_image,
+            patience,
+            ..
+        } = flags;
         let SavedFlags { files, mut config_paths, is_server } = flags.into_saved(&place)?;
 
         let mut directories = NewDirectories::default();
@@ -83,6 +91,9 @@ impl Installation {
         {
             config_paths.clone_from(&earlier.config_paths);
         }
+        if is_in_image {
+            entrypoint::add_configuration(&mut config_paths);
+        }
 
         let mut this = Installation {
             data: place.data(),
@@ -94,6 +105,8 @@ impl Installation {
             server_flag: is_server,
             installs_dns,
             wants_proxy,
+            serves_docker,
+            is_in_image,
             address: None,
             patience,
             pause: None,
@@ -148,7 +161,12 @@ impl Installation {
 
     /// Fails if the command has new flags for an agent that runs in the foreground, where only its user can stop it.
     pub fn check_flags_can_apply(&self) -> anyhow::Result<()> {
-        if self.place != Place::Service && self.owed_for_files() == Some(Owed::Restart) {
+        let has_new_flags = self.changed_files().any(|(name, _)| {
+            // `-docker` changes none of the agent's own ports, so a restart in place is safe.
+            ![MEMBERSHIP, LOAD_BALANCER, DOCKER_HOST, proxy::FILE].contains(name)
+        });
+
+        if self.place != Place::Service && has_new_flags {
             self.check_stopped()?;
         }
         Ok(())
@@ -190,12 +208,17 @@ impl Installation {
         let flags = by_name.get(&OsString::from(FLAGS)).cloned();
         let paths = by_name.into_values().chain(launch::later_paths(&self.config_paths, flags));
         let advertise_addr = self.address.map(|address| address.to_string());
-        read(Inputs {
+        let mut inputs = Inputs {
             paths: paths.collect(),
             defaults: Raw { advertise_addr, ..Raw::default() },
             assumes_secured: true,
             ..Inputs::default()
-        })
+        };
+
+        if self.is_in_image {
+            entrypoint::add_settings(&mut inputs)?;
+        }
+        read(inputs)
     }
 
     /// Makes sure that the data directory is writable, and neither in use nor part of another cluster.
@@ -269,13 +292,16 @@ impl Installation {
         let earlier_name = self.member().map(|state| state.node);
         let node = written.node_name.clone().or(earlier_name).unwrap_or_else(|| host.clone());
 
+        // The next container gets another address.
+        let https_address = own_bind.filter(|_| !self.is_in_image).unwrap_or(all_addresses);
+
         Ok(Machine {
             host_names: host_names(&host, &node, is_server),
             node,
             is_server,
             data: self.data.clone(),
             bind: needs_bind.then_some(all_addresses),
-            https_address: own_bind.unwrap_or(all_addresses).to_owned(),
+            https_address: https_address.to_owned(),
             https_port: https_port(written)?,
         })
     }
@@ -404,6 +430,9 @@ impl Installation {
             systemd::install()?;
         }
         proxy::grant_capability(&self)?;
+        if self.serves_docker {
+            docker::prepare(&mut self, &mut state)?;
+        }
 
         let earlier = self.member();
         state.owed = state.owed.max(self.owed_for_files());
@@ -414,6 +443,7 @@ impl Installation {
 
         state.is_complete = true;
         state.installs_dns = self.installs_dns;
+        state.serves_docker = self.serves_docker;
         state.config_paths.clone_from(&self.config_paths);
         state.store(&self.place)?;
 
@@ -450,7 +480,7 @@ impl Installation {
         match &self.place {
             Place::Service => launch::start_service(config, needs_restart)?,
             Place::Directory(directory) if !is_running => {
-                return Err(launch::become_agent(directory, state));
+                return Err(launch::become_agent(directory, state, self.is_in_image));
             }
             Place::Directory(_) if needs_restart => {
                 crate::local_agent::restart(&self.data)?;

@@ -21,18 +21,19 @@ pub(super) const ALREADY_SET_UP: &str = "This node is already set up, and keeps 
 
 /// Sets up the node unless that is done, and starts it. A node that is set up needs no invitation.
 pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow::Result<()> {
+    let may_be_set_up = flags.dir.is_some() || flags.is_in_image || flags.docker;
     let invitation = match invitation {
         Ok(invitation) if invitation.role.is_remote() => {
             return super::laptop::join(&invitation, &flags);
         }
-        Err(error) if flags.dir.is_none() || error.is::<joining::InvitationError>() => {
+        Err(error) if !may_be_set_up || error.is::<joining::InvitationError>() => {
             return Err(error);
         }
         // The file with the invitation may have been deleted since the node joined.
         other => other,
     };
 
-    let place = Place::choose(flags.dir.as_deref(), "join INVITATION")?;
+    let place = flags.place("join INVITATION")?;
     let mut installation = Installation::open(place, flags)?;
 
     let member = installation.member().map(|state| State { awaits_primary: false, ..state });

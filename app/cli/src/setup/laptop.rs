@@ -14,6 +14,10 @@ pub(super) fn join(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Resul
         bail!("-dns needs an agent, and this invitation starts none; it was not used");
     }
 
+    if flags.docker {
+        bail!("-docker needs an agent, and this invitation starts none; it was not used");
+    }
+
     let store = Store::of_user().context("the invitation was not used")?;
     let directory = store.file().with_file_name("");
     let host = net::host::name().context("cannot read the host name")?;

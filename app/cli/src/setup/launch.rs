@@ -1,6 +1,7 @@
 //! Starts a node that is set up, waits until it is a member of its cluster, and tells the user what to do next.
 
 use super::configuration::FLAGS;
+use super::docker;
 use super::init::SECRET_VARIABLE;
 use super::place::Place;
 use super::saved_token;
@@ -77,13 +78,16 @@ pub fn later_paths(config_paths: &[PathBuf], flags: Option<PathBuf>) -> Vec<Path
 }
 
 /// Replaces this process by the agent, which also takes the invitation out of the process list. Returns only an error.
-pub fn become_agent(directory: &Path, state: &State) -> anyhow::Error {
+pub fn become_agent(directory: &Path, state: &State, is_in_image: bool) -> anyhow::Error {
     // The agent restarts by this path, so a link that an upgrade redirects must stay a link.
     let program = server::wiring::own_program();
     let config = Place::Directory(directory.to_owned()).config();
     let flags = Some(config.join(FLAGS)).filter(|file| file.exists());
 
     let mut agent = Command::new(&program);
+    if is_in_image {
+        agent.arg(crate::entrypoint::WORD);
+    }
     agent.arg("agent").arg(format!("-config-dir={}", config.display()));
     for path in later_paths(&state.config_paths, flags) {
         agent.arg("-config-file").arg(path);
@@ -142,6 +146,12 @@ pub fn finish(
                 failure.text
             )
         })?;
+    }
+
+    if state.serves_docker {
+        let has_resolver =
+            state.installs_dns || runtime.block_on(docker::connect_resolver(place, &client));
+        server::banner::say(&docker::next_steps(state, config, has_resolver));
     }
     Ok(())
 }
@@ -313,6 +323,7 @@ fn next_steps(place: &Place, state: &State, config: &Config) -> String {
              rutter invite -server -uses=2    # for two more servers\n  \
              rutter invite -service=web       # for a machine that runs the service web\n"
         ),
+        _ if state.serves_docker => String::new(),
         Some(service) => format!(
             "\nNext{shell}, start your program:\n\n  rutter run -name={service} -port=0 -- PROGRAM\n"
         ),

@@ -16,8 +16,8 @@ mod node;
 mod saved;
 
 use super::place::Place;
-use super::systemd;
-use crate::{dns, local_agent, output};
+use super::{docker, systemd};
+use crate::{dns, entrypoint, local_agent, output};
 use anyhow::{Context, ensure};
 use aside::Aside;
 use clap::Args;
@@ -48,6 +48,9 @@ pub struct Reset {
     /// Delete the files instead of moving them aside, and also those that earlier resets have kept
     #[arg(long)]
     delete: bool,
+    /// Whether the command runs in the container image.
+    #[arg(skip)]
+    pub(crate) is_in_image: bool,
 }
 
 impl Reset {
@@ -61,6 +64,9 @@ impl Reset {
                     directory.display()
                 );
                 Place::choose(Some(directory), "reset")?
+            }
+            None if self.is_in_image && Path::new(entrypoint::NODE).is_dir() => {
+                Place::Directory(entrypoint::NODE.into())
             }
             None => Place::Service,
         };
@@ -92,6 +98,12 @@ impl Reset {
     }
 
     fn reset_node(&self, node: &Node) -> anyhow::Result<()> {
+        ensure!(
+            local_agent::find(&node.data).is_none_or(|agent| agent.as_raw() != 1),
+            "the container would end with its agent, in the middle of the reset; nothing changed. Stop the container, \
+             and run `reset` in a new one with the same volume"
+        );
+
         let departure = Departure::prepare(node)?;
         let has_resolver = dns::is_installed_for(node.dns_port());
         ensure!(
@@ -159,6 +171,7 @@ impl Reset {
         saved::forget_node(node, &aside.of_settings())?;
         aside.move_written(&files_of_sinks)?;
         aside.move_data()?;
+        node.place.as_agent(|| docker::withdraw_token(&node.data))?;
         if node.place == Place::Service {
             aside.move_application_files()?;
             aside.move_unit()?;

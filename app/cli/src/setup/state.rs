@@ -3,6 +3,7 @@
 use super::place::Place;
 use anyhow::Context;
 use serde::{Deserialize, Serialize};
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::{fs, io};
 
@@ -27,6 +28,13 @@ pub enum Origin {
 pub enum Owed {
     Reload,
     Restart,
+}
+
+/// Where containers reach the agent; `None` for a port that is off.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ContainerPorts {
+    pub http: Option<SocketAddr>,
+    pub dns: Option<SocketAddr>,
 }
 
 /// The record of a node.
@@ -59,6 +67,12 @@ pub struct State {
     pub config_paths: Vec<PathBuf>,
     /// Whether the last command had `-dns`.
     pub installs_dns: bool,
+    /// Whether the last command had `-docker`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub serves_docker: bool,
+    /// What that command tells its user about the block `containers`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub container_ports: Option<ContainerPorts>,
     /// Whether the last command has founded a datacenter, and so waits for the primary. Later starts do not.
     pub awaits_primary: bool,
 }

@@ -62,7 +62,7 @@ pub struct Backup {
 /// Fails if an agent with this configuration could not bind its ports now. No connection is accepted.
 pub fn check_ports(loaded: &Loaded) -> anyhow::Result<()> {
     let mut handover = net::Handover::default();
-    let _sockets = Sockets::bind(&loaded.config, &mut handover)?;
+    let _sockets = Sockets::bind(&loaded.config, None, &mut handover)?;
 
     Extensions::new(loaded.own.setup(&loaded.config))
         .bind(&loaded.config.tls.dialects, &mut handover)?;

@@ -113,7 +113,7 @@ async fn run_until_stopped(
 
     let comeback = if inherited.is_empty() { Return::AfterOutage } else { Return::Seamless };
     let mut handover = net::Handover::new(inherited);
-    let sockets = Sockets::bind(&config, &mut handover)?;
+    let sockets = Sockets::bind(&config, process.extensions.bridge(), &mut handover)?;
     let added = process.extensions.bind(&config.tls.dialects, &mut handover)?;
     let listeners = handover.finish();
 

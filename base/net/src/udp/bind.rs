@@ -6,7 +6,7 @@
 
 use super::Socket;
 use crate::listen;
-use socket2::{Protocol, SockAddr, Type};
+use socket2::{Protocol, SockAddr, SockRef, Type};
 use std::io;
 use std::net::{SocketAddr, TcpListener};
 
@@ -91,10 +91,10 @@ pub(crate) fn complete(
     let udp = |error| refused(address, "UDP", error);
 
     if existing.is_empty() {
-        drop(plain_udp(bound, false).map_err(udp)?);
+        drop(plain_udp(&tcp, false).map_err(udp)?);
     }
     while existing.len() < count {
-        existing.push(plain_udp(bound, true).map_err(udp)?);
+        existing.push(plain_udp(&tcp, true).map_err(udp)?);
     }
 
     let sockets = existing.into_iter().take(count).map(|socket| Socket::new(socket, bound));
@@ -122,8 +122,14 @@ pub(crate) fn refused(
 /// The size of the kernel's buffers, for bursts while a thread handles a batch. The system may limit it.
 const BUFFER: usize = 4 << 20;
 
-fn plain_udp(address: SocketAddr, shared: bool) -> io::Result<std::net::UdpSocket> {
+/// A UDP socket at the address of this listener, also if the host does not have that address yet.
+fn plain_udp(tcp: &TcpListener, shared: bool) -> io::Result<std::net::UdpSocket> {
+    let address = tcp.local_addr()?;
     let socket = listen::open(address, Type::DGRAM, Protocol::UDP)?;
+    if SockRef::from(tcp).freebind_v4().unwrap_or(false) {
+        socket.set_freebind_v4(true)?;
+    }
+
     socket.set_reuse_port(shared)?;
     if shared {
         socket.set_recv_buffer_size(BUFFER)?;

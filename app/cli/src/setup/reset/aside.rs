@@ -5,7 +5,7 @@
 use super::node::{GENERATED, Node};
 use crate::output;
 use crate::setup::place::Place;
-use crate::setup::systemd;
+use crate::setup::{docker, proxy, systemd};
 use anyhow::Context;
 use server::data_directory;
 use std::fs;
@@ -13,7 +13,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 /// The drop-ins of the unit that `init` and `join` may have written.
-const DROP_INS: [&str; 1] = [crate::setup::proxy::DROP_IN];
+const DROP_INS: [&str; 2] = [proxy::DROP_IN, docker::DROP_IN];
 
 const PREFIX: &str = "reset.";
 

@@ -1,7 +1,9 @@
 //! What `reset` can still find out about a node. Any of its files may be missing or damaged.
 
 use crate::output;
-use crate::setup::configuration::{DEFAULTS, FLAGS, FRAGMENTS, LOAD_BALANCER, MEMBERSHIP};
+use crate::setup::configuration::{
+    DEFAULTS, DOCKER_HOST, FLAGS, FRAGMENTS, LOAD_BALANCER, MEMBERSHIP,
+};
 use crate::setup::launch::later_paths;
 use crate::setup::place::Place;
 use crate::setup::state::State;
@@ -11,8 +13,8 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 
 /// The configuration files that `init` and `join` write.
-pub const GENERATED: [&str; 6] =
-    [crate::setup::proxy::FILE, LOAD_BALANCER, FRAGMENTS, FLAGS, DEFAULTS, MEMBERSHIP];
+pub const GENERATED: [&str; 7] =
+    [crate::setup::proxy::FILE, DOCKER_HOST, LOAD_BALANCER, FRAGMENTS, FLAGS, DEFAULTS, MEMBERSHIP];
 
 /// A node, or the remains of one.
 pub struct Node {

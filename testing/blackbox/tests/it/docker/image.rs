@@ -8,7 +8,7 @@ const CURL: &str = "curl --noproxy '*' --silent --show-error --max-time 10";
 const NO_VOLUME: &str = "/consul/data is on no volume";
 
 /// Starts the name server of containers, which knows one name.
-fn name_server(docker: &Docker) -> Result<String> {
+pub fn name_server(docker: &Docker) -> Result<String> {
     docker.sh(&format!(
         "dnsmasq --conf-file=/dev/null --no-resolv --no-hosts --bind-interfaces --pid-file= --user=root \
          --listen-address={NAME_SERVER} --host-record=www.example.com,192.0.2.7 --address=/#/",
@@ -65,6 +65,38 @@ fn settings(docker: &Docker) -> Result<()> {
     Ok(())
 }
 
+/// `init` and `join` keep their nodes and their credentials in the volume.
+fn secured(docker: &Docker) -> Result<()> {
+    let init = r#"docker run -d --name s1 -v s1:/consul/data -e 'CONSUL_LOCAL_CONFIG={"node_meta": {"rack": "seven"}}' \
+        -v "$HOME/secured:/consul/config" rutter init"#;
+    docker.sh(r#"mkdir secured; echo 'datacenter = "east"' > secured/a.hcl"#)?;
+    docker.sh(&format!("{init} -node=s1"))?;
+    docker.prints("docker logs s1", "s1 is ready as a server of east")?;
+    docker.prints("docker exec s1 rutter catalog nodes -detailed", "rack=seven")?;
+    docker.prints(&format!("{CURL} 172.17.0.2:8500/v1/kv/a"), "Permission denied")?;
+
+    let invitation = docker.sh("docker exec s1 rutter invite -service=web 2> /dev/null")?;
+    let join = format!(
+        "docker run -d --name a1 -v a1:/consul/data --user 1000 --read-only --cap-drop ALL rutter join {invitation}"
+    );
+    docker.sh(&join)?;
+    docker.prints("docker logs a1", "is ready as a client agent")?;
+    docker.sh("docker exec a1 rutter services register -name=web -port=80")?;
+    let name = docker.sh("docker inspect --format '{{.Config.Hostname}}' a1")?;
+
+    // Both get other host names.
+    docker.sh(&format!("docker rm -f s1 a1; {init}; {join}"))?;
+    docker.prints("docker logs a1", &format!("{name} is ready"))?;
+    docker.prints("dig @172.17.0.3 +tries=1 +short web.service.consul", "172.17.0.3")?;
+    docker.prints("docker exec s1 rutter nodes list", "service=web")?;
+
+    docker.prints("docker exec a1 rutter reset -force", "Stop the container")?;
+    docker.sh(
+        "docker rm -f a1; docker run --rm -v a1:/consul/data --user 1000 rutter reset -force",
+    )?;
+    docker.sh("docker rm -f s1").map(drop)
+}
+
 /// The agent finds a container through the socket, a client finds it by name, and other names are still resolved.
 fn compose(docker: &Docker) -> Result<()> {
     let compose = r#"PYTHONPATH="$0/root/usr/lib/python3/dist-packages" /usr/bin/python3 "$(command -v docker-compose)" \
@@ -94,6 +126,7 @@ fn k1_the_image_runs_as_printed_with_settings_and_by_compose() -> Result<()> {
         docker.build_image()?;
         k1(&docker)?;
         settings(&docker)?;
+        secured(&docker)?;
         // Only now, because the first command publishes port 53 at all addresses.
         name_server(&docker)?;
         compose(&docker)

@@ -67,6 +67,10 @@ jobs:
 
   # The package on a booted Debian. The released package is built from the history.
   system:
+    strategy:
+      fail-fast: false
+      matrix:
+        debian: [11, 12, 13]
     runs-on: ubuntu-24.04
     container:
       image: rust:1-bookworm
@@ -77,4 +81,4 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/prepare
-      - run: cargo xtask soak system
+      - run: cargo xtask soak system --debian ${{ matrix.debian }}

@@ -39,7 +39,10 @@ pub struct Soak {
     /// Begin the upgrade from this program instead of building one
     #[arg(long, conflicts_with = "from")]
     from_binary: Option<PathBuf>,
-    /// Leave the guest of `system` running, for `testing/system/guest run`
+    /// The release of Debian that `system` boots; default: one after another
+    #[arg(long, value_parser = system::RELEASES)]
+    debian: Option<String>,
+    /// Leave the guest of `system` running, for `testing/system/guest run`; without `--debian`, boot only Debian 12
     #[arg(long)]
     keep: bool,
     /// The number of simulated clusters
@@ -136,10 +139,18 @@ impl Soak {
 
     fn system(&self) -> Result<()> {
         let commit = self.from.as_deref().unwrap_or(RELEASED_0_1);
+        let releases = match &self.debian {
+            Some(release) => vec![release.as_str()],
+            // A guest that stays would be in the way of the next.
+            None if self.keep => vec!["12"],
+            None => system::RELEASES.to_vec(),
+        };
+
         let test = system::SystemTest {
             program: &self.program()?,
             released_program: &self.older_program(commit)?,
             released_commit: commit,
+            releases: &releases,
             keeps_guest: self.keep,
         };
         test.run()

@@ -1,10 +1,12 @@
 //! `rutter dns install` and `uninstall`, which connect this machine's resolver to the agent. Decision 0071.
 //!
 //! `machine` finds out which [`Setup`] the machine needs, and `setup` turns that into files. `installed` switches from
-//! one setup to another, `verify` judges the result, and `status` describes it.
+//! one setup to another, `verify` judges the result, and `status` describes it. `resolved` says what is missing
+//! if systemd-resolved cannot be used.
 
 mod installed;
 mod machine;
+mod resolved;
 mod setup;
 pub mod status;
 mod verify;
@@ -16,7 +18,7 @@ use anyhow::{Context, Result, bail, ensure};
 use api::{ClusterStatus, DnsSummary};
 use clap::{Args, Subcommand};
 use client::{Client, Query};
-use setup::{Choices, Forwarding, Setup};
+use setup::{Choices, Forwarding, Resolver, Setup};
 use std::net::Ipv4Addr;
 use verify::OtherNames;
 
@@ -103,12 +105,12 @@ pub async fn install(client: &Client) -> Outcome {
 
 /// Whether this machine has a resolver that `rutter dns install` can configure.
 pub fn can_install() -> bool {
-    machine::resolver().is_some()
+    has_dnsmasq() || resolved::obstacle((Ipv4Addr::LOCALHOST, 0).into()).is_none()
 }
 
 /// Whether that resolver is dnsmasq, which usually listens on port 53 of all addresses.
 pub fn has_dnsmasq() -> bool {
-    machine::resolver().is_some_and(|resolver| resolver != setup::Resolver::SystemdResolved)
+    machine::dnsmasq().is_some()
 }
 
 /// Whether `rutter dns install` has connected the resolver to the agent with this DNS port. In doubt it has.
@@ -135,16 +137,21 @@ impl Options {
         let forwarding = Forwarding::new(summary, &choices)?;
         verify::agent_responds(&forwarding)?;
 
-        let Some(resolver) = machine::resolver() else {
-            ensure!(verify::zones_resolve(&forwarding).is_ok(), forwarding.instructions());
-            output::print(
-                "The agent's zones already resolve on this machine. Nothing was changed.",
-            );
-            return Ok(());
+        let resolver = match (machine::dnsmasq(), resolved::obstacle(forwarding.agent)) {
+            (Some(dnsmasq), _) => dnsmasq,
+            (None, None) => Resolver::SystemdResolved,
+            (None, Some(obstacle)) => {
+                let resolves = verify::zones_resolve(&forwarding).is_ok();
+                ensure!(resolves, forwarding.instructions(&obstacle));
+                output::print(
+                    "The agent's zones already resolve on this machine. Nothing was changed.",
+                );
+                return Ok(());
+            }
         };
 
         let docker = machine::docker(resolver, &choices);
-        let setup = Setup { resolver, forwarding, containers: docker.containers, choices };
+        let setup = Setup::new(resolver, forwarding, docker.containers, choices);
 
         if self.dry_run {
             output::print(&format!(

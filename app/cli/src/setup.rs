@@ -43,3 +43,4 @@ pub use init::Init;
 pub use join::join;
 pub use launch::finish_in_background;
 pub use reset::{Reset, command_for as reset_command_for};
+pub use systemd::compatibility::version as systemd_version;

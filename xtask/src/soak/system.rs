@@ -1,4 +1,4 @@
-//! `soak system`: builds the packages that the scripts in `testing/system` test on a booted Debian.
+//! `soak system`: builds the packages that the scripts in `testing/system` test on booted releases of Debian.
 
 use std::path::Path;
 use std::process::Command;
@@ -11,14 +11,18 @@ use crate::shell::{self, run};
 
 /// The programs that it needs, each with its Debian package.
 const PROGRAMS: &str = "qemu-system-x86_64=qemu-system-x86 debootstrap=debootstrap mkfs.ext4=e2fsprogs \
-                        ssh=openssh-client python3=python3 dh=debhelper";
+                        ssh=openssh-client python3=python3 dh=debhelper patchelf=patchelf";
 
-/// One run on a new guest.
+/// The releases of Debian that `testing/system/guest` boots.
+pub const RELEASES: [&str; 3] = ["11", "12", "13"];
+
+/// One run on a new guest for each release.
 pub struct SystemTest<'a> {
     pub program: &'a Path,
     pub released_program: &'a Path,
     /// The commit whose unit and maintainer scripts the released package gets.
     pub released_commit: &'a str,
+    pub releases: &'a [&'a str],
     pub keeps_guest: bool,
 }
 
@@ -30,8 +34,13 @@ impl SystemTest<'_> {
         shell::empty_directory(&packages)?;
         self.build_packages(&packages)?;
 
-        let mut test = Command::new("testing/system/run");
-        run(test.arg(packages).args(self.keeps_guest.then_some("--keep")))
+        for release in self.releases {
+            println!("Debian {release}");
+            let mut test = Command::new("testing/system/run");
+            test.env("DEBIAN", release).arg(&packages);
+            run(test.args(self.keeps_guest.then_some("--keep")))?;
+        }
+        Ok(())
     }
 
     fn build_packages(&self, directory: &Path) -> Result<()> {

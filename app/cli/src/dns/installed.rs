@@ -2,7 +2,7 @@
 //!
 //! The record is written first and removed last, so the next command completes a switch that was interrupted.
 
-use super::machine::{read, run};
+use super::machine::{is_active, read, run};
 use super::setup::{CHAIN, HEADER, Resolver, Setup, UNIT, UNIT_FILE};
 use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
@@ -170,12 +170,14 @@ fn activate(setup: Option<&Setup>, restarts: &[Resolver]) -> Result<()> {
         run("systemctl", &["daemon-reload"])?;
     }
 
-    for service in restarts.iter().map(|resolver| resolver.service()) {
+    for resolver in restarts {
+        let service = resolver.service();
+
         // A resolver that our file has made fail must come back, but one that the user has stopped must not.
-        let should_run = ["is-active", "is-failed"]
-            .iter()
-            .any(|test| run("systemctl", &[test, service]).is_ok());
-        if should_run {
+        if is_active(*resolver) {
+            reset_failed(service);
+            run("systemctl", &[resolver.refresh_verb(), service])?;
+        } else if run("systemctl", &["is-failed", service]).is_ok() {
             reset_failed(service);
             run("systemctl", &["restart", service])?;
         }

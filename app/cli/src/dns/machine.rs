@@ -11,10 +11,15 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 const RESOLV_CONF: &str = "/etc/resolv.conf";
-const RESOLVED_STUB: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 53);
+pub const RESOLVED_STUB: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 53);
 
 /// The servers of systemd-resolved, which Docker gives to containers in place of the stub.
 const RESOLVED_UPSTREAMS: &str = "/run/systemd/resolve/resolv.conf";
+
+/// The ends of two arguments, either of which marks the dnsmasq that NetworkManager runs for this machine. A dnsmasq for
+/// a shared connection has other files.
+const NETWORK_MANAGER_ARGUMENTS: [&str; 2] =
+    ["/NetworkManager/dnsmasq.pid", "/NetworkManager/dnsmasq.d"];
 
 const DOCKER_CONFIG: &str = "/etc/docker/daemon.json";
 
@@ -35,15 +40,32 @@ struct DockerConfig {
     bridge: Option<String>,
 }
 
-/// The resolver that programs query first, if we can configure it.
-pub fn resolver() -> Option<Resolver> {
-    let resolver = match name_server() {
-        IpAddr::V4(RESOLVED_STUB) => Resolver::SystemdResolved,
-        server if net::host::is_own(server) => Resolver::Dnsmasq,
-        _ => return None,
-    };
+/// The dnsmasq that programs query first, if we can configure it.
+pub fn dnsmasq() -> Option<Resolver> {
+    let server = name_server();
+    if server == RESOLVED_STUB || !net::host::is_own(server) {
+        return None;
+    }
 
-    run("systemctl", &["is-active", resolver.service()]).is_ok().then_some(resolver)
+    if is_active(Resolver::NetworkManager) && network_manager_runs_dnsmasq() {
+        return Some(Resolver::NetworkManager);
+    }
+    is_active(Resolver::Dnsmasq).then_some(Resolver::Dnsmasq)
+}
+
+/// Whether the service of a resolver runs.
+pub fn is_active(resolver: Resolver) -> bool {
+    run("systemctl", &["is-active", resolver.service()]).is_ok()
+}
+
+fn network_manager_runs_dnsmasq() -> bool {
+    let mut processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+
+    processes.any(|process| {
+        let command = read(process.path().join("cmdline"));
+        let mut options = command.split('\0').filter(|word| word.starts_with("--"));
+        options.any(|option| NETWORK_MANAGER_ARGUMENTS.iter().any(|end| option.ends_with(end)))
+    })
 }
 
 /// The name server that programs query first.
@@ -107,8 +129,9 @@ pub fn docker(resolver: Resolver, choices: &Choices) -> Docker {
         bridges.extend(["docker_gwbridge", "br-+"].map(str::to_owned));
     }
 
+    // Only a dnsmasq of its own can listen on all addresses. NetworkManager binds its dnsmasq to loopback.
     let needs_listener =
-        resolver == Resolver::SystemdResolved || restricts_addresses(&dnsmasq_configuration());
+        resolver != Resolver::Dnsmasq || restricts_addresses(&dnsmasq_configuration());
     Docker {
         containers: Some(Containers { bridges, foreign_bridges, servers, needs_listener }),
         warning,
@@ -165,7 +188,8 @@ fn restricts_addresses(configuration: &str) -> bool {
     settings.any(|(key, _)| matches!(key.trim(), "interface" | "listen-address"))
 }
 
-fn name_servers(path: &str) -> Vec<IpAddr> {
+/// The name servers of a file in the format of `resolv.conf`.
+pub fn name_servers(path: &str) -> Vec<IpAddr> {
     values(&read(path), "nameserver").iter().filter_map(|word| word.parse().ok()).collect()
 }
 

@@ -2,6 +2,7 @@
 //!
 //! All files are rutter's own, so removing them restores the machine exactly.
 
+use super::resolved::Obstacle;
 use anyhow::{Context, Result, ensure};
 use api::DnsSummary;
 use serde::{Deserialize, Serialize};
@@ -34,6 +35,9 @@ pub struct Setup {
     pub forwarding: Forwarding,
     pub containers: Option<Containers>,
     pub choices: Choices,
+    /// Whether the unit adds a route to the agent. The records of earlier versions lack it, and their files stay valid.
+    #[serde(default)]
+    routes_to_agent: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
@@ -41,6 +45,8 @@ pub struct Setup {
 pub enum Resolver {
     SystemdResolved,
     Dnsmasq,
+    /// The dnsmasq that NetworkManager starts with `dns=dnsmasq`. It reads none of the usual files of dnsmasq.
+    NetworkManager,
 }
 
 /// Which zones go to which address.
@@ -80,12 +86,23 @@ pub struct ConfigFile {
 }
 
 impl Resolver {
-    pub const ALL: [Resolver; 2] = [Resolver::SystemdResolved, Resolver::Dnsmasq];
+    pub const ALL: [Resolver; 3] =
+        [Resolver::SystemdResolved, Resolver::Dnsmasq, Resolver::NetworkManager];
 
     pub fn service(self) -> &'static str {
         match self {
             Resolver::SystemdResolved => "systemd-resolved",
             Resolver::Dnsmasq => "dnsmasq",
+            Resolver::NetworkManager => "NetworkManager",
+        }
+    }
+
+    /// The command of `systemctl` that makes it read our file.
+    pub fn refresh_verb(self) -> &'static str {
+        match self {
+            Resolver::SystemdResolved | Resolver::Dnsmasq => "restart",
+            // A reload restarts its dnsmasq, and leaves the connections alone.
+            Resolver::NetworkManager => "reload",
         }
     }
 
@@ -94,6 +111,7 @@ impl Resolver {
         match self {
             Resolver::SystemdResolved => "/etc/systemd/resolved.conf.d/rutter-dns.conf",
             Resolver::Dnsmasq => "/etc/dnsmasq.d/rutter-dns.conf",
+            Resolver::NetworkManager => "/etc/NetworkManager/dnsmasq.d/rutter-dns.conf",
         }
     }
 }
@@ -111,12 +129,12 @@ impl Forwarding {
     }
 
     /// What to do on a machine whose resolver we cannot configure.
-    pub fn instructions(&self) -> String {
+    pub fn instructions(&self, obstacle: &Obstacle) -> String {
         format!(
-            "/etc/resolv.conf does not lead to a systemd-resolved or dnsmasq that systemd runs on this machine. \
+            "/etc/resolv.conf does not lead to a systemd-resolved or dnsmasq that this command can configure. \
              Nothing was changed.\n\
              Do one of the following, and then run this command again:\n  \
-             - Start systemd-resolved, and link /etc/resolv.conf to /run/systemd/resolve/stub-resolv.conf.\n  \
+             - {obstacle}\n  \
              - Make your resolver forward these zones to {} port {}, without DNSSEC validation: {}\n  \
              - Set `ports {{ dns = 53 }}` and `recursors` for the agent, and make it the name server in /etc/resolv.conf.\n\
              The manual's page \"Resolvers\" has the lines for dnsmasq, Unbound and BIND.",
@@ -128,6 +146,16 @@ impl Forwarding {
 }
 
 impl Setup {
+    pub fn new(
+        resolver: Resolver,
+        forwarding: Forwarding,
+        containers: Option<Containers>,
+        choices: Choices,
+    ) -> Setup {
+        let routes_to_agent = resolver == Resolver::SystemdResolved && forwarding.agent.is_ipv4();
+        Setup { resolver, forwarding, containers, choices, routes_to_agent }
+    }
+
     pub fn files(&self) -> Vec<ConfigFile> {
         let all = [(UNIT_FILE, self.unit()), (self.resolver.drop_in(), self.drop_in())];
 
@@ -145,7 +173,7 @@ impl Setup {
         let Forwarding { agent, zones, .. } = &self.forwarding;
         let mut text = String::new();
 
-        if self.resolver == Resolver::Dnsmasq {
+        if self.resolver != Resolver::SystemdResolved {
             for zone in zones {
                 text += &format!("server=/{zone}/{}#{}\n", agent.ip(), agent.port());
                 text += &format!("rebind-domain-ok=/{zone}/\n");
@@ -157,7 +185,9 @@ impl Setup {
                 Resolver::SystemdResolved => {
                     format!("[Resolve]\nDNSStubListenerExtra={LISTENER}\n")
                 }
-                Resolver::Dnsmasq => format!("listen-address={LISTENER}\n"),
+                Resolver::Dnsmasq | Resolver::NetworkManager => {
+                    format!("listen-address={LISTENER}\n")
+                }
             };
         }
         text
@@ -170,8 +200,14 @@ impl Setup {
 
         let firewall = self.containers.as_ref().map(Containers::commands).unwrap_or_default();
         let routing = match self.resolver {
-            Resolver::SystemdResolved => self.resolved_commands(),
-            Resolver::Dnsmasq => String::new(),
+            Resolver::SystemdResolved => self.route() + &self.resolved_commands(),
+            Resolver::Dnsmasq | Resolver::NetworkManager => String::new(),
+        };
+
+        // dnsmasq does not start before the address of its listener exists.
+        let dnsmasq = match self.resolver {
+            Resolver::SystemdResolved | Resolver::Dnsmasq => Resolver::Dnsmasq.service(),
+            Resolver::NetworkManager => Resolver::NetworkManager.service(),
         };
 
         // Some kernels lack dummy interfaces, hence the veth pair. systemd-resolved ignores an interface whose address
@@ -180,7 +216,7 @@ impl Setup {
             "[Unit]
 Description=Forwarding of DNS zones to rutter
 After=systemd-resolved.service network-pre.target firewalld.service
-Before=dnsmasq.service docker.service nss-lookup.target
+Before={dnsmasq}.service docker.service nss-lookup.target
 Wants=nss-lookup.target
 
 [Service]
@@ -198,6 +234,18 @@ ExecStart=ip address add {LISTENER}/32 dev {INTERFACE} scope site
 WantedBy=multi-user.target
 "
         )
+    }
+
+    /// Before versions 251.9 and 252.2, systemd-resolved sends the queries for an interface's name server through that
+    /// interface, even to an address of this machine. The route delivers them, and ends with the interface.
+    fn route(&self) -> String {
+        if !self.routes_to_agent {
+            return String::new();
+        }
+
+        // The kernel reads the table `default` last, so other traffic keeps its routes.
+        let agent = self.forwarding.agent.ip();
+        format!("ExecStart=ip route add local {agent} dev {INTERFACE} table default\n")
     }
 
     fn resolved_commands(&self) -> String {
@@ -308,6 +356,18 @@ pub fn list(zones: &[String]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_new_setup_routes_to_the_agent_so_that_an_installed_one_stays_intact() {
+        let record = r#"{"resolver": "systemd-resolved", "containers": null, "choices": {},
+            "forwarding": {"agent": "127.0.0.1:8600", "domain": "consul", "zones": ["consul"]}}"#;
+        let earlier: Setup = serde_json::from_str(record).unwrap();
+        assert!(!earlier.unit().contains("ip route"));
+
+        let setup = Setup::new(earlier.resolver, earlier.forwarding, None, earlier.choices);
+
+        assert!(setup.unit().contains("ip route add local 127.0.0.1 dev rutter-dns"));
+    }
 
     #[test]
     fn a_zone_that_a_file_would_read_as_syntax_is_left_out_with_a_warning() {

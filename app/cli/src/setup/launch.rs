@@ -61,6 +61,7 @@ pub fn start_service(config: &Config, needs_restart: bool) -> anyhow::Result<()>
         systemd::write_for_applications("agent.conf", &format!("CONSUL_HTTP_ADDR={address}"))?;
     }
 
+    systemd::prepare_start()?;
     systemctl("enable")?;
 
     systemctl(if needs_restart { "restart" } else { "start" }).context(

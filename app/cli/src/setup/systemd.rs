@@ -1,5 +1,7 @@
 //! Installs, controls and removes the system service. A unit that exists, such as the package's, is used as it is.
 
+pub mod compatibility;
+
 use crate::output;
 use anyhow::{Context, ensure};
 use nix::unistd::User;
@@ -54,9 +56,30 @@ pub fn install() -> anyhow::Result<()> {
     reload_units()
 }
 
+/// Removes what would keep the service from working on this distribution.
+pub fn prepare_start() -> anyhow::Result<()> {
+    restore_selinux_labels();
+    compatibility::adapt()
+}
+
+/// Gives the service's files the labels of their directories. A file that was moved from a home directory keeps its old
+/// label, and SELinux then forbids systemd to read or execute it.
+fn restore_selinux_labels() {
+    let files = [LOCAL_PROGRAM, PACKAGED_PROGRAM, UNIT_FILE];
+    let files = Vec::from_iter(files.into_iter().filter(|file| Path::new(file).exists()));
+
+    // Only machines with SELinux have this program. If it fails, the start of the service shows whether that matters.
+    if run("restorecon", &files).is_err() {
+        let _ = run("/usr/sbin/restorecon", &files);
+    }
+}
+
 /// Makes systemd notice a unit that was added or removed.
 pub fn reload_units() -> anyhow::Result<()> {
-    if is_running() { run("systemctl", &["daemon-reload"]) } else { Ok(()) }
+    if is_running() {
+        run("systemctl", &["daemon-reload"])?;
+    }
+    Ok(())
 }
 
 /// The path of a drop-in of the unit.
@@ -95,7 +118,8 @@ pub fn disable() -> anyhow::Result<()> {
     if is_running() && systemctl("cat").is_ok() {
         systemctl("stop")?;
     }
-    Ok(())
+
+    compatibility::remove()
 }
 
 fn install_file(path: &str, content: &[u8], mode: u32) -> anyhow::Result<()> {
@@ -137,16 +161,17 @@ pub fn files_for_applications() -> Vec<PathBuf> {
 
 /// Runs a command of `systemctl` on the unit.
 pub fn systemctl(verb: &str) -> anyhow::Result<()> {
-    run("systemctl", &[verb, UNIT])
+    run("systemctl", &[verb, UNIT]).map(drop)
 }
 
-fn run(program: &str, arguments: &[&str]) -> anyhow::Result<()> {
+/// Runs a program, and returns its standard output if it succeeds.
+fn run(program: &str, arguments: &[&str]) -> anyhow::Result<String> {
     let result = Command::new(program).args(arguments).stdin(Stdio::null()).output();
     let result = result.with_context(|| format!("cannot run {program}"))?;
 
     let said = String::from_utf8_lossy(&result.stderr);
     ensure!(result.status.success(), "`{program} {}` failed: {}", arguments.join(" "), said.trim());
-    Ok(())
+    Ok(String::from_utf8_lossy(&result.stdout).into_owned())
 }
 
 /// The stopped service. If it was running, it is started again when this is dropped.

@@ -206,3 +206,16 @@ fn the_package_is_installed_run_upgraded_with_its_data_removed_and_purged() -> R
     ensure!(!there("etc/rutter"));
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_package_does_not_take_the_compression_of_the_machine_that_builds_it() -> Result<()> {
+    let mut rules = Command::new("make");
+    rules.args(["--dry-run", "--file=packaging/debian/rules", "override_dh_builddeb"]);
+    rules.current_dir(workspace()).env_remove("DPKG_DEB_COMPRESSOR_TYPE");
+
+    let commands = printed(rules)?;
+
+    ensure!(commands.contains("dh_builddeb -- -Zxz"), "{commands}");
+    Ok(())
+}

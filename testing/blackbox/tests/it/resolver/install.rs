@@ -18,7 +18,7 @@ const PREPARE: &str = r#"
 mount -t tmpfs -o mode=755 tmpfs /run
 mkdir -p /run/etc /run/work /run/bin /run/systemd/system
 mount -t overlay -o lowerdir=/etc,upperdir=/run/etc,workdir=/run/work overlay /etc
-rm -rf /etc/systemd /etc/dnsmasq* /etc/rutter* /etc/resolv.conf
+rm -rf /etc/systemd /etc/dnsmasq* /etc/NetworkManager /etc/rutter* /etc/resolv.conf
 mkdir -p /etc/systemd/system /etc/dnsmasq.d
 echo 'hosts: files dns' > /etc/nsswitch.conf
 echo 'nameserver 192.0.2.53' > /etc/resolv.conf
@@ -172,6 +172,62 @@ fn dns_install_forwards_through_dnsmasq_with_rebind_protection() -> Result<()> {
     let _resolver = machine.start_resolver("127.0.0.1", &["dnsmasq", "--no-daemon"])?;
 
     machine.installs_updates_and_uninstalls()
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn dns_install_forwards_through_the_dnsmasq_of_network_manager() -> Result<()> {
+    let machine = Machine::new()?;
+    let prepare = "mkdir -p /etc/NetworkManager/dnsmasq.d; \
+                   echo export SERVICE=NetworkManager >> /run/environment";
+    machine.expect(prepare, 0, "")?;
+    // NetworkManager passes these arguments, except that it names the upstream server on the system bus.
+    let command = "dnsmasq --no-daemon --no-resolv --bind-interfaces --listen-address=127.0.0.1 \
+                   --conf-file=/dev/null --conf-dir=/etc/NetworkManager/dnsmasq.d --server=192.0.2.53";
+    let command = Vec::from_iter(command.split_whitespace());
+    let _resolver = machine.start_resolver("127.0.0.1", &command)?;
+    let original = machine.files_and_interfaces()?;
+
+    machine.expect(INSTALL, 0, "through NetworkManager")?;
+    finds(&machine.host, "web.service.consul", WEB)?;
+
+    machine.expect("rutter dns uninstall", 0, "no longer forwards")?;
+    finds(&machine.host, "web.service.consul", &[])?;
+    assert_eq!(machine.files_and_interfaces()?, original);
+    Ok(())
+}
+
+/// Amazon Linux 2023 is set up like this.
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_advice_of_dns_install_turns_the_stub_listener_on() -> Result<()> {
+    let machine = Machine::new()?;
+    let configuration = "[Resolve]\nDNS=192.0.2.53\nDNSSEC=no\nLLMNR=no\nDNSStubListener=no";
+    machine.expect(&format!("echo '{configuration}' > /etc/systemd/resolved.conf"), 0, "")?;
+    let _resolver = machine.start_resolver("192.0.2.53", &["systemd-resolved"])?;
+    until("the resolver", SOON, || machine.expect("resolvectl status", 0, ""))?;
+
+    let advice = machine.expect(INSTALL, 1, "DNSStubListener in /etc/systemd/resolved.conf")?;
+    for command in advice.lines().filter(|line| line.starts_with("      ")) {
+        machine.expect(command, 0, "")?;
+    }
+    until("the stub listener", SOON, || {
+        machine.expect("grep 127.0.0.53 /etc/resolv.conf && resolvectl status", 0, "")
+    })?;
+
+    machine.expect(INSTALL, 0, "through systemd-resolved")?;
+    finds(&machine.host, "web.service.consul", WEB)
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn dns_install_says_that_an_old_systemd_resolved_cannot_forward() -> Result<()> {
+    let machine = Machine::new()?;
+    let prepare = "printf '#!/bin/sh\necho systemd 239' > /run/bin/resolvectl; \
+                   chmod +x /run/bin/resolvectl";
+    machine.expect(prepare, 0, "")?;
+
+    machine.expect(INSTALL, 1, "systemd-resolved 239 is too old").map(drop)
 }
 
 #[test]

@@ -2,7 +2,7 @@
 # Runs a system bus and the resolver in the arguments, and restarts the resolver when `systemctl.sh` asks for it.
 set -eu
 
-echo "$1" > /run/resolver
+echo "${SERVICE:-$1}" > /run/resolver
 mkfifo /run/restart /run/restarted
 mkdir /run/dbus
 cat > /run/dbus/config <<END

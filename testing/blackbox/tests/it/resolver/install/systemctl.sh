@@ -15,7 +15,7 @@ case $1 in
 is-active) [ "$2" = "$(cat /run/resolver)" ] ;;
 start) execute ExecStart ;;
 stop) execute ExecStopPost ;;
-restart) echo > /run/restart && cat /run/restarted ;;
+restart | reload) echo > /run/restart && cat /run/restarted ;;
 enable) touch /etc/systemd/enabled ;;
 disable) rm -f /etc/systemd/enabled ;;
 is-enabled) [ -e /etc/systemd/enabled ] ;;

@@ -8,6 +8,7 @@
 //! | the rules of a token | `grants`, which `token_entry` derives on demand |
 //! | the decision, and its reason | `authorizer` |
 //! | the permissions that each command needs | `permit`, `config_entries`; `quotas` |
+//! | what an access key may do in Cloud Map | `namespaces` |
 //! | tokens, policies and roles by id or name | `directory` |
 //! | a view without the rows that a token may not read | `visible` |
 //! | which reads of a sink are denied | `reads` |
@@ -22,6 +23,7 @@ mod directory;
 pub(crate) mod grants;
 mod invitations;
 pub mod machines;
+mod namespaces;
 mod permit;
 pub mod quotas;
 mod reads;

@@ -26,6 +26,10 @@ pub static INTEGRATION: Integration = Integration {
         fixed: &[keys::PORT, keys::LISTENER, keys::HEALTH_CHECK_INTERVAL],
         holds: &[catalog::Interest::CloudMap(model::Tenant::DEFAULT)],
     }),
+    commands: &[integration::Command::of::<crate::access_key::AccessKeyCommand>(
+        "access-key",
+        "Create, list and delete the access keys of Cloud Map",
+    )],
     tls_name: Some(BLOCK),
     adopt_names: adoption::adopt,
     extension: |setup| Some(new(setup)),

@@ -1,11 +1,13 @@
 //! AWS Cloud Map and Route 53.
 //!
-//! `cloud_map` and `route53` are the APIs, which share `settings`, `signature` and `names`. `naming` has the names in DNS,
+//! `cloud_map` and `route53` are the APIs, which share `settings`, `authentication` and `names`. `naming` has the names in DNS,
 //! `probes` the health checks, and `findings` reports what these two cannot serve. `block` reads the configuration, and
-//! `extension` applies it. The rows are in the catalog.
+//! `extension` applies it. `access_key` is the command for keys. The rows are in the catalog.
 //!
 //! Decision 0020.
 
+mod access_key;
+mod authentication;
 mod block;
 pub mod cloud_map;
 mod extension;
@@ -20,7 +22,7 @@ mod signature;
 pub use extension::INTEGRATION;
 pub use naming::CloudMapDns;
 pub use settings::{AccessKey, Settings, SharedSettings, Signatures};
-pub use signature::{SignatureError, token_of, verify};
+pub use signature::SignatureError;
 
 use catalog::cloud_map::CloudMapError;
 use catalog::{Outcome, Rejection, Reply};

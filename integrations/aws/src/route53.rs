@@ -27,6 +27,7 @@ mod xml;
 mod zones;
 
 use crate::SharedSettings;
+use crate::authentication::{AuthenticationError, authenticate};
 use catalog::acl::{Access, Resource};
 use gocompat::xml::Element;
 use http::{HeaderValue, StatusCode};
@@ -133,13 +134,18 @@ where
     Box::pin(async move {
         let settings = call.dialect_as::<Route53>().settings()?.load_full();
         let body = call.request.body(crate::BODY_MAX).await?;
-        let verified =
-            crate::verify(&settings, "route53", &call.request.head, &body, Timestamp::now());
-        verified.map_err(error::unsigned)?;
-        call.act_as(crate::token_of(&settings, &call.request.head)).await?;
+        authenticate(&mut call, &settings, "route53", &body).await.map_err(
+            |error| match error {
+                AuthenticationError::Signature(error) => error::unsigned(error),
+                AuthenticationError::Common(problem) => problem,
+            },
+        )?;
+
         let view = call.here().reader.current(Consistency::Default).await?;
         let auth = view.authorizer(&call.token);
-        Problem::unless(auth.allows_any(Resource::Service, Access::Read), "service:read", "")?;
+        let may_read_any = auth.is_confined() || auth.allows_any(Resource::Service, Access::Read);
+        Problem::unless(may_read_any, "service:read", "")?;
+
         let document = operation(Input { call, settings, body, view, auth }).await?;
         Ok(xml_answer(StatusCode::OK, document))
     })

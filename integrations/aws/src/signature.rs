@@ -34,6 +34,18 @@ pub enum SignatureError {
     /// The access key is not configured, or the session token is not that of the key.
     #[error("The security token included in the request is invalid.")]
     UnknownKey,
+    /// The id is that of a key from `rutter access-key`, but the cluster has no such key.
+    #[error(
+        "The security token included in the request is invalid. The access key was deleted, has expired or belongs to \
+         another cluster; see `rutter access-key list`."
+    )]
+    DeletedKey,
+    /// A client agent was asked to verify a key from `rutter access-key`.
+    #[error(
+        "Only servers can verify a key from `rutter access-key`, and this is a client agent. Use the endpoint that \
+         the command has printed."
+    )]
+    KeyOfServers,
     /// The access key has expired.
     #[error("The security token included in the request is expired")]
     Expired,
@@ -51,6 +63,18 @@ struct Authorization<'h> {
     /// The names of the signed headers, separated by `;`.
     headers: &'h str,
     signature: &'h str,
+}
+
+/// The id of the access key that a request names, which is not verified yet.
+pub fn key_of(head: &Parts) -> Option<&str> {
+    Some(Authorization::of(head).ok()?.key)
+}
+
+/// Whether a text can be the region of a signature.
+pub fn is_region(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
+
+    (1..=REGION_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
 }
 
 /// The ACL token of the access key that signed a request. Call it only after [`verify`] has accepted the request.
@@ -79,6 +103,19 @@ pub fn verify<'h>(
     };
 
     let key = settings.access_keys.get(given.key).ok_or(SignatureError::UnknownKey)?;
+    verify_with(key, service, head, body, now).map(Some)
+}
+
+/// Checks that a request was signed with this key, whatever the settings say. Returns the region of its signature.
+pub fn verify_with<'h>(
+    key: &AccessKey,
+    service: &str,
+    head: &'h Parts,
+    body: &[u8],
+    now: Timestamp,
+) -> Result<&'h str, SignatureError> {
+    let given = Authorization::of(head)?;
+
     let token = header(head, "x-amz-security-token").unwrap_or_default();
     if key.token.as_ref().is_some_and(|known| !equal_in_constant_time(known, token)) {
         return Err(SignatureError::UnknownKey);
@@ -94,7 +131,7 @@ pub fn verify<'h>(
     }
 
     match given.expected(key, head, body, signed_at) {
-        Some(expected) if equal_in_constant_time(&expected, given.signature) => Ok(Some(given.region)),
+        Some(expected) if equal_in_constant_time(&expected, given.signature) => Ok(given.region),
         _ => Err(SignatureError::Invalid(
             "The request signature we calculated does not match the signature you provided. Check your AWS Secret \
              Access Key and signing method."
@@ -125,10 +162,6 @@ impl<'h> Authorization<'h> {
         // Split from the right, so that the key may contain slashes.
         let mut segments = credential.rsplitn(5, '/');
         let scope: [&str; 5] = std::array::from_fn(|_| segments.next().unwrap_or_default());
-        let is_region = |text: &str| {
-            let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte);
-            (1..=REGION_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
-        };
         match scope {
             ["aws4_request", service, region, day, key] if is_region(region) => {
                 Ok(Authorization { key, day, region, service, headers, signature })

@@ -18,6 +18,9 @@ use task::{Instance, Requested};
 use tokio::time::{sleep, timeout};
 use url::Url;
 
+/// The port for Cloud Map of an agent on this host.
+const DEFAULT_SERVER: &str = "http://127.0.0.1:8550";
+
 /// How long the deregistration is tried at the end. ECS kills a container 30 seconds after SIGTERM.
 const DEREGISTER_LIMIT: Duration = Duration::from_secs(20);
 
@@ -32,13 +35,15 @@ const SOON: Duration = Duration::from_secs(1);
 #[command(
     long_about = "Runs as a container of an ECS task, and registers the task in a service of Cloud Map. It reports the \
                   health of the application, and deregisters the task when that is stopped. It needs no access to \
-                  the API of ECS. Requests are signed if AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are set.",
+                  the API of ECS. Requests are signed if AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are set, \
+                  and HTTPS trusts the CAs in AWS_CA_BUNDLE. `rutter access-key create` prints these variables.",
     after_help = "Examples:\n  $ rutter register-ecs-task -server=http://10.0.0.1:8550 -service=web.tutorial\n  \
                   $ rutter register-ecs-task -server=http://10.0.0.1:8550 -service=srv-utcrh6wavdkggqtk -port=80"
 )]
 pub struct RegisterEcsTask {
-    /// URL of the server's port for Cloud Map; several are separated by commas
-    #[arg(long, value_name = "URL", action = clap::ArgAction::Set, value_delimiter = ',', default_value = "http://127.0.0.1:8550", value_parser = server)]
+    /// URL of the server's port for Cloud Map; several are separated by commas; default:
+    /// AWS_ENDPOINT_URL_SERVICEDISCOVERY, or else http://127.0.0.1:8550
+    #[arg(long, value_name = "URL", action = clap::ArgAction::Set, value_delimiter = ',', value_parser = server)]
     server: Vec<Url>,
     /// The service: NAME.NAMESPACE, its id or its ARN
     #[arg(long, value_name = "SERVICE")]
@@ -103,7 +108,7 @@ impl RegisterEcsTask {
     pub async fn run(self) -> Outcome {
         let mut signals = signals::Stop::listen().map_err(|error| error.to_string())?;
         let metadata = Metadata::of_environment()?;
-        let registry = Registry::new(self.server.clone());
+        let registry = Registry::new(self.servers()?)?;
         let mut progress = Progress::default();
         let ended = tokio::select! {
             failure = self.report(&metadata, &registry, &mut progress) => Err(failure),
@@ -122,6 +127,19 @@ impl RegisterEcsTask {
         let late =
             |_| Err("The task is still registered; deregister it when the server is back".into());
         ended.and(deregistered.await.unwrap_or_else(late))
+    }
+
+    /// The servers of `-server`, or else the endpoint that the clients of AWS would use.
+    fn servers(&self) -> Result<Vec<Url>, CommandFailure> {
+        const VARIABLE: &str = "AWS_ENDPOINT_URL_SERVICEDISCOVERY";
+
+        if !self.server.is_empty() {
+            return Ok(self.server.clone());
+        }
+
+        let url = client::flags::variable(VARIABLE);
+        let url = server(url.as_deref().unwrap_or(DEFAULT_SERVER));
+        Ok(vec![url.map_err(|cause| format!("{VARIABLE} cannot be used: {cause}"))?])
     }
 
     /// Reports the task again and again. Returns only with an error that does not end by itself.

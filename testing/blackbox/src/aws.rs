@@ -120,6 +120,11 @@ impl CloudMap {
         CloudMap(Http::new(address))
     }
 
+    /// A client that sends an ACL token in place of a signature.
+    pub fn with_token(address: SocketAddr, secret: &str) -> CloudMap {
+        CloudMap(Http::new(address).token(secret))
+    }
+
     /// A client of the server's port for Cloud Map.
     pub fn of(server: &Server) -> Result<CloudMap> {
         endpoint(server).map(CloudMap::new)

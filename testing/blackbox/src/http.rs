@@ -56,18 +56,25 @@ impl Response {
 pub struct Http {
     addr: SocketAddr,
     limit: Duration,
+    token: Option<String>,
     stream: Option<BufReader<TcpStream>>,
 }
 
 impl Http {
     /// A client that connects at its first request and waits up to 30 seconds for a response.
     pub fn new(addr: SocketAddr) -> Http {
-        Http { addr, limit: Duration::from_secs(30), stream: None }
+        Http { addr, limit: Duration::from_secs(30), token: None, stream: None }
     }
 
     /// The same client with another time limit.
     pub fn timeout(mut self, limit: Duration) -> Http {
         self.limit = limit;
+        self
+    }
+
+    /// The same client, which sends this ACL token with each request.
+    pub fn token(mut self, secret: &str) -> Http {
+        self.token = Some(secret.to_owned());
         self
     }
 
@@ -115,8 +122,10 @@ impl Http {
         headers: &[(&str, &str)],
         body: &[u8],
     ) -> Result<Response> {
-        let more: String =
-            headers.iter().map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+        let token = self.token.as_deref().map(|secret| ("X-Consul-Token", secret));
+        let headers = headers.iter().copied().chain(token);
+        let more: String = headers.map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+
         let mut stream = match self.stream.take().filter(is_open) {
             Some(kept) => kept,
             None => self.connect()?,

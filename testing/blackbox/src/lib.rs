@@ -20,6 +20,7 @@ pub mod golang;
 pub mod golden;
 pub mod history;
 pub mod http;
+pub mod invited;
 pub mod load;
 pub mod manual;
 pub mod memory;

@@ -3,6 +3,7 @@
 //! A rule for the exact name applies first, then that for the longest prefix, then the default policy.
 
 use super::grants::{Grants, Source};
+use super::namespaces::NamespaceGrant;
 use super::{Acl, Token, TokenKind};
 use crate::View;
 use model::acl::{ANONYMOUS, Settings};
@@ -162,6 +163,21 @@ impl Authorizer {
     pub fn quotas(&self) -> impl Iterator<Item = &Quota> {
         let grants = self.grants.iter().filter(|grants| grants.has_quotas);
         grants.flat_map(|grants| &grants.sources).flat_map(|source| source.rules.quotas())
+    }
+
+    /// Whether the token is confined to some namespaces in Cloud Map, whatever its rules allow elsewhere.
+    pub fn is_confined(&self) -> bool {
+        self.namespaces().next().is_some()
+    }
+
+    /// Whether the token is confined to namespaces, and has this access to the namespaces of this name.
+    pub fn is_granted_namespace(&self, name: &str, access: Access) -> bool {
+        self.namespaces().any(|grant| grant.allows(name, access))
+    }
+
+    fn namespaces(&self) -> impl Iterator<Item = &NamespaceGrant> {
+        let sources = self.grants.iter().flat_map(|grants| &grants.sources);
+        sources.filter_map(|source| source.namespace.as_ref())
     }
 
     /// Whether the token has this access. The name is ignored for a resource without names.

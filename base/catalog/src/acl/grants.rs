@@ -2,6 +2,7 @@
 //!
 //! They are derived at the first use after one of these has changed, so most requests need one lookup.
 
+use super::namespaces::NamespaceGrant;
 use super::templates::{self, Template};
 use crate::tables::acl::Tables;
 use model::acl::{Kind, Links, Object, Policy, Token};
@@ -17,6 +18,8 @@ pub(crate) struct Source {
     /// What it is, for people: `policy "web"`.
     pub name: String,
     pub rules: Rules,
+    /// The namespace of Cloud Map that it gives access to.
+    pub namespace: Option<NamespaceGrant>,
     /// A hash of what the rules were made from.
     fingerprint: [u8; 32],
     /// The resources for which it has a rule `deny`.
@@ -53,16 +56,20 @@ impl Source {
         };
         let denied = Resource::ALL.into_iter().filter(denies).collect();
 
-        Source { name, rules, fingerprint, denied }
+        Source { name, rules, namespace: None, fingerprint, denied }
     }
 
     fn of_template(what: &str, template: &Template, name: &str) -> Arc<Source> {
-        Source::built_in(format!("{what} {name:?}"), template.rules(name))
+        let source = Source::built_in(format!("{what} {name:?}"), template.rules(name));
+        let namespace =
+            template.namespace_access.map(|access| NamespaceGrant { name: name.into(), access });
+
+        Arc::new(Source { namespace, ..source })
     }
 
-    fn built_in(name: String, rules: Rules) -> Arc<Source> {
+    fn built_in(name: String, rules: Rules) -> Source {
         let fingerprint = Sha256::digest(&name).into();
-        Arc::new(Source::new(name, rules, fingerprint))
+        Source::new(name, rules, fingerprint)
     }
 }
 
@@ -83,7 +90,7 @@ impl Grants {
     /// Those of the recovery token of a node.
     pub fn of_recovery(node: &str) -> Grants {
         let name = format!("the recovery token of {node:?}");
-        Grants::from(vec![Source::built_in(name, templates::recovery(node))])
+        Grants::from(vec![Arc::new(Source::built_in(name, templates::recovery(node)))])
     }
 
     /// Whether any rule for this resource is `deny`.

@@ -371,6 +371,16 @@ impl Decision<'_> {
         use cloud_map::Change;
 
         let directory = self.view.cloud_map(self.permissions.tenant())?;
+        if self.permissions.is_confined() {
+            if self.permissions.permits_confined(directory, change) {
+                return Ok(());
+            }
+
+            // No rule helps a confined token. Only someone who may manage ACLs can give it a further namespace.
+            let lack = Lack { resource: Resource::Acl, access: Access::Write, name: String::new() };
+            return Err(lack.into());
+        }
+
         let require_for_service = |id: &Text| match directory.service(id) {
             Some(service) => self.require_write(Resource::Service, service.consul_name.as_str()),
             None => self.require_write(Resource::Operator, ""),

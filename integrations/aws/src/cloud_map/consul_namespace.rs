@@ -4,6 +4,7 @@
 //! made from the view. Instances that belong to Cloud Map are not in it, because they have their own namespace.
 
 use super::scope::{Listed, NamespaceRow, Scope, ServiceRow};
+use catalog::acl::Access;
 use catalog::assessment::{Treatment, policy};
 use catalog::cloud_map::{Revision, service_id};
 use catalog::{Offer, ServiceKey};
@@ -66,7 +67,7 @@ pub fn service(scope: &Scope<'_>, namespace: &Namespace, name: &str) -> Option<S
         true => offers(scope, &service).next().is_some(),
         false => named.iter().any(|known| Folded::same(known, name.as_str())),
     };
-    (is_shown && scope.may_read(&service)).then(|| row(service))
+    (is_shown && scope.may_read(namespace, &service)).then(|| row(service))
 }
 
 pub fn instances(scope: &Scope<'_>, service: &Service) -> Vec<Listed> {
@@ -89,9 +90,14 @@ fn offers<'s>(
 ) -> impl Iterator<Item = Offer<'s>> + use<'s> {
     let view = scope.view;
     let permissions = scope.permissions;
+    // A key for this namespace has no rules for nodes.
+    let sees_all_nodes =
+        permissions.is_granted_namespace(&scope.settings.consul_namespace, Access::Read);
+
     let all = view.service(&key(scope, service)).unwrap_or_default().into_iter();
     all.filter(move |Offer { instance, .. }| {
-        permissions.node_read(instance.node.as_str()) && instance.cloud_map.is_none()
+        (sees_all_nodes || permissions.node_read(instance.node.as_str()))
+            && instance.cloud_map.is_none()
     })
 }
 

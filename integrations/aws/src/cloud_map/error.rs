@@ -2,7 +2,7 @@
 //!
 //! SDKs act on the code. Tools such as Terraform also match texts, so those that are known from AWS are kept exactly.
 
-use crate::SignatureError;
+use crate::{SignatureError, authentication};
 use catalog::cloud_map::{ATTRIBUTES_MAX, CloudMapError, Quota, TAGS_MAX};
 use http::StatusCode;
 use model::cloud_map::OperationKind;
@@ -170,6 +170,11 @@ impl Error {
         }
     }
 
+    /// The error for an access key that may not `read` or `change` a namespace.
+    pub fn outside_of_key(verb: &str, namespace: &str) -> Error {
+        Error::new(Code::AccessDeniedException, authentication::outside_of_key(verb, namespace))
+    }
+
     pub fn no_instance(id: &str) -> Error {
         Error::new(Code::InstanceNotFound, format!("The service has no instance with id {id}"))
     }
@@ -204,7 +209,9 @@ impl From<SignatureError> for Error {
         let code = match error {
             SignatureError::Missing => Code::MissingAuthenticationTokenException,
             SignatureError::Incomplete(_) => Code::IncompleteSignatureException,
-            SignatureError::UnknownKey => Code::UnrecognizedClientException,
+            SignatureError::UnknownKey
+            | SignatureError::DeletedKey
+            | SignatureError::KeyOfServers => Code::UnrecognizedClientException,
             SignatureError::Expired => Code::ExpiredTokenException,
             SignatureError::Invalid(_) => Code::InvalidSignatureException,
         };
@@ -227,7 +234,7 @@ impl From<&Problem> for Error {
             Problem::OverQuota { text, .. } => {
                 Error::new(Code::ResourceLimitExceeded, text.clone())
             }
-            _ if problem.is_about_token() => denied(&consul_api::error::text(problem)),
+            _ if problem.is_about_token() => denied(&authentication::refusal(problem)),
             Problem::Blocked => denied("The endpoint is blocked by the server's configuration"),
             Problem::Restricted => denied("The server does not accept writes from this address"),
             Problem::Read(error @ (ReadError::NoLeader | ReadError::Stopped)) => {

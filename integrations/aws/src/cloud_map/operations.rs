@@ -62,8 +62,10 @@ pub fn list(scope: &Scope<'_>) -> Result<Step, Error> {
             "TYPE" => filter.accepts(type_name(operation.kind)),
             _ => periods.iter().all(|period| period.contains(&seconds(since))),
         };
-        let exists = operation.conflict.is_some()
-            || scope.directory.namespace(&operation.namespace).is_some();
+        let exists = match &operation.conflict {
+            Some(conflict) => scope.permissions.sees_namespace(&conflict.domain),
+            None => scope.directory.namespace(&operation.namespace).is_some(),
+        };
         exists && is_visible(scope, operation) && filters.iter().all(passes)
     };
     let Page { after, size } = Page::of(scope.input)?;
@@ -98,10 +100,17 @@ pub fn running_deletion(scope: &Scope<'_>, namespace: &str) -> Option<Error> {
 }
 
 fn is_visible(scope: &Scope<'_>, operation: &Operation) -> bool {
-    let service = scope.directory.service(&operation.service);
-    operation.kind != OperationKind::ChangeVpcs
-        && scope.sees(&operation.region)
-        && service.is_none_or(|service| scope.may_read(service))
+    if operation.kind == OperationKind::ChangeVpcs || !scope.sees(&operation.region) {
+        return false;
+    }
+
+    // The caller must be able to follow the deletion of its own namespace, whose name is not stored any more.
+    let Some(namespace) = scope.directory.namespace(&operation.namespace) else { return true };
+
+    match scope.directory.service(&operation.service) {
+        Some(service) => scope.may_read(namespace, service),
+        None => scope.permissions.sees_namespace(&namespace.name),
+    }
 }
 
 /// The status, and the time since which the operation has it.

@@ -9,6 +9,7 @@ use super::{Api, consul_namespace};
 use crate::Settings;
 use bytes::Bytes;
 use catalog::View;
+use catalog::acl::Access;
 use catalog::assessment::Treatment;
 use catalog::cloud_map::{Change, Directory, Revision};
 use model::cloud_map::{HealthStatus, Namespace, Service};
@@ -82,9 +83,17 @@ pub struct Listed {
 }
 
 impl Scope<'_> {
-    /// Whether the caller may read a service and its instances.
-    pub fn may_read(&self, service: &Service) -> bool {
-        self.permissions.service_read(service.consul_name.as_str())
+    /// Whether the caller may read a service of this namespace, and its instances.
+    pub fn may_read(&self, namespace: &Namespace, service: &Service) -> bool {
+        self.permissions.reads_in_namespace(namespace, service)
+    }
+
+    /// A stored service with its namespace, if the caller may read it.
+    pub fn stored_service(&self, id: &str) -> Option<(NamespaceRow, ServiceRow)> {
+        let service = self.directory.service(id)?;
+        let namespace = self.directory.namespace(&service.namespace)?;
+
+        self.may_read(namespace, service).then(|| (Arc::clone(namespace), Arc::clone(service)))
     }
 
     /// The region in which namespaces are created.
@@ -105,7 +114,9 @@ impl Scope<'_> {
     /// All visible namespaces.
     pub fn namespaces(&self) -> impl Iterator<Item = NamespaceRow> {
         let stored = self.directory.namespaces().filter(|row| self.sees(&row.region));
-        consul_namespace::namespace(self).into_iter().chain(stored.cloned())
+        let all = consul_namespace::namespace(self).into_iter().chain(stored.cloned());
+
+        all.filter(|row| self.permissions.sees_namespace(&row.name))
     }
 
     /// A namespace by its id or ARN.
@@ -113,6 +124,8 @@ impl Scope<'_> {
         let id = id_in(given);
         let found = self.directory.namespace(id).cloned();
         let found = found.or_else(|| consul_namespace::namespace(self).filter(|row| row.id == *id));
+        let found = found.filter(|row| self.permissions.sees_namespace(&row.name));
+
         let region = found.as_ref().map(|row| row.region.as_str());
         self.check_visible(Code::NamespaceNotFound, "namespace", given, region)?;
         Ok(found.expect("only an existing namespace is visible"))
@@ -123,12 +136,20 @@ impl Scope<'_> {
         if name.starts_with("arn:") {
             return self.namespace(name);
         }
-        if let Some(of_consul) = consul_namespace::namespace_named(self, name) {
+
+        let is_seen = |row: &NamespaceRow| self.permissions.sees_namespace(&row.name);
+        if let Some(of_consul) = consul_namespace::namespace_named(self, name).filter(is_seen) {
             return Ok(of_consul);
         }
-        let named = self.directory.namespaces_named(name);
+
+        let named = self.directory.namespaces_named(name).filter(|row| is_seen(row));
         let best =
             named.min_by_key(|row| (row.region != *self.own_region(), row.http_name != *name));
+        // The error is the same whether such a namespace exists or not.
+        if best.is_none() && !self.permissions.sees_namespace(name) {
+            return Err(Error::outside_of_key("read", name));
+        }
+
         let region = best.map(|row| row.region.as_str());
         match best.filter(|row| self.sees(&row.region)) {
             Some(found) => Ok(Arc::clone(found)),
@@ -147,7 +168,7 @@ impl Scope<'_> {
             false => self
                 .directory
                 .services_in(&namespace.id)
-                .filter(|row| self.may_read(row))
+                .filter(|row| self.may_read(namespace, row))
                 .cloned()
                 .collect(),
         }
@@ -165,14 +186,7 @@ impl Scope<'_> {
     /// A service by its id or ARN, with its namespace.
     pub fn service(&self, given: &str) -> Result<(NamespaceRow, ServiceRow), Error> {
         let id = id_in(given);
-        let stored =
-            self.directory.service(id).filter(|row| self.may_read(row)).and_then(|service| {
-                Some((
-                    Arc::clone(self.directory.namespace(&service.namespace)?),
-                    Arc::clone(service),
-                ))
-            });
-        let found = stored.or_else(|| {
+        let found = self.stored_service(id).or_else(|| {
             let namespace = consul_namespace::namespace(self)?;
             let service = consul_namespace::services(self, &namespace).find(|row| row.id == *id)?;
             Some((namespace, service))
@@ -189,7 +203,7 @@ impl Scope<'_> {
             false => self
                 .directory
                 .service_named(namespace, name)
-                .filter(|row| self.may_read(row))
+                .filter(|row| self.may_read(namespace, row))
                 .cloned(),
         };
         found.ok_or_else(|| {
@@ -236,6 +250,13 @@ impl Scope<'_> {
         response: Response,
     ) -> Result<Step, Error> {
         Error::invalid_if(consul_namespace::is_it(namespace), consul_namespace::READ_ONLY)?;
+
+        // The catalog's rules would refuse it too, but could not name the namespace.
+        let is_granted = self.permissions.is_granted_namespace(&namespace.name, Access::Write);
+        if self.permissions.is_confined() && !is_granted {
+            return Err(Error::outside_of_key("change", &namespace.name));
+        }
+
         let delay_ms = match change {
             Change::SetHealth { .. } => self.settings.custom_health_delay_ms,
             _ => self.settings.operation_delay_ms,

@@ -6,12 +6,12 @@ use super::input::Input;
 use super::scope::{Evaluate, Response, Scope, Step, Write};
 use super::{Api, CloudMap, shapes};
 use crate::Settings;
+use crate::authentication::{AuthenticationError, authenticate};
 use catalog::View;
 use catalog::acl::{Access, Resource};
 use catalog::cloud_map::{Change, CloudMapError, Request};
 use http::StatusCode;
 use http::header::{AGE, HeaderValue};
-use jiff::Timestamp;
 use model::{Owner, Text};
 use rutter_core::{CatalogReader, Consistency, ReadError};
 use rutter_http::answer::Answer;
@@ -50,6 +50,15 @@ impl From<Error> for RequestError {
     }
 }
 
+impl From<AuthenticationError> for RequestError {
+    fn from(error: AuthenticationError) -> RequestError {
+        match error {
+            AuthenticationError::Signature(error) => RequestError::Own(error.into()),
+            AuthenticationError::Common(problem) => RequestError::Common(problem),
+        }
+    }
+}
+
 /// The handler of all operations.
 pub async fn serve(
     mut call: Call,
@@ -77,17 +86,15 @@ async fn respond(
     let protocol = call.dialect_as::<CloudMap>().protocol;
     let settings = api.settings.load_full();
 
-    let now = Timestamp::now();
-    let region = crate::verify(&settings, "servicediscovery", &call.request.head, body, now);
-    let region = region.map_err(Error::from)?.map(Text::new);
-    call.act_as(crate::token_of(&settings, &call.request.head)).await?;
+    let region = authenticate(call, &settings, "servicediscovery", body).await?;
     let call = &*call;
     let region = region.as_deref();
 
     let authorizer = call.authorizer();
     // A token that may read nothing is rejected early. The permissions for single services are checked later.
-    let may_read_any =
-        authorizer.allows_any(Resource::Service, Access::Read) || authorizer.operator_read();
+    let may_read_any = authorizer.is_confined()
+        || authorizer.allows_any(Resource::Service, Access::Read)
+        || authorizer.operator_read();
     Problem::unless(may_read_any, "service:read", "")?;
 
     let input = protocol.decode(body)?;

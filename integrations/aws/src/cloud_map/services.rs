@@ -48,7 +48,11 @@ pub fn create(scope: &Scope<'_>) -> Result<Step, Error> {
     let service = Service {
         namespace: namespace.id.clone(),
         name: name.into(),
-        consul_name: namespace.consul_name(&scope.settings.consul_name, name),
+        consul_name: scope.permissions.name_in_catalog(
+            &namespace,
+            &scope.settings.consul_name,
+            name,
+        ),
         description: input.description(),
         dns: dns.is_present().then(|| DnsConfig { routing, records: records(dns) }),
         health,

@@ -4,6 +4,7 @@ use super::error::{self, bad_request, invalid, managed, not_found};
 use super::input::{Input, Zone};
 use super::zones::MAX_VPCS;
 use super::{Output, timestamp};
+use catalog::acl::Access;
 use catalog::cloud_map::Change;
 use http::StatusCode;
 use model::Text;
@@ -18,7 +19,13 @@ const MAX_COMMENT: usize = 256;
 /// GetChange. DNS serves a change before it is acknowledged, so it is never pending.
 pub fn get(input: &Input) -> Output {
     let id = input.in_path(0);
-    let operation = input.directory()?.change(id).ok_or_else(|| {
+    let directory = input.directory()?;
+    let is_seen = |operation: &Operation| {
+        let namespace = directory.namespace(&operation.namespace);
+        namespace.is_none_or(|it| input.auth.sees_namespace(&it.name))
+    };
+
+    let operation = directory.change(id).filter(|it| is_seen(it)).ok_or_else(|| {
         not_found("NoSuchChange", format!("Could not find resource with ID: {id}"))
     })?;
     Ok(describe(input, operation, None))
@@ -60,7 +67,14 @@ pub async fn disassociate(input: Input) -> Output {
 /// Makes a change of a zone. Returns the id of its operation; empty if it has none.
 pub async fn write(input: &Input, zone: Zone<'_>, change: Change) -> Result<Text, Problem> {
     let Input { call, auth, .. } = input;
-    Problem::unless(auth.operator_write(), "operator:write", zone.namespace.name.as_str())?;
+    let namespace = zone.namespace.name.as_str();
+
+    if !auth.is_confined() {
+        Problem::unless(auth.operator_write(), "operator:write", namespace)?;
+    } else if !auth.is_granted_namespace(namespace, Access::Write) {
+        return Err(error::outside_of_key(namespace));
+    }
+
     let outcome = call.propose(call.here(), auth, vec![change.into()]).await?;
     crate::id_of(outcome)?.map_err(|rejection| error::rejected(&rejection, zone))
 }

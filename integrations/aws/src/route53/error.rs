@@ -3,7 +3,7 @@
 use super::input::Zone;
 use super::xml::Document;
 use super::xml_answer;
-use crate::SignatureError;
+use crate::{SignatureError, authentication};
 use catalog::cloud_map::{CloudMapError, TAGS_MAX};
 use http::{HeaderValue, StatusCode};
 use rutter_core::{ReadError, WriteError};
@@ -48,7 +48,7 @@ fn message(problem: &Problem) -> String {
     match problem {
         Problem::NoEndpoint(path) => format!("{path} is no operation of Route 53"),
         problem if problem.is_temporary() => "Rate exceeded".to_owned(),
-        other => consul_api::error::text(other),
+        other => authentication::refusal(other),
     }
 }
 
@@ -84,12 +84,20 @@ pub fn managed(resource: &str, arn: &str) -> Problem {
     Problem::Own { status: StatusCode::FORBIDDEN, code: "AccessDenied", text }
 }
 
+/// A change of a zone by an access key that may only read its namespace.
+pub fn outside_of_key(namespace: &str) -> Problem {
+    let text = authentication::outside_of_key("change", namespace);
+    Problem::Own { status: StatusCode::FORBIDDEN, code: "AccessDenied", text }
+}
+
 /// A request whose signature is not accepted.
 pub fn unsigned(error: SignatureError) -> Problem {
     let code = match error {
         SignatureError::Missing => "MissingAuthenticationToken",
         SignatureError::Incomplete(_) => "IncompleteSignature",
-        SignatureError::UnknownKey => "InvalidClientTokenId",
+        SignatureError::UnknownKey | SignatureError::DeletedKey | SignatureError::KeyOfServers => {
+            "InvalidClientTokenId"
+        }
         SignatureError::Expired => "ExpiredToken",
         SignatureError::Invalid(_) => "SignatureDoesNotMatch",
     };

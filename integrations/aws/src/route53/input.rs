@@ -106,12 +106,16 @@ impl Input {
 
     /// The instances of a service that the caller may read.
     pub fn instances(&self, service: &Service) -> Result<Vec<&Arc<Row<Instance>>>, Problem> {
-        let may_read = self.auth.service_read(service.consul_name.as_str());
-        Ok(if may_read { self.directory()?.instances(&service.id) } else { Vec::new() })
+        let directory = self.directory()?;
+        let namespace = directory.namespace(&service.namespace);
+        let may_read = namespace.is_some_and(|it| self.auth.reads_in_namespace(it, service));
+
+        Ok(if may_read { directory.instances(&service.id) } else { Vec::new() })
     }
 
     fn unsorted_zones(&self) -> Result<impl Iterator<Item = Zone<'_>>, Problem> {
-        let namespaces = self.directory()?.namespaces();
+        let namespaces =
+            self.directory()?.namespaces().filter(|row| self.auth.sees_namespace(&row.name));
         Ok(namespaces.filter_map(|row| Some(Zone { namespace: row, hosted: row.zone.as_ref()? })))
     }
 }

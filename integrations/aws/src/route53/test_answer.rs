@@ -49,7 +49,7 @@ fn may_read(input: &Input, namespace: &Namespace, name: &str) -> Result<bool, Pr
     let parents = below.match_indices('.').map(|(dot, _)| &below[dot + 1..]);
     let mut names = [below].into_iter().chain(parents).chain(["."]);
     let service = names.find_map(|name| directory.service_named(namespace, name));
-    Ok(service.is_none_or(|service| input.auth.service_read(service.consul_name.as_str())))
+    Ok(service.is_none_or(|service| input.auth.reads_in_namespace(namespace, service)))
 }
 
 /// The address of the client, or else of its resolver.

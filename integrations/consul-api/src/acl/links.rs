@@ -212,6 +212,10 @@ fn validate(links: &Links, holder: &str) -> Result<(), String> {
 
 /// Rejects a value that a template's variable cannot have.
 pub fn check_variable(template: &Template, name: &str) -> Result<(), String> {
+    if template.namespace_access.is_some() {
+        return Ok(templates::check_namespace(name)?);
+    }
+
     let what = if template.name == templates::NODE.name { "node" } else { "service" };
     match name {
         _ if !template.has_variable() || is_identity_name(name) => Ok(()),

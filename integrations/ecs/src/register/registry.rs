@@ -3,6 +3,7 @@
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
+use client::failure::CommandFailure;
 use client::flags::variable;
 use client::output::items;
 use http::{HeaderName, HeaderValue};
@@ -55,14 +56,25 @@ impl RegistryError {
 }
 
 impl Registry {
-    pub fn new(urls: Vec<Url>) -> Registry {
+    /// Fails if a server needs the CA bundle, and that cannot be used.
+    pub fn new(urls: Vec<Url>) -> Result<Registry, CommandFailure> {
         let credentials = variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY")).map(
             |(key, secret)| {
                 Credentials::new(key, secret, variable("AWS_SESSION_TOKEN"), None, "environment")
             },
         );
-        let client = Client::new(&urls, Trust::Authorities(net::tls::system_authorities()));
-        Registry { urls, failures: AtomicUsize::new(0), client, credentials }
+
+        // As in AWS's command line, the bundle replaces the system's certificate authorities.
+        let uses_tls = urls.iter().any(|url| url.scheme() == "https");
+        let authorities = match variable("AWS_CA_BUNDLE") {
+            Some(file) if uses_tls => net::tls::authorities(file.as_ref()).map_err(|error| {
+                format!("AWS_CA_BUNDLE cannot be used: {error}. Name a PEM file there, or unset it")
+            })?,
+            _ => net::tls::system_authorities(),
+        };
+
+        let client = Client::new(&urls, Trust::Authorities(authorities));
+        Ok(Registry { urls, failures: AtomicUsize::new(0), client, credentials })
     }
 
     fn url(&self) -> &Url {

@@ -1,5 +1,6 @@
 //! The API of AWS Cloud Map. `docs/protocols/cloud-map.md` lists these tests.
 
+pub mod access_keys;
 mod clients;
 mod findings;
 mod health;

@@ -11,6 +11,8 @@ use blackbox::wait::{SOON, until};
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
+use crate::cloud_map::access_keys::{create_key, secured_server};
+
 const ID: &str = "16becc2685584af19fbdf81be062a266";
 
 /// The metadata services of ECS and EC2, with a task that the test changes.
@@ -59,18 +61,18 @@ impl Metadata {
     }
 
     fn sidecar_of(&self, servers: &str, service: &str) -> Launch {
-        Launch::bare(&[
-            "register-ecs-task",
-            "-server",
-            servers,
-            "-service",
-            service,
-            "-interval=100ms",
-        ])
-        .env("ECS_CONTAINER_METADATA_URI_V4", format!("{}/v4/abc", self.url))
-        .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &self.url)
-        .env("AWS_EC2_METADATA_DISABLED", "true")
-        .env("AWS_ACCESS_KEY_ID", "")
+        let flags = ["-server", servers, "-service", service, "-interval=100ms"];
+
+        self.beside(Launch::bare(&["register-ecs-task"]).args(&flags))
+    }
+
+    /// Gives a command the environment of a container of this task.
+    fn beside(&self, launch: Launch) -> Launch {
+        launch
+            .env("ECS_CONTAINER_METADATA_URI_V4", format!("{}/v4/abc", self.url))
+            .env("AWS_EC2_METADATA_SERVICE_ENDPOINT", &self.url)
+            .env("AWS_EC2_METADATA_DISABLED", "true")
+            .env("AWS_ACCESS_KEY_ID", "")
     }
 }
 
@@ -123,6 +125,26 @@ fn t9_a_task_in_a_vpc_is_registered_with_its_health_until_sigterm() -> Result<()
     sidecar.signal(Signal::SIGTERM)?;
     ensure!(sidecar.wait_end(2 * SOON)?.success(), "{}", sidecar.output());
     has(&mut api, &[])
+}
+
+#[test]
+fn a_task_registers_over_https_with_only_the_variables_of_an_access_key() -> Result<()> {
+    let founder = secured_server()?;
+    let mut api = CloudMap::with_token(founder.server.http, &founder.token);
+    let namespace = api.namespace("PrivateDns", "tutorial")?;
+    api.service(&namespace, "web", records(&["SRV"]))?;
+
+    let metadata = Metadata::start("awsvpc", json!([{ "ContainerPort": 80 }]))?;
+    let mut launch = metadata.beside(Launch::bare(&["register-ecs-task", "-service=web.tutorial"]));
+    for (name, value) in create_key(&founder.operator, &["tutorial"])? {
+        launch = launch.env(&name, value);
+    }
+
+    let (status, output) = launch.clone().env("AWS_CA_BUNDLE", "missing.pem").run()?;
+    ensure!(!status.success() && output.contains("AWS_CA_BUNDLE cannot be used"), "{output}");
+
+    let sidecar = launch.spawn()?;
+    has(&mut api, &["172.31.87.2:80 UNKNOWN"]).map_err(|error| error.context(sidecar.output()))
 }
 
 #[test]

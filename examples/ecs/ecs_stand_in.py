@@ -1,4 +1,4 @@
-"""A stand-in for Amazon ECS on 127.0.0.1:5055, with one cluster and only the calls that the example needs.
+"""A stand-in for Amazon ECS on 10.0.0.1:5055, with one cluster and only the calls that the example needs.
 
 It runs no containers. Each task is a small web server in this process, at port 80 of its own address in 10.0.0.0/24.
 `PUT /health/ADDRESS` with the body `UNHEALTHY` or `HEALTHY` sets what the health check of a task reports.
@@ -147,4 +147,4 @@ class ApiHandler(Handler):
 
 
 if __name__ == "__main__":
-    ThreadingTCPServer(("127.0.0.1", 5055), ApiHandler).serve_forever()
+    ThreadingTCPServer(("10.0.0.1", 5055), ApiHandler).serve_forever()

@@ -2,7 +2,7 @@
 scope: orders
 name: orders1
 
-# The only lines that are about rutter: they are what they would be for Consul.
+# The only lines that are about rutter: they are what they would be for Consul. PATRONI_CONSUL_TOKEN has the token.
 consul:
   url: http://127.0.0.1:8500
   register_service: true       # master.orders.service.consul, replica.orders.service.consul

@@ -1,6 +1,8 @@
 //! Patroni elects one leader of two PostgreSQL servers with a session and a lock of rutter, and registers both as a
 //! service.
 //!
+//! In the first test they use a joined agent, with only the policy of `other-programs.md`.
+//!
 //! The members run `examples/patroni/patroni.yml` with their own names, ports and directories. PostgreSQL does not run
 //! as root, so root starts them as the user `postgres`, with a copy of Patroni that this user can read.
 
@@ -15,6 +17,8 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use blackbox::binary::workspace;
 use blackbox::cluster::three_on_loopback;
+use blackbox::http::Http;
+use blackbox::invited::{Founder, Invited, block_of_program};
 use blackbox::server::{Launch, Process, Server};
 use blackbox::tools::{curl, printed, require, skip};
 use blackbox::wait::{SOON, until_at_ease, until_true};
@@ -34,16 +38,20 @@ const FOLLOWER: &str = "replica.orders.service.consul";
 #[ignore = "full tier: other programs"]
 fn patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover() -> Result<()> {
     let host = Host::find()?;
-    let data = TempDir::with_prefix("rutter-")?;
-    let ports = [testkit::reserve_port().to_string(), testkit::reserve_port().to_string()];
-    let launch = Launch::durable_at(data.path());
-    let launch = launch.args(&["-http-port", &ports[0], "-dns-port", &ports[1]]);
-    let server = launch.start()?;
+    let founder = Founder::init(&[])?;
+    let invited = founder.invite_with_policy(&block_of_program("Patroni", 1)?)?;
+    let agent = invited.start()?;
+
+    let token = invited.services_token()?;
     let mut pair = Pair {
-        members: [host.member("orders1", server.http)?, host.member("orders2", server.http)?],
-        server: Some(server),
+        members: [
+            host.member("orders1", agent.http, &token)?,
+            host.member("orders2", agent.http, &token)?,
+        ],
+        server: Some(agent),
+        token: founder.token.clone(),
     };
-    let outcome = live(&mut pair, &launch);
+    let outcome = live(&mut pair, &invited);
     outcome.with_context(|| pair.output())
 }
 
@@ -57,8 +65,9 @@ fn patroni_keeps_its_leader_when_that_of_three_servers_dies() -> Result<()> {
     let other =
         Launch::client().args(&["-node", "c1", "-join", &one.gossip.to_string()]).start()?;
     let mut pair = Pair {
-        members: [host.member("orders1", one.http)?, host.member("orders2", other.http)?],
+        members: [host.member("orders1", one.http, "")?, host.member("orders2", other.http, "")?],
         server: Some(one),
+        token: String::new(),
     };
     let outcome = outlive(&mut pair, leader);
     outcome.with_context(|| pair.output())
@@ -68,7 +77,7 @@ fn patroni_keeps_its_leader_when_that_of_three_servers_dies() -> Result<()> {
 fn outlive(pair: &mut Pair, leader: Server) -> Result<()> {
     let first = pair.start()?;
     leader.kill()?;
-    awaits("another leader of the servers", || pair.server()?.client().put_ok("/v1/kv/x", ""))?;
+    awaits("another leader of the servers", || pair.client()?.put_ok("/v1/kv/x", ""))?;
     pair.still_holds(&first)?;
     pair.settles(&first.name, "00000001", "insert into kept values ('two servers')")?;
     let other = pair.other(&first.name)?.name;
@@ -83,9 +92,9 @@ fn awaits<T>(what: &str, probe: impl FnMut() -> Result<T>) -> Result<T> {
 }
 
 /// The whole scenario. Each step waits for a state and checks what must hold meanwhile.
-fn live(pair: &mut Pair, launch: &Launch) -> Result<()> {
+fn live(pair: &mut Pair, invited: &Invited) -> Result<()> {
     let first = pair.start()?;
-    restart_without_a_change(pair, launch, &first)?;
+    restart_without_a_change(pair, invited, &first)?;
     pair.settles(&first.name, "00000001", "insert into kept values ('restarted')")?;
 
     // Other timeouts make Patroni create another session and move its key to it.
@@ -93,8 +102,7 @@ fn live(pair: &mut Pair, launch: &Launch) -> Result<()> {
     let second = awaits("the same leader with a session of half of 20 s", || {
         let hold = pair.hold()?;
         ensure!(hold.name == first.name && hold.session != first.session, "{hold:?}");
-        let session =
-            pair.server()?.client().get_json(&format!("/v1/session/info/{}", hold.session))?;
+        let session = pair.client()?.get_json(&format!("/v1/session/info/{}", hold.session))?;
         ensure!(session[0]["TTL"] == "10.0s" || session[0]["TTL"] == "10s", "{session}");
         Ok(hold)
     })?;
@@ -123,13 +131,13 @@ fn live(pair: &mut Pair, launch: &Launch) -> Result<()> {
     go_in_order(pair, other, &first.name)
 }
 
-/// Restarts rutter on the same data. The leader keeps its key, and stays leader meanwhile.
-fn restart_without_a_change(pair: &mut Pair, launch: &Launch, before: &Hold) -> Result<()> {
+/// Restarts the agent on the same data. The leader keeps its key, and stays leader meanwhile.
+fn restart_without_a_change(pair: &mut Pair, invited: &Invited, before: &Hold) -> Result<()> {
     let at = pair.server()?.http;
     pair.server.take().context("it runs")?.stop()?;
     turn_away(at, 6)?;
     pair.member(&before.name)?.sql("insert into kept values ('while away')")?;
-    pair.server = Some(launch.start()?);
+    pair.server = Some(invited.start()?);
     pair.still_holds(before)
 }
 
@@ -147,10 +155,10 @@ fn turn_away(at: SocketAddr, connections: usize) -> Result<()> {
 fn go_in_order(pair: &mut Pair, follower: &str, leader: &str) -> Result<()> {
     for (name, left) in [(follower, 1), (leader, 0)] {
         pair.member_mut(name)?.stop()?;
-        let services = pair.server()?.client().get_json("/v1/catalog/service/orders")?;
+        let services = pair.client()?.get_json("/v1/catalog/service/orders")?;
         ensure!(services.as_array().is_some_and(|s| s.len() == left), "{name}: {services}");
     }
-    let key = pair.server()?.client().get("/v1/kv/service/orders/leader")?;
+    let key = pair.client()?.get("/v1/kv/service/orders/leader")?;
     ensure!(key.status == 404, "the leader's key: {} {}", key.status, key.text());
     Ok(())
 }
@@ -167,6 +175,8 @@ struct Hold {
 struct Pair {
     members: [Member; 2],
     server: Option<Server>,
+    /// The token with which the test itself reads; empty without ACLs.
+    token: String,
 }
 
 impl Pair {
@@ -207,6 +217,10 @@ impl Pair {
         self.server.as_ref().context("rutter is stopped just now")
     }
 
+    fn client(&self) -> Result<Http> {
+        Ok(self.server()?.client().token(&self.token))
+    }
+
     fn member(&self, name: &str) -> Result<&Member> {
         self.members.iter().find(|m| m.name == name).with_context(|| format!("no {name}"))
     }
@@ -225,7 +239,7 @@ impl Pair {
 
     /// The holder of the leader's key; an error if it is not held.
     fn hold(&self) -> Result<Hold> {
-        let rows = self.server()?.client().get_json("/v1/kv/service/orders/leader")?;
+        let rows = self.client()?.get_json("/v1/kv/service/orders/leader")?;
         let session = rows[0]["Session"].as_str().with_context(|| format!("not held: {rows}"))?;
         let name = STANDARD.decode(rows[0]["Value"].as_str().unwrap_or_default())?;
         let name = String::from_utf8(name)?;
@@ -371,17 +385,21 @@ impl Host {
         Ok(Host { packages: readable(&packages)?, postgresql, user })
     }
 
-    fn member(&self, name: &'static str, server: SocketAddr) -> Result<Member> {
+    fn member(&self, name: &'static str, server: SocketAddr, token: &str) -> Result<Member> {
         let port = testkit::reserve_port();
         let api = SocketAddr::from(([127, 0, 0, 1], testkit::reserve_port()));
         let mut launch = Launch::bare(&["-B", "-m", "patroni", "patroni.yml"])
             .program(Path::new("python3"))
+            .env("PATRONI_CONSUL_TOKEN", token)
             .env("PYTHONPATH", self.packages.path().join("patroni"));
         let own = launch.dir().to_path_buf();
         let data = own.join("data");
         let text = |path: &Path| path.to_str().map(str::to_owned).context("a path of text");
         let mut example =
             std::fs::read_to_string(workspace().join("examples/patroni/patroni.yml"))?;
+        let of_manual = block_of_program("Patroni", 0)?;
+        ensure!(example.contains(&of_manual), "the example lacks the settings of the manual");
+
         for (there, here) in [
             ("name: orders1", format!("name: {name}")),
             ("127.0.0.1:8500", server.to_string()),

@@ -36,7 +36,6 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("applications.md", "rutter run", By("the_programs_of_the_guide_in_go_and_spring")),
     ("cluster.md", "# rutter agent", By("k5_k6_only_the_first_server")),
     ("containers.md", "# docker run -d --name", By("k1_the_image_runs_as_printed")),
-    ("containers.md", "# docker run -d -h", By("k2_k8_k9_k10_k11_k12_the_tutorial")),
     ("containers.md", "# docker run --dns", By("k2_k8_k9_k10_k11_k12_the_tutorial")),
     ("dns.md", "consul.example.net.", By("resolvers_with_qname_minimisation")),
     ("install.md", "# apt install", By("the_package_is_installed_run_upgraded")),
@@ -66,7 +65,8 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("sink-haproxy.md", "haproxy -W", By("h11_a_reload_by_hand_keeps_connections")),
     ("sink-kubernetes.md", ALL, By("services_follow_the_catalog_without_a_loop")),
     ("sink-vip.md", "[Service]", Never("the machines of the tests have no service manager")),
-    ("source-docker.md", "# docker run", By("instances_follow_the_events_of_containers")),
+    ("source-docker.md", "s1# rutter invite", By("one_flag_registers_containers")),
+    ("source-docker.md", "# docker run", By("one_flag_registers_containers")),
     ("source-ecs.md", "\"dockerLabels\"", By("haproxy_balances_over_the_tasks_that_have")),
     ("source-ecs.md", "{ \"source\"", Never("it is a rule for EventBridge, which needs AWS")),
     ("source-kubernetes.md", ALL, By("pods_become_instances_under_the_names")),
@@ -90,9 +90,6 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
 
 /// The pages that a new user follows one after the other.
 const FIRST_STEPS: [&str; 2] = ["README.md", "tutorial.md"];
-
-/// Pages that still run on `rutter dev`, as long as they name no invitation.
-const NOT_CONVERTED: &[&str] = &["dns.md", "service-ports.md", "sink-template.md"];
 
 /// How many pages run at the same time. A page mostly waits.
 const READERS: usize = 3;
@@ -156,7 +153,7 @@ fn every_example_works_as_printed() -> Result<()> {
     for (name, text) in texts()? {
         let is_selected = selection.as_ref().is_none_or(|it| it.split(',').any(|it| it == name));
         if is_selected && !listed(&name).contains(&ALL) && !FIRST_STEPS.contains(&name.as_str()) {
-            parts.extend(parts_of(&name, &text).into_iter().map(|part| (name.clone(), part)));
+            parts.extend(parts_of(&text).into_iter().map(|part| (name.clone(), part)));
         }
     }
     ensure!(!parts.is_empty(), "PAGES names no page with examples, such as dns.md");
@@ -172,16 +169,9 @@ fn every_example_works_as_printed() -> Result<()> {
 }
 
 /// The parts of a page that have examples.
-fn parts_of(name: &str, text: &str) -> Vec<Page> {
+fn parts_of(text: &str) -> Vec<Page> {
     let mut parts = Page::read_parts(text);
     parts.retain(|part| !part.examples.is_empty());
-
-    for part in &mut parts {
-        let names_no_invitation = matches!(&part.setup, Setup::Joined(it) if it.invite.is_none());
-        if NOT_CONVERTED.contains(&name) && names_no_invitation {
-            part.setup = Setup::Agent("rutter dev".to_owned());
-        }
-    }
     parts
 }
 

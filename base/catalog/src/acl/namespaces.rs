@@ -3,7 +3,7 @@
 //! Other tokens are judged by their rules for services. Those cannot tell namespaces apart, because services of the same
 //! name share one name in the catalog.
 //!
-//! Decision 0096.
+//! Decision 0095.
 
 use super::{Access, Authorizer};
 use crate::cloud_map::{Change, Directory, Tagged};

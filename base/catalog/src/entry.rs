@@ -119,6 +119,8 @@ pub enum Command {
     EndTask(NodeName, InstanceId),
     /// Change the weights, the kept drains or the service port of a service.
     Steer(Box<crate::steering::Steer>),
+    /// Change a route, or the rule for a domain.
+    Route(Box<crate::routes::Request>),
     /// Change the row of the guest with this host and id.
     Guest(NodeName, InstanceId, crate::GuestChange),
     /// Change a resource of AWS Cloud Map.

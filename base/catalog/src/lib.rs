@@ -42,6 +42,7 @@ pub mod query;
 mod rejection;
 mod replica;
 mod restore;
+pub mod routes;
 pub mod same_task;
 mod service_names;
 pub mod silent_agent;

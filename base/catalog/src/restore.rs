@@ -271,7 +271,7 @@ impl State {
         let offset = self.restores.offset + (index.0 - self.index.0);
         *self = State {
             time: self.time,
-            tables: TableIndexes::restored_at(index),
+            tables: backup.tables.restored_at(index),
             history: History { dropped: index, ..History::new(self.history.limits) },
             requests: std::mem::take(&mut self.requests),
             restores: Restores { offset, origin: Some(origin), upload: None },
@@ -282,8 +282,10 @@ impl State {
 
 impl TableIndexes {
     /// After a restore, any row may have changed or may be gone.
-    fn restored_at(index: Index) -> TableIndexes {
+    fn restored_at(self, index: Index) -> TableIndexes {
         TableIndexes {
+            // This index raises the format, which a backup without routes must not do.
+            routes: if self.routes > Index(0) { index } else { Index(0) },
             nodes: index,
             node_removed: index,
             services: index,

@@ -90,6 +90,8 @@ pub struct State {
     pub(crate) acl: Arc<crate::tables::acl::Tables>,
     /// Behind one pointer for the same reason.
     pub(crate) vips: Arc<Vips>,
+    /// Behind one pointer for the same reason.
+    pub(crate) routes: Arc<crate::tables::routes::Tables>,
     pub(crate) authority: OrdMap<(), Arc<Row<model::authority::Authority>>>,
     pub(crate) autopilot: OrdMap<(), Arc<Row<model::Autopilot>>>,
     pub(crate) requests: Requests,
@@ -124,6 +126,8 @@ pub struct TableIndexes {
     pub coordinates: Index,
     /// The last change of a token, a policy or another object of access control.
     pub acl: Index,
+    /// The last change of a route other than a plain service port, or of a rule for domains.
+    pub routes: Index,
     /// The last restore of a backup.
     pub restored: Index,
 }

@@ -32,6 +32,7 @@ mod port;
 mod query;
 mod rare;
 mod registration;
+pub mod route;
 mod row;
 mod session;
 mod shared_text;

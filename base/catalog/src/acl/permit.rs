@@ -4,7 +4,7 @@
 //! default, so a new command does not compile without its rule.
 
 use super::{Access, Authorizer, Change, Resource, config_entries};
-use crate::{Command, NodeKey, NotCached, Operation, RowName, Selection, View, cloud_map};
+use crate::{Command, NodeKey, NotCached, Operation, RowName, Selection, View, cloud_map, routes};
 use model::acl::Kind;
 use model::{Check, Folded, Instance, Node, NodeName, PreparedQuery, QueryId, SessionId, Text};
 use std::sync::LazyLock;
@@ -186,6 +186,7 @@ impl Decision<'_> {
             Command::SetMinimum(set) => self.require_write(Resource::Service, set.service.as_str()),
             Command::PutApp(app) => self.require_write(Resource::Service, app.service.as_str()),
             Command::Steer(steer) => self.require_write(Resource::Service, steer.service.as_str()),
+            Command::Route(request) => self.route(request),
             // The holder of a lease decides what becomes of all instances of its source. The other two commands remove
             // rows whose service they do not name.
             Command::TakeLease(_) | Command::RemoveApp(_) | Command::EndTask(..) => {
@@ -206,6 +207,19 @@ impl Decision<'_> {
             | Command::Guest(..)
             | Command::PutAuthority(..) => self.require_write(Resource::Acl, ""),
         }
+    }
+
+    /// The catalog decides which rights a change needs when it applies it, so only the author's claim is checked here.
+    fn route(self, request: &routes::Request) -> Permitted {
+        if let routes::Change::Set(route, _) = &request.change {
+            self.require_write(Resource::Service, route.service.as_str())?;
+        }
+        if request.rights.is_operator {
+            self.require_write(Resource::Operator, "")?;
+        }
+
+        let mut services = request.rights.services.iter();
+        services.try_for_each(|service| self.require_write(Resource::Service, service.as_str()))
     }
 
     fn acl(self, change: &Change) -> Permitted {

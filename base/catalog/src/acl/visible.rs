@@ -4,13 +4,16 @@
 //! left out for an empty one.
 
 use super::{Access, Authorizer, Resource};
+use crate::routes::HostOwner;
 use crate::service_names;
 use crate::state::State;
 use crate::tables::history::History;
 use crate::tables::{Listed, Rows};
-use crate::tables::{apps, checks, coordinates, holds, kv, nodes, services, steering, vips};
+use crate::tables::{
+    apps, checks, coordinates, holds, kv, nodes, routes, services, steering, vips,
+};
 use crate::{AnyRow, Holdings, Interest, Interests, KvRowKey, View};
-use model::{Instance, Tenant};
+use model::{Instance, ServiceName, Tenant};
 use std::sync::Arc;
 
 impl Authorizer {
@@ -144,6 +147,24 @@ fn hide_registry(whole: &State, permissions: &Authorizer, state: &mut State) {
     // The id of a task names its app, which may be hidden.
     state.task_ends.clear();
     hide_steering(permissions, state);
+    hide_routes(whole, permissions, state);
+}
+
+/// The names stay, because a load balancer must not give a taken name to the labels of another service.
+fn hide_routes(whole: &State, permissions: &Authorizer, state: &mut State) {
+    for (key, mut row) in routes::Routes::all(whole) {
+        if !permissions.service_read(row.service.as_str()) {
+            Arc::make_mut(&mut row).claim = row.hidden();
+            routes::Routes::put(state, &key, Some(row));
+        }
+    }
+
+    for (key, mut row) in routes::HostOwners::all(whole) {
+        if !permissions.service_read(row.0.as_str()) {
+            Arc::make_mut(&mut row).claim = HostOwner(ServiceName::default());
+            routes::HostOwners::put(state, &key, Some(row));
+        }
+    }
 }
 
 /// Weights and drains name nodes and instances. The reader finds their effect in the instances that it may read.

@@ -72,6 +72,9 @@ pub const TYPED: u32 = 18;
 /// The format since which the records of machines are amended, and remember revocations and removals.
 pub(crate) const RECORDS: u32 = 19;
 
+/// The format since which there are routes other than plain service ports.
+const ROUTES: u32 = 20;
+
 /// The lowest format that can represent an entry, given its commands as they are encoded.
 pub(super) fn of_entry(entry: &Entry, commands: &[Command]) -> u32 {
     let header = if entry.encoding == Encoding::Typed {
@@ -94,6 +97,7 @@ fn of_command(command: &Command) -> u32 {
         Command::TakeLease(_) => SERVERS,
         Command::PutApp(_) | Command::RemoveApp(_) | Command::EndTask(..) => TENURES,
         Command::Steer(steer) => of_change(&steer.change),
+        Command::Route(_) => ROUTES,
         Command::Guest(..) => GUESTS,
         Command::CloudMap(_) => CLOUD_MAP,
         Command::Acl(change) if changes_records(change) => RECORDS,
@@ -210,6 +214,10 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    // The index stays when the last route and its history are gone.
+    if state.tables.routes > Index(0) {
+        return ROUTES;
+    }
     if has_records(state) {
         return RECORDS;
     }

@@ -13,6 +13,7 @@ use crate::tables::history::PastRow;
 use crate::tables::silences::SilenceKey;
 use crate::tables::vips::RangeKey;
 use crate::tables::{Before, each_table};
+use model::route::{Host, RouteName};
 use model::{Folded, Index, Owner, Row, SessionId, Tenant, Text};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -285,6 +286,26 @@ impl Key for RangeKey {
     }
 }
 
+impl Key for (Tenant, RouteName) {
+    fn write(&self) -> (Tenant, wire::Key) {
+        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        Ok((tenant, wire::routes::parse(&key.name)?))
+    }
+}
+
+impl Key for (Tenant, Host) {
+    fn write(&self) -> (Tenant, wire::Key) {
+        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        Ok((tenant, wire::routes::parse(&key.name)?))
+    }
+}
+
 /// A text below a key that has only a name.
 impl<K: Key> Key for (K, Text) {
     fn write(&self) -> (Tenant, wire::Key) {
@@ -343,6 +364,7 @@ impl From<&TableIndexes> for wire::TableIndexes {
             coordinates: tables.coordinates.0,
             acl: tables.acl.0,
             restored: tables.restored.0,
+            routes: tables.routes.0,
         }
     }
 }
@@ -363,6 +385,7 @@ impl From<wire::TableIndexes> for TableIndexes {
             coordinates: Index(tables.coordinates),
             acl: Index(tables.acl),
             restored: Index(tables.restored),
+            routes: Index(tables.routes),
         }
     }
 }

@@ -41,6 +41,8 @@ macro_rules! each_table {
             33 Guest: crate::tables::guests::Guests;
             34 Minimum: crate::tables::minimums::Minimums;
             35 Silence: crate::tables::silences::Silences;
+            36 Route: crate::tables::routes::Routes;
+            37 HostOwner: crate::tables::routes::HostOwners;
         }
     };
 }
@@ -68,6 +70,7 @@ pub(crate) mod queries;
 pub(crate) mod requests;
 #[cfg(test)]
 pub(crate) mod rig;
+pub(crate) mod routes;
 mod rows;
 pub(crate) mod services;
 pub(crate) mod sessions;

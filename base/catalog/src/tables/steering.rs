@@ -6,6 +6,7 @@ use crate::replica::Readable;
 use crate::state::{State, Tx};
 use crate::steering::{Change, MAX_SERVICES, MAX_WEIGHTS, Selector, Steer, Steering};
 use crate::{IfCached, Interest, Reply, ServiceKey, View, Watch};
+use model::route::RouteName;
 use model::{Check, Folded, Instance, Row, Steered, Tenant};
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -65,10 +66,11 @@ impl State {
         self.steering.get(service).map_or(Steered::NONE, |row| row.of(instance))
     }
 
-    fn has_other_service_at(&self, service: &ServiceKey, port: NonZeroU16) -> bool {
-        self.steering.iter().any(|(key, row)| {
-            row.port == Some(port) && key.tenant == service.tenant && key != service
-        })
+    /// Whether a port has a route other than the plain service port of this service.
+    fn has_other_route_at(&self, service: &ServiceKey, port: NonZeroU16) -> bool {
+        let taken = self.route(service.tenant, &RouteName::Port(port));
+
+        taken.is_some_and(|it| !it.is_service_port || it.route.service.fold() != service.service)
     }
 }
 
@@ -77,7 +79,7 @@ impl Tx<'_> {
     pub fn steer(&mut self, Steer { service, change }: Steer) -> Reply {
         let key = ServiceKey::new(self.tenant, &service);
         if let Change::SetPort(Some(port)) | Change::SetHttpPort(port) = change
-            && self.state.has_other_service_at(&key, port)
+            && self.state.has_other_route_at(&key, port)
         {
             return Reply::ConditionFailed;
         }

@@ -551,6 +551,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::TakeLease(_) => "TakeLease",
         Command::PutApp(_) | Command::RemoveApp(_) => "App",
         Command::EndTask(..) => "EndTask",
+        Command::Route(_) => "Route",
         Command::Steer(_) => "Steer",
         Command::Guest(..) => "Guest",
         Command::CloudMap(_) => "CloudMap",

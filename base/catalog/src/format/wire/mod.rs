@@ -17,6 +17,7 @@ mod log;
 pub(super) mod mesos;
 pub(super) mod queries;
 pub(super) mod restore;
+pub(super) mod routes;
 mod rows;
 pub(super) mod steering;
 mod tables;

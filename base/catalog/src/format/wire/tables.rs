@@ -5,6 +5,7 @@ use super::leases::Lease;
 use super::log::{Author, HistoryLimits, Outcome, RequestKey};
 use super::rows::{Check, Instance, KvEntry, Node, Session};
 use super::{cloud_map, queries};
+use crate::routes::HostOwner;
 use crate::{state, tables};
 use model::{Index, Timestamp};
 use prost::{Message, Oneof};
@@ -71,6 +72,9 @@ pub(in crate::format) struct TableIndexes {
     /// Since format 12.
     #[prost(uint64, tag = "13")]
     pub restored: u64,
+    /// Since format 20.
+    #[prost(uint64, tag = "14")]
+    pub routes: u64,
 }
 
 /// The owner and the indexes of a row.
@@ -102,7 +106,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 40"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 40"
     )]
     pub claim: Option<Claim>,
 }
@@ -193,6 +197,11 @@ pub(in crate::format) enum Claim {
     Minimum(super::facts::Minimum),
     #[prost(message, tag = "31")]
     Silence(Box<super::facts::Silence>),
+    /// Since format 20, like the next one.
+    #[prost(message, tag = "32")]
+    Route(Box<super::routes::Route>),
+    #[prost(string, tag = "33")]
+    HostOwner(String),
 }
 
 /// A value that a record can contain.
@@ -246,6 +255,8 @@ claims! {
     Arc<crate::Guest>: Guest(row) = Box::new((&**row).into()), (*row).try_into().map(Arc::new);
     crate::min_healthy::Minimum: Minimum(row) = row.into(), Ok(row.into());
     crate::Silence: Silence(row) = Box::new(row.into()), Ok((*row).into());
+    model::route::Route: Route(row) = Box::new(row.into()), (*row).try_into();
+    HostOwner: HostOwner(row) = row.0.to_string(), Ok(HostOwner(model::ServiceName::new(row)));
     model::Owner: Owner(owner) = owner.to_string(), Ok(model::Owner::new(&owner));
     state::Tombstone: Tombstone(stone) =
         Tombstone { index: stone.index.0, time: stone.time.0 },

@@ -1,0 +1,137 @@
+//! The messages of routes, since format 20. Texts are validated again when they are read, because proxies rely on that.
+
+use crate::format::error::Fault;
+use crate::routes::{self, Change, Rights};
+use model::route::{self, InvalidRoute, Options};
+use model::{Folded, Index, ServiceName};
+use prost::{Message, Oneof};
+use std::str::FromStr;
+use std::time::Duration;
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Route {
+    #[prost(string, tag = "1")]
+    pub name: String,
+    #[prost(string, tag = "2")]
+    pub service: String,
+    #[prost(string, optional, tag = "3")]
+    pub tag: Option<String>,
+    #[prost(bool, tag = "4")]
+    pub strips_prefix: bool,
+    #[prost(uint32, optional, tag = "5")]
+    pub timeout_ms: Option<u32>,
+    #[prost(bool, tag = "6")]
+    pub is_sticky: bool,
+    #[prost(string, optional, tag = "7")]
+    pub group: Option<String>,
+    #[prost(bool, tag = "8")]
+    pub closes_connections: bool,
+    #[prost(bool, tag = "9")]
+    pub is_http: bool,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Request {
+    #[prost(bool, tag = "1")]
+    pub is_operator: bool,
+    #[prost(string, repeated, tag = "2")]
+    pub services: Vec<String>,
+    #[prost(oneof = "Kind", tags = "3, 4")]
+    pub change: Option<Kind>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(in crate::format) enum Kind {
+    #[prost(message, tag = "3")]
+    Set(Set),
+    #[prost(string, tag = "4")]
+    Remove(String),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct Set {
+    #[prost(message, required, tag = "1")]
+    pub route: Route,
+    #[prost(uint64, optional, tag = "2")]
+    pub unchanged: Option<u64>,
+}
+
+/// Reads a name, a host, a tag or a group.
+pub(in crate::format) fn parse<T: FromStr<Err = InvalidRoute>>(text: &str) -> Result<T, Fault> {
+    text.parse().map_err(|mistake| Fault::Damaged(format!("a route: {mistake}")))
+}
+
+impl From<&route::Route> for Route {
+    fn from(route: &route::Route) -> Self {
+        let options = &route.options;
+        let milliseconds = |timeout: Duration| timeout.as_millis().try_into().unwrap_or(u32::MAX);
+
+        Route {
+            name: route.name.to_string(),
+            service: route.service.to_string(),
+            tag: route.tag.as_ref().map(ToString::to_string),
+            strips_prefix: options.strips_prefix,
+            timeout_ms: options.timeout.map(milliseconds),
+            is_sticky: options.is_sticky,
+            group: options.group.as_ref().map(ToString::to_string),
+            closes_connections: options.closes_connections,
+            is_http: options.is_http,
+        }
+    }
+}
+
+impl TryFrom<Route> for route::Route {
+    type Error = Fault;
+
+    fn try_from(route: Route) -> Result<Self, Fault> {
+        let options = Options {
+            strips_prefix: route.strips_prefix,
+            timeout: route.timeout_ms.map(|timeout| Duration::from_millis(timeout.into())),
+            is_sticky: route.is_sticky,
+            group: route.group.as_deref().map(parse).transpose()?,
+            closes_connections: route.closes_connections,
+            is_http: route.is_http,
+        };
+
+        Ok(route::Route {
+            name: parse(&route.name)?,
+            service: ServiceName::new(route.service),
+            tag: route.tag.as_deref().map(parse).transpose()?,
+            options,
+        })
+    }
+}
+
+impl From<&routes::Request> for Request {
+    fn from(request: &routes::Request) -> Self {
+        let change = match &request.change {
+            Change::Set(route, unchanged) => {
+                Kind::Set(Set { route: route.into(), unchanged: unchanged.map(|index| index.0) })
+            }
+            Change::Remove(name) => Kind::Remove(name.to_string()),
+        };
+
+        Request {
+            is_operator: request.rights.is_operator,
+            services: request.rights.services.iter().map(Folded::to_string).collect(),
+            change: Some(change),
+        }
+    }
+}
+
+impl TryFrom<Request> for routes::Request {
+    type Error = Fault;
+
+    fn try_from(request: Request) -> Result<Self, Fault> {
+        let change = match request.change.ok_or(Fault::Unknown("change of routes"))? {
+            Kind::Set(set) => Change::Set(set.route.try_into()?, set.unchanged.map(Index)),
+            Kind::Remove(name) => Change::Remove(parse(&name)?),
+        };
+        let services = request.services.iter().map(|name| Folded::new(name)).collect();
+
+        Ok(routes::Request {
+            change,
+            rights: Rights { is_operator: request.is_operator, services },
+        })
+    }
+}

@@ -1,0 +1,205 @@
+//! The tables of routes and of the owners of hosts. `routes` has the lookups and the rules.
+//!
+//! They belong to the interest in all services, like the service ports. So a load balancer gets a route in the same step
+//! as the instances, and asks an older server for nothing new.
+
+use super::rows::{Name, Rows, Visible, replace, stored_in};
+use crate::acl::{Access, Resource};
+use crate::replica::Readable;
+use crate::routes::{Change, HostOwner, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, Request};
+use crate::state::{State, Tx};
+use crate::steering::{self, Steer};
+use crate::{Interest, Reply, ServiceKey, Watch};
+use imbl::{OrdMap, OrdSet};
+use model::route::{Host, Route, RouteName};
+use model::{Index, Row, ServiceName, Tenant};
+use std::sync::Arc;
+
+/// The rows of all tables in this file.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Tables {
+    pub by_name: OrdMap<(Tenant, RouteName), Arc<Row<Route>>>,
+    by_service: OrdMap<ServiceKey, OrdSet<RouteName>>,
+    pub owners: OrdMap<(Tenant, Host), Arc<Row<HostOwner>>>,
+}
+
+/// The routes by name; maintains their index by service.
+pub(crate) struct Routes;
+
+/// The owner of each host that has a route.
+pub(crate) struct HostOwners;
+
+impl Rows for Routes {
+    stored_in!(routes.by_name: (Tenant, RouteName) => Arc<Row<Route>>);
+    const COUNTED: Option<&'static str> = Some("routes");
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    const VISIBLE: Visible<Self> = |by, _, _| may_know_names(by);
+    const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
+        if !may_read(by, &row.service) {
+            Arc::make_mut(row).claim = row.hidden();
+        }
+    };
+    const NAME: Name<Self> = |(_, name)| Some(format!("route/{name}"));
+
+    fn put(state: &mut State, key: &Self::Key, row: Option<Self::Row>) {
+        let (tenant, name) = key;
+        let tables = Arc::make_mut(&mut state.routes);
+
+        if let Some(old) = replace(&mut tables.by_name, key, row.clone()) {
+            let service = ServiceKey::new(*tenant, &old.service);
+            let names = tables.by_service.entry(service.clone()).or_default();
+            names.remove(name);
+            if names.is_empty() {
+                tables.by_service.remove(&service);
+            }
+        }
+        if let Some(new) = row {
+            let service = ServiceKey::new(*tenant, &new.service);
+            tables.by_service.entry(service).or_default().insert(name.clone());
+        }
+    }
+
+    fn weight((_, name): &Self::Key, _: Option<&Self::Row>) -> u64 {
+        let host = name.host().map_or(0, |host| host.as_str().len());
+        let path = name.path().map_or(0, |path| path.as_str().len());
+
+        (128 + host + path) as u64
+    }
+}
+
+impl Rows for HostOwners {
+    stored_in!(routes.owners: (Tenant, Host) => Arc<Row<HostOwner>>);
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    const VISIBLE: Visible<Self> = |by, _, _| may_know_names(by);
+    const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
+        if !may_read(by, &row.0) {
+            Arc::make_mut(row).claim = HostOwner(ServiceName::default());
+        }
+    };
+
+    fn put(state: &mut State, key: &Self::Key, row: Option<Self::Row>) {
+        replace(&mut Arc::make_mut(&mut state.routes).owners, key, row);
+    }
+}
+
+/// An agent that may read any service can run a load balancer, which must not give a taken name to that service's labels.
+fn may_know_names(by: Readable) -> bool {
+    by.in_registry(|permissions| permissions.allows_any(Resource::Service, Access::Read))
+}
+
+fn may_read(by: Readable, service: &ServiceName) -> bool {
+    by.in_registry(|permissions| permissions.service_read(service.as_str()))
+}
+
+impl Tables {
+    /// The routes of a host, by path.
+    pub fn of_host<'t>(
+        &'t self,
+        tenant: Tenant,
+        host: &Host,
+    ) -> impl Iterator<Item = &'t Arc<Row<Route>>> + use<'t> {
+        let host = host.clone();
+        let rows = self.by_name.range((tenant, RouteName::from(host.clone()))..);
+
+        rows.take_while(move |((of, name), _)| *of == tenant && name.host() == Some(&host))
+            .map(|(_, row)| row)
+    }
+
+    /// The routes of a service, by name.
+    pub fn of_service(&self, key: &ServiceKey) -> impl Iterator<Item = &Arc<Row<Route>>> {
+        let names = self.by_service.get(key).into_iter().flatten();
+
+        names.filter_map(|name| self.by_name.get(&(key.tenant, name.clone())))
+    }
+
+    /// Whether writing a route stays within the limits.
+    pub fn has_room_for(&self, tenant: Tenant, route: &Route) -> bool {
+        let own = self.by_service.get(&ServiceKey::new(tenant, &route.service));
+        let fits_service =
+            own.is_none_or(|own| own.len() < MAX_ROUTES_OF_SERVICE || own.contains(&route.name));
+        let fits_table = self.by_name.len() < MAX_ROUTES
+            || self.by_name.contains_key(&(tenant, route.name.clone()));
+
+        fits_service && fits_table
+    }
+}
+
+impl Tx<'_> {
+    /// Changes the routes.
+    pub fn change_routes(&mut self, request: Request) -> Reply {
+        match request.change {
+            Change::Set(route, unchanged) => self.set_route(route, unchanged),
+            Change::Remove(name) => {
+                self.remove_route(&name);
+                Reply::Done
+            }
+        }
+    }
+
+    fn set_route(&mut self, route: Route, unchanged: Option<Index>) -> Reply {
+        let before = self.state.route(self.tenant, &route.name);
+        if before.as_ref().is_some_and(|before| before.route == route) {
+            return Reply::Done;
+        }
+
+        let modified = before.as_ref().map_or(Index(0), |before| before.modified);
+        if unchanged.is_some_and(|index| index != modified)
+            || route.validate().is_err()
+            || !self.state.routes.has_room_for(self.tenant, &route)
+        {
+            return Reply::ConditionFailed;
+        }
+
+        // An older proxy would ignore the tag, so it must stop serving the port.
+        if let Some(before) = before.filter(|before| before.is_service_port) {
+            self.release_service_port(before.route.service);
+        }
+        self.follow_owner(&route);
+
+        let key = (self.tenant, route.name.clone());
+        let old = Routes::get(self.state, &key);
+        let row = Arc::new(self.row(route, old.as_deref()));
+        self.replace::<Routes>(&key, old, Some(row));
+        self.routes_changed();
+        Reply::Done
+    }
+
+    /// The first route of a host makes its service the owner. Afterwards only the route without a path does.
+    fn follow_owner(&mut self, route: &Route) {
+        let RouteName::Host(host, path) = &route.name else { return };
+        let key = (self.tenant, host.clone());
+        let owner = HostOwner(route.service.clone());
+
+        let old = HostOwners::get(self.state, &key);
+        if old.as_ref().is_none_or(|old| path.is_root() && old.claim != owner) {
+            let row = Arc::new(self.row(owner, old.as_deref()));
+            self.replace::<HostOwners>(&key, old, Some(row));
+        }
+    }
+
+    fn remove_route(&mut self, name: &RouteName) {
+        let Some(before) = self.state.route(self.tenant, name) else { return };
+        if before.is_service_port {
+            return self.release_service_port(before.route.service);
+        }
+
+        self.write::<Routes>(&(self.tenant, name.clone()), None);
+        if let Some(host) = name.host()
+            && self.state.routes.of_host(self.tenant, host).next().is_none()
+        {
+            self.write::<HostOwners>(&(self.tenant, host.clone()), None);
+        }
+        self.routes_changed();
+    }
+
+    fn release_service_port(&mut self, service: ServiceName) {
+        self.steer(Steer { service, change: steering::Change::SetPort(None) });
+    }
+
+    fn routes_changed(&mut self) {
+        self.state.tables.routes = self.index;
+        self.touched.touch(Watch::Services(self.tenant));
+    }
+}

@@ -98,7 +98,9 @@ pub use registrar::{ExistingChecks, GuestId, RegisterError, Registrar};
 pub use securing::{DraftInvitation, JoinInstructions, Progress, Securing, SecuringError};
 pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
-pub use sink::{Applied, AtEdge, Page, ProxyToken, Sink, SinkAccess, SinkReport, Sinks};
+pub use sink::{
+    Applied, AtEdge, Page, ProxyToken, RouteAtEdge, RouteState, Sink, SinkAccess, SinkReport, Sinks,
+};
 pub use source::{
     CachedInstances, CloudMapInstance, ConsulName, Coverage, Earlier, Ends, EventError, Inbox,
     Item, JoinedService, Listed, NamedService, Part, PartReport, Provisioner, Published, Publisher,

@@ -6,6 +6,7 @@
 use crate::{BoxFuture, Finding, Job, Position};
 use catalog::{InstanceKey, Token, View, Watch};
 use model::Index;
+use model::route::RouteName;
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -107,6 +108,13 @@ pub trait SinkAccess: Any + Send + Sync {
         Vec::new()
     }
 
+    /// What the proxy does at this moment for these routes, or for all routes if `names` is `None`. Does not block.
+    ///
+    /// It lists a route only once that route is in effect, and leaves out those that are not meant for this proxy.
+    fn routes(&self, _names: Option<&[RouteName]>) -> Vec<RouteAtEdge> {
+        Vec::new()
+    }
+
     /// Answers a request to `/v1/rutter/sinks/KIND/NAME/PAGE`; `None` if there is no such page.
     fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>>;
 
@@ -136,6 +144,28 @@ impl AtEdge {
     pub fn is_refusal(&self) -> bool {
         self.server.is_empty() && !self.is_served
     }
+}
+
+/// A route as one proxy serves it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RouteAtEdge {
+    /// Its name.
+    pub name: RouteName,
+    /// The version of the route that this state is about: the index of the entry that wrote it.
+    pub modified: Index,
+    /// Where its traffic ends.
+    pub state: RouteState,
+}
+
+/// Where the traffic of a route ends at one proxy.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum RouteState {
+    /// New connections go to so many instances. With none, a host answers 503 and a port refuses connections.
+    Serving(usize),
+    /// The proxy's token may not read the route's service, so the name leads to no instance.
+    Unreadable,
+    /// The proxy cannot serve the route. The reason names no other service, because every reader of the route sees it.
+    Refused(String),
 }
 
 /// The answer of a sink to a request.

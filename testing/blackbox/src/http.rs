@@ -55,6 +55,7 @@ impl Response {
 #[derive(Debug)]
 pub struct Http {
     addr: SocketAddr,
+    host: String,
     limit: Duration,
     token: Option<String>,
     stream: Option<BufReader<TcpStream>>,
@@ -63,7 +64,14 @@ pub struct Http {
 impl Http {
     /// A client that connects at its first request and waits up to 30 seconds for a response.
     pub fn new(addr: SocketAddr) -> Http {
-        Http { addr, limit: Duration::from_secs(30), token: None, stream: None }
+        let limit = Duration::from_secs(30);
+        Http { addr, host: addr.to_string(), limit, token: None, stream: None }
+    }
+
+    /// The same client, which sends this name in the header `Host`.
+    pub fn host(mut self, name: &str) -> Http {
+        name.clone_into(&mut self.host);
+        self
     }
 
     /// The same client with another time limit.
@@ -132,7 +140,7 @@ impl Http {
         };
         let head = format!(
             "{method} {path} HTTP/1.1\r\nHost: {}\r\n{more}Content-Length: {}\r\n\r\n",
-            self.addr,
+            self.host,
             body.len()
         );
         let message = [head.as_bytes(), body].concat();

@@ -67,13 +67,18 @@ pub struct Traffic {
 impl Traffic {
     /// Sends requests to this address until it is dropped.
     pub fn start(proxy: SocketAddr) -> Traffic {
+        Traffic::to_host(proxy, &proxy.to_string())
+    }
+
+    /// Sends requests for a host name to this address until it is dropped.
+    pub fn to_host(proxy: SocketAddr, host: &str) -> Traffic {
+        let mut http = Http::new(proxy).host(host).timeout(Duration::from_secs(20));
         let (stop, stopped) = mpsc::channel();
         let seen = Arc::new(Mutex::new(Vec::new()));
         let sending = Arc::new(Mutex::new(()));
         let book = seen.clone();
         let turn = sending.clone();
         let send_requests = move || {
-            let mut http = Http::new(proxy).timeout(Duration::from_secs(20));
             // The end is noticed during the pause between two requests.
             let pause = Duration::from_millis(2);
             while stopped.recv_timeout(pause) == Err(mpsc::RecvTimeoutError::Timeout) {

@@ -55,7 +55,7 @@ pub struct Drain {
     /// Wait until nothing uses the instances any more; with -undo, until they pass their checks and are served
     #[arg(long)]
     wait: bool,
-    /// Do not warn or pause before the last instance of a service
+    /// Do not warn or pause before the last instance of a service; also drain a tag that no instance has yet
     #[arg(long)]
     force: bool,
     /// Timeout for -wait
@@ -146,7 +146,15 @@ impl Drain {
     async fn begin(&self, client: &Client, target: &Target, wait: &Wait) -> Outcome {
         let query = target.query.clone().with_some("reason", self.reason.as_deref());
         let query = query.with_some("scope", self.scope.as_deref());
-        print_states(&change(client, Method::PUT, target, &query).await?);
+        let query = query.with_flag("force", self.force && self.tag.is_some());
+
+        let instances = change(client, Method::PUT, target, &query).await?;
+        if instances.is_empty() {
+            output::print("No instance has that tag yet; those that get it will be draining");
+            return Ok(());
+        }
+
+        print_states(&instances);
         if !self.wait {
             return Ok(());
         }

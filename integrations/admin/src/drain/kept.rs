@@ -46,7 +46,14 @@ pub(super) async fn keep(call: &Call, scope: Scope) -> Result<(), Problem> {
 pub async fn begin_tag(call: Call) -> Result<Answer, Problem> {
     writable_service(&call)?;
     let Tagged { service, selection } = Tagged::of(&call)?;
-    let view = with_writable_subject(&call).await?;
+    let view = match with_writable_subject(&call).await {
+        Err(Problem::Absent(cause)) => {
+            return Err(Problem::Absent(format!(
+                "{cause}; with -force, the tag is drained in advance"
+            )));
+        }
+        result => result?,
+    };
     if subject(&call, &view)?.len() >= MAX_DRAINS {
         return Err(Problem::Bad(format!(
             "a drain must select fewer than {MAX_DRAINS} instances; nothing changed"

@@ -52,7 +52,9 @@ impl Tagged {
 
         let rows =
             Vec::from_iter(all.into_iter().filter(|row| self.selection.covers(row, &row.owner)));
-        if rows.is_empty() {
+
+        // This guards against a misspelt tag. With `force`, a new version can be drained before it starts.
+        if rows.is_empty() && !call.query.has("force") {
             let place = if node.is_empty() { String::new() } else { format!(" on {node}") };
             let tag = self.selection.tag.as_str();
             return Err(Problem::Absent(format!(
@@ -105,7 +107,7 @@ pub(super) async fn with_subject(call: &Call, view: Arc<View>) -> Result<View, P
     call.evaluate(view, holds).await
 }
 
-/// The instances that the request means. There is at least one.
+/// The instances that the request means. There is at least one, unless the drain of a tag is forced.
 pub(super) fn subject<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
     if call.endpoint.pattern == TAG_ROUTE {
         Tagged::of(call)?.subject(call, view)

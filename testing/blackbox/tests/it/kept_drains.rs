@@ -74,6 +74,19 @@ fn a_drain_keeps_what_the_operator_selected() -> Result<()> {
 }
 
 #[test]
+fn with_force_a_tag_is_drained_before_its_first_instance_starts() -> Result<()> {
+    play_at_an_agent(
+        "",
+        "drain web -tag=green                                   | 1 | with -force
+         drain web -tag=green -force -wait                      | 0 | No instance has that tag yet
+         services register -name=web -id=v2 -port=82 -tag=green | 0 | rutter drain -undo web -tag=green
+         services find web                                      | 2 | no healthy instance
+         drain web -tag=green -undo -wait                       | 0
+         services find web                                      | 0 | :82",
+    )
+}
+
+#[test]
 fn a_setting_makes_a_drain_end_with_its_registration() -> Result<()> {
     play_at_an_agent(
         r#"drain_scope = "registration""#,

@@ -203,6 +203,8 @@ impl View {
                 "minimums of services",
             ),
             (!state.silences.is_empty(), "silences"),
+            (!state.routes.by_name.is_empty(), "routes"),
+            (!state.routes.rules.is_empty(), "reserved domains"),
             (has_namespace(), "namespaces of Cloud Map"),
             (is_registered(), "services that were registered in the catalog"),
         ]

@@ -1,13 +1,19 @@
 //! Routes: which service a host name or a port leads to, and who may change that.
 //!
 //! Readers see one list. A plain service port is stored with its service's settings (`steering`), where older versions
-//! find it; every other route is a row of `tables/routes`. Decision 0096.
+//! find it; every other route is a row of `tables/routes`. `ownership` has the rules for changes.
+//! Decision 0096.
+
+mod ownership;
+
+pub use ownership::Requirement;
 
 use crate::state::State;
-use crate::steering::Steering;
+use crate::steering::{self, Steer, Steering};
 use crate::{Command, IfCached, Interest, ServiceKey, View};
-use model::route::{Host, Route, RouteName};
-use model::{Folded, Index, Row, ServiceName, Tenant};
+use model::route::{Host, Options, Route, RouteName};
+use model::{Folded, Index, Nanos, Row, ServiceName, Tenant};
+use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -16,6 +22,18 @@ pub const MAX_ROUTES: usize = 50_000;
 
 /// The most routes that lead to one service.
 pub const MAX_ROUTES_OF_SERVICE: usize = 20_000;
+
+/// The most domains with a rule.
+pub const MAX_DOMAIN_RULES: usize = 10_000;
+
+/// The most services in the rule for one domain.
+pub const MAX_SERVICES_OF_DOMAIN: usize = 1_000;
+
+/// How long a service keeps a host or port against new routes after its last label for that name has gone.
+pub const LABEL_MEMORY: Nanos = Nanos(600 * 1_000_000_000);
+
+/// The most ends of labels that are remembered. Further ones protect their names only as long as the history has them.
+pub const MAX_LABEL_ENDS: usize = 100_000;
 
 /// A route as readers see it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -32,6 +50,15 @@ pub struct StoredRoute {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HostOwner(pub ServiceName);
 
+/// The services that may become the owner of a domain, of the hosts below it, and of their wildcards.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct DomainRule {
+    /// The domain.
+    pub domain: Host,
+    /// The services. Without any, the domain is left to operators.
+    pub services: BTreeSet<Folded>,
+}
+
 /// A change of the routes, with the rights of its author.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Request {
@@ -41,13 +68,19 @@ pub struct Request {
     pub rights: Rights,
 }
 
-/// What changes.
+/// What changes. The condition of the command also fails if the change would exceed a limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Change {
     /// Writes a route. With an index, the condition fails unless it was last changed at that index (0: never).
     Set(Route, Option<Index>),
     /// Removes a route, if it exists.
     Remove(RouteName),
+    /// Adds services to the rule for a domain, which it creates if necessary.
+    Allow(Host, BTreeSet<Folded>),
+    /// Removes services from the rule for a domain. The rule stays, or removing its last service would open the domain.
+    Disallow(Host, BTreeSet<Folded>),
+    /// Removes the rule for a domain.
+    RemoveRule(Host),
 }
 
 /// The permissions that the author of a change claims to have. `acl/permit` checks the claim.
@@ -73,7 +106,7 @@ impl StoredRoute {
         StoredRoute { route: row.claim.clone(), modified: row.modified, is_service_port: false }
     }
 
-    fn of_steering(key: &ServiceKey, row: &Row<Steering>) -> Option<StoredRoute> {
+    pub(crate) fn of_steering(key: &ServiceKey, row: &Row<Steering>) -> Option<StoredRoute> {
         let mut route = Route::new(RouteName::Port(row.port?), key.service.as_str().into());
         route.options.is_http = row.is_http;
 
@@ -142,6 +175,38 @@ impl View {
         Ok(matching.last().map(StoredRoute::of_row))
     }
 
+    /// Whether the host or port of a name has no route at all.
+    pub fn is_name_free(&self, tenant: Tenant, name: &RouteName) -> IfCached<bool> {
+        self.holds(|| Interest::Services(tenant))?;
+
+        Ok(self.state().is_free(tenant, name))
+    }
+
+    /// Whether writing a route would stay within [`MAX_ROUTES`] and [`MAX_ROUTES_OF_SERVICE`].
+    pub fn has_room_for_route(&self, tenant: Tenant, route: &Route) -> IfCached<bool> {
+        self.holds(|| Interest::Services(tenant))?;
+
+        Ok(self.state().routes.has_room_for(tenant, route))
+    }
+
+    /// The rules for domains, by domain. Unlike the other lookups, this needs the whole catalog.
+    pub fn domain_rules(&self, tenant: Tenant) -> IfCached<impl Iterator<Item = &DomainRule>> {
+        self.holds(|| Interest::Everything)?;
+
+        let own = self.state().routes.rules.iter().filter(move |((of, _), _)| *of == tenant);
+        Ok(own.map(|(_, row)| &row.claim))
+    }
+
+    /// The command for a request. For a plain service port it is one that older servers and proxies understand.
+    pub fn route_command(&self, tenant: Tenant, request: Request) -> IfCached<Command> {
+        self.holds(|| Interest::Services(tenant))?;
+
+        Ok(match self.state().as_service_port(tenant, &request) {
+            Some(steer) => Command::Steer(Box::new(steer)),
+            None => Command::Route(Box::new(request)),
+        })
+    }
+
     /// Whether the routes are certainly the same as in another view.
     pub fn has_routes_of(&self, other: &View) -> bool {
         let own = self.state();
@@ -156,6 +221,37 @@ impl State {
         match self.routes.by_name.get(&(tenant, name.clone())) {
             Some(row) => Some(StoredRoute::of_row(row)),
             None => self.service_port(tenant, name.port()?),
+        }
+    }
+
+    fn as_service_port(&self, tenant: Tenant, request: &Request) -> Option<Steer> {
+        match &request.change {
+            Change::Set(route, _) => {
+                let port = route.name.port()?;
+                let plain = Options { is_http: route.options.is_http, ..Options::default() };
+                if route.tag.is_some() || route.options != plain {
+                    return None;
+                }
+
+                // A service has one such port, and the older command cannot take a port from another route.
+                let key = ServiceKey::new(tenant, &route.service);
+                let fits = match self.steering.get(&key).and_then(|row| row.port) {
+                    Some(own) => own == port,
+                    None => self.is_free(tenant, &route.name),
+                };
+                let change = if plain.is_http {
+                    steering::Change::SetHttpPort(port)
+                } else {
+                    steering::Change::SetPort(Some(port))
+                };
+                fits.then(|| Steer { service: route.service.clone(), change })
+            }
+            // The older command needs the right to the service, which an operator may lack.
+            Change::Remove(name) if !request.rights.is_operator => {
+                let service = self.service_port(tenant, name.port()?)?.route.service;
+                Some(Steer { service, change: steering::Change::SetPort(None) })
+            }
+            _ => None,
         }
     }
 

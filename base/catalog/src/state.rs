@@ -63,6 +63,7 @@ pub struct State {
     pub(crate) lone_tasks: LoneTasks,
     pub(crate) task_ends: OrdMap<InstanceKey, Owner>,
     pub(crate) steering: OrdMap<ServiceKey, Arc<Row<crate::steering::Steering>>>,
+    pub(crate) labels: crate::tables::labels::Labels,
     pub(crate) guests: OrdMap<InstanceKey, Arc<crate::Guest>>,
     /// The id of each guest and of each of its checks, with the key of that guest.
     pub(crate) guest_ids: OrdSet<(Folded, InstanceKey)>,
@@ -126,7 +127,7 @@ pub struct TableIndexes {
     pub coordinates: Index,
     /// The last change of a token, a policy or another object of access control.
     pub acl: Index,
-    /// The last change of a route other than a plain service port, or of a rule for domains.
+    /// The last change of a route or of a rule for a domain; 0 as long as all routes have been plain service ports.
     pub routes: Index,
     /// The last restore of a backup.
     pub restored: Index,

@@ -11,6 +11,7 @@ use crate::tables::history::PastRow;
 use crate::tables::{Before, RowKey};
 use crate::{HistoryEntry, IfCached, InstanceKey, Interest, KvRowKey, NodeKey, ServiceKey, View};
 use model::acl::Kind;
+use model::route::RouteName;
 use model::{Folded, Index, Instance, NodeName, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -18,11 +19,12 @@ use std::sync::Arc;
 /// The rows whose changes are wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
-    /// Nodes, instances, checks, keys, sessions, prepared queries, config entries and invitations.
+    /// Nodes, instances, checks, keys, sessions, prepared queries, config entries, invitations, routes and rules for domains.
     Everything(Tenant),
     /// Nodes, instances and checks.
     Registry(Tenant),
-    /// The instances of a service, perhaps only those on one node, with their nodes and all checks that apply to them.
+    /// The instances of a service, with their nodes and all checks that apply to them, and its routes. With a node, only
+    /// the rows on that node.
     Service(ServiceKey, Option<Folded>),
     /// A node with its instances and checks.
     Node(NodeKey),
@@ -32,6 +34,8 @@ pub enum Subject {
     Prefix(KvRowKey),
     /// All sessions.
     Sessions(Tenant),
+    /// The route with this name, and those with paths below it.
+    Route(Tenant, RouteName),
 }
 
 /// What an entry did to one row. At least one of the versions exists.
@@ -72,6 +76,7 @@ impl Subject {
             Subject::Key(key) => Interest::Key(key.clone()),
             Subject::Prefix(prefix) => Interest::Kv(prefix.clone()),
             Subject::Sessions(tenant) => Interest::Sessions(*tenant),
+            Subject::Route(tenant, _) => Interest::Services(*tenant),
         }
     }
 
@@ -86,6 +91,17 @@ impl Subject {
     /// Whether a row of the history can belong to it.
     fn may_have(&self, row: &PastRow) -> bool {
         match (self, row) {
+            (
+                Subject::Everything(requested)
+                | Subject::Route(requested, _)
+                | Subject::Service(ServiceKey { tenant: requested, .. }, None),
+                PastRow::Row(
+                    Before::Route((of, _), _) | Before::Steering(ServiceKey { tenant: of, .. }, _),
+                ),
+            ) => of == requested,
+            (Subject::Everything(requested), PastRow::Row(Before::DomainRule((of, _), _))) => {
+                of == requested
+            }
             (Subject::Service(key, only), _) => row.node().is_some_and(|(tenant, node)| {
                 tenant == key.tenant && only.as_ref().is_none_or(|only| only == node)
             }),
@@ -161,7 +177,10 @@ impl View {
     pub fn last_change(&self, subject: &Subject) -> IfCached<Index> {
         let tables = self.tables();
         Ok(match subject {
-            Subject::Service(key, _) => self.service_mark(key)?.health,
+            Subject::Service(key, None) => self.service_mark(key)?.health.max(tables.routes),
+            Subject::Service(key, Some(_)) => self.service_mark(key)?.health,
+            // A plain service port changes the index of no table.
+            Subject::Route(..) => self.index(),
             Subject::Node(key) => self.node(key)?.index.max(tables.checks),
             Subject::Key(key) => self.kv(key)?.index,
             Subject::Prefix(_) => tables.kv,
@@ -222,6 +241,16 @@ impl View {
                 let sessions = self.sessions(*tenant)?.value;
                 keys.extend(sessions.iter().map(|row| RowKey::Session((*tenant, row.id))));
             }
+            Subject::Route(tenant, name) => {
+                let routes = self.routes(*tenant)?.into_iter();
+                for stored in routes.filter(|stored| name.includes(&stored.route.name)) {
+                    keys.push(if stored.is_service_port {
+                        RowKey::Steering(ServiceKey::new(*tenant, &stored.route.service))
+                    } else {
+                        RowKey::Route((*tenant, stored.route.name))
+                    });
+                }
+            }
             Subject::Everything(_) | Subject::Registry(_) => {}
         }
         let with_version = |key| Version::present(self, &key).map(|version| (RowId(key), version));
@@ -266,7 +295,7 @@ impl<'v> Walk<'v> {
 
     /// Whether a row can belong to the subject.
     fn may_have(&self, row: &PastRow) -> bool {
-        let is_on = |nodes: &BTreeSet<Folded>| row.node().is_some_and(|(_, on)| nodes.contains(on));
+        let is_on = |nodes: &BTreeSet<Folded>| row.node().is_none_or(|(_, on)| nodes.contains(on));
         self.nodes.as_ref().is_none_or(is_on) && self.subject.may_have(row)
     }
 
@@ -289,7 +318,26 @@ impl<'v> Walk<'v> {
             }
         }
         self.keep_those_of_service(&mut changes);
+        changes.retain(|change| self.keeps_route(change));
         changes
+    }
+
+    /// The row of a plain service port also changes with weights and drains, and its key does not tell the port.
+    fn keeps_route(&self, change: &Change) -> bool {
+        let [before, after] = [&change.before, &change.after].map(|version| match version {
+            Some(Version::Route(row)) => Some(&row.claim),
+            _ => None,
+        });
+        if before.is_some() && before == after {
+            return false;
+        }
+
+        match &self.subject {
+            Subject::Route(_, name) => {
+                before.iter().chain(&after).any(|it| name.includes(&it.name))
+            }
+            _ => true,
+        }
     }
 
     /// A node and its own checks belong to a service while it has an instance there.

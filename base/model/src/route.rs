@@ -5,6 +5,8 @@
 //! of a service is not validated, as everywhere else. Decision 0096.
 
 mod name;
+#[cfg(test)]
+mod tests;
 
 pub use name::{Group, Host, MAX_HOST, MAX_PATH, MAX_WORD, Path, RouteName, Tag};
 

@@ -4,8 +4,11 @@
 //! default, so a new command does not compile without its rule.
 
 use super::{Access, Authorizer, Change, Resource, config_entries};
-use crate::{Command, NodeKey, NotCached, Operation, RowName, Selection, View, cloud_map, routes};
+use crate::{
+    Command, NodeKey, NotCached, Operation, RowName, Selection, View, cloud_map, routes, steering,
+};
 use model::acl::Kind;
+use model::route::RouteName;
 use model::{Check, Folded, Instance, Node, NodeName, PreparedQuery, QueryId, SessionId, Text};
 use std::sync::LazyLock;
 
@@ -185,7 +188,7 @@ impl Decision<'_> {
             }
             Command::SetMinimum(set) => self.require_write(Resource::Service, set.service.as_str()),
             Command::PutApp(app) => self.require_write(Resource::Service, app.service.as_str()),
-            Command::Steer(steer) => self.require_write(Resource::Service, steer.service.as_str()),
+            Command::Steer(steer) => self.steer(steer),
             Command::Route(request) => self.route(request),
             // The holder of a lease decides what becomes of all instances of its source. The other two commands remove
             // rows whose service they do not name.
@@ -207,6 +210,28 @@ impl Decision<'_> {
             | Command::Guest(..)
             | Command::PutAuthority(..) => self.require_write(Resource::Acl, ""),
         }
+    }
+
+    /// A plain service port is a route too, so it must not take a port from the labels of another service.
+    fn steer(self, steer: &steering::Steer) -> Permitted {
+        use steering::Change::{SetHttpPort, SetPort};
+
+        self.require_write(Resource::Service, steer.service.as_str())?;
+
+        let (SetPort(Some(port)) | SetHttpPort(port)) = steer.change else { return Ok(()) };
+        let tenant = self.permissions.tenant();
+        let name = RouteName::Port(port);
+        if self.permissions.operator_write() || !self.view.is_name_free(tenant, &name)? {
+            return Ok(());
+        }
+
+        for service in self.view.labelled(tenant, &name)? {
+            // The service is not named, because the token may not be allowed to read it.
+            if !self.permissions.service_write(service.as_str()) {
+                return self.require_write(Resource::Operator, "");
+            }
+        }
+        Ok(())
     }
 
     /// The catalog decides which rights a change needs when it applies it, so only the author's claim is checked here.

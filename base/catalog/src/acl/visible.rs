@@ -10,7 +10,7 @@ use crate::state::State;
 use crate::tables::history::History;
 use crate::tables::{Listed, Rows};
 use crate::tables::{
-    apps, checks, coordinates, holds, kv, nodes, routes, services, steering, vips,
+    apps, checks, coordinates, holds, kv, labels, nodes, routes, services, steering, vips,
 };
 use crate::{AnyRow, Holdings, Interest, Interests, KvRowKey, View};
 use model::{Instance, ServiceName, Tenant};
@@ -106,6 +106,7 @@ fn drop_other_tables(state: &mut State) {
     state.config_entries.clear();
     state.minimums.clear();
     state.silences.clear();
+    Arc::make_mut(&mut state.routes).rules.clear();
     state.cloud_map = Default::default();
     state.acl = Default::default();
     state.leases.clear();
@@ -133,6 +134,7 @@ fn hide_registry(whole: &State, permissions: &Authorizer, state: &mut State) {
     keep::<holds::Holds>(state, |key, _| is_shown(key));
     keep::<services::Instances>(state, |_, row| permissions.instance_read(row));
     keep::<apps::Apps>(state, |_, row| permissions.service_read(row.service.as_str()));
+    keep::<labels::LabelEnds>(state, |_, _| false);
     keep::<nodes::Nodes>(state, |key, _| permissions.node_read(key.node.as_str()));
     keep::<nodes::NodeMarks>(state, |key, _| permissions.node_read(key.node.as_str()));
     keep::<coordinates::Coordinates>(state, |(key, _), _| permissions.node_read(key.node.as_str()));

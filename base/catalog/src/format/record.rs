@@ -10,6 +10,7 @@ use crate::legacy::{self, Encoding};
 use crate::past::ValueDigest;
 use crate::state::TableIndexes;
 use crate::tables::history::PastRow;
+use crate::tables::labels::{LabelUse, UseKey};
 use crate::tables::silences::SilenceKey;
 use crate::tables::vips::RangeKey;
 use crate::tables::{Before, each_table};
@@ -303,6 +304,21 @@ impl Key for (Tenant, Host) {
 
     fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
         Ok((tenant, wire::routes::parse(&key.name)?))
+    }
+}
+
+impl Key for UseKey {
+    fn write(&self) -> (Tenant, wire::Key) {
+        let LabelUse { name, service } = &*self.1;
+        let key =
+            wire::Key { name: name.to_string(), id: service.to_string(), ..wire::Key::default() };
+        (self.0, key)
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        let name = wire::routes::parse(&key.name)?;
+
+        Ok((tenant, Arc::new(LabelUse { name, service: Folded::new(&key.id) })))
     }
 }
 

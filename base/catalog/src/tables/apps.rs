@@ -40,6 +40,9 @@ impl Rows for Apps {
     fn put(state: &mut State, key: &AppKey, row: Option<Self::Row>) {
         let old = super::rows::replace(&mut state.apps, key, row.clone());
 
+        let [old_claim, new_claim] = [&old, &row].map(|row| row.as_ref().map(|row| &row.claim));
+        state.follow_labels(key.0.0, old_claim, new_claim);
+
         if let Some(old) = old {
             state.follow_app(&service_of(key, &old), key, None);
         }
@@ -129,7 +132,10 @@ impl Tx<'_> {
             services.filter(|service| self.state.lone_tasks.unconfirmed_since(service).is_some()),
         );
 
-        self.replace::<Apps>(key, old, new);
+        self.replace::<Apps>(key, old.clone(), new);
+        if let Some(old) = old {
+            self.remember_label_ends(&old.claim);
+        }
         self.touched.touch(Watch::Services(self.tenant));
 
         for service in had_unconfirmed {

@@ -43,6 +43,8 @@ macro_rules! each_table {
             35 Silence: crate::tables::silences::Silences;
             36 Route: crate::tables::routes::Routes;
             37 HostOwner: crate::tables::routes::HostOwners;
+            38 DomainRule: crate::tables::routes::DomainRules;
+            39 LabelEnd: crate::tables::labels::LabelEnds;
         }
     };
 }
@@ -62,6 +64,7 @@ pub(crate) mod guests;
 pub(crate) mod history;
 pub(crate) mod holds;
 pub(crate) mod kv;
+pub(crate) mod labels;
 pub(crate) mod leases;
 pub(crate) mod minimums;
 pub(crate) mod nodes;

@@ -1,18 +1,20 @@
-//! The tables of routes and of the owners of hosts. `routes` has the lookups and the rules.
+//! The tables of routes, of the owners of hosts, and of the rules for domains. `routes` has the lookups.
 //!
-//! They belong to the interest in all services, like the service ports. So a load balancer gets a route in the same step
+//! The first two belong to the interest in all services, like the service ports. So a load balancer gets a route in the same step
 //! as the instances, and asks an older server for nothing new.
 
-use super::rows::{Name, Rows, Visible, replace, stored_in};
+use super::rows::{Name, Rows, Touch, Visible, replace, stored_in};
 use crate::acl::{Access, Resource};
 use crate::replica::Readable;
-use crate::routes::{Change, HostOwner, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, Request};
+use crate::routes::{Change, DomainRule, HostOwner, Request};
+use crate::routes::{MAX_DOMAIN_RULES, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, MAX_SERVICES_OF_DOMAIN};
 use crate::state::{State, Tx};
 use crate::steering::{self, Steer};
 use crate::{Interest, Reply, ServiceKey, Watch};
 use imbl::{OrdMap, OrdSet};
 use model::route::{Host, Route, RouteName};
-use model::{Index, Row, ServiceName, Tenant};
+use model::{Folded, Index, Row, ServiceName, Tenant};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The rows of all tables in this file.
@@ -21,6 +23,7 @@ pub(crate) struct Tables {
     pub by_name: OrdMap<(Tenant, RouteName), Arc<Row<Route>>>,
     by_service: OrdMap<ServiceKey, OrdSet<RouteName>>,
     pub owners: OrdMap<(Tenant, Host), Arc<Row<HostOwner>>>,
+    pub rules: OrdMap<(Tenant, Host), Arc<Row<DomainRule>>>,
 }
 
 /// The routes by name; maintains their index by service.
@@ -29,11 +32,19 @@ pub(crate) struct Routes;
 /// The owner of each host that has a route.
 pub(crate) struct HostOwners;
 
+/// The operator's rules, by domain.
+pub(crate) struct DomainRules;
+
 impl Rows for Routes {
     stored_in!(routes.by_name: (Tenant, RouteName) => Arc<Row<Route>>);
     const COUNTED: Option<&'static str> = Some("routes");
     const INTEREST: fn(Tenant) -> Interest = Interest::Services;
     const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    const TOUCH: Touch<Self> = |to, (tenant, _), old, new| {
+        for row in old.iter().chain(new) {
+            to.touch(Watch::Service(ServiceKey::new(*tenant, &row.service)));
+        }
+    };
     const VISIBLE: Visible<Self> = |by, _, _| may_know_names(by);
     const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
         if !may_read(by, &row.service) {
@@ -84,6 +95,24 @@ impl Rows for HostOwners {
     }
 }
 
+impl Rows for DomainRules {
+    stored_in!(routes.rules: (Tenant, Host) => Arc<Row<DomainRule>>);
+    const INTEREST: fn(Tenant) -> Interest = |_| Interest::Everything;
+    const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
+    const VISIBLE: Visible<Self> = |by, _, _| by.any(|permissions| permissions.operator_read());
+    const NAME: Name<Self> = |(_, domain)| Some(format!("domain/{domain}"));
+
+    fn put(state: &mut State, key: &Self::Key, row: Option<Self::Row>) {
+        replace(&mut Arc::make_mut(&mut state.routes).rules, key, row);
+    }
+
+    fn weight(_: &Self::Key, row: Option<&Self::Row>) -> u64 {
+        let services = row.into_iter().flat_map(|row| &row.services);
+
+        services.map(|service| 32 + service.as_str().len() as u64).sum()
+    }
+}
+
 /// An agent that may read any service can run a load balancer, which must not give a taken name to that service's labels.
 fn may_know_names(by: Readable) -> bool {
     by.in_registry(|permissions| permissions.allows_any(Resource::Service, Access::Read))
@@ -127,15 +156,55 @@ impl Tables {
 }
 
 impl Tx<'_> {
-    /// Changes the routes.
-    pub fn change_routes(&mut self, request: Request) -> Reply {
-        match request.change {
+    /// Changes the routes, if the rights of the author suffice for the state as it is now.
+    pub fn change_routes(&mut self, Request { change, rights }: Request) -> Reply {
+        let requirements = self.state.requirements(self.tenant, &change, self.time);
+        if !requirements.iter().all(|requirement| rights.meet(requirement)) {
+            return Reply::ConditionFailed;
+        }
+
+        match change {
             Change::Set(route, unchanged) => self.set_route(route, unchanged),
             Change::Remove(name) => {
                 self.remove_route(&name);
                 Reply::Done
             }
+            Change::Allow(domain, added) => {
+                let before = self.allowed_in(&domain).unwrap_or_default();
+                self.set_domain_rule(domain, Some(&before | &added))
+            }
+            Change::Disallow(domain, removed) => {
+                let left = self.allowed_in(&domain).map(|before| &before - &removed);
+                self.set_domain_rule(domain, left)
+            }
+            Change::RemoveRule(domain) => self.set_domain_rule(domain, None),
         }
+    }
+
+    fn allowed_in(&self, domain: &Host) -> Option<BTreeSet<Folded>> {
+        let rule = self.state.routes.rules.get(&(self.tenant, domain.clone()))?;
+
+        Some(rule.services.clone())
+    }
+
+    fn set_domain_rule(&mut self, domain: Host, services: Option<BTreeSet<Folded>>) -> Reply {
+        let key = (self.tenant, domain.clone());
+        let old = DomainRules::get(self.state, &key);
+        let rule = services.map(|services| DomainRule { domain, services });
+        if old.as_ref().map(|old| &old.claim) == rule.as_ref() {
+            return Reply::Done;
+        }
+
+        let is_table_full = old.is_none() && self.state.routes.rules.len() >= MAX_DOMAIN_RULES;
+        let services = rule.as_ref().map_or(0, |rule| rule.services.len());
+        if is_table_full || services > MAX_SERVICES_OF_DOMAIN {
+            return Reply::ConditionFailed;
+        }
+
+        let row = rule.map(|rule| Arc::new(self.row(rule, old.as_deref())));
+        self.replace::<DomainRules>(&key, old, row);
+        self.routes_changed();
+        Reply::Done
     }
 
     fn set_route(&mut self, route: Route, unchanged: Option<Index>) -> Reply {
@@ -158,12 +227,21 @@ impl Tx<'_> {
         }
         self.follow_owner(&route);
 
-        let key = (self.tenant, route.name.clone());
-        let old = Routes::get(self.state, &key);
-        let row = Arc::new(self.row(route, old.as_deref()));
-        self.replace::<Routes>(&key, old, Some(row));
-        self.routes_changed();
+        self.write_route(route.name.clone(), Some(route));
         Reply::Done
+    }
+
+    fn write_route(&mut self, name: RouteName, route: Option<Route>) {
+        let key = (self.tenant, name);
+        let old = Routes::get(self.state, &key);
+        let row = route.map(|route| Arc::new(self.row(route, old.as_deref())));
+
+        // The history of a service includes its routes.
+        for version in old.iter().chain(&row) {
+            self.touched.touch(Watch::Service(ServiceKey::new(self.tenant, &version.service)));
+        }
+        self.replace::<Routes>(&key, old, row);
+        self.routes_changed();
     }
 
     /// The first route of a host makes its service the owner. Afterwards only the route without a path does.
@@ -185,13 +263,12 @@ impl Tx<'_> {
             return self.release_service_port(before.route.service);
         }
 
-        self.write::<Routes>(&(self.tenant, name.clone()), None);
+        self.write_route(name.clone(), None);
         if let Some(host) = name.host()
             && self.state.routes.of_host(self.tenant, host).next().is_none()
         {
             self.write::<HostOwners>(&(self.tenant, host.clone()), None);
         }
-        self.routes_changed();
     }
 
     fn release_service_port(&mut self, service: ServiceName) {

@@ -55,6 +55,8 @@ impl Rows for Instances {
             state.declare(key, old_claim, new_claim);
         }
 
+        state.follow_labels(key.tenant, old_claim, new_claim);
+
         let is_in_mesh = |row: &&Arc<Row<Instance>>| crate::mesh::may_serve(row);
         let was_in_mesh = old.as_ref().filter(is_in_mesh).cloned();
         let in_mesh = row.as_ref().filter(is_in_mesh).cloned();
@@ -178,7 +180,10 @@ impl Tx<'_> {
             self.count_in_cloud_map(key, old, row);
         }
         let rows = (!self.state.vips.ranges.is_empty()).then(|| [old.clone(), row.clone()]);
-        self.replace::<Instances>(key, old, row);
+        self.replace::<Instances>(key, old.clone(), row);
+        if let Some(old) = old {
+            self.remember_label_ends(&old.claim);
+        }
         if let Some(rows) = rows {
             let [old, row] = rows.each_ref().map(|row| row.as_ref().map(|row| &row.claim));
             self.follow_vips(old, row);

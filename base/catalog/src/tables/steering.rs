@@ -7,7 +7,7 @@ use crate::state::{State, Tx};
 use crate::steering::{Change, MAX_SERVICES, MAX_WEIGHTS, Selector, Steer, Steering};
 use crate::{IfCached, Interest, Reply, ServiceKey, View, Watch};
 use model::route::RouteName;
-use model::{Check, Folded, Instance, Row, Steered, Tenant};
+use model::{Check, Folded, Index, Instance, Row, Steered, Tenant};
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
@@ -104,8 +104,13 @@ impl Tx<'_> {
             self.steer_instances(&key, &after);
         }
 
-        if after.port != before.port {
+        if after.port != before.port || after.is_http != before.is_http {
             self.touched.touch(Watch::Services(self.tenant));
+
+            // A plain service port alone must not raise the format.
+            if self.state.tables.routes > Index(0) {
+                self.state.tables.routes = self.index;
+            }
         }
 
         let row = (after != Steering::default()).then(|| Arc::new(self.row(after, old.as_deref())));

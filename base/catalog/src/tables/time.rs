@@ -2,7 +2,7 @@
 //!
 //! | what has a time after the new one | what happens to it |
 //! |---|---|
-//! | lock-delays, holds, tombstones, unused virtual IPs, pending health | moved back too: the time that is left stays |
+//! | lock-delays, holds, tombstones, unused virtual IPs, pending health, ends of labels | moved back too: the time that is left stays |
 //! | the creation of a token or an invitation | moved back with its expiry, so its lifetime stays; older tokens keep their end |
 //! | entries of the history | moved back, but not before an earlier entry |
 //! | operations of Cloud Map, whose ids contain the time | removed |
@@ -15,6 +15,7 @@ use super::cloud_map::{Operations, PendingHealth};
 use super::history::HistoryEntry;
 use super::holds::Holds;
 use super::kv::{LockDelays, Tombstones};
+use super::labels::LabelEnds;
 use super::rows::Listed;
 use super::vips::{Addresses, Assignment};
 use crate::damping::is_damping;
@@ -87,6 +88,7 @@ impl Tx<'_> {
         let modified = self.index;
         self.rewrite::<LockDelays>(|until| step.moved(until).map(Some));
         self.rewrite::<Holds>(|since| step.moved(since).map(Some));
+        self.rewrite::<LabelEnds>(|end| step.moved(end).map(Some));
         self.rewrite::<PendingHealth>(|due| step.moved(due).map(Some));
         self.rewrite::<Tombstones>(|it| Some(Some(Tombstone { time: step.moved(it.time)?, ..it })));
         self.rewrite::<Operations>(|row| step.moved(row.claim.created).map(|_| None));

@@ -1,10 +1,13 @@
 //! A row of any table that people look at, as it was at some index.
 
 use crate::acl::Stored;
+use crate::routes::{DomainRule, StoredRoute};
+use crate::steering::Steering;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, RowKey};
-use crate::{ValueDigest, View, legacy};
+use crate::{ServiceKey, ValueDigest, View, legacy};
 use model::acl::Invitation;
+use model::route::Route;
 use model::{
     Check, ConfigEntry, Index, Instance, KvEntry, KvKey, Node, PreparedQuery, Row, Session,
 };
@@ -29,13 +32,18 @@ pub enum Version {
     ConfigEntry(Arc<Row<ConfigEntry>>),
     /// An invitation.
     Invitation(Arc<Row<Invitation>>),
+    /// A route, which may be a plain service port.
+    Route(Arc<Row<Route>>),
+    /// The rule for a domain.
+    DomainRule(Arc<Row<DomainRule>>),
 }
 
 impl Version {
-    /// The service of an instance, or of the instance that a check belongs to.
+    /// The service of an instance or a route, or of the instance that a check belongs to.
     pub fn service(&self) -> Option<&str> {
         match self {
             Version::Instance(row) => Some(row.service.as_str()),
+            Version::Route(row) => Some(row.service.as_str()),
             Version::Check(row) if !row.instance.is_empty() => Some(row.service.as_str()),
             _ => None,
         }
@@ -52,6 +60,8 @@ impl Version {
             Version::Query(row) => row.modified,
             Version::ConfigEntry(row) => row.modified,
             Version::Invitation(row) => row.modified,
+            Version::Route(row) => row.modified,
+            Version::DomainRule(row) => row.modified,
         }
     }
 
@@ -72,6 +82,8 @@ impl Version {
             (Version::Query(one), Version::Query(other)) => same(one, other),
             (Version::ConfigEntry(one), Version::ConfigEntry(other)) => same(one, other),
             (Version::Invitation(one), Version::Invitation(other)) => same(one, other),
+            (Version::Route(one), Version::Route(other)) => one.claim == other.claim,
+            (Version::DomainRule(one), Version::DomainRule(other)) => same(one, other),
             _ => false,
         }
     }
@@ -93,6 +105,9 @@ impl Version {
             PastRow::Row(row @ (Before::Minimum(..) | Before::Silence(..))) => {
                 Version::of_setting(row)
             }
+            PastRow::Row(Before::Route(_, row)) => row.clone().map(Version::Route),
+            PastRow::Row(Before::Steering(key, row)) => Version::of_steering(key, row.as_ref()?),
+            PastRow::Row(Before::DomainRule(_, row)) => row.clone().map(Version::DomainRule),
             PastRow::Row(_) => None,
         }
     }
@@ -103,6 +118,15 @@ impl Version {
             Before::ConfigEntry(_, entry) => entry.map(Version::ConfigEntry),
             _ => None,
         }
+    }
+
+    /// Of the settings of a service, only its port has versions.
+    fn of_steering(key: &ServiceKey, row: &Row<Steering>) -> Option<Version> {
+        let claim = StoredRoute::of_steering(key, row)?.route;
+        let row =
+            Row { claim, owner: row.owner.clone(), created: row.created, modified: row.modified };
+
+        Some(Version::Route(Arc::new(row)))
     }
 
     /// Of all objects of access control, only invitations have versions.
@@ -131,6 +155,11 @@ impl Version {
             RowKey::Query(key) => state.queries.get(key).cloned().map(Version::Query),
             RowKey::ConfigEntry(key) => {
                 state.config_entries.get(key).cloned().map(Version::ConfigEntry)
+            }
+            RowKey::Route(key) => state.routes.by_name.get(key).cloned().map(Version::Route),
+            RowKey::Steering(key) => Version::of_steering(key, state.steering.get(key)?),
+            RowKey::DomainRule(key) => {
+                state.routes.rules.get(key).cloned().map(Version::DomainRule)
             }
             RowKey::Minimum(key) => {
                 Version::of_setting(&Before::Minimum(key.clone(), state.minimums.get(key).cloned()))

@@ -91,6 +91,16 @@ impl RouteName {
         }
     }
 
+    /// Whether the other name is this one, or has a path below it.
+    pub fn includes(&self, other: &RouteName) -> bool {
+        match (self, other) {
+            (RouteName::Host(host, path), RouteName::Host(other_host, other_path)) => {
+                host == other_host && path.matches(other_path.as_str())
+            }
+            _ => self == other,
+        }
+    }
+
     /// The name without its path. This is what a service owns.
     pub fn root(&self) -> RouteName {
         match self {
@@ -220,6 +230,9 @@ impl FromStr for Host {
             format!("is longer than {MAX_HOST} characters")
         } else if name.split('.').any(|label| label.is_empty() || label.len() > MAX_LABEL) {
             format!("needs 1 to {MAX_LABEL} characters between its dots")
+        } else if host.bytes().all(|byte| byte.is_ascii_digit()) {
+            // Its stored text would be taken for a port without a colon, and could not be read again.
+            format!("has only digits; write a port with a colon, as in :{host}")
         } else if name.split('.').any(|label| label.starts_with('-')) {
             "has a label that begins with a hyphen".to_owned()
         } else {

@@ -2,9 +2,10 @@
 
 use crate::format::error::Fault;
 use crate::routes::{self, Change, Rights};
-use model::route::{self, InvalidRoute, Options};
+use model::route::{self, Host, InvalidRoute, Options};
 use model::{Folded, Index, ServiceName};
 use prost::{Message, Oneof};
+use std::collections::BTreeSet;
 use std::str::FromStr;
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ pub(in crate::format) struct Request {
     pub is_operator: bool,
     #[prost(string, repeated, tag = "2")]
     pub services: Vec<String>,
-    #[prost(oneof = "Kind", tags = "3, 4")]
+    #[prost(oneof = "Kind", tags = "3, 4, 5, 6, 7")]
     pub change: Option<Kind>,
 }
 
@@ -46,6 +47,12 @@ pub(in crate::format) enum Kind {
     Set(Set),
     #[prost(string, tag = "4")]
     Remove(String),
+    #[prost(message, tag = "5")]
+    Allow(DomainRule),
+    #[prost(message, tag = "6")]
+    Disallow(DomainRule),
+    #[prost(string, tag = "7")]
+    RemoveRule(String),
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -54,6 +61,34 @@ pub(in crate::format) struct Set {
     pub route: Route,
     #[prost(uint64, optional, tag = "2")]
     pub unchanged: Option<u64>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct DomainRule {
+    #[prost(string, tag = "1")]
+    pub domain: String,
+    #[prost(string, repeated, tag = "2")]
+    pub services: Vec<String>,
+}
+
+impl DomainRule {
+    pub fn new(domain: &Host, services: &BTreeSet<Folded>) -> DomainRule {
+        let services = services.iter().map(Folded::to_string).collect();
+
+        DomainRule { domain: domain.to_string(), services }
+    }
+
+    fn services(&self) -> BTreeSet<Folded> {
+        self.services.iter().map(|name| Folded::new(name)).collect()
+    }
+}
+
+impl TryFrom<DomainRule> for routes::DomainRule {
+    type Error = Fault;
+
+    fn try_from(rule: DomainRule) -> Result<Self, Fault> {
+        Ok(routes::DomainRule { domain: parse(&rule.domain)?, services: rule.services() })
+    }
 }
 
 /// Reads a name, a host, a tag or a group.
@@ -109,6 +144,9 @@ impl From<&routes::Request> for Request {
                 Kind::Set(Set { route: route.into(), unchanged: unchanged.map(|index| index.0) })
             }
             Change::Remove(name) => Kind::Remove(name.to_string()),
+            Change::Allow(domain, services) => Kind::Allow(DomainRule::new(domain, services)),
+            Change::Disallow(domain, services) => Kind::Disallow(DomainRule::new(domain, services)),
+            Change::RemoveRule(domain) => Kind::RemoveRule(domain.to_string()),
         };
 
         Request {
@@ -126,6 +164,9 @@ impl TryFrom<Request> for routes::Request {
         let change = match request.change.ok_or(Fault::Unknown("change of routes"))? {
             Kind::Set(set) => Change::Set(set.route.try_into()?, set.unchanged.map(Index)),
             Kind::Remove(name) => Change::Remove(parse(&name)?),
+            Kind::Allow(rule) => Change::Allow(parse(&rule.domain)?, rule.services()),
+            Kind::Disallow(rule) => Change::Disallow(parse(&rule.domain)?, rule.services()),
+            Kind::RemoveRule(domain) => Change::RemoveRule(parse(&domain)?),
         };
         let services = request.services.iter().map(|name| Folded::new(name)).collect();
 

@@ -106,7 +106,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 40"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 40"
     )]
     pub claim: Option<Claim>,
 }
@@ -197,11 +197,13 @@ pub(in crate::format) enum Claim {
     Minimum(super::facts::Minimum),
     #[prost(message, tag = "31")]
     Silence(Box<super::facts::Silence>),
-    /// Since format 20, like the next one.
+    /// Since format 20, like the next two.
     #[prost(message, tag = "32")]
     Route(Box<super::routes::Route>),
     #[prost(string, tag = "33")]
     HostOwner(String),
+    #[prost(message, tag = "34")]
+    DomainRule(super::routes::DomainRule),
 }
 
 /// A value that a record can contain.
@@ -257,6 +259,9 @@ claims! {
     crate::Silence: Silence(row) = Box::new(row.into()), Ok((*row).into());
     model::route::Route: Route(row) = Box::new(row.into()), (*row).try_into();
     HostOwner: HostOwner(row) = row.0.to_string(), Ok(HostOwner(model::ServiceName::new(row)));
+    crate::routes::DomainRule: DomainRule(row) =
+        super::routes::DomainRule::new(&row.domain, &row.services),
+        row.try_into();
     model::Owner: Owner(owner) = owner.to_string(), Ok(model::Owner::new(&owner));
     state::Tombstone: Tombstone(stone) =
         Tombstone { index: stone.index.0, time: stone.time.0 },

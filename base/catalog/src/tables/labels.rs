@@ -1,0 +1,278 @@
+//! The hosts and ports that labels for HAProxy ask for, now and recently. A route must not take these from their services.
+//!
+//! The present ones are an index of the instances and apps. Their ends are rows, because a service must keep its host
+//! while all its instances restart, whatever happens to the servers meanwhile.
+
+use super::Before;
+use super::history::PastRow;
+use super::rows::{Needed, Rows, Visible, replace, stored_in};
+use crate::routes::{LABEL_MEMORY, MAX_LABEL_ENDS};
+use crate::state::{State, Tx};
+use crate::{IfCached, Interest, View};
+use imbl::{OrdMap, OrdSet};
+use model::route::{Host, RouteName};
+use model::{DefinedApp, Folded, Index, Instance, Tenant, Timestamp, is_haproxy_label};
+use std::collections::BTreeSet;
+use std::num::NonZeroU16;
+use std::sync::Arc;
+
+/// That the labels of a service ask for a host, whatever its path, or for a port.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct LabelUse {
+    pub name: RouteName,
+    pub service: Folded,
+}
+
+/// The key is behind a pointer, because the largest key of any table decides the size of a row in the history.
+pub(crate) type UseKey = (Tenant, Arc<LabelUse>);
+
+/// The uses of labels.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Labels {
+    /// The number of instances and apps with each use.
+    present: OrdMap<UseKey, usize>,
+    /// When the last of them went.
+    ends: OrdMap<UseKey, Timestamp>,
+    ends_by_time: OrdSet<(Timestamp, UseKey)>,
+}
+
+/// When the labels of a service stopped asking for a name.
+pub(crate) struct LabelEnds;
+
+impl Rows for LabelEnds {
+    stored_in!(labels.ends: UseKey => Timestamp);
+    const INTEREST: fn(Tenant) -> Interest = |_| Interest::Everything;
+    // Only servers read them.
+    const NEEDED: Needed<Self> = |_, _, _, _| false;
+    const VISIBLE: Visible<Self> = |_, _, _| false;
+    const VISIBLE_UNFILTERED: Visible<Self> = |_, _, _| false;
+
+    fn put(state: &mut State, key: &UseKey, end: Option<Timestamp>) {
+        let labels = &mut state.labels;
+
+        if let Some(old) = replace(&mut labels.ends, key, end) {
+            labels.ends_by_time.remove(&(old, key.clone()));
+        }
+        if let Some(end) = end {
+            labels.ends_by_time.insert((end, key.clone()));
+        }
+    }
+}
+
+/// A row that can have labels.
+pub(super) trait Labelled {
+    fn label_uses(&self) -> Vec<LabelUse>;
+}
+
+impl Labelled for Instance {
+    fn label_uses(&self) -> Vec<LabelUse> {
+        let meta = self.meta.iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()));
+        let tags = self.tags.iter().filter_map(|tag| tag.split_once('='));
+        let names = meta.chain(tags).flat_map(|(name, value)| names_in_label(name, value));
+
+        names.map(|name| LabelUse { name, service: self.service.fold() }).collect()
+    }
+}
+
+impl Labelled for DefinedApp {
+    fn label_uses(&self) -> Vec<LabelUse> {
+        let labelled = self.labels.iter().flat_map(|(name, value)| names_in_label(name, value));
+        let ports = self.app.service_ports.iter().copied().filter_map(NonZeroU16::new);
+        let names = labelled.chain(ports.map(RouteName::Port));
+
+        names.map(|name| LabelUse { name, service: self.service.fold() }).collect()
+    }
+}
+
+/// The hosts in `HAPROXY_0_VHOST`, or the port in `HAPROXY_0_PORT`. `apply` depends on this, so it is part of the format.
+fn names_in_label(label: &str, value: &str) -> Vec<RouteName> {
+    let label = label.trim();
+    if !is_haproxy_label(label) {
+        return Vec::new();
+    }
+
+    let last_word = label.rsplit('_').next().unwrap_or_default();
+    if last_word.eq_ignore_ascii_case("PORT") {
+        return Vec::from_iter(value.trim().parse().map(RouteName::Port));
+    }
+    if !last_word.eq_ignore_ascii_case("VHOST") {
+        return Vec::new();
+    }
+
+    let words = value.split(|found: char| found == ',' || found.is_whitespace());
+    let without_ports = words.filter_map(|word| word.split(':').next());
+    let hosts = without_ports.filter_map(|word| word.parse::<Host>().ok());
+
+    // A label has no wildcards, so one that looks like a wildcard serves nothing.
+    hosts.filter(|host| !host.is_wildcard()).map(RouteName::from).collect()
+}
+
+fn uses_of(row: Option<&impl Labelled>) -> Vec<LabelUse> {
+    row.map(Labelled::label_uses).unwrap_or_default()
+}
+
+/// The entries of a map for one name.
+fn of_name<'m, V: Clone>(
+    map: &'m OrdMap<UseKey, V>,
+    tenant: Tenant,
+    name: &'m RouteName,
+) -> impl Iterator<Item = (&'m Folded, &'m V)> {
+    let first = LabelUse { name: name.clone(), service: Folded::default() };
+    let rows = map.range((tenant, Arc::new(first))..);
+
+    rows.take_while(move |((of, found), _)| *of == tenant && found.name == *name)
+        .map(|((_, found), value)| (&found.service, value))
+}
+
+impl View {
+    /// The services whose labels ask for this host or port now.
+    pub fn labelled(&self, tenant: Tenant, name: &RouteName) -> IfCached<BTreeSet<Folded>> {
+        self.holds(|| Interest::Services(tenant))?;
+
+        Ok(self.state().labelled(tenant, name))
+    }
+
+    /// All hosts and ports that labels ask for, or did so within [`LABEL_MEMORY`] before the last entry.
+    pub fn recently_labelled_names(&self, tenant: Tenant) -> IfCached<BTreeSet<RouteName>> {
+        self.holds(|| Interest::Services(tenant))?;
+
+        let state = self.state();
+        let ends = state.labels.ends.iter().filter(|(_, end)| is_remembered(**end, state.time));
+        let stored = ends.map(|(key, _)| key).chain(state.labels.present.keys());
+        let mut names = BTreeSet::from_iter(state.past_uses(tenant, state.time).map(|it| it.name));
+
+        names.extend(stored.filter(|(of, _)| *of == tenant).map(|(_, found)| found.name.clone()));
+        Ok(names)
+    }
+}
+
+impl State {
+    /// Updates the index for a row that is replaced.
+    pub(super) fn follow_labels<T: Labelled>(
+        &mut self,
+        tenant: Tenant,
+        old: Option<&T>,
+        new: Option<&T>,
+    ) {
+        let present = &mut self.labels.present;
+
+        for added in uses_of(new) {
+            *present.entry((tenant, Arc::new(added))).or_default() += 1;
+        }
+        for removed in uses_of(old) {
+            let key = (tenant, Arc::new(removed));
+            let left = present.get(&key).map(|count| count - 1).filter(|left| *left > 0);
+            replace(present, &key, left);
+        }
+    }
+
+    fn labelled(&self, tenant: Tenant, name: &RouteName) -> BTreeSet<Folded> {
+        of_name(&self.labels.present, tenant, name).map(|(service, _)| service.clone()).collect()
+    }
+
+    /// The services whose labels ask for a host or port, or did so within [`LABEL_MEMORY`].
+    pub(crate) fn recently_labelled(
+        &self,
+        tenant: Tenant,
+        name: &RouteName,
+        now: Timestamp,
+    ) -> BTreeSet<Folded> {
+        let mut services = self.labelled(tenant, name);
+
+        for (service, end) in of_name(&self.labels.ends, tenant, name) {
+            if is_remembered(*end, now) {
+                services.insert(service.clone());
+            }
+        }
+        services
+    }
+
+    /// The services of the rows that asked for a host or port until they were replaced within [`LABEL_MEMORY`].
+    pub(crate) fn labelled_in_history(
+        &self,
+        tenant: Tenant,
+        name: &RouteName,
+        now: Timestamp,
+    ) -> BTreeSet<Folded> {
+        let uses = self.past_uses(tenant, now);
+
+        uses.filter(|found| found.name == *name).map(|found| found.service).collect()
+    }
+
+    fn past_uses(&self, tenant: Tenant, now: Timestamp) -> impl Iterator<Item = LabelUse> {
+        let entries = self.history.entries.values().rev();
+        let recent = entries.take_while(move |entry| is_remembered(entry.time, now));
+
+        recent.flat_map(|entry| &entry.rows).flat_map(move |row| match row {
+            PastRow::Row(Before::Instance(key, Some(row))) if key.tenant == tenant => {
+                row.label_uses()
+            }
+            PastRow::Row(Before::App(((of, _), _), Some(row))) if *of == tenant => row.label_uses(),
+            _ => Vec::new(),
+        })
+    }
+}
+
+fn is_remembered(end: Timestamp, now: Timestamp) -> bool {
+    now < end.after(LABEL_MEMORY)
+}
+
+impl Tx<'_> {
+    /// Remembers the uses that have ended with a row. Call it after that row was replaced.
+    pub(super) fn remember_label_ends(&mut self, old: &impl Labelled) {
+        // These rows need the format of routes, which nothing but a route may raise.
+        if self.state.tables.routes == Index(0) {
+            return;
+        }
+
+        for ended in old.label_uses() {
+            let key = (self.tenant, Arc::new(ended));
+            if self.state.labels.present.contains_key(&key) {
+                continue;
+            }
+
+            self.forget_old_label_ends();
+            if self.state.labels.ends.len() < MAX_LABEL_ENDS {
+                self.write::<LabelEnds>(&key, Some(self.time));
+            }
+        }
+    }
+
+    /// Each new row removes up to two old ones, so the table shrinks without an entry that has much to do.
+    fn forget_old_label_ends(&mut self) {
+        let oldest = self.state.labels.ends_by_time.iter().take(2);
+        let expired = oldest.filter(|(end, _)| !is_remembered(*end, self.time));
+
+        for key in Vec::from_iter(expired.map(|(_, key)| key.clone())) {
+            self.write::<LabelEnds>(&key, None);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_label_asks_for_its_hosts_or_its_port() {
+        let cases = [
+            ("HAPROXY_0_VHOST", "Shop.Example.", "shop.example"),
+            (
+                "haproxy_1_vhost",
+                "a.example, b.example:8080 c.example",
+                "a.example b.example c.example",
+            ),
+            ("HAPROXY_0_VHOST", "*.example,-m,", ""),
+            (" HAPROXY_0_PORT ", " 5432", ":5432"),
+            ("HAPROXY_0_PORT", "0", ""),
+            ("HAPROXY_0_PATH", "a.example", ""),
+            ("VHOST", "a.example", ""),
+        ];
+
+        for (label, value, expected) in cases {
+            let names =
+                Vec::from_iter(names_in_label(label, value).iter().map(ToString::to_string));
+            assert_eq!(names.join(" "), expected, "{label}={value}");
+        }
+    }
+}

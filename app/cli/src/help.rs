@@ -10,7 +10,7 @@ struct Group {
 const GROUPS: &[Group] = &[
     Group { heading: "Start an agent", commands: "dev init agent validate reload restart" },
     Group { heading: "Register and find services", commands: "run services catalog watch dns" },
-    Group { heading: "Deploy", commands: "drain weight maint converge flapping" },
+    Group { heading: "Deploy", commands: "route drain weight maint converge flapping" },
     Group {
         heading: "Find out what is wrong",
         commands: "status why doctor sources sinks history diff blame monitor info debug",

@@ -21,7 +21,7 @@ const DIFFERS: u8 = 2;
 /// What the three commands have in common.
 #[derive(Args)]
 struct Common {
-    /// A service, SERVICE@NODE, a node, a key or a prefix of keys
+    /// A service, SERVICE@NODE, a node, a key, a prefix of keys or a route
     #[arg(value_name = "NAME", conflicts_with_all = ["service", "node", "key", "prefix"])]
     name: Option<String>,
     /// This service, if a name has several meanings

@@ -48,6 +48,7 @@ mod operator;
 mod progress;
 mod reload;
 mod restart;
+mod route;
 mod rtt;
 mod service_token;
 mod services;
@@ -174,6 +175,9 @@ enum Command {
     Reset(setup::Reset),
     /// Restart the agent without its clients noticing
     Restart(restart::Restart),
+    /// Lead a host name or a port to a service, and switch between its versions
+    #[command(subcommand)]
+    Route(route::Route),
     /// Estimate the round-trip time between two nodes
     Rtt(rtt::Rtt),
     /// Run a program, and keep it registered meanwhile
@@ -244,6 +248,7 @@ impl Command {
             Command::Reload(command) => client::run(command.run()),
             Command::Reset(command) => command.run().map_err(Into::into),
             Command::Restart(command) => client::run(command.run()),
+            Command::Route(command) => client::run(command.run()),
             Command::Rtt(command) => client::run(command.run()),
             Command::Run(command) => client::run(command.run()),
             Command::Services(command) => client::run(command.run()),

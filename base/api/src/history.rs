@@ -81,6 +81,7 @@ words! {
         Key = "key",
         Prefix = "prefix",
         Sessions = "sessions",
+        Route = "route",
         Everything = "everything",
     }
 }
@@ -115,6 +116,8 @@ words! {
         Query = "query",
         Config = "config",
         Invitation = "invitation",
+        Route = "route",
+        Domain = "domain",
     }
 }
 

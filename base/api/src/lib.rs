@@ -27,6 +27,7 @@ mod invitations;
 mod nodes;
 mod operator;
 mod overview;
+mod routes;
 #[cfg(test)]
 mod schemas;
 mod sink_pages;
@@ -50,6 +51,7 @@ pub use invitations::*;
 pub use nodes::*;
 pub use operator::*;
 pub use overview::*;
+pub use routes::*;
 pub use sink_pages::*;
 pub use status::*;
 pub use stream::*;

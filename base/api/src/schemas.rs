@@ -20,6 +20,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<CreatedInvitation>();
     generator.subschema_for::<Digest>();
     generator.subschema_for::<Doctor>();
+    generator.subschema_for::<DomainRule>();
     generator.subschema_for::<Drain>();
     generator.subschema_for::<DrainRule>();
     generator.subschema_for::<EntryPointList>();
@@ -42,6 +43,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<PortReservation>();
     generator.subschema_for::<Quota>();
     generator.subschema_for::<RecoverySecretHolder>();
+    generator.subschema_for::<RouteOutcome>();
     generator.subschema_for::<SecuringProgress>();
     generator.subschema_for::<ServicePort>();
     generator.subschema_for::<Serving>();
@@ -65,6 +67,7 @@ fn add_requests(generator: &mut SchemaGenerator) {
     generator.subschema_for::<RecoverySecretChange>();
     generator.subschema_for::<AdmissionRequest>();
     generator.subschema_for::<MachineRights>();
+    generator.subschema_for::<RouteChange>();
 }
 
 /// The schemas by name. A response is described as the agent writes it, and a request as the agent reads it.

@@ -92,10 +92,16 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
 /// The service in the path, if the token may write it.
 pub(super) fn writable_service(call: &Call) -> Result<String, Problem> {
     let service = call.required_name("service name")?;
-    check_length("service name", &service)?;
-    Problem::unless(call.authorizer().service_write(&service), "service:write", &service)?;
+    require_writable(call, &service)?;
 
     Ok(service)
+}
+
+/// Checks that the token may write a service, and that its name is short enough to be stored with a setting.
+pub(super) fn require_writable(call: &Call, service: &str) -> Result<(), Problem> {
+    check_length("service name", service)?;
+
+    Problem::unless(call.authorizer().service_write(service), "service:write", service)
 }
 
 /// Changes the settings of a service, and returns whether the catalog has accepted the change.
@@ -114,7 +120,7 @@ fn selector(call: &Call) -> Result<Selector, Problem> {
     Ok(Selector { id: part("id")?, node: part("node")?, tag: part("tag")? })
 }
 
-fn check_length(what: &str, value: &str) -> Result<(), Problem> {
+pub(super) fn check_length(what: &str, value: &str) -> Result<(), Problem> {
     if value.len() > MAX_NAME_BYTES {
         return Err(Problem::Bad(format!("the {what} is longer than {MAX_NAME_BYTES} bytes")));
     }

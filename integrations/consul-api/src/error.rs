@@ -135,11 +135,15 @@ fn denied(right: &str, name: &str, denial: Option<&Denial>) -> String {
     };
     let reason = denial.and_then(|denial| denial.reason.as_deref());
     let reason = reason.map(|reason| format!(" ({reason})")).unwrap_or_default();
+    let cause = denial.and_then(|denial| denial.cause.as_deref());
+    let cause = cause.map(|cause| format!(", which it needs because {cause}")).unwrap_or_default();
     let advice = denial.and_then(|denial| denial.advice.as_deref());
     let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
 
     let permission = api_errors::quote_permission(right);
-    format!("Permission denied: {token} lacks permission {permission}{on}{reason}{hint}{advice}")
+    format!(
+        "Permission denied: {token} lacks permission {permission}{on}{reason}{cause}{hint}{advice}"
+    )
 }
 
 /// Formats several errors as Go's libraries do.

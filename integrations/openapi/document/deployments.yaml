@@ -112,12 +112,16 @@ paths:
         - { name: tag, in: query, required: true, schema: { type: string }, description: Selects the instances with this tag. }
         - { name: node, in: query, schema: { type: string }, description: Selects only the instances on this node. }
         - { name: reason, in: query, schema: { type: string }, description: A note for other operators. }
+        - name: force
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: Drains the tag although no instance has it yet.
       responses:
         "200":
           description: The instances are draining.
           content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } }
         "404":
-          description: No instance has the tag.
+          description: No instance has the tag, and `force` is not set.
           content: { text/plain: {} }
 
     get:
@@ -346,7 +350,7 @@ paths:
         - { name: service, in: path, required: true, schema: { type: string }, description: The name of the service. }
       responses:
         "200":
-          description: The reserved port, or an empty list.
+          description: The ports that lead to the service, beginning with its plain service port.
           content:
             application/json: { schema: { type: array, items: { $ref: "#/components/schemas/ServicePort" } } }
 
@@ -384,3 +388,6 @@ paths:
         "200":
           description: The service has no reserved port any more.
           content: { application/json: { schema: { type: boolean } } }
+        "409":
+          description: The service has only ports with a tag or options. Remove these as routes.
+          content: { text/plain: {} }

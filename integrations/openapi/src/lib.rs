@@ -21,6 +21,7 @@ const FILES: &[(&str, &str)] = &[
     ("status", include_str!("../document/status.yaml")),
     ("diagnosis", include_str!("../document/diagnosis.yaml")),
     ("deployments", include_str!("../document/deployments.yaml")),
+    ("routes", include_str!("../document/routes.yaml")),
     ("integrations", include_str!("../document/integrations.yaml")),
     ("agent", include_str!("../document/agent.yaml")),
     ("operator", include_str!("../document/operator.yaml")),

@@ -18,7 +18,7 @@ mod remotes;
 use crate::admission::Class;
 use crate::call::Call;
 use crate::context::Context;
-use crate::problem::{Denial, Problem, Unverified};
+use crate::problem::{Problem, Unverified};
 use algorithms::sync::lock;
 use catalog::acl::Lack;
 use catalog::acl::machines::{Machine, how_to_grant};
@@ -90,8 +90,8 @@ impl Caller {
             0 => Problem::Unverified(Unverified::NotBootstrapped),
             _ => Problem::Unverified(Unverified::Unknown),
         };
-        let (right, name) = match problem {
-            Problem::Denied { right, name, denial: None } => (right, name),
+        let (right, name, mut denial) = match problem {
+            Problem::Denied { right, name, denial } => (right, name, denial.unwrap_or_default()),
             Problem::Unverified(Unverified::Unknown) => return unknown(),
             other => return other,
         };
@@ -100,16 +100,18 @@ impl Caller {
             return unknown();
         }
 
-        let mut denial = Denial { accessor: permissions.accessor(), reason: None, advice: None };
+        denial.accessor = permissions.accessor();
         if let Some(missing) = Lack::named(right, &name) {
             if self.may_inspect(&view) {
                 denial.reason = Some(permissions.reason(missing.resource, &name, missing.access));
             }
 
-            let machine = denial.accessor.and_then(|id| machine_of(context, &view, id));
-            denial.advice = machine.map(|machine| how_to_grant(&machine, &missing));
+            if denial.advice.is_none() {
+                let machine = denial.accessor.and_then(|id| machine_of(context, &view, id));
+                denial.advice = machine.map(|machine| how_to_grant(&machine, &missing));
+            }
         }
-        Problem::Denied { right, name, denial: Some(Box::new(denial)) }
+        Problem::Denied { right, name, denial: Some(denial) }
     }
 }
 

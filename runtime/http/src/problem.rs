@@ -94,8 +94,10 @@ pub enum Problem {
 }
 
 /// Which token lacks a right, and why.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Denial {
+    /// Why the request needs the right, if that is not evident.
+    pub cause: Option<String>,
     /// Its public id, if it has one.
     pub accessor: Option<uuid::Uuid>,
     /// The deciding rule, for those who may read ACLs.
@@ -151,6 +153,22 @@ impl Problem {
     /// The token lacks a right.
     pub fn denied(right: &'static str, name: &str) -> Problem {
         Problem::Denied { right, name: name.to_owned(), denial: None }
+    }
+
+    /// Adds to a missing right why the request needs it. The text follows "because".
+    pub fn because(mut self, cause: String) -> Problem {
+        if let Problem::Denied { denial, .. } = &mut self {
+            denial.get_or_insert_default().cause = Some(cause);
+        }
+        self
+    }
+
+    /// Adds to a missing right a better remedy than to grant it.
+    pub fn advising(mut self, advice: String) -> Problem {
+        if let Problem::Denied { denial, .. } = &mut self {
+            denial.get_or_insert_default().advice = Some(advice);
+        }
+        self
     }
 
     /// Returns an error unless the right is there.

@@ -3,12 +3,14 @@
 //! The names are those of Consul's JSON, with a dot between the levels. Fields with their default value are omitted.
 
 use crate::response::shortened;
+use crate::routes::timeout_text;
 use api::{ChangedField, HistoryRow, RowKind};
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, ValueDigest};
 use consul_api::types::{BareCheck, NodeService, NodeShape, SessionShape};
 use consul_api::{config, query};
-use model::{Owner, Phase};
+use model::route::{Group, Route, Tag};
+use model::{Folded, Owner, Phase};
 use rutter_http::blocked::Data;
 use rutter_http::read::{ReadInput, time_text};
 use serde_json::{Value, json};
@@ -45,6 +47,8 @@ pub fn identify(version: &Version) -> HistoryRow {
         Version::Query(row) => (RowKind::Query, row.id.to_string(), ""),
         Version::ConfigEntry(row) => (RowKind::Config, format!("{}/{}", row.kind, row.name), ""),
         Version::Invitation(row) => (RowKind::Invitation, row.id.to_string(), ""),
+        Version::Route(row) => (RowKind::Route, row.name.to_string(), ""),
+        Version::DomainRule(row) => (RowKind::Domain, row.domain.to_string(), ""),
     };
     let service = version.service().unwrap_or_default().to_owned();
     HistoryRow { kind, name, node: node.to_owned(), service, modify_index: version.modified().0 }
@@ -69,6 +73,9 @@ fn is_blocked(settings: &rutter_http::Settings, version: &Version) -> bool {
         Version::Query(_) => (Data::Queries, name),
         Version::ConfigEntry(_) => (Data::ConfigEntries, name),
         Version::Invitation(_) => return settings.blocks(b"/v1/rutter/invitations"),
+        Version::Route(_) if settings.blocks(b"/v1/rutter/routes") => return true,
+        Version::Route(_) => (Data::Services, service),
+        Version::DomainRule(_) => return settings.blocks(b"/v1/rutter/route-domains/"),
     };
     settings.blocked(data).has(name)
 }
@@ -88,6 +95,8 @@ fn is_permitted(auth: &Authorizer, subject: &Subject, version: &Version) -> bool
         Version::Session(row) => auth.session_read(row.node.as_str()),
         Version::Query(row) => query::may_read(auth, row),
         Version::Invitation(_) => auth.acl_read(),
+        Version::Route(row) => !row.is_hidden() && auth.service_read(row.service.as_str()),
+        Version::DomainRule(_) => auth.operator_read(),
         Version::ConfigEntry(row) => {
             row.kind != rutter_http::imported::KIND && config::may_read(auth, &row.kind, &row.name)
         }
@@ -154,6 +163,10 @@ pub fn fields(version: &Version) -> Fields {
             "LastUsedBy": row.last_used_by,
             "RootRotations": row.lineage.len().saturating_sub(1),
         }),
+        Version::Route(row) => route_fields(row),
+        Version::DomainRule(row) => {
+            json!({ "Services": Vec::from_iter(row.services.iter().map(Folded::as_str)) })
+        }
     };
     let mut fields = Fields::new();
     for (name, member) in value.as_object().into_iter().flatten() {
@@ -162,6 +175,21 @@ pub fn fields(version: &Version) -> Fields {
         }
     }
     fields
+}
+
+fn route_fields(route: &Route) -> Value {
+    let options = &route.options;
+
+    json!({
+        "Service": route.service.as_str(),
+        "Tag": route.tag.as_ref().map(Tag::as_str),
+        "StripPrefix": options.strips_prefix,
+        "Timeout": options.timeout.map(timeout_text),
+        "Sticky": options.is_sticky,
+        "Group": options.group.as_ref().map(Group::as_str),
+        "CloseConnections": options.closes_connections,
+        "Protocol": options.is_http.then_some("http"),
+    })
 }
 
 fn digest_text(digest: &ValueDigest) -> String {

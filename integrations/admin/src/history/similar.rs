@@ -43,7 +43,10 @@ pub fn name(input: &ReadInput, subject: &Subject) -> IfCached<Option<String>> {
             let typed = row.key.to_string();
             closest(&typed, &keys(input, &typed)?)
         }
-        Subject::Everything(_) | Subject::Registry(_) | Subject::Sessions(_) => None,
+        Subject::Everything(_)
+        | Subject::Registry(_)
+        | Subject::Sessions(_)
+        | Subject::Route(..) => None,
     })
 }
 

@@ -48,7 +48,7 @@ fn node(input: &ReadInput, name: &str) -> Subject {
     Subject::Node(NodeKey::new(input.tenant(), &NodeName::new(name)))
 }
 
-/// The first meaning of a name that has rows or changes: a service, `SERVICE@NODE`, `@NODE`, a node, a key or a prefix.
+/// The first meaning of a name that has rows or changes: a service, `SERVICE@NODE`, `@NODE`, a node, a key, a prefix or a route.
 fn named(input: &ReadInput, name: &str) -> Result<Subject, Stop> {
     let key = |key: &str| KvRowKey::new(input.tenant(), key.as_bytes());
     let of_registry = match name.rsplit_once('@') {
@@ -63,6 +63,7 @@ fn named(input: &ReadInput, name: &str) -> Result<Subject, Stop> {
         }
         meanings.push(Subject::Prefix(key(&format!("{}/", name.trim_end_matches('/')))));
     }
+    meanings.extend(name.parse().map(|name| Subject::Route(input.tenant(), name)));
     meanings.dedup();
     for subject in meanings {
         if is_known(input, &subject)? {
@@ -88,7 +89,7 @@ fn must_read(input: &ReadInput, subject: &Subject) -> Result<(), Problem> {
         Subject::Node(key) => blocked(Data::Nodes).has(key.node.as_str()),
         Subject::Key(row) | Subject::Prefix(row) => blocked(Data::Keys).has(row.key.as_bytes()),
         Subject::Sessions(_) => blocked(Data::Sessions).has(""),
-        Subject::Everything(_) | Subject::Registry(_) => false,
+        Subject::Everything(_) | Subject::Registry(_) | Subject::Route(..) => false,
     })?;
     let auth = input.auth;
     match subject {
@@ -107,7 +108,10 @@ fn must_read(input: &ReadInput, subject: &Subject) -> Result<(), Problem> {
             let prefix = row.key.to_string();
             Problem::unless(auth.key_list(&prefix), "key:list", &prefix)
         }
-        Subject::Everything(_) | Subject::Registry(_) | Subject::Sessions(_) => Ok(()),
+        Subject::Everything(_)
+        | Subject::Registry(_)
+        | Subject::Sessions(_)
+        | Subject::Route(..) => Ok(()),
     }
 }
 
@@ -120,5 +124,6 @@ pub fn kind(subject: &Subject) -> HistorySubject {
         Subject::Key(_) => HistorySubject::Key,
         Subject::Prefix(_) => HistorySubject::Prefix,
         Subject::Sessions(_) => HistorySubject::Sessions,
+        Subject::Route(..) => HistorySubject::Route,
     }
 }

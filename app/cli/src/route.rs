@@ -1,0 +1,198 @@
+//! `rutter route`: leads a host name or a port to a service.
+//!
+//! This file sets and removes a route. `list` shows the routes, and `domains` has the operator's rules. The servers parse
+//! every name, tag and timeout, so that the command and the HTTP API accept the same.
+
+mod domains;
+mod list;
+
+use super::failure::{CommandFailure, Outcome};
+use super::flags::{ClientFlags, go_bool};
+use super::output::{Format, escaped};
+use super::{progress, status};
+use api::{PortProtocol, RouteChange, RouteOutcome};
+use clap::{Args, Subcommand};
+use client::{Client, ClientError, Query, Typed};
+use http::Method;
+use serde::de::DeserializeOwned;
+
+const ROUTES: &str = "/v1/rutter/routes";
+
+/// Manages routes, and the rules for their domains.
+#[derive(Subcommand)]
+pub enum Route {
+    /// Create a route, or switch it to another tag or service
+    Set(Box<Set>),
+    /// List the routes with their healthy instances
+    List(list::List),
+    /// Remove a route
+    Remove(Remove),
+    /// Reserve a domain for certain services
+    Allow(domains::Allow),
+    /// Stop services from claiming further hosts in a domain
+    Disallow(domains::Disallow),
+    /// List the reserved domains, or open one to all services again
+    Domains(domains::Domains),
+}
+
+#[derive(Args)]
+#[command(
+    long_about = "Leads a host name or a port to a service. If the route exists, what you omit keeps its value, but a route \
+                  that gets another service loses its tag.",
+    after_help = "Examples:\n  $ rutter route set shop.example web -tag=blue\n  \
+                  $ rutter route set shop.example/api api -strip-prefix\n  $ rutter route set :5432 pg -tag=primary"
+)]
+pub struct Set {
+    /// HOST, HOST/PATH or :PORT; the host may begin with `*.`
+    route: String,
+    /// Name of the service that gets the traffic
+    service: String,
+    /// Use only the instances with this tag; '*' uses all again
+    #[arg(long, value_name = "TAG")]
+    tag: Option<String>,
+    /// Remove the route's path from each request
+    #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = go_bool)]
+    strip_prefix: Option<bool>,
+    /// How long an instance may stay silent, such as 90s; 0 restores the default
+    #[arg(long, value_name = "DURATION")]
+    timeout: Option<String>,
+    /// Keep each client with one instance
+    #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = go_bool)]
+    sticky: Option<bool>,
+    /// Use only the load balancers of this group; '*' uses all again
+    #[arg(long, value_name = "GROUP")]
+    group: Option<String>,
+    /// Close the connections to an instance when it loses the tag
+    #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = go_bool)]
+    close_connections: Option<bool>,
+    /// What a port carries: tcp, or http, which HAProxy balances by request
+    #[arg(long, value_name = "PROTOCOL")]
+    protocol: Option<PortProtocol>,
+    /// Switch although the new target has no healthy instance
+    #[arg(long)]
+    force: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  $ rutter route remove preview.shop.example")]
+pub struct Remove {
+    /// HOST, HOST/PATH or :PORT
+    route: String,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Args)]
+struct Common {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    client: ClientFlags,
+}
+
+impl Route {
+    /// Runs the subcommand.
+    pub async fn run(self) -> Outcome {
+        match self {
+            Route::Set(command) => command.run().await,
+            Route::List(command) => command.run().await,
+            Route::Remove(command) => command.run().await,
+            Route::Allow(command) => command.run().await,
+            Route::Disallow(command) => command.run().await,
+            Route::Domains(command) => command.run().await,
+        }
+    }
+}
+
+impl Set {
+    async fn run(&self) -> Outcome {
+        let client = self.common.client.client()?;
+        let body = serde_json::to_string(&self.change()).map_err(|error| error.to_string())?;
+
+        let outcome = send(&client, Method::PUT, ROUTES, &Query::new(), body).await?;
+        report(self.common.format, &self.route, &outcome)
+    }
+
+    fn change(&self) -> RouteChange {
+        RouteChange {
+            route: self.route.clone(),
+            service: self.service.clone(),
+            tag: self.tag.clone(),
+            strip_prefix: self.strip_prefix,
+            timeout: self.timeout.clone(),
+            sticky: self.sticky,
+            group: self.group.clone(),
+            close_connections: self.close_connections,
+            protocol: self.protocol,
+            force: self.force,
+        }
+    }
+}
+
+impl Remove {
+    async fn run(&self) -> Outcome {
+        let client = self.common.client.client()?;
+        let query = Query::new().with("route", &self.route);
+
+        let outcome = send(&client, Method::DELETE, ROUTES, &query, String::new()).await?;
+        report(self.common.format, &self.route, &outcome)
+    }
+}
+
+async fn send<T: DeserializeOwned>(
+    client: &Client,
+    method: Method,
+    path: &str,
+    query: &Query,
+    body: String,
+) -> Result<Typed<T>, CommandFailure> {
+    let response = client.request(method, path, query, body).await;
+
+    match response.and_then(|response| response.typed()) {
+        Ok(typed) => Ok(typed),
+        // These endpoints answer 404 for no other reason.
+        Err(ClientError::ErrorStatus { code: 404, .. }) => {
+            Err("The agent or its server is too old for routes; upgrade it".into())
+        }
+        Err(error) => Err(status::reason(error).into()),
+    }
+}
+
+/// Prints what a request for the route `given` has changed.
+fn report(format: Format, given: &str, outcome: &Typed<RouteOutcome>) -> Outcome {
+    format.print(&outcome.json, || escaped(&summary(given, &outcome.body)).into_owned())?;
+
+    progress::warn(&outcome.body.notes);
+    Ok(())
+}
+
+fn summary(given: &str, outcome: &RouteOutcome) -> String {
+    let (before, after) = match (&outcome.before, &outcome.after) {
+        (None, None) => return format!("{given} has no route; nothing changed"),
+        (Some(before), None) => return format!("Removed the route {}", before.route),
+        (before, Some(after)) => (before.as_ref(), after),
+    };
+
+    let mut text = format!("{} leads to {}", after.route, target(after));
+    let options = list::options(after);
+    if !options.is_empty() {
+        text.push_str(&format!(" ({options})"));
+    }
+
+    // Whoever has switched by mistake needs to know the way back.
+    if let Some(before) = before.filter(|before| target(before) != target(after)) {
+        text.push_str(&format!("; before, it led to {}", target(before)));
+    }
+    text
+}
+
+fn target(route: &api::Route) -> String {
+    match (route.service.as_str(), route.tag.as_str()) {
+        ("", _) => "a service that the token may not read".to_owned(),
+        (service, "") => service.to_owned(),
+        (service, tag) => format!("{service} with the tag {tag}"),
+    }
+}

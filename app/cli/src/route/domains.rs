@@ -1,0 +1,101 @@
+//! `rutter route allow`, `disallow` and `domains`: which services may claim the hosts of a domain.
+//!
+//! Only `domains -reset` opens a domain, so that a script with an unset variable cannot do that.
+
+use super::{Common, send};
+use crate::failure::Outcome;
+use crate::output;
+use api::DomainRule;
+use clap::Args;
+use client::{Query, path};
+use http::Method;
+
+#[derive(Args)]
+#[command(
+    long_about = "From now on, only the allowed services and operators can claim the domain, the hosts below it, and their \
+                  wildcards. Existing routes stay. If several reserved domains match a host, the longest decides.",
+    after_help = "Examples:\n  $ rutter route allow shop.example web api"
+)]
+pub struct Allow {
+    /// The domain, such as shop.example
+    domain: String,
+    /// Services to allow besides the earlier ones; without any, the domain is only reserved
+    #[arg(value_name = "SERVICE")]
+    services: Vec<String>,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Args)]
+#[command(
+    long_about = "The services keep their routes, and the domain stays reserved.",
+    after_help = "Examples:\n  $ rutter route disallow shop.example api"
+)]
+pub struct Disallow {
+    /// The domain, such as shop.example
+    domain: String,
+    /// Services that may no longer claim its hosts
+    #[arg(value_name = "SERVICE", required = true)]
+    services: Vec<String>,
+    #[command(flatten)]
+    common: Common,
+}
+
+#[derive(Args)]
+#[command(
+    after_help = "Examples:\n  $ rutter route domains\n  $ rutter route domains shop.example -reset"
+)]
+pub struct Domains {
+    /// List only this domain
+    domain: Option<String>,
+    /// Stop reserving the domain
+    #[arg(long, requires = "domain")]
+    reset: bool,
+    #[command(flatten)]
+    common: Common,
+}
+
+impl Allow {
+    pub(super) async fn run(self) -> Outcome {
+        request(&self.common, Method::PUT, &self.domain, &self.services).await
+    }
+}
+
+impl Disallow {
+    pub(super) async fn run(self) -> Outcome {
+        request(&self.common, Method::DELETE, &self.domain, &self.services).await
+    }
+}
+
+impl Domains {
+    pub(super) async fn run(self) -> Outcome {
+        let method = if self.reset { Method::DELETE } else { Method::GET };
+
+        request(&self.common, method, self.domain.as_deref().unwrap_or_default(), &[]).await
+    }
+}
+
+/// Sends a request, and prints the rules as they are afterwards.
+async fn request(common: &Common, method: Method, domain: &str, services: &[String]) -> Outcome {
+    let client = common.client.client()?;
+    let path = path("/v1/rutter/route-domains/", domain);
+    let query = services.iter().fold(Query::new(), |query, name| query.with("service", name));
+
+    let rules = send::<Vec<DomainRule>>(&client, method, &path, &query, String::new()).await?;
+    common.format.print(&rules.json, || match rules.body.as_slice() {
+        [] if domain.is_empty() => "No domain is reserved".to_owned(),
+        [] => format!("{domain} is not reserved"),
+        rules => table(rules),
+    })
+}
+
+fn table(rules: &[DomainRule]) -> String {
+    let mut rows = vec![vec!["Domain".to_owned(), "Services".to_owned()]];
+
+    for DomainRule { domain, services } in rules {
+        let services =
+            if services.is_empty() { "(only operators)".to_owned() } else { services.join(", ") };
+        rows.push(vec![domain.clone(), services]);
+    }
+    output::columns(&rows)
+}

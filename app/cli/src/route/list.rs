@@ -1,0 +1,86 @@
+//! `rutter route list`: the routes whose services the token may read.
+
+use super::{Common, ROUTES, send};
+use crate::failure::Outcome;
+use crate::output;
+use api::{ANY, PortProtocol, Route};
+use clap::Args;
+use client::Query;
+use http::Method;
+
+#[derive(Args)]
+#[command(after_help = "Examples:\n  $ rutter route list\n  $ rutter route list -service=web")]
+pub struct List {
+    /// List only this host with its paths, or this port
+    route: Option<String>,
+    /// List only the routes that lead to this service
+    #[arg(long, value_name = "NAME")]
+    service: Option<String>,
+    #[command(flatten)]
+    common: Common,
+}
+
+impl List {
+    pub(super) async fn run(self) -> Outcome {
+        let client = self.common.client.client()?;
+        let query = Query::new()
+            .with_some("route", self.route.as_deref())
+            .with_some("service", self.service.as_deref());
+
+        let routes =
+            send::<Vec<Route>>(&client, Method::GET, ROUTES, &query, String::new()).await?;
+        self.common.format.print(&routes.json, || table(&routes.body))
+    }
+}
+
+fn table(routes: &[Route]) -> String {
+    const COLUMNS: [&str; 6] = ["Route", "Service", "Tag", "Healthy", "Owner", "Options"];
+    if routes.is_empty() {
+        return "No route found".to_owned();
+    }
+
+    let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
+    for route in routes {
+        rows.push(vec![
+            route.route.clone(),
+            route.service.clone(),
+            or_else(&route.tag, ANY),
+            format!("{}/{}", route.healthy_instances, route.instances),
+            or_else(&route.owner, "(hidden)"),
+            or_else(&options(route), "-"),
+        ]);
+    }
+
+    output::columns(&rows)
+}
+
+fn or_else(text: &str, fallback: &str) -> String {
+    if text.is_empty() { fallback.to_owned() } else { text.to_owned() }
+}
+
+/// The options that differ from their defaults, as the flags that set them.
+pub(super) fn options(route: &Route) -> String {
+    let mut flags = Vec::new();
+
+    if route.strip_prefix {
+        flags.push("-strip-prefix".to_owned());
+    }
+    if !route.timeout.is_empty() {
+        flags.push(format!("-timeout={}", route.timeout));
+    }
+    if route.sticky {
+        flags.push("-sticky".to_owned());
+    }
+    if !route.group.is_empty() {
+        flags.push(format!("-group={}", route.group));
+    }
+    if route.close_connections {
+        flags.push("-close-connections".to_owned());
+    }
+
+    // A host always carries HTTP.
+    if route.route.starts_with(':') && route.protocol != PortProtocol::Tcp {
+        flags.push(format!("-protocol={}", route.protocol.name()));
+    }
+    flags.join(" ")
+}

@@ -25,6 +25,7 @@ mod queries;
 mod registrations;
 mod replicas;
 mod restores;
+mod routes;
 mod samples;
 mod shared_apps;
 mod shared_changes;

@@ -44,7 +44,7 @@ pub fn rules(dice: &mut Dice) -> String {
     rules
 }
 
-fn acl(change: Change) -> Command {
+pub fn acl(change: Change) -> Command {
     Command::Acl(change.into())
 }
 
@@ -94,7 +94,7 @@ pub fn visibility(view: &View, tokens: &[Token], executes: bool) -> Visibility {
     visibility
 }
 
-fn follow(
+pub fn follow(
     replica: &mut Replica,
     server: &View,
     last: Option<&View>,

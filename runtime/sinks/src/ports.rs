@@ -1,14 +1,16 @@
 //! Who owns the TCP ports of this machine. Both proxies ask before they open a port (decision 0073).
 //!
-//! `owners` decides, and `local` finds the instances on this machine; both are pure. This file gives them the catalog, the
-//! clock and the machine's addresses, and keeps the ports of local instances across a restart.
+//! `owners` decides, `local` finds the instances on this machine, and `routes` the routes of ports; all are pure. This file
+//! gives them the catalog, the clock and the machine's addresses, and keeps the ports of local instances across a restart.
 
 mod local;
 mod owners;
+mod routes;
 #[cfg(test)]
 mod tests;
 
 pub use owners::{Denial, Owners};
+pub use routes::PortRoutes;
 
 use crate::Tools;
 use crate::permissions::Permissions;
@@ -87,6 +89,7 @@ pub struct PortWatch {
     addresses_read: Option<Instant>,
     allowed: Option<RangeInclusive<u16>>,
     permissions: Permissions,
+    routes: PortRoutes,
     next_release: Option<Instant>,
 }
 
@@ -108,6 +111,7 @@ impl PortWatch {
             addresses_read: None,
             allowed: tools.allowed_ports(),
             permissions: tools.tokens.of_sink(settings),
+            routes: PortRoutes::default(),
             next_release: None,
         }
     }
@@ -134,8 +138,11 @@ impl PortWatch {
         }
         self.next_release = local.next_release().filter(|at| *at > now);
 
+        self.routes.follow(&view);
+
         let permissions = view.authorizer(&self.permissions.token());
-        Owners::of(&view, &self.node.listeners, &local, self.allowed.clone(), |service| {
+        let allowed = self.allowed.clone();
+        Owners::of(&view, &self.routes, &self.node.listeners, &local, allowed, |service| {
             permissions.service_read(service)
         })
     }

@@ -4,9 +4,10 @@
 //!
 //! 1. a listener of this agent,
 //! 2. an instance on this machine,
-//! 3. the service that has reserved it, with or without instances,
+//! 3. the service to which its route leads, with or without instances,
 //! 4. an app or service that names it in its definition or in a label. Among these, a proxy keeps the present holder.
 
+use super::PortRoutes;
 use super::local::{LocalPorts, PROXY_KEY, RETENTION};
 use catalog::View;
 use model::{Folded, Tenant, Text};
@@ -56,6 +57,7 @@ pub enum Denial {
 impl Owners {
     pub(super) fn of(
         view: &View,
+        routes: &PortRoutes,
         listeners: &[SocketAddr],
         local: &LocalPorts,
         allowed: Option<RangeInclusive<u16>>,
@@ -77,13 +79,13 @@ impl Owners {
             owners.occupy(port.address, denial);
         }
 
-        for (service, steering) in view.all_steering(Tenant::DEFAULT).into_iter().flatten() {
-            if let Some(port) = steering.port {
-                let denial = Denial::Reserved(shown(service));
-                owners
-                    .reservations
-                    .insert(port.get(), Reservation { service: service.clone(), denial });
-            }
+        for (port, stored) in routes.by_port() {
+            let service = stored.route.service.fold();
+            let name = if stored.route.is_hidden() { None } else { shown(&service) };
+
+            owners
+                .reservations
+                .insert(*port, Reservation { service, denial: Denial::Reserved(name) });
         }
 
         let apps = view.apps(Tenant::DEFAULT).into_iter().flatten();
@@ -113,10 +115,19 @@ impl Owners {
             return Some(reservation.denial.clone());
         }
 
-        self.allowed
-            .clone()
-            .filter(|range| !range.contains(&address.port()))
-            .map(Denial::OutOfRange)
+        self.outside_range(address.port())
+    }
+
+    /// Why a proxy must not listen at an address for the route of that port.
+    ///
+    /// Reservations do not count. They can come from a newer view than the proxy's route, and would then close the port
+    /// in the middle of a switch between two services.
+    pub fn denial_of_route(&self, address: SocketAddr) -> Option<Denial> {
+        self.occupant(address).or_else(|| self.outside_range(address.port()))
+    }
+
+    fn outside_range(&self, port: u16) -> Option<Denial> {
+        self.allowed.clone().filter(|range| !range.contains(&port)).map(Denial::OutOfRange)
     }
 
     /// The listener or local instance whose connections a socket at this address would get.
@@ -138,6 +149,15 @@ impl Owners {
 impl Denial {
     /// The finding for the service that does not get the port.
     pub fn finding(&self, port: u16) -> Finding {
+        Finding::bad_input("port is not opened", self.sentence(port, describe))
+    }
+
+    /// The reason for readers who may not know which service has the port.
+    pub fn reason_without_names(&self, port: u16) -> String {
+        self.sentence(port, |_| "a service".to_owned())
+    }
+
+    fn sentence(&self, port: u16, describe: fn(Option<&Folded>) -> String) -> String {
         let reason = match self {
             Denial::Listener => "belongs to this agent; choose another port".to_owned(),
             Denial::Instance(service) => format!(
@@ -160,7 +180,7 @@ impl Denial {
             ),
         };
 
-        Finding::bad_input("port is not opened", format!("port {port} {reason}"))
+        format!("port {port} {reason}")
     }
 }
 

@@ -5,7 +5,8 @@ use super::*;
 use catalog::steering::{Change, Steer};
 use catalog::{Acl, Command};
 use doubles::FakeCatalog;
-use model::{Instance, Node, Text};
+use model::route::{Route, RouteName};
+use model::{Folded, Instance, Node, Text};
 use proptest::prelude::*;
 use proptest::sample::select;
 use std::collections::BTreeMap;
@@ -67,9 +68,33 @@ fn only_an_instance_at_an_overlapping_address_of_this_machine_displaces_a_proxy(
 
         let view = catalog.view();
         let local = LocalPorts::restore(machine().ports(&view).unwrap().into_iter());
-        let denial =
-            Owners::of(&view, &[], &local, None, |_| true).denial(proxy.parse().unwrap(), "blog");
+        let owners = Owners::of(&view, &PortRoutes::default(), &[], &local, None, |_| true);
+        let denial = owners.denial(proxy.parse().unwrap(), "blog");
         assert_eq!(denial.is_some(), is_denied, "{node} {address} {key} {proxy}");
+    }
+}
+
+#[test]
+fn a_route_reserves_its_port_against_labels_also_if_it_is_hidden_or_has_a_group() {
+    let name: RouteName = ":80".parse().unwrap();
+    let address = "127.0.0.1:80".parse().unwrap();
+    let mut route = Route::new(name, "shop".into());
+    route.tag = "blue".parse().ok();
+    route.options.group = "external".parse().ok();
+
+    let catalog = catalog();
+    catalog.write(vec![catalog::routes::Change::Set(route, None).by_operator()]);
+    let whole = catalog.view();
+    let stranger = FakeCatalog::new(Acl::DENY).view().authorizer(&catalog::Token::new("unknown"));
+    let hidden = Arc::new(whole.visible_to(&stranger));
+
+    for (view, shown) in [(whole, Some(Folded::new("shop"))), (hidden, None)] {
+        let mut routes = PortRoutes::default();
+        routes.follow(&view);
+        let owners = Owners::of(&view, &routes, &[], &LocalPorts::default(), None, |_| true);
+
+        assert_eq!(owners.denial(address, "blog"), Some(Denial::Reserved(shown)));
+        assert_eq!(owners.denial_of_route(address), None);
     }
 }
 
@@ -178,6 +203,7 @@ proptest! {
         let catalog = catalog();
         let listeners = [SocketAddr::from(([127, 0, 0, 1], LISTENER))];
         let mut expected = Expected::default();
+        let mut routes = PortRoutes::default();
         let mut local = LocalPorts::default();
         let mut saved = String::new();
         let mut now = Instant::now();
@@ -198,7 +224,9 @@ proptest! {
             }
 
             let allowed = Some(LISTENER..=FORBIDDEN - 1);
-            expected.check(&Owners::of(&view, &listeners, &local, allowed, |name| name != "hidden"));
+            let may_read = |name: &str| name != "hidden";
+            routes.follow(&view);
+            expected.check(&Owners::of(&view, &routes, &listeners, &local, allowed, may_read));
         }
     }
 }

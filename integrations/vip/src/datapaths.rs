@@ -274,7 +274,10 @@ impl Datapaths {
         }
         let failed =
             match self.proxy.take().map_or_else(|| Proxy::start(self.options.user.clone()), Ok) {
-                Ok(proxy) => self.proxy.insert(proxy).apply(plan),
+                Ok(proxy) => {
+                    proxy.set_idle_timeouts(self.planned.idle_timeouts().collect());
+                    self.proxy.insert(proxy).apply(plan)
+                }
                 Err(error) => plan.keys().map(|front| (*front, error.kind().into())).collect(),
             };
         for (front, error) in failed {

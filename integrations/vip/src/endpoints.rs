@@ -44,13 +44,36 @@ pub enum Standing {
 pub struct Service {
     /// The endpoints of each virtual IP; none if no instance runs.
     pub vips: BTreeMap<Key, Vec<Endpoint>>,
-    /// The endpoints of each service port: its own, and those of Marathon's apps.
+    /// The endpoints of each service port of Marathon's apps.
     pub service_ports: BTreeMap<u16, Vec<Endpoint>>,
     /// What is wrong with its labels.
     pub findings: Vec<Finding>,
 }
 
 impl Endpoint {
+    /// Where the route of `port` reaches an instance; `None` if the instance does not run, or has no address.
+    pub fn behind_port(view: &View, tenant: Tenant, offer: &Offer, port: u16) -> Option<Endpoint> {
+        let Offer { node, instance } = *offer;
+
+        // Marathon says which of a task's ports belongs to a service port.
+        let mut of_task = instance.task().into_iter().flat_map(|task| &task.ports);
+        let own = match of_task.find(|it| it.service_port == port && it.protocol.as_str() != "udp")
+        {
+            Some(announced) => Port::Announced(announced),
+            None => Port::Number(u16::try_from(instance.port).ok().filter(|number| *number > 0)?),
+        };
+
+        let address = *addresses(node, instance, own).first()?;
+        let (standing, weight) = judge(view, tenant, instance)?;
+        Some(Endpoint {
+            address,
+            standing,
+            weight,
+            instance: Arc::clone(instance),
+            node: Arc::clone(node),
+        })
+    }
+
     /// What the endpoint is part of: its app, or else its service.
     pub fn app(&self) -> &Text {
         self.instance.app().map_or(self.instance.service.text(), |app| &app.id)
@@ -67,7 +90,7 @@ impl Endpoint {
 }
 
 impl Service {
-    /// Reads the instances of a service; with `service_ports` also those that declare no virtual IP.
+    /// Reads the instances of a service; with `service_ports` also the tasks of apps that declare no virtual IP.
     pub(super) fn of(
         view: &View,
         tenant: Tenant,
@@ -78,9 +101,7 @@ impl Service {
         for offer in offers {
             let declared = offer.instance.vips();
             let task = offer.instance.task().filter(|task| service_ports && task.app.is_some());
-            let own_port = if service_ports { offer.instance.steered.service_port } else { None };
-            let has_nothing = declared.is_empty() && task.is_none() && own_port.is_none();
-            if has_nothing {
+            if declared.is_empty() && task.is_none() {
                 continue;
             }
             let judged = judge(view, tenant, offer.instance);
@@ -96,11 +117,6 @@ impl Service {
                 })
             };
             declared.into_iter().for_each(|one| service.declare(offer, one, endpoint));
-            if let (Some(port), Ok(number @ 1..)) = (own_port, u16::try_from(offer.instance.port)) {
-                let found = addresses(offer.node, offer.instance, Port::Number(number));
-                let endpoints = service.service_ports.entry(port.get()).or_default();
-                endpoints.extend(found.into_iter().filter_map(endpoint));
-            }
             for port in task.iter().flat_map(|task| &task.ports) {
                 if port.service_port > 0 && port.protocol.as_str() != "udp" {
                     let first = addresses(offer.node, offer.instance, Port::Announced(port))

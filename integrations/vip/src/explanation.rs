@@ -1,11 +1,11 @@
-//! Says which fronts lead to an instance, or why none does. Pure.
+//! Says which fronts lead to an instance, or why none does, and where each route ends. Pure.
 
 use crate::endpoints::Endpoint;
 use crate::plan::Front;
 use crate::planner::Planned;
 use catalog::{InstanceKey, NodeKey};
 use model::Tenant;
-use rutter_core::{AtEdge, Finding};
+use rutter_core::{AtEdge, Finding, RouteAtEdge, RouteState};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -51,6 +51,20 @@ impl InEffect {
             states.push((key, AtEdge { state, diagnostics, ..AtEdge::default() }));
         }
         states
+    }
+
+    /// See [`rutter_core::SinkAccess::routes`].
+    pub fn routes(&self) -> Vec<RouteAtEdge> {
+        let mut routes = Vec::new();
+
+        for (front, route) in &self.planned.routes {
+            let state = match self.closed.get(front) {
+                Some(finding) => RouteState::Refused(finding.detail.clone()),
+                None => route.state.clone(),
+            };
+            routes.push(route.at_edge(state));
+        }
+        routes
     }
 
     fn gets_connections(&self, front: &Front, endpoint: &Endpoint) -> bool {

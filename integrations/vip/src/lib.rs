@@ -6,6 +6,7 @@
 //! | `table`, `endpoints` | pure: the virtual IPs of a view, with their endpoints |
 //! | `naming`, `api` | their names in DNS, and the endpoints of HTTP |
 //! | `zones` | serves those names beside the sink, and on the agents of a server that has it |
+//! | `port_routes`, `service_ports` | pure: the endpoints of each port that has a route, or belongs to an app of Marathon |
 //! | `planner` | pure: makes a `plan` from the catalog's table of virtual IPs |
 //! | `sink`, `ranges` | follows the catalog; adds this node's ranges to it |
 //! | `explanation` | pure: which fronts lead to an instance, or why none does |
@@ -29,6 +30,7 @@ mod local;
 mod naming;
 mod plan;
 mod planner;
+mod port_routes;
 mod ranges;
 mod routes;
 mod service_ports;

@@ -30,6 +30,13 @@ pub struct Target {
 /// The highest weight.
 pub const MAX_WEIGHT: u16 = 100;
 
+impl Target {
+    /// A target that only keeps its connections.
+    pub fn weightless(address: SocketAddr) -> Target {
+        Target { address, weight: 0, is_near: false }
+    }
+}
+
 impl fmt::Display for Front {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "{}/{}", self.address, self.protocol)

@@ -1,13 +1,17 @@
 //! Makes the plan for the datapaths from a view. Pure: the caller has the clock.
 
+mod ports;
+
 use super::plan::{Front, MAX_WEIGHT, Plan, Protocol, Target};
-use super::service_ports::{self, AppName};
+use super::port_routes::RoutedPorts;
+use super::service_ports::AppName;
 use super::settings::{Options, Prefer};
 use crate::endpoints::{Endpoint, Standing};
 use crate::table::Table;
 use catalog::{NodeKey, View};
 use model::vip::{Host, Key};
 use model::{NodeName, Tenant, Text};
+use ports::PlannedRoute;
 use rutter_core::Finding;
 use sinks::ports::{Denial, Owners};
 use std::collections::btree_map::Entry;
@@ -21,11 +25,20 @@ const TENANT: Tenant = Tenant::DEFAULT;
 /// What a front serves.
 #[derive(Debug, Clone)]
 pub struct Served {
-    /// The virtual IP; `None` for a service port.
+    /// The virtual IP; `None` for a port of a route or of an app.
     pub key: Option<Key>,
     /// Its endpoints, of both families.
     pub endpoints: Arc<[Endpoint]>,
+    /// The endpoints that its route no longer selects. They keep their connections until they end.
+    former: Vec<Endpoint>,
     targets: Arc<[Target]>,
+}
+
+impl Served {
+    /// All endpoints that may have connections through the front.
+    pub fn connected(&self) -> impl Iterator<Item = &Endpoint> {
+        self.endpoints.iter().chain(&self.former)
+    }
 }
 
 /// The result for one view.
@@ -37,6 +50,8 @@ pub struct Planned {
     /// The addresses at which other machines reach this one. An endpoint there may be the mapped port of a container.
     pub own_addresses: BTreeSet<IpAddr>,
     pub served: BTreeMap<Front, Served>,
+    /// The routes that are meant for this proxy, also those whose ports stay closed.
+    pub routes: BTreeMap<Front, PlannedRoute>,
     /// Removed endpoints whose connections go on, and until when.
     pub leaving: BTreeMap<(Front, SocketAddr), (Endpoint, Instant)>,
     /// The virtual IPs that are not served, with the reason.
@@ -55,6 +70,7 @@ pub struct Planner {
     has_new_own: bool,
     zone: Option<Text>,
     table: Table,
+    routed: RoutedPorts,
     /// The app that has each service port.
     owners: BTreeMap<u16, AppName>,
     /// Who else owns ports on this machine.
@@ -75,6 +91,7 @@ impl Planner {
             has_new_own: false,
             zone: None,
             table,
+            routed: RoutedPorts::default(),
             owners,
             machine_ports: Owners::default(),
             has_new_machine_ports: false,
@@ -86,6 +103,7 @@ impl Planner {
     /// Reads the next view whole.
     pub fn forget_view(&mut self) {
         self.table = Table::new(self.options.service_ports.is_some());
+        self.routed = RoutedPorts::default();
         self.view = Arc::default();
         self.has_new_own = true;
     }
@@ -107,12 +125,15 @@ impl Planner {
         let mut has_changed = self.table.follow(view, TENANT).unwrap_or_default();
         has_changed |=
             !view.has_vips_of(&self.view) || view.tables().nodes != self.view.tables().nodes;
-        has_changed |= self.options.service_ports.is_some() && !view.has_apps_of(&self.view);
+        if self.options.service_ports.is_some() {
+            has_changed |= self.routed.follow(view);
+            has_changed |= !view.has_apps_of(&self.view);
+        }
         has_changed |= self.planned.leaving.values().any(|(_, until)| *until <= now);
         has_changed |= std::mem::take(&mut self.has_new_machine_ports);
         let has_new_own = std::mem::take(&mut self.has_new_own);
         self.view = Arc::clone(view);
-        if has_changed || has_new_own {
+        if has_changed || has_new_own || self.has_outdated_former() {
             let own = view.node_row(&NodeKey::new(TENANT, &self.node)).ok().flatten();
             let configured = Some(&self.options.availability_zone).filter(|zone| !zone.is_empty());
             let zone = own.and_then(|node| node.availability_zone());
@@ -121,7 +142,7 @@ impl Planner {
             let own_addresses = self.own.iter().filter(|ip| !ip.is_loopback()).copied().collect();
             let mut planned = Planned { own_addresses, ..Planned::default() };
             self.add_vips(&mut planned, is_same_zone && !has_new_own);
-            self.add_service_ports(&mut planned);
+            self.add_ports(&mut planned);
             planned.plan =
                 planned.served.iter().map(|(at, it)| (*at, Arc::clone(&it.targets))).collect();
             self.add_leaving(&mut planned, now);
@@ -225,25 +246,6 @@ impl Planner {
         of_nodes.chain(self.own.iter().copied()).collect()
     }
 
-    fn add_service_ports(&mut self, planned: &mut Planned) {
-        let Some(ip) = self.options.service_ports else { return };
-
-        let before = std::mem::take(&mut self.owners);
-        let distribution =
-            service_ports::distribute(&self.view, &self.table, &before, ip, &self.machine_ports);
-        planned.diagnostics.extend(distribution.diagnostics);
-        planned.refused_endpoints.extend(distribution.refused_endpoints);
-
-        for (port, given) in distribution.given {
-            if !given.endpoints.is_empty() {
-                let front = Front { address: SocketAddr::new(ip, port), protocol: Protocol::Tcp };
-                planned.served.insert(front, self.serve(front, None, &given.endpoints.into()));
-            }
-
-            self.owners.insert(port, given.owner);
-        }
-    }
-
     fn serve(&self, front: Front, key: Option<&Key>, endpoints: &Arc<[Endpoint]>) -> Served {
         let fits =
             |it: &&Endpoint| key.is_none() || it.address.is_ipv4() == front.address.is_ipv4();
@@ -266,6 +268,7 @@ impl Planner {
         Served {
             key: key.cloned(),
             endpoints: Arc::clone(endpoints),
+            former: Vec::new(),
             targets: usable().map(target).collect(),
         }
     }
@@ -297,7 +300,7 @@ impl Planner {
             let is_target = |it: &&Endpoint| old.targets.iter().any(|to| to.address == it.address);
             let is_orderly =
                 |it: &&Endpoint| !matches!(it.standing, Standing::Ready | Standing::Unhealthy);
-            for one in old.endpoints.iter().filter(is_orderly).filter(is_target) {
+            for one in old.connected().filter(is_orderly).filter(is_target) {
                 leaving
                     .insert((*front, one.address), (one.clone(), now + self.options.drain_timeout));
             }
@@ -307,10 +310,10 @@ impl Planner {
             // A leaving endpoint keeps the service port open, which a local instance may need now.
             let is_displaced = self.options.service_ports == Some(front.address.ip())
                 && self.machine_ports.occupant(front.address).is_some();
-            let stays =
-                *until > now && !is_displaced && targets.iter().all(|it| it.address != *address);
+            let is_ended = *until <= now || is_displaced || planned.closes_connections(front);
+            let stays = !is_ended && targets.iter().all(|it| it.address != *address);
             if stays {
-                let own = Target { address: *address, weight: 0, is_near: false };
+                let own = Target::weightless(*address);
                 planned.plan.insert(*front, targets.iter().copied().chain([own]).collect());
                 planned.addresses.extend(self.planned.addresses.get(&front.address.ip()));
             }

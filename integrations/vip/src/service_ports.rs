@@ -1,6 +1,6 @@
-//! Decides which app of Marathon, or which service, has each service port. Pure.
+//! Decides which app of Marathon has each service port. Pure.
 //!
-//! No app gets a port that [`Owners`] gives to the agent, a local instance or another service's reservation.
+//! No app gets a port that [`Owners`] gives to the agent, a local instance or another service's route.
 //!
 //! An app has its ports with or without tasks. Of several apps that want one port, the app that has it keeps it.
 //! Otherwise the app that the catalog has known for longest gets it, and a suspended app comes last.
@@ -25,12 +25,8 @@ pub struct AppName {
 }
 
 impl AppName {
-    fn of(Endpoint { instance, .. }: &Endpoint) -> AppName {
-        match instance.app() {
-            Some(app) => AppName { source: instance.owner.clone(), id: app.id.clone() },
-            // The instances of a service belong together, although each agent owns its own.
-            None => AppName { source: Owner::http(), id: instance.service.fold().text().clone() },
-        }
+    fn of(endpoint: &Endpoint) -> AppName {
+        AppName { source: endpoint.instance.owner.clone(), id: endpoint.app().clone() }
     }
 }
 
@@ -126,7 +122,7 @@ pub fn distribute(
 }
 
 /// Whether a local instance of this service has the port, so that clients of this machine reach the service without a proxy.
-fn is_held_by(denial: &Denial, service: &str) -> bool {
+pub fn is_held_by(denial: &Denial, service: &str) -> bool {
     matches!(denial, Denial::Instance(Some(holder)) if Folded::same(holder.as_str(), service))
 }
 

@@ -11,7 +11,8 @@ use algorithms::sync::lock;
 use catalog::{InstanceKey, NodeKey, View, Watch};
 use gocompat::settings::Settings;
 use model::Tenant;
-use rutter_core::{Applied, AtEdge, BoxFuture, Finding, Page, Sink, SinkAccess};
+use model::route::RouteName;
+use rutter_core::{Applied, AtEdge, BoxFuture, Finding, Page, RouteAtEdge, Sink, SinkAccess};
 use sinks::ports::PortWatch;
 use sinks::{Metrics, ServerState, Tools, Way};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +49,8 @@ pub(crate) struct Access {
     datapaths: Arc<Mutex<Datapaths>>,
     /// A copy, because the datapaths stay locked for as long as the kernel takes.
     in_effect: Mutex<Arc<InEffect>>,
+    /// Ports are served in user space, so their routes take effect even if the kernel refuses the rest of a plan.
+    routes: Mutex<Vec<RouteAtEdge>>,
     options: Options,
 }
 
@@ -67,6 +70,7 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         access: Arc::new(Access {
             datapaths,
             in_effect: Mutex::default(),
+            routes: Mutex::default(),
             options: options.clone(),
         }),
         options,
@@ -153,9 +157,7 @@ impl VipSink {
                 datapaths.forget(repairs);
             }
             let result = datapaths.apply(plan);
-            if result.is_ok() {
-                *lock(&access.in_effect) = Arc::new(datapaths.in_effect());
-            }
+            access.publish(datapaths.in_effect(), &result);
             if is_new && result.is_ok() {
                 metrics.applied(Way::Runtime, now.elapsed());
                 count(&metrics, &datapaths.planned());
@@ -208,6 +210,15 @@ fn count(metrics: &Metrics, planned: &Planned) {
 }
 
 impl Access {
+    /// Makes the outcome of a plan known to those who ask.
+    fn publish(&self, in_effect: InEffect, result: &Result<(), Finding>) {
+        *lock(&self.routes) = in_effect.routes();
+
+        if result.is_ok() {
+            *lock(&self.in_effect) = Arc::new(in_effect);
+        }
+    }
+
     /// The state of the virtual IPs on this node.
     pub(crate) async fn vips(&self) -> Result<LocalVips, Finding> {
         let (planned, fronts) = self.fronts().await?;
@@ -272,13 +283,20 @@ impl SinkAccess for Access {
         in_effect.explain(instances)
     }
 
+    fn routes(&self, names: Option<&[RouteName]>) -> Vec<RouteAtEdge> {
+        let routes = lock(&self.routes);
+        let asked = routes.iter().filter(|it| names.is_none_or(|names| names.contains(&it.name)));
+
+        asked.cloned().collect()
+    }
+
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(async move {
             let (planned, fronts) = self.fronts().await?;
             let all = planned
                 .served
                 .iter()
-                .flat_map(|(front, it)| it.endpoints.iter().map(move |one| (front, one)));
+                .flat_map(|(front, it)| it.connected().map(move |one| (front, one)));
             let own = all.filter(|(_, one)| {
                 NodeKey::new(TENANT, &one.instance.node).instance(&one.instance.id) == instance
             });

@@ -84,6 +84,8 @@ struct Shared {
     open: AtomicUsize,
     refused: AtomicU64,
     pipes: Pipes,
+    /// The fronts with another limit than [`Options::tcp_idle`].
+    idle_timeouts: Mutex<BTreeMap<Front, Duration>>,
     tasks: TaskTracker,
 }
 
@@ -125,8 +127,8 @@ impl Proxy {
             Err(error) => drop(report.send(Err(error))),
         })?;
         let runtime = started.recv().map_err(io::Error::other)??;
-        let (open, refused, pipes) = Default::default();
-        let shared = Arc::new(Shared { options, open, refused, pipes, tasks });
+        let (open, refused, pipes, idle_timeouts) = Default::default();
+        let shared = Arc::new(Shared { options, open, refused, pipes, idle_timeouts, tasks });
         Ok(Self { shared, runtime, fronts: Mutex::default() })
     }
 
@@ -149,6 +151,11 @@ impl Proxy {
             }
         }
         failed
+    }
+
+    /// Replaces [`Options::tcp_idle`] for the new connections of these fronts.
+    pub fn set_idle_timeouts(&self, timeouts: BTreeMap<Front, Duration>) {
+        *lock(&self.shared.idle_timeouts) = timeouts;
     }
 
     /// The counters of each bound front, its targets in the order of their addresses.
@@ -199,6 +206,12 @@ impl Drop for Proxy {
 }
 
 impl Shared {
+    fn tcp_idle(&self, address: SocketAddr) -> Duration {
+        let front = Front { address, protocol: Protocol::Tcp };
+
+        lock(&self.idle_timeouts).get(&front).copied().unwrap_or(self.options.tcp_idle)
+    }
+
     /// Counts a new connection, as refused if there are too many.
     fn admit(self: &Arc<Self>) -> Option<Permit> {
         let permit = Permit(self.clone());

@@ -1,5 +1,7 @@
 //! Plans for catalogs.
 
+mod routes;
+
 use super::*;
 use crate::explanation::InEffect;
 use crate::settings::tests::read;

@@ -111,7 +111,7 @@ async fn forward(mut client: TcpStream, pool: Arc<Pool>, permit: Permit) {
         waiting_since: now,
         active_at: now,
     };
-    if relay.run(shared.options.tcp_idle).await.is_err() {
+    if relay.run(shared.tcp_idle(pool.front)).await.is_err() {
         reset(relay.client);
         reset(&relay.upstream.stream);
     }

@@ -188,6 +188,16 @@ fn an_idle_connection_is_reset_at_both_ends() {
 }
 
 #[test]
+fn a_front_can_have_its_own_limit_for_idle_connections() {
+    let (_endpoint, address) = tcp_endpoint();
+    let rig = Rig::start(options(), Protocol::Tcp, &[address]);
+
+    rig.proxy.set_idle_timeouts(BTreeMap::from([(rig.front, Duration::from_millis(50))]));
+
+    rig.assert_turns_away();
+}
+
+#[test]
 fn weight_zero_keeps_connections_and_removal_resets_them() {
     let (endpoint, address) = tcp_endpoint();
     let rig = Rig::start(options(), Protocol::Tcp, &[address]);

@@ -1,0 +1,89 @@
+//! The routes of ports, service ports included, with the instances that each of them selects. Pure.
+//!
+//! A route with a group is meant for the load balancers of that group, and this proxy belongs to no group.
+
+use crate::endpoints::Endpoint;
+use catalog::routes::StoredRoute;
+use catalog::{NodeKey, ServiceKey, ServiceMark, View};
+use model::route::Route;
+use model::{Folded, Tenant};
+use sinks::ports::PortRoutes;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+const TENANT: Tenant = Tenant::DEFAULT;
+
+/// Follows the routes of ports. A new view costs as much as the routes and their changed services.
+#[derive(Default)]
+pub struct RoutedPorts {
+    routes: PortRoutes,
+    selections: BTreeMap<u16, Selection>,
+}
+
+/// A route that this proxy is to serve, with its instances.
+pub struct Selection {
+    pub stored: StoredRoute,
+    /// By address. A hidden route has none.
+    pub endpoints: Arc<[Endpoint]>,
+    /// The indexes at which the service was read.
+    mark: Option<ServiceMark>,
+}
+
+impl RoutedPorts {
+    /// Reads what differs from the view before. Returns whether a route or one of its endpoints has changed.
+    pub fn follow(&mut self, view: &Arc<View>) -> bool {
+        let mut has_changed = self.routes.follow(view);
+        let mut before = std::mem::take(&mut self.selections);
+
+        for (&port, stored) in self.routes.by_port() {
+            if stored.route.options.group.is_some() {
+                continue;
+            }
+            let mark = view.service_mark(&ServiceKey::new(TENANT, &stored.route.service)).ok();
+
+            let selection = match before.remove(&port) {
+                Some(known) if known.stored == *stored && known.mark == mark => known,
+                known => {
+                    let endpoints = select(view, &stored.route, port);
+                    has_changed |= known.is_none_or(|known| known.endpoints != endpoints);
+                    Selection { stored: stored.clone(), endpoints, mark }
+                }
+            };
+            self.selections.insert(port, selection);
+        }
+
+        has_changed
+    }
+
+    /// What this proxy is to serve at each port.
+    pub fn selections(&self) -> &BTreeMap<u16, Selection> {
+        &self.selections
+    }
+
+    /// Whether a port has a route, even one that is meant for other proxies.
+    pub fn is_taken(&self, port: u16) -> bool {
+        self.routes.by_port().contains_key(&port)
+    }
+}
+
+fn select(view: &View, route: &Route, port: u16) -> Arc<[Endpoint]> {
+    let offers = view.service(&ServiceKey::new(TENANT, &route.service)).unwrap_or_default();
+    let selected = offers.iter().filter(|offer| route.selects(offer.instance));
+
+    let mut endpoints: Vec<Endpoint> =
+        selected.filter_map(|offer| Endpoint::behind_port(view, TENANT, offer, port)).collect();
+    endpoints.sort_by_key(|endpoint| (endpoint.address, endpoint.standing));
+    endpoints.dedup_by_key(|endpoint| endpoint.address);
+    endpoints.into()
+}
+
+/// The present state of an endpoint that a port has led to; `None` if its instance has ended or moved.
+pub fn refresh(view: &View, port: u16, old: &Endpoint) -> Option<Endpoint> {
+    let key = NodeKey::new(TENANT, &old.instance.node).instance(&old.instance.id);
+    let offer = view.offer(TENANT, view.instance(&key).ok()??)?;
+    let new = Endpoint::behind_port(view, TENANT, &offer, port)?;
+
+    let is_same_service =
+        Folded::same(new.instance.service.as_str(), old.instance.service.as_str());
+    (is_same_service && new.address == old.address).then_some(new)
+}

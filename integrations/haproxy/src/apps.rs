@@ -16,6 +16,7 @@ mod endpoints;
 pub mod entry_points;
 mod groups;
 pub mod listed;
+pub mod members;
 pub mod namesakes;
 mod pods;
 mod standing;
@@ -38,7 +39,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The most instances that are reported because they cannot be reached.
-const MAX_UNREACHABLE: usize = 100;
+pub const MAX_UNREACHABLE: usize = 100;
 
 /// The label that says whether the default port carries HTTP.
 const MODE_LABEL: &str = "HAPROXY_0_MODE";

@@ -24,6 +24,8 @@ pub struct Configuration {
     pub sections: Vec<Arc<Section>>,
     /// The map files.
     pub maps: Arc<Vec<Map>>,
+    /// The map from the names of routes to their backends, sorted by key. It is changed after the servers, unlike `maps`.
+    pub route_map: Option<Arc<Map>>,
     /// The ports that HAProxy opens.
     pub binds: Arc<Vec<Bind>>,
     /// The frontends that belong to one route.
@@ -74,6 +76,10 @@ pub struct Backend {
     pub slots: usize,
     /// The servers in the order of the file; those that leave are not in the file.
     pub servers: Vec<ServerLine>,
+    /// Whether only the map of routes leads to it.
+    pub is_lane: bool,
+    /// If set, the connections to all other addresses are closed.
+    pub may_stay: Option<BTreeSet<SocketAddr>>,
 }
 
 /// A server.
@@ -95,7 +101,7 @@ pub struct ServerLine {
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Map {
     /// The name of the file, such as `domain2backend.map`.
-    pub name: &'static str,
+    pub name: String,
     /// The keys with their backends.
     pub entries: Vec<(String, String)>,
 }

@@ -6,7 +6,7 @@
 //! | settings → what `join` and `doctor` say of them | `review` | no |
 //! | settings → the end of their HAProxy, for `reset` | `cleanup` | no |
 //! | view → apps with their tasks | `apps` | yes |
-//! | apps and labels → routes | `routes` | yes |
+//! | apps, labels and the routes of the catalog → routes | `routes` | yes |
 //! | routes and templates → configuration | `render` | yes |
 //! | configuration → a valid file, a reload | `process` | no |
 //! | the definitions that HAProxy refuses, and their next chance | `refusals` | no |

@@ -150,7 +150,12 @@ impl Subject for Selection {
     }
 
     fn is_established(&self, app: &Text) -> bool {
-        self.built.inputs.memory.is_good(&self.built.routed, app) || self.is_in_present_file(app)
+        // A route of the catalog has no text of its own that could be wrong, and outranks the app that it clashes with.
+        let is_stored = self.built.routed.routes_of(app).iter().any(|route| route.lane.is_some());
+
+        is_stored
+            || self.built.inputs.memory.is_good(&self.built.routed, app)
+            || self.is_in_present_file(app)
     }
 
     fn template_at_fault(

@@ -11,6 +11,7 @@ pub mod head;
 mod hosts;
 mod inherited;
 mod limits;
+pub mod lookup;
 mod port;
 mod servers;
 mod shared;
@@ -18,6 +19,7 @@ mod unused;
 
 use super::configuration::{Bind, Configuration, Frontend, Section};
 use super::route::Route;
+use super::routes::is_served;
 use super::settings::Options;
 use super::templates::{Templates, lines};
 use crate::diagnostic::EdgeDiagnostic;
@@ -67,7 +69,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     let (templates, of_templates) = Templates::of(options);
     let mut refused = Vec::new();
     let mut unused = Vec::new();
-    let mut shared = SharedFrontends::new(options, &templates);
+    let mut shared = SharedFrontends::new(options, &templates, lookup::host_rules(routes, options));
     let mut users = String::new();
     let mut frontends = Vec::with_capacity(2 * routes.len());
     let mut backends = Vec::with_capacity(routes.len());
@@ -80,7 +82,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
                 if !route.is_vacant {
                     unused.extend(port.unused.iter().take(MAX_UNUSED - unused.len()).cloned());
                 }
-                own_frontends.extend(frontends_of(route, &port));
+                own_frontends.extend(frontends_of(route, &port, options));
                 frontends.extend(port.frontend.map(|text| (text, Some(route))));
                 backends.push(port.backend);
             }
@@ -111,6 +113,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
         has_whole_head: options.is_standalone(),
         sections,
         maps: Arc::new(maps),
+        route_map: lookup::map(routes, options).map(Arc::new),
         binds: Arc::new(binds),
         frontends: Arc::new(own_frontends),
         vacant_rules: Arc::new(vacant_rules),
@@ -145,17 +148,21 @@ pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Op
 }
 
 /// The frontends that the templates of a route write. That of its backend can have further sections.
-fn frontends_of(route: &Route, port: &PortText) -> Vec<Frontend> {
+fn frontends_of(route: &Route, port: &PortText, options: &Options) -> Vec<Frontend> {
     let Some(backend) = &port.backend.backend else { return Vec::new() };
     let texts = port.frontend.iter().chain([&port.backend.text]);
     let directives = texts.flat_map(|text| lines::directives(text));
+    let is_open = match route.lane {
+        Some(_) => options.keep_empty || is_served(route),
+        None => !route.is_vacant,
+    };
 
     directives
         .filter(|(directive, _)| matches!(*directive, "frontend" | "listen"))
         .map(|(_, arguments)| Frontend {
             name: lines::unquoted(lines::first_word(arguments).0),
             backend: backend.name.clone(),
-            is_open: !route.is_vacant,
+            is_open,
         })
         .collect()
 }

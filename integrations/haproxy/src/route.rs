@@ -2,9 +2,17 @@
 
 use super::app::Condition;
 use catalog::InstanceKey;
+use model::route::RouteName;
 use model::{AppCheck, Text};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::time::Duration;
+
+/// The backend without servers, for the names of routes that lead nowhere on this load balancer.
+pub const NOWHERE: &str = "routes.nowhere";
+
+/// Stands in the map of routes for a host that the rules of labels serve. No backend has this name.
+pub const LABELS: &str = "routes.labels";
 
 /// A published port of an app.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -63,6 +71,34 @@ pub struct Route {
     pub templates: BTreeMap<&'static str, String>,
     /// Its servers: those of the configuration by host and port, and those that leave.
     pub servers: Vec<BackendServer>,
+    /// Set if it is a backend for routes of the catalog. It then has no labels, and `variant_of` is its service.
+    pub lane: Option<Box<Lane>>,
+}
+
+/// What only a backend for routes of the catalog has.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Lane {
+    /// The [`lookup_key`] of each route that leads to it; none while it is idle.
+    pub keys: Vec<String>,
+    /// The frontend of the port that leads to it.
+    pub frontend: Option<String>,
+    /// How many segments are removed from the beginning of a path.
+    pub stripped_segments: usize,
+    pub timeout: Option<Duration>,
+    /// The name of the cookie for sticky sessions.
+    pub cookie: String,
+    /// See [`Backend::may_stay`](crate::configuration::Backend::may_stay).
+    pub may_stay: Option<BTreeSet<SocketAddr>>,
+}
+
+/// The key of a route in HAProxy's map. It ends with a slash, so that it is a prefix only of whole segments.
+pub fn lookup_key(name: &RouteName) -> String {
+    format!("{name}/")
+}
+
+/// A host of a label as routes write it: without a port and a final dot.
+pub fn label_host(name: &str) -> &str {
+    name.split(':').next().unwrap_or(name).trim_end_matches('.')
 }
 
 /// Basic authentication.

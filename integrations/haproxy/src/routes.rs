@@ -9,18 +9,24 @@
 //! same happens if its labels are wrong, or if HAProxy refuses them.
 //!
 //! `variants` adds what only some tasks of an app declare, and `vacancies` keeps the routes that have lost their tasks.
+//!
+//! The routes of the catalog outrank all labels. `stored` and `lanes` give them backends, and `ranks` adds these to the plan.
 
 mod assigned;
 mod checks;
 mod claims;
+pub mod lanes;
 mod memory;
 mod plan;
+mod ranks;
 mod servers;
 mod shadows;
+pub mod stored;
 mod vacancies;
 pub mod variants;
 
 pub use memory::Memory;
+pub use servers::is_served;
 
 use super::app::{App, Definition};
 use super::route::Route;
@@ -172,7 +178,7 @@ impl Routed {
         let with_servers = |route: &Route| {
             let servers = servers::servers(now, &used.definition, route, options);
             let route = Route { servers, ..route.clone() };
-            (options.keep_empty || servers::is_served(&route)).then_some(route)
+            (options.keep_empty || is_served(&route)).then_some(route)
         };
         routes.map(with_servers).collect()
     }
@@ -452,7 +458,7 @@ impl Router<'_> {
             routed.routes.extend(plan.ports.into_iter().filter_map(|port| {
                 let servers = servers::servers(app, &plan.definition, &port.route, options);
                 let route = Route { servers, ..port.route };
-                (options.keep_empty || servers::is_served(&route)).then_some(route)
+                (options.keep_empty || is_served(&route)).then_some(route)
             }));
             routed.routes[before..].sort_by_key(|route| (route.port, route.index));
             routed.used.push(Used {

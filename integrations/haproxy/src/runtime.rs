@@ -5,6 +5,7 @@
 //! | what HAProxy has loaded | `state` | yes |
 //! | what to change next | `plan`, `command` | yes |
 //! | the rules of vacant routes | `rules` | yes |
+//! | where the routes of the catalog lead | `switches` | yes |
 //! | the runtime socket | `socket` | no |
 //! | new servers: whether they accept a connection | `arrivals` | no |
 //! | old servers: when they can be deleted | `removals` | yes |
@@ -18,10 +19,11 @@ mod removals;
 mod rules;
 mod socket;
 mod state;
+mod switches;
 #[cfg(test)]
 pub mod testing;
 
 pub use command::is_plain;
 pub use live::{Followed, Live};
 pub use socket::Socket;
-pub use state::{Mode, Server};
+pub use state::{Mode, Running, Server};

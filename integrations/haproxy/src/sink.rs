@@ -8,13 +8,17 @@
 //! | when vacant routes are removed | `vacancies` |
 //! | findings that the clock or the machine causes | `standing` |
 //! | the file follows changes made at run time | `file` |
+//! | which routes of the catalog are in effect | `effect` |
+//! | connections that a route no longer allows | `closing` |
 //! | why a reload is needed | `reason` |
 //! | when something is tried again | `timers`, `reviews` |
 //! | pages, connections and servers, for others | `access`, `status`, `explanation`, `statistics` |
 
 mod access;
 pub mod build;
+mod closing;
 mod edge;
+mod effect;
 mod explanation;
 mod file;
 mod reason;

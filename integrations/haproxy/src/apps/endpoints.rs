@@ -43,6 +43,11 @@ impl Host {
             .collect()
     }
 
+    /// Where a route reaches an instance: at its first port.
+    pub fn default_address(&self, row: &Instance) -> Option<SocketAddr> {
+        self.endpoints(row).first()?.address
+    }
+
     fn of_task(&self, task: &MesosTask, port: &TaskPort) -> Option<SocketAddr> {
         let ip = match task.place(port) {
             PortPlace::Agent => task.host_addresses.first().copied().or(self.ip)?,

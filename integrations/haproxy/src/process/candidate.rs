@@ -67,9 +67,9 @@ impl Candidate {
         let (text, omitted) = without(&text, binds, &unusable);
         troubled.extend(omitted.iter().map(|omitted| omitted.address.clone()));
 
-        let maps = configuration.maps.iter().map(|map| {
+        let maps = configuration.maps.iter().chain(configuration.route_map.as_deref()).map(|map| {
             let lines = map.entries.iter().map(|(key, backend)| format!("{key} {backend}\n"));
-            (map.name.to_owned(), lines.collect())
+            (map.name.clone(), lines.collect())
         });
         Candidate {
             files: Files { text, maps: maps.collect() },

@@ -250,7 +250,8 @@ pub fn section_of_others(text: &str) -> Option<String> {
 /// The names of the maps in the directory that the text refers to.
 fn maps_in(text: &str, directory: &Path) -> Vec<String> {
     let mut names = Vec::new();
-    for rest in text.split("map(").skip(1) {
+    for rest in ["map(", "map_beg("].into_iter().flat_map(|converter| text.split(converter).skip(1))
+    {
         let path = rest.split([')', ',']).next().unwrap_or_default().trim_matches('"');
         let name = Path::new(path).strip_prefix(directory).ok().and_then(Path::to_str);
         let is_new = |name: &&str| {

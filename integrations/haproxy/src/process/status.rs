@@ -77,17 +77,25 @@ impl Process {
 
     /// Sends a command to each old worker. `None` for one that does not respond; empty if there is no master to pass it on.
     pub fn query_old_workers(&self, command: &str) -> Vec<Option<String>> {
+        let mut replies = Vec::new();
+
+        self.visit_old_workers(|query| replies.push(query(command)));
+        replies
+    }
+
+    /// Calls `visit` for each old worker, with a function that sends it a command and returns the reply.
+    pub fn visit_old_workers(&self, mut visit: impl FnMut(&dyn Fn(&str) -> Option<String>)) {
         let running = running::find(&self.0.launch.config);
         let Some(socket) = running.as_ref().and_then(|running| running.master_socket.as_ref())
         else {
-            return Vec::new();
+            return;
         };
         let old =
             master::processes(socket, LIMIT).map(|found| found.old_workers).unwrap_or_default();
-        let query = |worker: &master::Worker| {
-            master::request(socket, &format!("@!{} {command}", worker.pid), LIMIT).ok()
-        };
-        old.iter().take(MAX_WORKERS).map(query).collect()
+
+        for master::Worker { pid, .. } in old.iter().take(MAX_WORKERS) {
+            visit(&|command| master::request(socket, &format!("@!{pid} {command}"), LIMIT).ok());
+        }
     }
 }
 

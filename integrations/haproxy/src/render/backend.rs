@@ -14,6 +14,9 @@ pub fn section(port: &Port<'_>, values: &Values<'_>) -> Result<Section, String> 
     if route.is_http {
         http_rules(port, values, &mut text)?;
     }
+    if let Some(lane) = &route.lane {
+        text.push_str(&super::lookup::options_of_backend(lane, route.is_http));
+    }
     allowed_networks(port, values, &mut text)?;
     if route.is_http {
         redirect_root(port, values, &mut text)?;
@@ -92,7 +95,12 @@ fn redirect_root(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Res
 /// Writes the line for cookies; returns whether each server needs its own.
 fn cookies(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result<bool, String> {
     let begin = text.len();
-    port.write("BACKEND_STICKY_OPTIONS", values, text)?;
+    match &port.route.lane {
+        Some(lane) if !port.is_custom("BACKEND_STICKY_OPTIONS") => {
+            text.push_str(&format!("  cookie {} insert indirect nocache\n", lane.cookie));
+        }
+        _ => port.write("BACKEND_STICKY_OPTIONS", values, text)?,
+    }
     // A spare server gets its cookie from its address, so all others must do the same.
     let is_dynamic =
         port.options.runtime == Runtime::Slots && text[begin..].trim_end().ends_with(" nocache");

@@ -49,8 +49,14 @@ impl Groups {
         }
     }
 
-    /// The frontend of port 443, then a frontend and a backend for each host.
-    pub fn texts(mut self, options: &Options, templates: &Templates) -> Vec<String> {
+    /// The frontend of port 443, then a frontend and a backend for each host. The hosts of routes, which `lookup` finds,
+    /// share one frontend with the sink's certificates.
+    pub fn texts(
+        mut self,
+        options: &Options,
+        templates: &Templates,
+        lookup: Option<&Rules>,
+    ) -> Vec<String> {
         let head = "HTTPS_GROUPED_FRONTEND_HEAD";
         let mut first = write(templates, head, &Values::default());
         if templates.replacement(head).is_none() {
@@ -76,9 +82,31 @@ impl Groups {
             text.push_str(&write(templates, "HTTPS_GROUPED_VHOST_BACKEND_HEAD", &values));
             texts.push(text);
         }
+
+        if let Some(lookup) = lookup {
+            // All HAProxys of a machine share the names of sockets.
+            let hash = hex(&Sha1::digest(&options.https_bind)[..4]);
+            let name = format!("routes.https.{hash}");
+
+            first.push_str(&format!("  default_backend {name}\n"));
+            texts.push(text_for_routes(&name, lookup, options, templates));
+        }
+
         texts.insert(0, first);
         texts
     }
+}
+
+fn text_for_routes(name: &str, lookup: &Rules, options: &Options, templates: &Templates) -> String {
+    let files = certificates(&options.ssl_certs);
+    let mut values = Values::default();
+    values.set(Placeholder::Name, Value::Word(name));
+    values.set(Placeholder::SslCerts, Value::Text(&files));
+    values.set(Placeholder::BindOpts, Value::Text(""));
+
+    let mut text = write(templates, "HTTPS_GROUPED_VHOST_FRONTEND_HEAD", &values);
+    push_rules(&mut text, std::iter::once(lookup));
+    text + &write(templates, "HTTPS_GROUPED_VHOST_BACKEND_HEAD", &values)
 }
 
 /// The name of a host's frontend, backend and socket. A hash makes it unique where its characters do not.

@@ -4,10 +4,11 @@ use super::backend;
 use super::checks::Check;
 use super::head;
 use super::hosts;
+use super::lookup;
 use super::shared::SharedFrontends;
 use crate::configuration::Section;
 use crate::diagnostic::EdgeDiagnostic;
-use crate::route::{Auth, Route, cleaned};
+use crate::route::{Auth, Lane, Route, cleaned};
 use crate::settings::{Dialect, Options};
 use crate::templates::{self, Pattern, Placeholder, Templates, Value, Values, Words, lines, quote};
 use std::cell::RefCell;
@@ -92,6 +93,10 @@ impl<'a> Port<'a> {
     /// Renders it. On an error the shared frontends are unchanged.
     pub fn render(&self, shared: &mut SharedFrontends<'_>) -> Result<PortText, String> {
         let values = self.values();
+        if let Some(lane) = &self.route.lane {
+            return self.render_lane(lane, &values);
+        }
+
         let mut users = String::new();
         if self.route.auth.is_some() {
             self.write("USERLIST_HEAD", &values, &mut users)?;
@@ -103,6 +108,27 @@ impl<'a> Port<'a> {
             shared.add(self, rules);
         }
         Ok(PortText { users, frontend, backend, unused: super::unused::labels(self) })
+    }
+
+    /// Only the map of routes leads to a lane, so it has no rules in the shared frontends.
+    fn render_lane(&self, lane: &Lane, values: &Values<'_>) -> Result<PortText, String> {
+        let mut frontend = None;
+
+        if let Some(name) = &lane.frontend {
+            // The text must stay the same when the port is switched to another lane.
+            let mut values = values.clone();
+            values.set(Placeholder::Backend, Value::Word(name));
+
+            let text = frontend.insert(String::new());
+            self.write("FRONTEND_HEAD", &values, text)?;
+            if !self.route.is_http {
+                head::use_defaults_for_tcp(text, self.templates);
+            }
+            text.push_str(&lookup::port_rule(lane, self.options));
+        }
+
+        let backend = backend::section(self, values)?;
+        Ok(PortText { users: String::new(), frontend, backend, unused: Vec::new() })
     }
 
     fn frontend(&self, values: &Values<'_>) -> Result<String, String> {

@@ -90,6 +90,8 @@ pub fn backend(
         own_servers: inherited.servers,
         slots: if has_slots { slots } else { 0 },
         servers: tasks,
+        is_lane: route.lane.is_some(),
+        may_stay: route.lane.as_ref().and_then(|lane| lane.may_stay.clone()),
     })
 }
 

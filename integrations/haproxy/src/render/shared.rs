@@ -19,6 +19,8 @@ pub struct SharedFrontends<'a> {
     /// Each with its weight, and whether a host has a port: that is more specific than the same host without one.
     ports: Vec<((i64, bool), PortRules)>,
     groups: Groups,
+    /// The rules for the routes of the catalog, if one has a host.
+    lookup: Option<Rules>,
     /// See [`Configuration::vacant_rules`](crate::configuration::Configuration::vacant_rules).
     pub vacant_rules: HashSet<String>,
     hosts: Vec<(String, String)>,
@@ -35,14 +37,19 @@ struct Bind<'a> {
 }
 
 impl<'a> SharedFrontends<'a> {
-    /// Without rules.
-    pub fn new(options: &'a Options, templates: &'a Templates) -> SharedFrontends<'a> {
+    /// Without the rules of labels.
+    pub fn new(
+        options: &'a Options,
+        templates: &'a Templates,
+        lookup: Option<Rules>,
+    ) -> SharedFrontends<'a> {
         SharedFrontends {
             options,
             templates,
             last_app: None,
             ports: Vec::new(),
             groups: Groups::default(),
+            lookup,
             vacant_rules: HashSet::new(),
             hosts: Vec::new(),
             apps: Vec::new(),
@@ -88,15 +95,17 @@ impl<'a> SharedFrontends<'a> {
         self.ports.sort_by_key(|(weight, _)| std::cmp::Reverse(*weight));
         let mut texts = Vec::new();
         if options.bind_http_https {
-            let rules = self.ports.iter().map(|(_, rules)| &rules.http);
+            let rules = self.lookup.iter().chain(self.ports.iter().map(|(_, rules)| &rules.http));
             let bind = Bind { built_in: "*:80", configured: &options.http_bind };
             texts.push(self.frontend("HTTP_FRONTEND_HEAD", bind, rules, "MAP_HTTP_FRONTEND_ACL"));
         }
         texts.push(apps);
         if options.bind_http_https && options.group_https_by_vhost {
-            texts.extend(self.groups.texts(options, self.templates));
+            texts.extend(self.groups.texts(options, self.templates, self.lookup.as_ref()));
         } else if options.bind_http_https {
-            let rules = self.ports.iter().flat_map(|(_, rules)| &rules.https);
+            // A frontend that only passes TLS on cannot see the host.
+            let lookup = self.lookup.iter().filter(|_| !options.passes_tls_on());
+            let rules = lookup.chain(self.ports.iter().flat_map(|(_, rules)| &rules.https));
             texts.push(self.frontend(
                 "HTTPS_FRONTEND_HEAD",
                 Bind { built_in: "*:443", configured: &options.https_bind },
@@ -105,7 +114,7 @@ impl<'a> SharedFrontends<'a> {
             ));
         }
         let maps = [("domain2backend.map", self.hosts), ("app2backend.map", self.apps)];
-        let maps = maps.into_iter().map(|(name, entries)| Map { name, entries });
+        let maps = maps.into_iter().map(|(name, entries)| Map { name: name.to_owned(), entries });
         (texts, if options.haproxy_map { maps.collect() } else { Vec::new() })
     }
 

@@ -189,6 +189,17 @@ impl<'o> Holders<'o> {
             && self.denial(app, &Claim::Port(port, address.to_owned())).is_none()
     }
 
+    /// Why a route of the catalog cannot have a port at all addresses. The text names no service.
+    pub fn obstacle(&self, port: u16) -> Option<String> {
+        if let Some(Holder::Reserved(user)) = self.holders_of_port(port, "*").next() {
+            return Some(format!("port {port} belongs to {user}; choose another port"));
+        }
+
+        let denial =
+            self.owners.denial_of_route(SocketAddr::from((Ipv4Addr::UNSPECIFIED, port)))?;
+        Some(denial.reason_without_names(port))
+    }
+
     /// Why this machine has no room for the route's own port. A clash with a reservation or with the router's settings
     /// is a mistake in the app instead, which [`Holders::conflict`] finds.
     pub fn unavailable(&self, route: &Route) -> Option<Finding> {

@@ -143,6 +143,13 @@ impl Arrivals {
         self.waiting.values().any(|attempts| attempts.since.elapsed() < OVERDUE)
     }
 
+    /// When the next server becomes overdue.
+    pub fn next_overdue(&self) -> Option<Instant> {
+        let times = self.waiting.values().map(|attempts| attempts.since + OVERDUE);
+
+        times.filter(|time| *time > Instant::now()).min()
+    }
+
     /// The servers that have not accepted a connection for a long time, with the error.
     pub fn overdue(&self) -> impl Iterator<Item = (&Arrival, &str)> {
         let overdue = |(_, attempts): &(&Arrival, &Attempts)| attempts.since.elapsed() >= OVERDUE;

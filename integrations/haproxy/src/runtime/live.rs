@@ -7,6 +7,7 @@ use super::removals::{MAX_WAITING, Removals};
 use super::rules;
 use super::socket::Socket;
 use super::state::{self, Identity, Mode, Running};
+use super::switches;
 use crate::configuration::Configuration;
 use crate::settings::Runtime;
 use rutter_core::Finding;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
-/// The most plans that one call of `follow` executes in a row. Replacing a server takes five.
+/// The most plans that one call of `follow` executes in a row. Replacing a server takes five, and a switch one more.
 const MAX_STEPS: usize = 12;
 
 /// How long `follow` waits for new servers to accept a connection before it continues without them.
@@ -59,6 +60,10 @@ pub struct Live {
     rejected: BTreeMap<Command, Rejections>,
     /// Whether [`Live::follow`] stopped before it ran out of commands, and must be called again at once.
     has_more_steps: bool,
+    /// Whether HAProxy is loading a file, whose map of routes would take a switch back.
+    is_loading: bool,
+    /// When a switch stops waiting for servers that do not accept connections.
+    switch_due: Option<Instant>,
     next_identity_check: Instant,
     next_read: Instant,
 }
@@ -103,6 +108,8 @@ impl Live {
             provisional: BTreeMap::new(),
             rejected: BTreeMap::new(),
             has_more_steps: false,
+            is_loading: false,
+            switch_due: None,
             next_identity_check: now + IDENTITY_INTERVAL,
             next_read: now + FULL_READ_INTERVAL,
         }
@@ -123,6 +130,11 @@ impl Live {
         self.running = None;
     }
 
+    /// Notes whether HAProxy is loading a file. No route is switched meanwhile.
+    pub fn set_loading(&mut self, is_loading: bool) {
+        self.is_loading = is_loading;
+    }
+
     /// Notes that HAProxy has loaded this configuration, which discards all changes made at run time.
     pub fn loaded(&mut self, configuration: Arc<Configuration>) {
         self.loaded = Some(configuration);
@@ -140,6 +152,7 @@ impl Live {
         let before = self.matched.take();
         let mut backends = before.and_then(|before| self.changed_backends(&before, desired));
         self.has_more_steps = true;
+        self.switch_due = None;
 
         for _ in 0..MAX_STEPS {
             if self.running.is_none() {
@@ -169,8 +182,11 @@ impl Live {
                 commands.extend(arrived.into_iter().map(put_into_use));
             }
             if commands.is_empty() {
+                commands = self.switches(desired, &mut followed);
+            }
+            if commands.is_empty() {
                 self.has_more_steps = false;
-                followed.is_done = !self.arrivals.are_expected();
+                followed.is_done &= !self.arrivals.are_expected();
                 self.matched = followed.reload.is_none().then(|| Arc::clone(desired));
                 break;
             }
@@ -191,6 +207,29 @@ impl Live {
             .map(|(arrival, error)| overdue_diagnostic(arrival, error))
             .collect();
         followed
+    }
+
+    /// The changes of the map of routes that are possible now. Sets `is_done` if no others are needed.
+    fn switches(&mut self, desired: &Configuration, followed: &mut Followed) -> Vec<Command> {
+        let Some(running) = &self.running else { return Vec::new() };
+        let is_unreachable =
+            |backend: &str| self.arrivals.overdue().any(|(arrival, _)| arrival.backend == backend);
+
+        // It is read first, so that a server which becomes overdue during the plan is not missed.
+        let next_overdue = self.arrivals.next_overdue();
+        let planned = switches::plan(running, desired, is_unreachable);
+        self.switch_due = next_overdue.filter(|_| planned.has_waiting);
+
+        followed.is_done = planned.commands.is_empty() && !planned.has_waiting;
+        if followed.is_done || self.is_loading {
+            return Vec::new();
+        }
+
+        if self.runtime == Runtime::None || !planned.commands.iter().all(Command::is_plain) {
+            followed.reload.get_or_insert_with(|| "other routes".to_owned());
+            return Vec::new();
+        }
+        self.sendable_commands(planned.commands, followed)
     }
 
     /// Notes which of the planned backends are provisional now. Returns the reason for a reload if one has lasted.
@@ -367,7 +406,7 @@ impl Live {
         while !self.has_more_steps {
             // A reload that is overdue was requested already.
             let reloads = self.provisional.values().copied().filter(|due| *due > Instant::now());
-            let due = reloads.chain(self.removals.next()).min();
+            let due = reloads.chain(self.removals.next()).chain(self.switch_due).min();
 
             tokio::select! {
                 () = self.arrivals.changed() => return,

@@ -27,6 +27,7 @@ use crate::configuration::{Backend, Configuration, Frontend, Map, ServerLine};
 use crate::renaming;
 use crate::settings::Runtime;
 use std::borrow::Cow;
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 
@@ -64,9 +65,14 @@ pub fn plan(
     only: Option<&BTreeSet<String>>,
 ) -> Plan {
     let mut plan = Plan::default();
+    let routed = LazyCell::new(|| routed_backends(running, desired));
+
     for backend in desired.backends() {
         let is_selected = only.is_none_or(|only| only.contains(&backend.name));
         if is_selected && let Some(servers) = running.backends.get(&backend.name) {
+            if backend.is_lane && runtime != Runtime::None && !backend.is_static {
+                plan.evict(servers, backend, || routed.contains(&backend.name));
+            }
             plan.sync_backend(servers, backend, runtime);
         }
     }
@@ -85,6 +91,13 @@ pub fn plan(
     plan
 }
 
+/// The backends to which the running map of routes leads.
+fn routed_backends<'r>(running: &'r Running, desired: &Configuration) -> BTreeSet<&'r String> {
+    let map = desired.route_map.as_ref().and_then(|map| running.map(&map.name));
+
+    map.into_iter().flat_map(|(_, entries)| entries.values()).collect()
+}
+
 /// A server of the configuration, with the one in HAProxy that stands for it.
 struct Pair<'a> {
     line: &'a ServerLine,
@@ -98,6 +111,22 @@ impl Pair<'_> {
 }
 
 impl Plan {
+    /// Takes the obsolete servers of a lane out of use that must not wait for a successor: those whose connections are to
+    /// be closed, and those of the lane's former tag, which a switch would otherwise bring back.
+    fn evict(&mut self, servers: &Servers, desired: &Backend, is_routed: impl Fn() -> bool) {
+        let listed: BTreeSet<SocketAddr> = desired.servers.iter().map(|it| it.address).collect();
+
+        for (name, server) in servers.iter().filter(|(_, it)| it.mode != Mode::Maintenance) {
+            let Some(address) = server.address.filter(|it| !listed.contains(it)) else { continue };
+            let must_close = desired.may_stay.as_ref().is_some_and(|it| !it.contains(&address));
+
+            if !desired.own_servers.contains(name) && (must_close || !is_routed()) {
+                let (backend, server) = (desired.name.clone(), name.clone());
+                self.commands.push(Command::Set { backend, server, mode: Mode::Maintenance });
+            }
+        }
+    }
+
     fn sync_backend(&mut self, servers: &Servers, desired: &Backend, runtime: Runtime) {
         // The servers of a static backend are part of the file's text, so only a reload changes them.
         if desired.is_static {
@@ -271,10 +300,7 @@ impl Plan {
 
     /// Plans the changes of a map from keys to backends. If a key is listed twice, its first usable entry wins.
     fn sync_map(&mut self, running: &Running, desired: &Map) {
-        let has_name = |path: &str| path.rsplit('/').next() == Some(desired.name);
-        let Some((path, entries)) = running.maps.iter().find(|(path, _)| has_name(path)) else {
-            return;
-        };
+        let Some((path, entries)) = running.map(&desired.name) else { return };
 
         let mut new: BTreeMap<&str, &str> = BTreeMap::new();
         for (key, value) in &desired.entries {

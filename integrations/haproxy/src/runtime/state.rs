@@ -4,6 +4,8 @@
 use super::command::Command;
 use super::rules::Acl;
 use crate::configuration::Configuration;
+use crate::render::lookup;
+use crate::settings::Options;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
@@ -182,6 +184,16 @@ pub fn map_entries(entries: &str) -> BTreeMap<String, String> {
 }
 
 impl Running {
+    /// The path and the entries of the map whose file has this name.
+    pub fn map(&self, name: &str) -> Option<(&String, &BTreeMap<String, String>)> {
+        self.maps.iter().find(|(path, _)| path.rsplit('/').next() == Some(name))
+    }
+
+    /// The entries of the map of routes, even if the next configuration has none.
+    pub fn route_entries(&self, options: &Options) -> Option<&BTreeMap<String, String>> {
+        self.map(&lookup::file_name(options)).map(|(_, entries)| entries)
+    }
+
     /// The state after a command that has succeeded.
     pub fn apply(&mut self, command: &Command) {
         match command {

@@ -1,19 +1,22 @@
 //! What others can request of the sink while it runs: the connections to an instance, and the pages that Marathon-LB has
 //! on port 9090.
 
+use super::effect::InEffect;
 use super::{explanation, statistics, status};
 use crate::apps::Apps;
 use crate::configuration::{Backend, Configuration, ServerLine};
 use crate::diagnostic::EdgeDiagnostic;
 use crate::process::Process;
 use crate::routes::Routed;
+use crate::routes::stored::Stored;
 use crate::runtime::Socket;
 use crate::settings::Options;
 use crate::templates;
 use algorithms::sync::lock;
 use catalog::InstanceKey;
 use model::Text;
-use rutter_core::{AtEdge, BoxFuture, Finding, Page, SinkAccess};
+use model::route::RouteName;
+use rutter_core::{AtEdge, BoxFuture, Finding, Page, RouteAtEdge, SinkAccess};
 use sinks::ServerState;
 use std::collections::BTreeSet;
 use std::fmt::Write;
@@ -29,6 +32,7 @@ const RELOAD_LIMIT: Duration = Duration::from_secs(25);
 #[derive(Default)]
 pub struct Access {
     snapshot: Mutex<Option<Arc<Snapshot>>>,
+    routes: Mutex<Arc<InEffect>>,
     requests: Mutex<Requests>,
     requested: Notify,
     /// How many requests there have been.
@@ -60,6 +64,7 @@ pub struct Snapshot {
     /// See [`Omissions::closed`](crate::process::Omissions::closed).
     pub closed: BTreeSet<String>,
     pub apps: Arc<Apps>,
+    pub stored: Arc<Stored>,
     pub servers: Vec<ServerState>,
     /// How many servers are out of use but still have connections.
     pub removals: usize,
@@ -75,6 +80,10 @@ impl Access {
     pub fn publish(&self, snapshot: Snapshot) {
         *lock(&self.snapshot) = Some(Arc::new(snapshot));
         self.published.notify_waiters();
+    }
+
+    pub fn publish_routes(&self, routes: Arc<InEffect>) {
+        *lock(&self.routes) = routes;
     }
 
     pub fn take_requests(&self) -> Requests {
@@ -155,8 +164,20 @@ impl SinkAccess for Access {
             .unwrap_or_default()
     }
 
+    fn routes(&self, names: Option<&[RouteName]>) -> Vec<RouteAtEdge> {
+        let routes = Arc::clone(&lock(&self.routes));
+
+        routes.list(names)
+    }
+
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
-        Box::pin(async move { self.snapshot()?.connections(&instance).await })
+        Box::pin(async move {
+            let snapshot = self.snapshot()?;
+            let of_routes = snapshot.connections_in_lanes(&instance).await?;
+            let of_labels = snapshot.connections(&instance).await?;
+
+            Ok(of_routes.into_iter().chain(of_labels).reduce(|one, other| one + other))
+        })
     }
 
     fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>> {
@@ -193,7 +214,43 @@ impl Snapshot {
         loaded.is_some() && loaded != self.routes.route_to(backend)
     }
 
-    /// The connections to the servers of an instance, in all backends and also of old workers.
+    /// The connections to an instance in all lanes of its service, also of old workers. A lane can still have requests for
+    /// an instance that it no longer lists, because the instance has lost its tag, or the lane has got another.
+    async fn connections_in_lanes(&self, instance: &InstanceKey) -> Result<Option<u64>, Finding> {
+        let Some((service, address)) = self.stored.instances.get(instance) else { return Ok(None) };
+        let lanes =
+            Vec::from_iter(self.stored.backends.iter().filter(|it| it.app_name() == service));
+
+        // No frontend has the name of a lane.
+        let commands =
+            Vec::from_iter(lanes.iter().map(|it| format!("show stat {} 4 -1", it.backend)));
+        let replies = Socket::new(self.process.socket()).execute(&commands).await;
+        let replies = replies.map_err(|error| failed(format!("HAProxy's socket: {error}")))?;
+        let old = self.servers_of_old_workers().await?;
+
+        let mut total = 0;
+        for (lane, reply) in lanes.iter().zip(&replies) {
+            let rows = old.iter().chain([reply]).flat_map(|it| statistics::rows(it, &lane.backend));
+            let own = rows.filter(|row| statistics::address(row) == Some(*address));
+            total += own.map(|row| connections_of(&row)).sum::<u64>();
+        }
+
+        let mut servers = lanes.iter().flat_map(|lane| &lane.servers);
+        let is_used = total > 0 || servers.any(|server| server.instance == *instance);
+        Ok(is_used.then_some(total))
+    }
+
+    /// The response of each old worker to [`statistics::SERVERS`].
+    async fn servers_of_old_workers(&self) -> Result<Vec<String>, Finding> {
+        let process = self.process.clone();
+        let old =
+            tokio::task::spawn_blocking(move || process.query_old_workers(statistics::SERVERS));
+
+        let replies: Option<Vec<String>> = old.await.unwrap_or_default().into_iter().collect();
+        replies.ok_or_else(|| failed("an old worker of HAProxy does not respond".to_owned()))
+    }
+
+    /// The connections to the servers of an instance, in all backends of labels and also of old workers.
     async fn connections(
         self: Arc<Snapshot>,
         instance: &InstanceKey,
@@ -201,6 +258,7 @@ impl Snapshot {
         let servers: Vec<(&Backend, &ServerLine)> = self
             .configuration
             .backends()
+            .filter(|backend| !backend.is_lane)
             .flat_map(|backend| backend.servers.iter().map(move |server| (backend, server)))
             .filter(|(_, server)| server.instance == *instance)
             .collect();
@@ -220,17 +278,12 @@ impl Snapshot {
                 Some(id) => query(format!("show stat {id} 4 -1")).await?,
                 None => Vec::new(),
             };
-            let process = self.process.clone();
-            // Old workers may have other ids.
 
-            let old =
-                tokio::task::spawn_blocking(move || process.query_old_workers(statistics::SERVERS));
-            let old = old.await.unwrap_or_default().into_iter().map(|reply| {
-                reply.ok_or_else(|| failed("an old worker of HAProxy does not respond".to_owned()))
-            });
+            // Old workers may have other ids.
+            let old = self.servers_of_old_workers().await?;
             let by_address = backend.reuses_servers(self.options.runtime);
-            for reply in replies.into_iter().map(Ok).chain(old) {
-                total += count(&reply?, &backend.name, server, by_address);
+            for reply in replies.into_iter().chain(old) {
+                total += count(&reply, &backend.name, server, by_address);
             }
         }
         Ok(Some(total))
@@ -286,21 +339,22 @@ fn backend_id<'s>(states: &'s str, backend: &str) -> Option<&'s str> {
 }
 
 /// The connections of a server in the response to `show stat`.
-///
+fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u64 {
+    let rows = statistics::rows(stat, backend);
+    let own = rows.iter().filter(|row| statistics::is_of(row, server, by_address));
+
+    own.map(connections_of).sum()
+}
+
 /// Idle connections count while the server can still be chosen. Afterwards no request will use them, and a rollout would
 /// only wait for HAProxy to purge them.
-fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u64 {
-    let rows = statistics::rows(stat, backend).into_iter();
-    let mut total = 0;
+fn connections_of(row: &statistics::Row<'_>) -> u64 {
+    let number = |name| row.get(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
+    let mut total = number("scur") + number("qcur");
 
-    for row in rows.filter(|row| statistics::is_of(row, server, by_address)) {
-        let number = |name| row.get(name).and_then(|text| text.parse::<u64>().ok()).unwrap_or(0);
-        total += number("scur") + number("qcur");
-
-        let status = row.get("status").copied().unwrap_or_default();
-        if !status.starts_with("DRAIN") && !status.starts_with("MAINT") {
-            total += number("idle_conn_cur");
-        }
+    let status = row.get("status").copied().unwrap_or_default();
+    if !status.starts_with("DRAIN") && !status.starts_with("MAINT") {
+        total += number("idle_conn_cur");
     }
     total
 }

@@ -7,6 +7,7 @@ use crate::apps::{Apps, namesakes};
 use crate::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::render::{RefusedApp, Rendered, render, update};
+use crate::routes::stored::Stored;
 use crate::routes::{Memory, Routed, routes_on_machine};
 use crate::settings::Options;
 use crate::templates::faults::{self, TemplateFault};
@@ -23,6 +24,8 @@ const MAX_ROUNDS: usize = 3;
 #[derive(Debug, Clone)]
 pub struct Inputs {
     pub apps: Arc<Apps>,
+    /// The routes of the catalog.
+    pub stored: Arc<Stored>,
     pub options: Arc<Options>,
     /// The options with the last good templates, or the built-in ones, while HAProxy has not run with those of `options`.
     /// An app that works only with these is not at fault.
@@ -52,9 +55,10 @@ pub struct Built {
 }
 
 impl Inputs {
-    /// Reads the apps of these datacenters.
+    /// Reads the apps of these datacenters, beside the routes of the catalog.
     pub fn read(
         views: &[Place],
+        stored: Stored,
         options: Arc<Options>,
         memory: Arc<Memory>,
         owners: Arc<Owners>,
@@ -62,7 +66,8 @@ impl Inputs {
         let mut apps = datacenters::apps(views, &options)?;
         namesakes::rename(&mut apps.apps, &options, &memory);
 
-        Ok(Inputs { apps: Arc::new(apps), options, fallback: None, memory, owners })
+        let (apps, stored) = (Arc::new(apps), Arc::new(stored));
+        Ok(Inputs { apps, stored, options, fallback: None, memory, owners })
     }
 
     /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since `before` was built. `None`
@@ -81,7 +86,7 @@ impl Inputs {
             return None;
         }
 
-        let mut routes = Vec::new();
+        let mut routes = self.stored.with_other_servers(&before.inputs.stored)?;
         for (old, new) in old.iter().zip(new) {
             let is_same_app =
                 old.id == new.id && old.source == new.source && old.is_defined == new.is_defined;
@@ -112,8 +117,10 @@ impl Inputs {
     pub fn build(&mut self) -> Built {
         let mut round = 1;
         loop {
-            let routed =
+            let mut routed =
                 routes_on_machine(&self.apps.apps, &self.options, &self.memory, &self.owners);
+            routed.add_stored(&self.stored, &self.owners);
+
             let rendered = render(&routed.routes, &self.options);
             let template_fault = self.template_fault(&routed, &rendered);
             if rendered.refused.is_empty() || round == MAX_ROUNDS || template_fault.is_some() {
@@ -151,6 +158,9 @@ impl Built {
         left_out.extend(routed.left_out.difference(&routed.variants).cloned());
 
         let mut diagnostics = inputs.apps.diagnostics.clone();
+        // A service can have both labels and routes.
+        let of_routes = inputs.stored.diagnostics.iter();
+        diagnostics.extend(of_routes.filter(|it| !inputs.apps.diagnostics.contains(it)).cloned());
         diagnostics.extend_from_slice(&routed.diagnostics);
         diagnostics.extend_from_slice(&rendered.unused);
         diagnostics.extend(rendered.diagnostics);

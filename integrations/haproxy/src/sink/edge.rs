@@ -5,6 +5,7 @@
 
 mod deploys;
 mod report;
+mod routing;
 
 use super::Block;
 use super::access::{Access, Requests, Snapshot};
@@ -20,12 +21,14 @@ use crate::apps::datacenters::Datacenters;
 use crate::configuration::Configuration;
 use crate::process::{Omissions, Process};
 use crate::refusals::Newest;
+use crate::routes::stored::{Context, Stored};
 use crate::routes::{Memory, Routed};
 use crate::runtime::{Followed, Live, Socket};
 use algorithms::sync::lock;
 use catalog::View;
 use deploys::{Deploying, Failure, deployed};
 use model::Index;
+use routing::Routing;
 use rutter_core::{Applied, Finding};
 use std::sync::{Arc, Weak};
 use tokio::time::{Instant, sleep_until};
@@ -43,6 +46,7 @@ pub struct Edge {
     datacenters: Datacenters,
     access: Arc<Access>,
     live: Live,
+    routing: Routing,
     files: Files,
     /// `None` if the next view must be built from scratch.
     last_build: Option<LastBuild>,
@@ -95,6 +99,7 @@ impl Edge {
             memory: Arc::new(file::load(&process)),
             compared: Weak::new(),
             live: Live::new(socket, options.runtime, options.hard_stop_after),
+            routing: Routing::load(&process),
             files: Files::new(process.clone()),
             newest: Arc::default(),
             reviews: Reviews::default(),
@@ -146,6 +151,7 @@ impl Edge {
             self.adopt(&built).await;
             self.note_loaded(&built);
         }
+        self.note_routes(&built).await;
 
         let owed = self.failure.as_ref().map(|_| "the last reload has failed".to_owned());
         if let Some(reason) = reason.clone().or_else(|| self.forced.clone()).or(owed)
@@ -170,6 +176,7 @@ impl Edge {
             diagnostics: diagnostics.clone(),
             left_out: built.left_out.clone(),
             apps: Arc::clone(&built.inputs.apps),
+            stored: Arc::clone(&built.inputs.stored),
             servers,
             removals: self.live.removals(),
             reload: reason,
@@ -187,12 +194,14 @@ impl Edge {
 
     /// Changes the servers and maps of the running HAProxy.
     async fn follow(&mut self, desired: &Arc<Configuration>) -> Followed {
-        let Some(deploying) = &self.deploying else { return self.live.follow(desired).await };
-        self.live.expect_another();
+        let loading = self.deploying.as_ref().and_then(|it| lock(&it.loading).clone());
+        self.live.set_loading(loading.is_some());
+        if self.deploying.is_some() {
+            self.live.expect_another();
+        }
 
         // An app can get a task while HAProxy loads a file without its backend. If the old worker served that task, clients
         // would see the app return and then vanish again until the next reload.
-        let loading = lock(&deploying.loading).clone();
         match loading.and_then(|loading| desired.limited_to_backends_of(&loading)) {
             Some(limited) => {
                 Followed { is_done: false, ..self.live.follow(&Arc::new(limited)).await }
@@ -272,8 +281,21 @@ impl Edge {
         let owners = Arc::new(self.block.ports.owners(view));
         let views = self.datacenters.views(view).await?;
         let before = self.last_build.as_ref().map(|last| last.built.clone());
+        let own = Arc::clone(view);
+        let lanes = Arc::clone(&self.routing.lanes);
+        let busy = Arc::clone(&self.routing.busy);
         let build = move || {
-            let mut inputs = Inputs { fallback, ..Inputs::read(&views, options, memory, owners)? };
+            let stored = Stored::read(&Context {
+                view: &own,
+                places: &views,
+                options: &options,
+                owners: &owners,
+                lanes: &lanes,
+                busy: &busy,
+            })?;
+            let read = Inputs::read(&views, stored, options, memory, owners)?;
+
+            let mut inputs = Inputs { fallback, ..read };
             let updated = before.and_then(|before| inputs.update(&before));
             let built = updated.unwrap_or_else(|| inputs.build());
             Ok((inputs, built))
@@ -286,6 +308,7 @@ impl Edge {
                 failed(format!("this agent does not hold {interest:?}"))
             })?;
 
+        self.routing.keep(&inputs.stored.lanes, &self.process).await;
         self.memory = Arc::clone(&inputs.memory);
         if built.template_fault.is_none() {
             *lock(&self.newest) = Some(inputs);

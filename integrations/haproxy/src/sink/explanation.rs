@@ -52,7 +52,39 @@ pub fn explain(
             }
         }
     }
+
+    for lane in active_lanes(snapshot, &requested, || &*stat) {
+        for server in &lane.backend.servers {
+            let Some(key) = requested.get(&server.instance) else { continue };
+            let mut states = states_of_server(snapshot, &lane, server);
+
+            if is_closed(snapshot, lane.route) {
+                states.push(AtEdge { state: "port not opened".to_owned(), ..AtEdge::default() });
+            }
+            found.extend(states.into_iter().map(|state| ((*key).clone(), state)));
+        }
+    }
     found
+}
+
+/// The backends to which a route of the catalog leads, and which have one of the instances.
+fn active_lanes<'s>(
+    snapshot: &'s Snapshot,
+    instances: &BTreeMap<InstanceKey, &InstanceKey>,
+    stat: impl Fn() -> &'s io::Result<String>,
+) -> Vec<Published<'s>> {
+    let has_instance = |backend: &&Backend| {
+        backend.is_lane && backend.servers.iter().any(|it| instances.contains_key(&it.instance))
+    };
+
+    let with_state = |backend: &'s Backend| {
+        let mut pool = snapshot.routes.routes_of(&backend.app).iter();
+        let route = pool.find(|route| route.backend == backend.name)?;
+
+        let is_active = !route.lane.as_ref()?.keys.is_empty();
+        is_active.then(|| Published::new(snapshot, route, backend, stat()))
+    };
+    snapshot.configuration.backends().filter(has_instance).filter_map(with_state).collect()
 }
 
 /// A route, with what HAProxy says of it.
@@ -65,6 +97,24 @@ struct Published<'s> {
     is_paused: bool,
 }
 
+impl<'s> Published<'s> {
+    fn new(
+        snapshot: &Snapshot,
+        route: &'s Route,
+        backend: &'s Backend,
+        stat: &'s io::Result<String>,
+    ) -> Published<'s> {
+        let stat = stat.as_ref();
+        let frontends =
+            snapshot.configuration.frontends.iter().filter(|it| it.backend == backend.name);
+        let mut names = frontends.flat_map(|it| [it.name.clone(), renaming::of(&it.name)]);
+        let is_paused = stat.is_ok_and(|stat| names.any(|name| statistics::is_paused(stat, &name)));
+
+        let rows = stat.map(|stat| statistics::rows(stat, &backend.name));
+        Published { route, backend, rows, is_paused }
+    }
+}
+
 /// The routes of an app and of its variants.
 fn published<'s>(
     snapshot: &'s Snapshot,
@@ -72,7 +122,8 @@ fn published<'s>(
     stat: impl Fn() -> &'s io::Result<String>,
 ) -> Vec<Published<'s>> {
     let configuration = &snapshot.configuration;
-    let routes = snapshot.routes.routes.iter().filter(|route| *route.app_name() == app.id);
+    let of_labels = snapshot.routes.routes.iter().filter(|route| route.lane.is_none());
+    let routes = of_labels.filter(|route| *route.app_name() == app.id);
 
     let with_state = |route: &'s Route| {
         // Routes and backends have the same order. Their names can differ, because a template may rename a backend.
@@ -80,13 +131,7 @@ fn published<'s>(
             snapshot.routes.routes_of(&route.app).iter().position(|it| it.index == route.index)?;
         let backend = configuration.backends().filter(|it| it.app == route.app).nth(position)?;
 
-        let stat = stat().as_ref();
-        let frontends = configuration.frontends.iter().filter(|it| it.backend == backend.name);
-        let mut names = frontends.flat_map(|it| [it.name.clone(), renaming::of(&it.name)]);
-        let is_paused = stat.is_ok_and(|stat| names.any(|name| statistics::is_paused(stat, &name)));
-
-        let rows = stat.map(|stat| statistics::rows(stat, &backend.name));
-        Some(Published { route, backend, rows, is_paused })
+        Some(Published::new(snapshot, route, backend, stat()))
     };
     routes.filter_map(with_state).collect()
 }
@@ -141,7 +186,7 @@ fn states_of_server(
 
     // These are further states, because the server gets some requests meanwhile.
     let mut further = Vec::new();
-    if snapshot.has_outdated_route(&backend.name) {
+    if !backend.is_lane && snapshot.has_outdated_route(&backend.name) {
         further.push(withheld("new route not loaded".into()));
     }
     if *is_paused && own.is_served {

@@ -5,6 +5,7 @@
 use crate::configuration::{Backend, ServerLine};
 use rutter_core::AtEdge;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 /// The command for all servers.
 pub const SERVERS: &str = "show stat -1 4 -1";
@@ -30,10 +31,15 @@ pub fn rows<'t>(stat: &'t str, backend: &str) -> Vec<Row<'t>> {
     lines.filter(|line| line.split(',').next() == Some(backend)).map(row).collect()
 }
 
+/// The address of the server in a row.
+pub fn address(row: &Row<'_>) -> Option<SocketAddr> {
+    row.get("addr")?.parse().ok()
+}
+
 /// Whether a row is that of a server. One that was moved to a spare one has its name.
 pub fn is_of(row: &Row<'_>, server: &ServerLine, by_address: bool) -> bool {
     match by_address {
-        true => row.get("addr").and_then(|it| it.parse().ok()) == Some(server.address),
+        true => address(row) == Some(server.address),
         false => row.get("svname") == Some(&&*server.name),
     }
 }

@@ -1,6 +1,8 @@
 //! With the real HAProxy: the sink is ended, HAProxy is killed, the structure changes under load.
 
 mod mistakes;
+mod routes;
+mod switches;
 mod traffic;
 mod vacancies;
 

@@ -181,6 +181,7 @@ impl Router {
         let built_in = || Arc::new(self.setup.built_in_options(&self.destination.config));
         let fallback = self.proven.clone().unwrap_or_else(built_in);
         let mut inputs = Inputs {
+            stored: Arc::default(),
             owners: Arc::default(),
             apps: Arc::new(listed::apps(apps, self.setup.health_check)),
             fallback: (fallback.templates != options.templates).then_some(fallback),

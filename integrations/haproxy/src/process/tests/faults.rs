@@ -311,7 +311,7 @@ async fn a_file_of_somebody_else_is_kept_and_three_older_versions() {
     let edge = Edge::new();
     fs::write(edge.config(), "# mine\n").unwrap();
     let kept = edge.place.path().join("haproxy.cfg.before-rutter");
-    edge.state.lock().unwrap().maps = vec![Map { name: "a.map", entries: Vec::new() }];
+    edge.state.lock().unwrap().maps = vec![Map { name: "a.map".into(), entries: Vec::new() }];
     let map = edge.place.path().join("a.map");
     let rule = format!("http-request set-header a %[path,map({})]", map.display());
     for number in 0..6 {

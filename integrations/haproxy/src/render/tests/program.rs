@@ -47,7 +47,7 @@ impl Directory {
     pub fn write(&self, configuration: &Configuration) -> PathBuf {
         for map in configuration.maps.iter() {
             let lines = map.entries.iter().map(|(key, backend)| format!("{key} {backend}\n"));
-            fs::write(self.path().join(map.name), lines.collect::<String>()).unwrap();
+            fs::write(self.path().join(&map.name), lines.collect::<String>()).unwrap();
         }
         let path = self.path().join("haproxy.cfg");
         fs::write(&path, configuration.text()).unwrap();

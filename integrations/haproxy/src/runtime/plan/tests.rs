@@ -218,14 +218,14 @@ fn maps_get_only_the_changed_entries() {
     let mut desired = configuration(true, &[]);
     let new =
         entries(&[("same", "b"), ("other", "b"), ("new", "b"), ("new", "x"), ("later", "unknown")]);
-    desired.maps = vec![Map { name: "m.map", entries: new }].into();
+    desired.maps = vec![Map { name: "m.map".into(), entries: new }].into();
     let expected = [
         "add map /etc/haproxy/m.map new b",
         "set map /etc/haproxy/m.map other b",
         "del map /etc/haproxy/m.map old",
     ];
     assert_eq!(text(&plan(&running, &desired, Runtime::Dynamic, None)), expected);
-    Arc::make_mut(&mut desired.maps)[0].name = "not_loaded.map";
+    Arc::make_mut(&mut desired.maps)[0].name = "not_loaded.map".into();
     assert_eq!(plan(&running, &desired, Runtime::Dynamic, None), Plan::default());
 }
 

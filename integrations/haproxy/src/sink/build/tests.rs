@@ -1,5 +1,7 @@
 //! Whatever changes, in whatever order: an update has the same result as a whole build.
 
+mod stored;
+
 use super::*;
 use crate::app::{App, Condition, Definition, Endpoint, Kind, Task};
 use crate::rows;
@@ -133,6 +135,7 @@ proptest! {
             let now = Apps { apps: apps.values().cloned().collect(), diagnostics: Vec::new() };
             let mut inputs = Inputs {
                 owners: Arc::default(),
+                stored: Arc::default(),
                 fallback: None,
                 apps: Arc::new(now),
                 options: Arc::clone(&options),

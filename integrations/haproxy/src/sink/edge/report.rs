@@ -36,7 +36,11 @@ impl Edge {
         let disagreeing = apps.apps.iter().filter(|app| app.has_disagreement());
         let published = disagreeing.filter(|app| {
             is_for_router(app, options)
-                || built.routed.routes.iter().any(|it| *it.app_name() == app.id)
+                || built
+                    .routed
+                    .routes
+                    .iter()
+                    .any(|it| it.lane.is_none() && *it.app_name() == app.id)
         });
         diagnostics.extend(self.disagreements.update(published, Instant::now()));
 

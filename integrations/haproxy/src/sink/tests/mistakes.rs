@@ -38,7 +38,7 @@ const BAD_LABELS: [&str; 8] = [
 ];
 
 /// A certificate with its key, which lasts for 100 days and expires so many days from now.
-fn certificate(days: i64) -> String {
+pub(super) fn certificate(days: i64) -> String {
     let now = jiff::Timestamp::now().as_second();
     let key = || pki::Key::generate(pki::Algorithm::P256).unwrap();
     let terms = |purpose| pki::Terms {

@@ -66,6 +66,7 @@ impl Edge {
         let section = |text: String| Section { text, backend: None }.into();
         let text = "backend b\n  balance roundrobin\n".to_owned();
         Configuration {
+            route_map: None,
             has_whole_head: false,
             name: "edge".into(),
             maxconn: 200,

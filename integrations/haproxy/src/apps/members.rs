@@ -1,0 +1,149 @@
+//! The instances of a service to which a route leads, whichever source has registered them. Their labels do not count.
+
+use super::datacenters::{Place, distant};
+use super::endpoints::Host;
+use super::standing::{self, Standing};
+use super::{marathon_app, own_labels};
+use crate::app::{Condition, Endpoint, Task};
+use crate::settings::Options;
+use catalog::assessment::Reason;
+use catalog::steering::MAX_WEIGHT;
+use catalog::{IfCached, InstanceKey, NodeKey, ServiceKey, View};
+use model::{Folded, Instance, Row, ServiceName, Tenant, Text};
+use rutter_core::Finding;
+use std::collections::BTreeSet;
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The instances of one service that have an address, healthy or not.
+pub struct Members {
+    /// For each datacenter of the sink, in the order of preference.
+    places: Vec<Vec<Member>>,
+    /// Whether an operator has set a weight for one of them. Registered weights alone have no effect here.
+    is_weighted: bool,
+    /// Why others that should get traffic have no address.
+    pub unreachable: Vec<Finding>,
+}
+
+struct Member {
+    row: Arc<Row<Instance>>,
+    key: InstanceKey,
+    host: Text,
+    address: SocketAddr,
+    standing: Standing,
+}
+
+impl Members {
+    pub fn read(places: &[Place], service: &ServiceName, options: &Options) -> IfCached<Members> {
+        let mut unreachable = Vec::new();
+        let of_place = |place| in_place(place, service, options, &mut unreachable);
+        let places: Vec<Vec<Member>> = places.iter().map(of_place).collect::<IfCached<_>>()?;
+
+        let is_weighted = places.iter().flatten().any(|it| it.row.steered.weight.is_some());
+        Ok(Members { places, is_weighted, unreachable })
+    }
+
+    /// The tasks with a tag, from the first datacenter in which one of them gets traffic.
+    pub fn tasks(&self, tag: Option<&str>) -> Vec<Task> {
+        let mut all: Vec<Vec<Task>> =
+            self.places.iter().map(|members| self.tasks_among(members, tag)).collect();
+        if all.is_empty() {
+            return Vec::new();
+        }
+
+        let is_ready = |task: &Task| task.condition == Condition::Ready;
+        let nearest = all.iter().position(|tasks| tasks.iter().any(is_ready));
+        all.swap_remove(nearest.unwrap_or(0))
+    }
+
+    /// The addresses of all instances with a tag, whatever their health is.
+    pub fn addresses(&self, tag: Option<&str>) -> BTreeSet<SocketAddr> {
+        let selected = self.places.iter().flatten().filter(|member| member.has(tag));
+
+        selected.map(|member| member.address).collect()
+    }
+
+    /// All instances with their addresses.
+    pub fn all(&self) -> impl Iterator<Item = (&InstanceKey, SocketAddr)> {
+        self.places.iter().flatten().map(|member| (&member.key, member.address))
+    }
+
+    fn tasks_among(&self, members: &[Member], tag: Option<&str>) -> Vec<Task> {
+        let selected = members.iter().filter(|member| member.has(tag));
+        let has_ready = selected.clone().any(|it| it.standing == Standing::In(Condition::Ready));
+
+        let task = |member: &Member| {
+            let condition = match member.standing {
+                Standing::Out => return None,
+                Standing::In(condition) => condition,
+                Standing::LastResort if has_ready => Condition::Draining,
+                Standing::LastResort => Condition::Ready,
+                Standing::Leaving => Condition::Leaving,
+                Standing::Withdrawn => Condition::Withdrawn,
+            };
+            let weight = member.row.served_weights().passing.clamp(1, MAX_WEIGHT.into());
+
+            Some(Task {
+                instance: member.key.clone(),
+                since: member.row.created,
+                host: member.host.clone(),
+                endpoints: vec![Endpoint::at(Some(member.address))],
+                condition,
+                weight: weight.try_into().ok().filter(|_| self.is_weighted),
+            })
+        };
+        selected.filter_map(task).collect()
+    }
+}
+
+impl Member {
+    fn has(&self, tag: Option<&str>) -> bool {
+        tag.is_none_or(|tag| self.row.tags.iter().any(|own| Folded::same(own, tag)))
+    }
+}
+
+fn in_place(
+    place: &Place,
+    service: &ServiceName,
+    options: &Options,
+    unreachable: &mut Vec<Finding>,
+) -> IfCached<Vec<Member>> {
+    let (datacenter, view) = place;
+    let tenant = Tenant::DEFAULT;
+    let mut members = Vec::new();
+
+    for offer in view.service(&ServiceKey::new(tenant, service))? {
+        let row = offer.instance;
+        let assessment = view.assess(tenant, row);
+        if assessment.has(Reason::UnconfirmedByMarathon) {
+            continue;
+        }
+
+        let standing = standing::of(assessment, options);
+        let host = Host::of(offer.node);
+        let Some(address) = host.default_address(row) else {
+            unreachable.extend(host.why_unreachable(row).filter(|_| standing != Standing::Out));
+            continue;
+        };
+
+        let mut key = NodeKey::new(tenant, &offer.node.name).instance(&row.id);
+        if let Some(datacenter) = datacenter {
+            key.node = distant(&key.node, datacenter);
+        }
+
+        members.push(Member { row: Arc::clone(row), key, host: host.name, address, standing });
+    }
+    Ok(members)
+}
+
+/// Whether the plan of the labels would miss a service port. A Marathon app has only the ports of its own definition.
+pub fn lacks_service_port(view: &View, service: &ServiceName, port: u16) -> IfCached<bool> {
+    let offers = view.service(&ServiceKey::new(Tenant::DEFAULT, service))?;
+    let number = port.to_string();
+
+    let asks_for_port = |row: &Instance| {
+        marathon_app(row).is_none_or(|app| app.service_ports.contains(&port))
+            || own_labels(row).any(|(name, value)| name.ends_with("_PORT") && value == number)
+    };
+    Ok(!offers.is_empty() && !offers.iter().any(|offer| asks_for_port(offer.instance)))
+}

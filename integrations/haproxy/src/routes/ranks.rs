@@ -1,0 +1,91 @@
+//! Adds the routes of the catalog to the plan of the labels, from which they take their hosts and ports.
+//!
+//! The app keeps everything else, so one route never costs it another host. Among the labels it also remains the holder,
+//! and gets the name back when the route is removed.
+
+use super::Routed;
+use super::stored::{Placement, Stored};
+use crate::diagnostic::EdgeDiagnostic;
+use crate::route::{Route, label_host};
+use model::route::RouteName;
+use model::{Folded, Text};
+use sinks::ports::Owners;
+use std::collections::{HashMap, HashSet};
+
+const CAUSE: &str = "name belongs to a route";
+
+/// The names that routes have, whether or not this load balancer serves them.
+#[derive(Default)]
+struct Taken<'a> {
+    hosts: HashSet<&'a str>,
+    /// With the service of the route.
+    ports: HashMap<u16, &'a Folded>,
+}
+
+impl Routed {
+    /// Adds the backends of the catalog's routes, and removes their names from the apps.
+    pub fn add_stored(&mut self, stored: &Stored, owners: &Owners) {
+        let mut taken = Taken::default();
+        for placed in stored.routes.iter().filter(|it| it.placement != Placement::ServicePort) {
+            match &placed.name {
+                RouteName::Host(host, _) => drop(taken.hosts.insert(host.as_str())),
+                RouteName::Port(port) => drop(taken.ports.insert(port.get(), &placed.service)),
+            }
+        }
+
+        for route in &mut self.routes {
+            let service = Text::new(owners.service_of(route.app_name()));
+            let mut messages = taken.remove_hosts(route);
+            messages.extend(taken.close_port(route, &service));
+
+            for message in messages.into_iter().filter(|_| !route.is_vacant) {
+                let diagnostic = EdgeDiagnostic::of_app(route.app_name(), CAUSE, message);
+                self.diagnostics.push(diagnostic.about_service(&service));
+            }
+        }
+
+        self.routes.extend_from_slice(&stored.backends);
+        self.routes.sort_by(|one, other| one.app.cmp(&other.app));
+    }
+}
+
+impl Taken<'_> {
+    /// Returns a message for each host that the route loses.
+    fn remove_hosts(&self, route: &mut Route) -> Vec<String> {
+        let is_taken = |name: &str| self.hosts.contains(label_host(name));
+        let message = |host: &str| {
+            format!(
+                "label {}: {} belongs to a route, which outranks labels; remove it from the label, or see `rutter route list`",
+                route.label("VHOST"),
+                host.escape_debug()
+            )
+        };
+        let messages = Vec::from_iter(route.host_names().filter(|it| is_taken(it)).map(message));
+        if messages.is_empty() {
+            return messages;
+        }
+
+        let rest_of = |entry: &String| {
+            let words = Vec::from_iter(entry.split(' ').filter(|word| !is_taken(word)));
+            let has_host = words.iter().any(|word| !matches!(*word, "-i" | "-m" | "str"));
+            has_host.then(|| words.join(" "))
+        };
+        route.hosts = route.hosts.iter().filter_map(rest_of).collect();
+        messages
+    }
+
+    /// Returns a message if the route loses its port.
+    fn close_port(&self, route: &mut Route, service: &str) -> Option<String> {
+        let port = route.port;
+        let owner = self.ports.get(&port)?;
+
+        route.close_port();
+        // The service's own route may lead to these instances.
+        route.is_port_denied = !Folded::same(owner.as_str(), service);
+
+        Some(format!(
+            "port {port} belongs to a route, which outranks labels; set {} to another one, or see `rutter route list`",
+            route.label("PORT")
+        ))
+    }
+}

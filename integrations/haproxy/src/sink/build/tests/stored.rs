@@ -1,0 +1,145 @@
+//! The routes of the catalog, from a view to the configuration.
+
+use super::*;
+use crate::routes::stored::Context;
+use crate::rows::TaskRow;
+use catalog::Command;
+use catalog::routes::Change as RouteChange;
+use model::route::Route as StoredRoute;
+use model::{Instance, Status, TaskPort};
+use std::collections::BTreeSet;
+
+fn route(name: &str, tag: Option<&str>) -> Command {
+    let mut route = StoredRoute::new(name.parse().unwrap(), "web".into());
+    route.tag = tag.map(|tag| tag.parse().unwrap());
+
+    RouteChange::Set(route, None).by_operator()
+}
+
+fn instance(node: &str, port: u16, tag: &str) -> Command {
+    Command::PutInstance(Box::new(Instance {
+        node: node.into(),
+        id: port.to_string().as_str().into(),
+        service: "web".into(),
+        port: port.into(),
+        tags: [tag.into()].into(),
+        ..Instance::default()
+    }))
+}
+
+fn place(datacenter: Option<&str>, commands: &[Command]) -> Place {
+    let nodes = [rows::node("n", "10.0.0.1"), rows::node("m", "10.0.0.2")];
+    let view = rows::view(nodes.into_iter().chain(commands.iter().cloned()));
+
+    (datacenter.map(str::to_owned), Arc::new(view))
+}
+
+/// The inputs that follow `before`. The first place is the own datacenter.
+fn read(places: &[Place], before: Option<&Inputs>) -> Inputs {
+    let options = match before {
+        Some(before) => Arc::clone(&before.options),
+        None => Arc::new(Options { health_check: true, ..options(false, Runtime::Dynamic) }),
+    };
+    let memory = before.map(|it| Arc::clone(&it.memory)).unwrap_or_default();
+
+    let context = Context {
+        view: &places[0].1,
+        places,
+        options: &options,
+        owners: &Owners::default(),
+        lanes: &before.map(|it| it.stored.lanes.clone()).unwrap_or_default(),
+        busy: &BTreeSet::new(),
+    };
+    let stored = Stored::read(&context).unwrap();
+    Inputs::read(places, stored, options, memory, Arc::default()).unwrap()
+}
+
+/// The addresses that get new connections for a key of the map.
+fn served(built: &Built, key: &str) -> Vec<String> {
+    let map = built.configuration.route_map.as_ref().unwrap();
+    let (_, name) = map.entries.iter().find(|(own, _)| own == key).unwrap();
+    let backend = built.configuration.backends().find(|backend| backend.name == *name).unwrap();
+
+    let ready = backend.servers.iter().filter(|server| server.condition == Condition::Ready);
+    ready.map(|server| server.address.to_string()).collect()
+}
+
+/// The rows of a task of Marathon, without labels.
+fn task(node: &str) -> Vec<Command> {
+    let task = TaskRow {
+        id: format!("web.{node}"),
+        node: node.into(),
+        app: model::App { id: "/web".into(), service_ports: vec![10_000], ..model::App::default() },
+        ports: vec![TaskPort { number: 31_000, service_port: 10_000, ..TaskPort::default() }],
+        ..TaskRow::default()
+    };
+    task.commands()
+}
+
+#[test]
+fn a_task_of_marathon_needs_no_label_for_a_host_or_a_service_port() {
+    let commands = [task("n"), vec![route("a", Some("marathon")), route(":2000", None)]];
+
+    let built = read(&[place(None, &commands.concat())], None).build();
+    assert_eq!(served(&built, "a/"), ["10.0.0.1:31000"]);
+    assert_eq!(served(&built, ":2000/"), ["10.0.0.1:31000"]);
+}
+
+#[test]
+fn a_last_resort_gives_way_only_to_an_instance_with_the_same_tag() {
+    let mut commands = task("m");
+    commands.extend([
+        rows::check("m", "", "disk", Status::Critical),
+        instance("n", 1, "blue"),
+        route("all", None),
+        route("tasks", Some("marathon")),
+    ]);
+
+    let built = read(&[place(None, &commands)], None).build();
+    assert_eq!(served(&built, "all/"), ["10.0.0.1:1"]);
+    assert_eq!(served(&built, "tasks/"), ["10.0.0.2:31000"]);
+}
+
+#[test]
+fn each_tag_comes_from_the_first_datacenter_that_has_it() {
+    let own = [instance("n", 1, "blue"), route("b", Some("blue")), route("g", Some("green"))];
+    let distant = [instance("n", 2, "blue"), instance("n", 3, "green"), route("far", None)];
+
+    let built = read(&[place(None, &own), place(Some("dc2"), &distant)], None).build();
+    assert_eq!(served(&built, "b/"), ["10.0.0.1:1"]);
+    assert_eq!(served(&built, "g/"), ["10.0.0.1:3"]);
+    assert_eq!(built.inputs.stored.routes.len(), 2, "only the own routes count");
+}
+
+#[test]
+fn an_instance_without_an_ip_address_is_reported() {
+    let commands = [rows::node("x", "x.example"), instance("x", 1, "blue"), route("a", None)];
+
+    let built = read(&[place(None, &commands)], None).build();
+    assert!(built.diagnostics.iter().any(|it| it.cause == "instance cannot be reached"));
+}
+
+#[test]
+fn instances_and_tags_change_no_structure_and_an_update_equals_a_whole_build() {
+    let mut commands = vec![route("a", Some("blue")), route(":2000", Some("green"))];
+    let mut last = read(&[place(None, &commands)], None).build();
+
+    for (change, is_update) in [
+        (instance("n", 1, "blue"), true),
+        (instance("n", 2, "green"), false),
+        (instance("n", 3, "green"), true),
+        (route("a", Some("green")), false),
+        (instance("n", 3, "blue"), true),
+        (route(":2000", Some("blue")), false),
+    ] {
+        commands.push(change);
+        let mut inputs = read(&[place(None, &commands)], Some(&last.inputs));
+        let updated = inputs.update(&last);
+        let whole = inputs.build();
+
+        assert_eq!(updated.is_some(), is_update, "{:?}", commands.last());
+        assert!(updated.is_none_or(|updated| updated.configuration == whole.configuration));
+        assert_eq!(whole.structure, last.structure);
+        last = whole;
+    }
+}

@@ -1,0 +1,86 @@
+//! What the sink keeps for the routes of the catalog from one view to the next.
+
+use super::Edge;
+use crate::process::Process;
+use crate::routes::lanes::Lanes;
+use crate::sink::build::Built;
+use crate::sink::closing::Closing;
+use crate::sink::effect::{Comparison, InEffect};
+use algorithms::sync::lock;
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+use tracing::warn;
+
+pub(super) struct Routing {
+    pub lanes: Arc<Lanes>,
+    /// The backends to which HAProxy sent requests when it last responded.
+    pub busy: Arc<BTreeSet<String>>,
+    closing: Closing,
+    in_effect: Arc<InEffect>,
+}
+
+impl Routing {
+    /// Continues with the lanes of an earlier agent. Without its file, the servers of a lane are replaced in place.
+    pub fn load(process: &Process) -> Routing {
+        let text = std::fs::read(path(process)).unwrap_or_default();
+
+        Routing {
+            lanes: Arc::new(serde_json::from_slice(&text).unwrap_or_default()),
+            busy: Arc::default(),
+            closing: Closing::default(),
+            in_effect: Arc::default(),
+        }
+    }
+
+    /// Saves new lanes before HAProxy gets them. Otherwise the next agent could give a lane that is in use to another tag.
+    pub async fn keep(&mut self, lanes: &Lanes, process: &Process) {
+        if *self.lanes == *lanes {
+            return;
+        }
+        self.lanes = Arc::new(lanes.clone());
+
+        let lanes = Arc::clone(&self.lanes);
+        let path = path(process);
+        let save = move || os::files::replace(&path, serde_json::to_vec(&*lanes)?);
+
+        // A full disk must not hold up a switch. The configuration file is in the same directory, and has a finding then.
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
+            warn!(%error, "the tags of HAProxy's backends are not saved");
+        }
+    }
+}
+
+fn path(process: &Process) -> PathBuf {
+    process.beside_config("lanes")
+}
+
+impl Edge {
+    /// Closes the connections that routes no longer allow, and publishes which routes are in effect.
+    pub(super) async fn note_routes(&mut self, built: &Built) {
+        let routing = &mut self.routing;
+        let running = self.live.running();
+
+        if let Some(running) = running {
+            let entries = running.route_entries(&built.inputs.options).into_iter().flatten();
+            routing.busy = Arc::new(entries.map(|(_, backend)| backend.clone()).collect());
+            routing.closing.follow(&self.process, running, built).await;
+        }
+
+        // During a reload it is unknown which worker has answered, and which ports the new one has opened.
+        if self.deploying.as_ref().is_some_and(|deploying| lock(&deploying.loading).is_some()) {
+            return;
+        }
+
+        routing.in_effect = Arc::new(match running {
+            Some(running) => {
+                let none = BTreeSet::new();
+                let closed = self.omissions.as_ref().map_or(&none, |omissions| &omissions.closed);
+                let loaded = self.loaded.as_ref().map(|loaded| &*loaded.routed);
+                routing.in_effect.next(&Comparison::new(built, loaded, running, closed))
+            }
+            None => routing.in_effect.without_haproxy(),
+        });
+        self.access.publish_routes(Arc::clone(&routing.in_effect));
+    }
+}

@@ -27,6 +27,7 @@ mod invitations;
 mod nodes;
 mod operator;
 mod overview;
+mod route_states;
 mod routes;
 #[cfg(test)]
 mod schemas;
@@ -51,6 +52,7 @@ pub use invitations::*;
 pub use nodes::*;
 pub use operator::*;
 pub use overview::*;
+pub use route_states::*;
 pub use routes::*;
 pub use sink_pages::*;
 pub use status::*;

@@ -44,6 +44,7 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<Quota>();
     generator.subschema_for::<RecoverySecretHolder>();
     generator.subschema_for::<RouteOutcome>();
+    generator.subschema_for::<RouteStates>();
     generator.subschema_for::<SecuringProgress>();
     generator.subschema_for::<ServicePort>();
     generator.subschema_for::<Serving>();

@@ -86,7 +86,7 @@ pub use prober::Prober;
 pub use projection::Projection;
 pub use proxies::{
     DelayCause, Proxies, ProxyAnswer, ProxyDelay, ProxyFinding, ProxyGoal, ProxyHost,
-    ProxyQuestion, ProxyReach, Routing,
+    ProxyQuestion, ProxyReach, ProxyRoutes, RouteSupport, Routing,
 };
 pub use reader::Following;
 pub use reader::{

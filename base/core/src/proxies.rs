@@ -1,8 +1,10 @@
 //! The proxies of all hosts, which a rollout asks whether they still use an instance, or already serve it.
+//! They also tell what they do for a route.
 
-use crate::{BoxFuture, Finding, MemberError};
+use crate::{BoxFuture, Finding, MemberError, RouteAtEdge};
 use catalog::InstanceKey;
 use model::Index;
+use model::route::RouteName;
 
 /// A node that runs proxies, or may do so.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,6 +15,19 @@ pub struct ProxyHost {
     pub reach: ProxyReach,
     /// Whether one of its proxies opens service ports.
     pub serves_service_ports: bool,
+    /// Which routes its proxies can serve.
+    pub route_support: RouteSupport,
+}
+
+/// Which routes the proxies of a [`ProxyHost`] can serve.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RouteSupport {
+    /// Its version knows no routes.
+    Outdated,
+    /// At most the routes of ports.
+    Ports,
+    /// It runs a load balancer.
+    HostsAndPorts,
 }
 
 /// Whether the agent of a [`ProxyHost`] can be asked.
@@ -22,23 +37,26 @@ pub enum ProxyReach {
     Local,
     /// It is another agent that is alive.
     Alive,
-    /// It has failed or left. HAProxy and the kernel's rules may have outlived it.
-    Down,
+    /// It has failed. HAProxy and the kernel's rules may have outlived it.
+    Failed,
+    /// It has left the cluster, which does not end HAProxy either.
+    Left,
     /// Its version does not announce whether it runs proxies.
     Older,
 }
 
 /// The state of instances that a rollout waits for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum ProxyGoal {
     /// No proxy has a connection to them, or opens one.
+    #[default]
     Unused,
     /// Every proxy that is meant to route to them sends them new connections.
     Served,
 }
 
 /// A question to the proxies of a host.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ProxyQuestion {
     /// The state that the caller waits for.
     pub goal: ProxyGoal,
@@ -48,12 +66,19 @@ pub struct ProxyQuestion {
     pub instances: Vec<InstanceKey>,
     /// The services whose findings the caller wants. With the goal `Served`, it is the service of the instances.
     pub services: Vec<String>,
+    /// The routes whose states the caller wants.
+    pub routes: Vec<RouteName>,
 }
 
 impl ProxyQuestion {
     /// Asks only for the findings about these services. The question names no instance, so nothing delays it.
     pub fn for_findings(services: Vec<String>) -> ProxyQuestion {
-        ProxyQuestion { goal: ProxyGoal::Unused, index: Index(0), instances: Vec::new(), services }
+        ProxyQuestion { services, ..ProxyQuestion::default() }
+    }
+
+    /// Asks only for the states of these routes, which were written at `index` or before.
+    pub fn for_routes(routes: Vec<RouteName>, index: Index) -> ProxyQuestion {
+        ProxyQuestion { routes, index, ..ProxyQuestion::default() }
     }
 }
 
@@ -66,6 +91,21 @@ pub struct ProxyAnswer {
     pub routing: Option<Routing>,
     /// Their findings about the services of the question.
     pub findings: Vec<ProxyFinding>,
+    /// If the question names routes: what each proxy does for them.
+    pub routes: Vec<ProxyRoutes>,
+}
+
+/// What one proxy does for the routes of a question.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ProxyRoutes {
+    /// The sink, as `KIND/NAME`.
+    pub sink: String,
+    /// Whether it serves the routes of host names.
+    pub is_load_balancer: bool,
+    /// Whether it has applied the index of the question. If so, a route that it does not list is not meant for it.
+    pub is_applied: bool,
+    /// The routes that are in effect there.
+    pub routes: Vec<RouteAtEdge>,
 }
 
 /// What a proxy does for some instances, the least first.

@@ -91,6 +91,11 @@ pub trait SinkAccess: Any + Send + Sync {
         self.is_proxy()
     }
 
+    /// Whether this proxy serves the routes of host names.
+    fn is_load_balancer(&self) -> bool {
+        false
+    }
+
     /// The policy by which the sink selects instances, if its settings can choose another than the default.
     fn policy(&self) -> Option<catalog::assessment::Policy> {
         None

@@ -222,6 +222,30 @@ paths:
           description: The findings, such as why a load balancer refuses the service.
           content: { application/json: { schema: { $ref: "#/components/schemas/ProxyFindings" } } }
 
+  /v1/rutter/route-states:
+    get:
+      operationId: readRouteStates
+      tags: [deployments]
+      summary: Ask the proxies of all hosts what they do for some routes
+      x-permissions: "`service:read` for the service of each route. Other routes are left out."
+      parameters:
+        - name: route
+          in: query
+          schema: { type: array, items: { type: string }, maxItems: 100 }
+          description: The name of a route. Repeat the parameter for several routes.
+        - name: request
+          in: query
+          schema: { type: string }
+          description: In place of `route`, a URL or `:PORT`. The response has the route that it takes.
+        - name: index
+          in: query
+          schema: { type: integer, minimum: 0 }
+          description: The `Index` of a change that the response must include.
+      responses:
+        "200":
+          description: The state of each route at each proxy that is meant to serve it.
+          content: { application/json: { schema: { $ref: "#/components/schemas/RouteStates" } } }
+
   /v1/rutter/flapping/{instances}:
     delete:
       operationId: releaseFlapping

@@ -12,7 +12,7 @@ use local::LocalProxies;
 use prost::Message;
 use rutter_core::{
     BoxFuture, CatalogReader, MemberError, Proxies, ProxyAnswer, ProxyHost, ProxyQuestion,
-    ProxyReach, Sinks,
+    ProxyReach, RouteSupport, Sinks,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +23,11 @@ use tracing::{debug, warn};
 const TAG: &str = "rutter_proxy";
 const WITH_PORTS: &str = "ports";
 const WITHOUT_PORTS: &str = "1";
+
+/// The tag of a node whose proxies know routes, and its values with and without a load balancer.
+const ROUTES_TAG: &str = "rutter_routes";
+const WITH_HOSTS: &str = "hosts";
+const WITHOUT_HOSTS: &str = "1";
 
 /// How long a host may take to respond.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(3);
@@ -55,11 +60,8 @@ impl ClusterProxies {
         let Some(gossip) = &self.gossip else { return };
 
         let result = match self.own_host() {
-            Some(host) => {
-                let value = if host.serves_service_ports { WITH_PORTS } else { WITHOUT_PORTS };
-                gossip.set_extra_tags(Tags::from([(TAG.to_owned(), value.to_owned())]))
-            }
-            None => gossip.remove_extra_tag(TAG),
+            Some(host) => gossip.set_extra_tags(tags(&host)),
+            None => gossip.remove_extra_tag(TAG).and_then(|()| gossip.remove_extra_tag(ROUTES_TAG)),
         };
 
         if let Err(error) = result {
@@ -69,11 +71,21 @@ impl ClusterProxies {
 
     fn own_host(&self) -> Option<ProxyHost> {
         let proxies = self.local.all();
+        if proxies.is_empty() {
+            return None;
+        }
 
-        (!proxies.is_empty()).then(|| ProxyHost {
+        let route_support = if proxies.iter().any(|proxy| proxy.access.is_load_balancer()) {
+            RouteSupport::HostsAndPorts
+        } else {
+            RouteSupport::Ports
+        };
+
+        Some(ProxyHost {
             node: self.node.clone(),
             reach: ProxyReach::Local,
             serves_service_ports: proxies.iter().any(|proxy| proxy.access.serves_service_ports()),
+            route_support,
         })
     }
 
@@ -122,18 +134,33 @@ impl Proxies for ClusterProxies {
     }
 }
 
+/// The tags from which [`host`] makes this host again at the other nodes.
+fn tags(host: &ProxyHost) -> Tags {
+    let ports = if host.serves_service_ports { WITH_PORTS } else { WITHOUT_PORTS };
+    let hosts =
+        if host.route_support == RouteSupport::HostsAndPorts { WITH_HOSTS } else { WITHOUT_HOSTS };
+
+    Tags::from([(TAG.to_owned(), ports.to_owned()), (ROUTES_TAG.to_owned(), hosts.to_owned())])
+}
+
 fn host(member: &Member) -> Option<ProxyHost> {
     let tag = member.tags.get(TAG);
-    let reach = match (tag, member.status == Status::Alive) {
-        (Some(_), true) => ProxyReach::Alive,
-        (Some(_), false) => ProxyReach::Down,
+    let reach = match (tag, member.status) {
+        (Some(_), Status::Alive) => ProxyReach::Alive,
+        (Some(_), Status::Failed) => ProxyReach::Failed,
+        (Some(_), _) => ProxyReach::Left,
         // Both tags were introduced by the same release.
-        (None, true) if !member.tags.contains_key(VERSION_TAG) => ProxyReach::Older,
+        (None, Status::Alive) if !member.tags.contains_key(VERSION_TAG) => ProxyReach::Older,
         (None, _) => return None,
+    };
+    let route_support = match member.tags.get(ROUTES_TAG).map(String::as_str) {
+        Some(WITH_HOSTS) => RouteSupport::HostsAndPorts,
+        Some(_) => RouteSupport::Ports,
+        None => RouteSupport::Outdated,
     };
 
     let serves_service_ports = tag.is_some_and(|value| value == WITH_PORTS);
-    Some(ProxyHost { node: member.name.clone(), reach, serves_service_ports })
+    Some(ProxyHost { node: member.name.clone(), reach, serves_service_ports, route_support })
 }
 
 /// Responds on the caller's runtime, so that the thread of gossip stays free for its probes.
@@ -166,8 +193,8 @@ mod tests {
     fn a_member_is_a_host_unless_it_is_known_to_run_no_proxy() {
         for (tags, status, expected) in [
             (&[VERSION_TAG, TAG][..], Status::Alive, Some(ProxyReach::Alive)),
-            (&[VERSION_TAG, TAG], Status::Failed, Some(ProxyReach::Down)),
-            (&[VERSION_TAG, TAG], Status::Left, Some(ProxyReach::Down)),
+            (&[VERSION_TAG, TAG], Status::Failed, Some(ProxyReach::Failed)),
+            (&[VERSION_TAG, TAG], Status::Left, Some(ProxyReach::Left)),
             (&[VERSION_TAG], Status::Alive, None),
             (&[], Status::Alive, Some(ProxyReach::Older)),
             (&[], Status::Left, None),

@@ -7,6 +7,7 @@
 //! | `rutter_version` | the version of rutter; `build` has the version of Consul's API |
 //! | `rutter_backup` | the node's last backup: seconds since 1970, a colon, and `scheduled` or `manual` |
 //! | `rutter_proxy` | the node runs a proxy: `ports` if one opens service ports, otherwise 1 |
+//! | `rutter_routes` | its proxies know routes: `hosts` if one is a load balancer, otherwise 1 |
 //! | `rutter_zones` | of a server: a digest of the description of its DNS zones |
 //! | `rutter_log` | the server's ID in the log, in hexadecimal digits |
 //! | `rutter_cluster` | the cluster's ID; only with entries in the log |

@@ -167,6 +167,7 @@ def deployments(call: Client) -> None:
     call("readServing", "web", node="n2")
     call("readServing", "unknown", status=404)
     call("readProxyFindings", "web")
+    call("readRouteStates", request="shop.example/cart")
 
     call("setWeight", "web", weight=9, tag="blue")
     assert call("listWeights") and call("readWeights", "web")

@@ -56,7 +56,7 @@ impl Survey {
             ProxyReach::Alive => true,
             // A drain counts the connections of all this agent's sinks by itself.
             ProxyReach::Local => question.goal == ProxyGoal::Served,
-            ProxyReach::Down | ProxyReach::Older => false,
+            ProxyReach::Failed | ProxyReach::Left | ProxyReach::Older => false,
         });
 
         let answers = ask_all(&*proxies, &hosts, &question, ROUND_LIMIT).await;
@@ -148,14 +148,14 @@ impl Report {
     }
 
     fn add_unaskable(&mut self, call: &Call, hosts: &[ProxyHost]) {
-        for (reach, cause) in [
+        for (reaches, cause) in [
             (
-                ProxyReach::Down,
+                &[ProxyReach::Failed, ProxyReach::Left][..],
                 "the agent is down; `rutter force-leave -prune` forgets a retired node",
             ),
-            (ProxyReach::Older, "the agent is too old to report them; upgrade it"),
+            (&[ProxyReach::Older], "the agent is too old to report them; upgrade it"),
         ] {
-            let hosts = Vec::from_iter(hosts.iter().filter(|host| host.reach == reach));
+            let hosts = Vec::from_iter(hosts.iter().filter(|host| reaches.contains(&host.reach)));
             if hosts.is_empty() {
                 continue;
             }

@@ -61,6 +61,7 @@ pub async fn served(call: Call) -> Result<Answer, Problem> {
             index,
             instances: vec![key.node_key().instance(&row.id)],
             services: vec![row.service.to_string()],
+            routes: Vec::new(),
         };
         let report = Survey::default().ask(&call, question).await;
         add_verdict(&mut serving, report, asks_for_proxy(row));
@@ -121,7 +122,7 @@ fn lacks_port_proxy(call: &Call) -> bool {
 
     proxies.hosts().iter().all(|host| match host.reach {
         ProxyReach::Local | ProxyReach::Alive => !host.serves_service_ports,
-        ProxyReach::Down => true,
+        ProxyReach::Failed | ProxyReach::Left => true,
         ProxyReach::Older => false,
     })
 }

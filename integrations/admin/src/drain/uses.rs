@@ -47,8 +47,12 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
         let checks = subject.iter().filter_map(|row| view.draining(Tenant::DEFAULT, row));
         if let Some(index) = checks.map(|check| check.modified).max() {
             let instances = subject.iter().map(|row| key_of(row)).collect();
-            let question =
-                ProxyQuestion { goal: ProxyGoal::Unused, index, instances, services: Vec::new() };
+            let question = ProxyQuestion {
+                goal: ProxyGoal::Unused,
+                index,
+                instances,
+                ..ProxyQuestion::default()
+            };
             let report = survey.ask(&call, question).await;
             uses.extend(report.delays);
             unknown = report.unknown;

@@ -1,9 +1,12 @@
 //! The question to the proxies of another node, and its response. They travel over the TCP port of gossip.
 
+mod routes;
+
 use super::findings::Listed;
 use catalog::InstanceKey;
 use model::{Folded, Index, Tenant};
 use prost::{Enumeration, Message, Oneof};
+use routes::SinkRoutes;
 use rutter_core::{
     DelayCause, ProxyAnswer, ProxyDelay, ProxyFinding, ProxyGoal, ProxyQuestion, Routing,
 };
@@ -27,6 +30,9 @@ pub(crate) struct Question {
     /// The services whose findings the sender wants. Older versions ignore them.
     #[prost(string, repeated, tag = "4")]
     services: Vec<String>,
+    /// The names of the routes whose states the sender wants. Older versions ignore them.
+    #[prost(string, repeated, tag = "5")]
+    routes: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -42,11 +48,13 @@ pub(crate) struct Response {
     /// The proxies that have not reached the goal.
     #[prost(message, repeated, tag = "1")]
     delays: Vec<Delay>,
-    /// Older versions send neither this field nor the following one.
+    /// Older versions send neither this field nor the following ones.
     #[prost(enumeration = "RoutingCode", optional, tag = "2")]
     routing: Option<i32>,
     #[prost(message, repeated, tag = "3")]
     findings: Vec<ServiceFinding>,
+    #[prost(message, repeated, tag = "4")]
+    routes: Vec<SinkRoutes>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
@@ -104,6 +112,7 @@ impl From<&ProxyQuestion> for Question {
             index: question.index.0,
             instances: instances.collect(),
             services: question.services.clone(),
+            routes: question.routes.iter().map(ToString::to_string).collect(),
         }
     }
 }
@@ -121,6 +130,7 @@ impl From<Question> for ProxyQuestion {
             index: Index(question.index),
             instances: instances.collect(),
             services: question.services,
+            routes: question.routes.iter().filter_map(|name| name.parse().ok()).collect(),
         }
     }
 }
@@ -141,6 +151,7 @@ impl From<ProxyAnswer> for Response {
             delays: answer.delays.into_iter().map(Delay::from).collect(),
             routing: routing.map(i32::from),
             findings: findings.collect(),
+            routes: answer.routes.into_iter().map(SinkRoutes::from).collect(),
         }
     }
 }
@@ -162,6 +173,7 @@ impl From<Response> for ProxyAnswer {
             delays: response.delays.into_iter().map(ProxyDelay::from).collect(),
             routing,
             findings: findings.collect(),
+            routes: response.routes.into_iter().map(Into::into).collect(),
         }
     }
 }
@@ -232,6 +244,7 @@ mod tests {
             delays: vec![ProxyDelay { sink: "haproxy/edge".into(), cause }],
             routing: Some(Routing::Intended),
             findings: vec![ProxyFinding { cause: "host is taken".into(), finding }],
+            routes: Vec::new(),
         }
     }
 

@@ -1,10 +1,10 @@
-//! Finds out whether the proxies of this node have reached the goal of a rollout, and what they report about a service.
+//! Finds out whether the proxies of this node have reached the goal of a rollout, and what they report about a service or route.
 
 use catalog::InstanceKey;
 use model::Folded;
 use rutter_core::{
     AtEdge, CatalogReader, Component, DelayCause, Finding, Position, ProxyAnswer, ProxyDelay,
-    ProxyFinding, ProxyGoal, ProxyQuestion, Routing, SinkAccess, Sinks,
+    ProxyFinding, ProxyGoal, ProxyQuestion, ProxyRoutes, Routing, SinkAccess, Sinks,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -65,6 +65,10 @@ impl LocalProxies {
             self.add_progress(question, &mut answer).await;
         }
 
+        if !question.routes.is_empty() {
+            answer.routes = self.routes(question).await;
+        }
+
         // The findings are read last, so that they are at least as new as the states of the instances.
         if !question.services.is_empty() {
             answer.findings = self.findings(&question.services);
@@ -99,6 +103,24 @@ impl LocalProxies {
         if question.goal == ProxyGoal::Served {
             answer.routing = Some(best_routing);
         }
+    }
+
+    async fn routes(&self, question: &ProxyQuestion) -> Vec<ProxyRoutes> {
+        let _stays_behind = timeout(CATCH_UP_LIMIT, self.reader.reached(question.index)).await;
+        let newest = self.reader.view().index();
+
+        let mut states = Vec::new();
+        for Proxy { name, position, access } in self.all() {
+            // The position is read first. Otherwise a route that arrives in between would seem not to be meant for the proxy.
+            let is_applied = position.index(newest) >= Some(question.index);
+            let routes = access.routes(Some(&question.routes));
+
+            let is_load_balancer = access.is_load_balancer();
+            if is_load_balancer || access.serves_service_ports() {
+                states.push(ProxyRoutes { sink: name, is_load_balancer, is_applied, routes });
+            }
+        }
+        states
     }
 
     fn routing(&self, proxy: &Proxy, question: &ProxyQuestion, states: &[AtEdge]) -> Routing {

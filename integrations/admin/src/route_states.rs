@@ -1,0 +1,206 @@
+//! `GET /v1/rutter/route-states`: what each proxy does for some routes, for `route set -wait`, `why` and the web UI.
+//!
+//! The agent that gets the request asks the proxies directly, so the caller needs only `service:read` for the route's
+//! service, and the states are known while the servers are down. `verdict` puts the responses into words.
+
+mod verdict;
+
+use crate::proxies::{ask_all, shown_node};
+use api::{RouteAtProxies, RouteStates};
+use catalog::routes::StoredRoute;
+use catalog::{Authorizer, IfCached, View};
+use model::Index;
+use model::route::{InvalidRoute, RouteName};
+use rutter_core::{ProxyAnswer, ProxyHost, ProxyQuestion, ProxyReach, RouteSupport};
+use rutter_http::Context;
+use rutter_http::answer::Answer;
+use rutter_http::call::Call;
+use rutter_http::problem::Problem;
+use std::time::Duration;
+
+/// The most routes of one request.
+pub(crate) const MAX_ROUTES: usize = 100;
+
+/// The most nodes that are asked. Load balancers come first; the others run the proxy for ports.
+const MAX_NODES: usize = 1024;
+
+/// How long all nodes together may take. The state at the others is unknown.
+const ROUND_LIMIT: Duration = Duration::from_secs(3);
+
+/// A name that the proxies are asked for.
+pub(crate) struct Wanted {
+    pub name: RouteName,
+    /// `None` if the name has no route, so that no proxy should serve it.
+    pub stored: Option<StoredRoute>,
+}
+
+/// What one node has said.
+struct Reply {
+    host: ProxyHost,
+    /// `None` if it cannot be asked, or has not responded.
+    answer: Option<ProxyAnswer>,
+}
+
+/// Reports on each `route`, or on the route that a `request` takes. With `index`, this agent first catches up to it.
+pub async fn states(call: Call) -> Result<Answer, Problem> {
+    let names = call.query.all("route").map(parse).collect::<Result<Vec<_>, _>>()?;
+    let request = call.query.given("request").map(parse).transpose()?;
+    if names.is_empty() == request.is_none() || names.len() > MAX_ROUTES {
+        return Err(Problem::Bad(format!("Give one request, or 1 to {MAX_ROUTES} routes")));
+    }
+
+    let index = match call.query.given("index").map(str::parse) {
+        Some(Ok(index)) => Index(index),
+        Some(Err(_)) => return Err(Problem::bad("Invalid index")),
+        None => Index(0),
+    };
+    let reader = &call.here().reader;
+    reader.reached(index).await;
+
+    let permissions = call.authorizer();
+    let find = |view: &View| match &request {
+        Some(request) => Ok(Found::by_request(view, &permissions, request)?),
+        None => Ok(Found::by_names(view, &permissions, &names)?),
+    };
+    let found = call.evaluate(reader.view(), find).await?;
+
+    // An older version of a route would pass for the change that the caller waits for.
+    if found.index < index {
+        return Err(Problem::Own {
+            status: http::StatusCode::SERVICE_UNAVAILABLE,
+            code: "Behind",
+            text: format!("this agent has not received the index {} yet; try again", index.0),
+        });
+    }
+
+    Ok(Answer::json(&RouteStates {
+        labelled_services: found.labelled_services,
+        other_routes: found.other_routes,
+        ..survey(&call.context, &permissions, &found.wanted).await
+    }))
+}
+
+fn parse(given: &str) -> Result<RouteName, Problem> {
+    given.parse().map_err(|mistake: InvalidRoute| Problem::Bad(mistake.to_string()))
+}
+
+/// What the catalog says about the names of a request, as far as the caller may read it.
+#[derive(Default)]
+struct Found {
+    index: Index,
+    wanted: Vec<Wanted>,
+    labelled_services: Vec<String>,
+    other_routes: Vec<String>,
+}
+
+impl Found {
+    fn by_names(view: &View, permissions: &Authorizer, names: &[RouteName]) -> IfCached<Found> {
+        let mut found = Found { index: view.index(), ..Found::default() };
+
+        for name in names {
+            let stored = view.route(permissions.tenant(), name)?;
+            if stored.as_ref().is_none_or(|stored| may_read(permissions, stored)) {
+                found.wanted.push(Wanted { name: name.clone(), stored });
+            }
+        }
+        Ok(found)
+    }
+
+    /// Decides as a load balancer does: the routes of the exact name come first, then labels, and then a wildcard.
+    fn by_request(view: &View, permissions: &Authorizer, request: &RouteName) -> IfCached<Found> {
+        let tenant = permissions.tenant();
+        let mut found = Found { index: view.index(), ..Found::default() };
+
+        if view.is_name_free(tenant, request)? {
+            let labelled = view.labelled(tenant, &request.root())?;
+            if !labelled.is_empty() {
+                found.labelled_services.extend(labelled.iter().map(ToString::to_string));
+                found.labelled_services.retain(|service| permissions.service_read(service));
+                return Ok(found);
+            }
+        }
+
+        let taken = match request {
+            RouteName::Host(host, path) => view.lookup(tenant, host, path.as_str())?,
+            RouteName::Port(_) => view.route(tenant, request)?,
+        };
+
+        match (taken, request.host()) {
+            (Some(stored), _) if may_read(permissions, &stored) => {
+                found.wanted.push(Wanted { name: stored.route.name.clone(), stored: Some(stored) });
+            }
+            (None, Some(host)) => {
+                let others = view.routes_of_host(tenant, host)?;
+                let readable = others.iter().filter(|stored| may_read(permissions, stored));
+                let names = readable.take(MAX_ROUTES).map(|stored| stored.route.name.to_string());
+                found.other_routes.extend(names);
+            }
+            _ => {}
+        }
+        Ok(found)
+    }
+}
+
+fn may_read(permissions: &Authorizer, stored: &StoredRoute) -> bool {
+    !stored.route.is_hidden() && permissions.service_read(stored.route.service.as_str())
+}
+
+/// Asks the proxies for these routes. The caller checks the permissions for the routes.
+pub(crate) async fn survey(
+    context: &Context,
+    permissions: &Authorizer,
+    wanted: &[Wanted],
+) -> RouteStates {
+    let mut hosts = context.lifecycle.proxies().map(|it| it.hosts()).unwrap_or_default();
+    hosts.retain(|host| wanted.iter().any(|route| verdict::concerns(host, &route.name)));
+    hosts.sort_by_cached_key(|host| {
+        (host.route_support != RouteSupport::HostsAndPorts, host.node.clone())
+    });
+
+    let unasked_nodes = hosts.len().saturating_sub(MAX_NODES);
+    hosts.truncate(MAX_NODES);
+    let replies = ask(context, hosts, wanted).await;
+
+    let routes = wanted.iter().map(|route| describe(route, &replies, permissions)).collect();
+    RouteStates { routes, unasked_nodes, ..RouteStates::default() }
+}
+
+/// The replies in the order of the hosts.
+async fn ask(context: &Context, hosts: Vec<ProxyHost>, wanted: &[Wanted]) -> Vec<Reply> {
+    let Some(proxies) = context.lifecycle.proxies() else { return Vec::new() };
+
+    // The newest index would be a moving target for the proxies of a busy cluster.
+    let index = wanted.iter().filter_map(|route| Some(route.stored.as_ref()?.modified)).max();
+    let names = wanted.iter().map(|route| route.name.clone()).collect();
+    let question = ProxyQuestion::for_routes(names, index.unwrap_or_default());
+
+    let askable = Vec::from_iter(hosts.iter().filter(|host| can_be_asked(host)).cloned());
+    let mut answers = ask_all(&*proxies, &askable, &question, ROUND_LIMIT).await.into_iter();
+
+    let mut replies = Vec::new();
+    for host in hosts {
+        let answer = if can_be_asked(&host) { answers.next().flatten() } else { None };
+        replies.push(Reply { host, answer });
+    }
+    replies
+}
+
+fn can_be_asked(host: &ProxyHost) -> bool {
+    matches!(host.reach, ProxyReach::Local | ProxyReach::Alive)
+        && host.route_support != RouteSupport::Outdated
+}
+
+fn describe(wanted: &Wanted, replies: &[Reply], permissions: &Authorizer) -> RouteAtProxies {
+    let mut described = RouteAtProxies { route: wanted.name.to_string(), ..Default::default() };
+    if let Some(StoredRoute { route, .. }) = &wanted.stored {
+        described.service = route.service.to_string();
+        described.tag = route.tag.as_ref().map(ToString::to_string).unwrap_or_default();
+        described.group = route.options.group.as_ref().map(ToString::to_string).unwrap_or_default();
+    }
+
+    for Reply { host, answer } in replies {
+        let node = shown_node(permissions, host);
+        described.proxies.extend(verdict::of_host(wanted, host, node, answer.as_ref()));
+    }
+    described
+}

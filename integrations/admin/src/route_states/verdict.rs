@@ -1,0 +1,169 @@
+//! Decides what the reply of one node means for one route. A node that may serve an older version is never left out.
+
+use super::Wanted;
+use api::{RouteAtProxy, RouteCondition};
+use model::route::RouteName;
+use rutter_core::{ProxyAnswer, ProxyHost, ProxyReach, ProxyRoutes, RouteState, RouteSupport};
+
+/// Whether a node may be meant to serve a route of this name.
+pub(super) fn concerns(host: &ProxyHost, name: &RouteName) -> bool {
+    let is_load_balancer = host.route_support == RouteSupport::HostsAndPorts;
+
+    match host.reach {
+        ProxyReach::Left | ProxyReach::Older => false,
+        // HAProxy outlives its agent, whereas the proxy for ports has failed with it.
+        ProxyReach::Failed => is_load_balancer,
+        ProxyReach::Local | ProxyReach::Alive => match host.route_support {
+            RouteSupport::HostsAndPorts => true,
+            RouteSupport::Ports => host.serves_service_ports && name.port().is_some(),
+            RouteSupport::Outdated => host.serves_service_ports,
+        },
+    }
+}
+
+/// The states of a route at the proxies of a host, which the caller knows as `node`.
+pub(super) fn of_host(
+    wanted: &Wanted,
+    host: &ProxyHost,
+    node: &str,
+    answer: Option<&ProxyAnswer>,
+) -> Vec<RouteAtProxy> {
+    if !concerns(host, &wanted.name) {
+        return Vec::new();
+    }
+    if let Some(answer) = answer {
+        return answer.routes.iter().filter_map(|proxy| of_proxy(wanted, proxy, node)).collect();
+    }
+
+    let mut state = RouteCondition::Unknown;
+    let text = if host.route_support == RouteSupport::Outdated {
+        state = RouteCondition::Outdated;
+        format!("the agent on {node} is too old for routes; upgrade it")
+    } else if host.reach == ProxyReach::Failed {
+        format!(
+            "the agent on {node} has failed, and its HAProxy may still serve older routes; \
+             start it, or run `rutter force-leave` if it is gone for good"
+        )
+    } else {
+        format!("the agent on {node} does not respond on its gossip port")
+    };
+
+    vec![RouteAtProxy { node: node.to_owned(), state, text, ..RouteAtProxy::default() }]
+}
+
+/// Returns `None` if the route is not meant for the proxy.
+fn of_proxy(wanted: &Wanted, proxy: &ProxyRoutes, node: &str) -> Option<RouteAtProxy> {
+    let is_host = wanted.name.host().is_some();
+    if is_host && !proxy.is_load_balancer {
+        return None;
+    }
+
+    let listed = proxy.routes.iter().find(|route| route.name == wanted.name);
+    let current = match (&wanted.stored, listed) {
+        (None, None) => return None,
+        (Some(_), None) if proxy.is_applied => return None,
+        (Some(stored), Some(listed)) if listed.modified >= stored.modified => Some(&listed.state),
+        _ => None,
+    };
+
+    let (state, clause) = match current {
+        None => (RouteCondition::Pending, "has not applied the last change yet".to_owned()),
+        Some(RouteState::Serving(0)) if is_host => {
+            (RouteCondition::Empty, "answers 503, because it has no healthy instance".to_owned())
+        }
+        Some(RouteState::Serving(0)) => (
+            RouteCondition::Empty,
+            "refuses connections, because it has no healthy instance".to_owned(),
+        ),
+        Some(RouteState::Serving(1)) => (RouteCondition::Serving, "leads to 1 instance".to_owned()),
+        Some(RouteState::Serving(count)) => {
+            (RouteCondition::Serving, format!("leads to {count} instances"))
+        }
+        Some(RouteState::Unreadable) => (
+            RouteCondition::Unreadable,
+            "may not read the service; give its token service:read and node:read".to_owned(),
+        ),
+        Some(RouteState::Refused(reason)) => {
+            (RouteCondition::Refused, format!("cannot serve it: {reason}"))
+        }
+    };
+
+    Some(RouteAtProxy {
+        node: node.to_owned(),
+        sink: proxy.sink.clone(),
+        state,
+        instances: if let Some(RouteState::Serving(count)) = current { *count } else { 0 },
+        text: format!("{} on {node} {clause}", proxy.sink),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use catalog::routes::StoredRoute;
+    use model::Index;
+    use model::route::Route;
+    use rutter_core::RouteAtEdge;
+
+    /// The route with this name; it was written at the index 10, unless it is removed.
+    fn wanted(name: &str, exists: bool) -> Wanted {
+        let name: RouteName = name.parse().unwrap();
+        let route = Route::new(name.clone(), "web".into());
+        let stored = StoredRoute { route, modified: Index(10), is_service_port: false };
+
+        Wanted { name, stored: exists.then_some(stored) }
+    }
+
+    #[test]
+    fn a_proxy_is_pending_until_it_has_the_present_version_or_is_known_not_to_want_it() {
+        for (exists, version_at_proxy, is_applied, expected) in [
+            (true, Some(10), false, Some(RouteCondition::Serving)),
+            (true, Some(11), false, Some(RouteCondition::Serving)),
+            (true, Some(9), true, Some(RouteCondition::Pending)),
+            (true, None, false, Some(RouteCondition::Pending)),
+            (true, None, true, None),
+            (false, Some(10), true, Some(RouteCondition::Pending)),
+            (false, None, false, None),
+        ] {
+            let wanted = wanted("shop.example", exists);
+            let listed = version_at_proxy.map(|version| RouteAtEdge {
+                name: wanted.name.clone(),
+                modified: Index(version),
+                state: RouteState::Serving(2),
+            });
+            let proxy = ProxyRoutes {
+                sink: "haproxy/edge".into(),
+                is_load_balancer: true,
+                is_applied,
+                routes: listed.into_iter().collect(),
+            };
+
+            let state = of_proxy(&wanted, &proxy, "lb1").map(|found| found.state);
+
+            assert_eq!(state, expected, "{exists} {proxy:?}");
+        }
+    }
+
+    #[test]
+    fn a_node_without_a_reply_counts_if_it_may_serve_the_route() {
+        use ProxyReach::{Alive, Failed, Left};
+        use RouteSupport::{HostsAndPorts, Outdated, Ports};
+
+        for (name, reach, route_support, expected) in [
+            ("shop.example", Alive, HostsAndPorts, Some(RouteCondition::Unknown)),
+            ("shop.example", Failed, HostsAndPorts, Some(RouteCondition::Unknown)),
+            ("shop.example", Left, HostsAndPorts, None),
+            ("shop.example", Alive, Outdated, Some(RouteCondition::Outdated)),
+            ("shop.example", Alive, Ports, None),
+            (":5432", Alive, Ports, Some(RouteCondition::Unknown)),
+            (":5432", Failed, Ports, None),
+        ] {
+            let host =
+                ProxyHost { node: "n1".into(), reach, serves_service_ports: true, route_support };
+
+            let state = of_host(&wanted(name, true), &host, "n1", None).pop().map(|it| it.state);
+
+            assert_eq!(state, expected, "{name} {host:?}");
+        }
+    }
+}

@@ -1,10 +1,11 @@
 //! `rutter route`: leads a host name or a port to a service.
 //!
-//! This file sets and removes a route. `list` shows the routes, and `domains` has the operator's rules. The servers parse
-//! every name, tag and timeout, so that the command and the HTTP API accept the same.
+//! This file sets and removes a route. `list` shows the routes, `domains` has the operator's rules, and `wait` asks the
+//! load balancers. The servers parse every name, tag and timeout, so that the command and the HTTP API accept the same.
 
 mod domains;
 mod list;
+mod wait;
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::{ClientFlags, go_bool};
@@ -15,6 +16,7 @@ use clap::{Args, Subcommand};
 use client::{Client, ClientError, Query, Typed};
 use http::Method;
 use serde::de::DeserializeOwned;
+use wait::WaitFlag;
 
 const ROUTES: &str = "/v1/rutter/routes";
 
@@ -39,7 +41,7 @@ pub enum Route {
 #[command(
     long_about = "Leads a host name or a port to a service. If the route exists, what you omit keeps its value, but a route \
                   that gets another service loses its tag.",
-    after_help = "Examples:\n  $ rutter route set shop.example web -tag=blue\n  \
+    after_help = "Examples:\n  $ rutter route set shop.example web -tag=blue -wait\n  \
                   $ rutter route set shop.example/api api -strip-prefix\n  $ rutter route set :5432 pg -tag=primary"
 )]
 pub struct Set {
@@ -72,6 +74,8 @@ pub struct Set {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
+    wait: WaitFlag,
+    #[command(flatten)]
     common: Common,
 }
 
@@ -80,6 +84,8 @@ pub struct Set {
 pub struct Remove {
     /// HOST, HOST/PATH or :PORT
     route: String,
+    #[command(flatten)]
+    wait: WaitFlag,
     #[command(flatten)]
     common: Common,
 }
@@ -113,7 +119,9 @@ impl Set {
         let body = serde_json::to_string(&self.change()).map_err(|error| error.to_string())?;
 
         let outcome = send(&client, Method::PUT, ROUTES, &Query::new(), body).await?;
-        report(self.common.format, &self.route, &outcome)
+        report(self.common.format, &self.route, &outcome)?;
+
+        self.wait.until_applied(&client, &self.route, &outcome.body).await
     }
 
     fn change(&self) -> RouteChange {
@@ -138,7 +146,9 @@ impl Remove {
         let query = Query::new().with("route", &self.route);
 
         let outcome = send(&client, Method::DELETE, ROUTES, &query, String::new()).await?;
-        report(self.common.format, &self.route, &outcome)
+        report(self.common.format, &self.route, &outcome)?;
+
+        self.wait.until_applied(&client, &self.route, &outcome.body).await
     }
 }
 

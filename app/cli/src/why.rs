@@ -1,9 +1,11 @@
 //! `rutter why`: explains why instances are returned or withheld by DNS and HTTP.
 //!
-//! The agent makes the explanation (`/v1/rutter/why/`); this module queries and formats it.
+//! The agent makes the explanation (`/v1/rutter/why/`); this module queries and formats it. For a URL, a host or a port,
+//! `way` first finds the service to which the load balancers lead it.
 
 mod explanation;
 mod goal;
+mod way;
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
@@ -20,11 +22,12 @@ use serde_json::json;
 use std::fmt;
 use std::time::Duration;
 use tokio::time::timeout;
+use way::Way;
 
 /// Explains why the instances of a service are returned or withheld.
 #[derive(Args)]
 #[command(
-    after_help = "Examples:\n  $ rutter why web\n  $ rutter why web@n1\n  $ rutter why -passing -tag=v1 web\n  \
+    after_help = "Examples:\n  $ rutter why web\n  $ rutter why web@n1\n  $ rutter why shop.example/api\n  $ rutter why -passing -tag=v1 web\n  \
                         $ rutter why v1.web.service.consul\n  $ rutter why -as=dns -type=A -edns=512 web\n  \
                         $ rutter why -token=SECRET web\n  $ rutter why -wait consul"
 )]
@@ -64,7 +67,7 @@ pub struct Why {
     format: Format,
     #[command(flatten)]
     connection: ConnectionFlags,
-    /// A service, SERVICE@NODE, a node, or a DNS name
+    /// A service, SERVICE@NODE, a node, a DNS name, or the URL or :PORT of a route
     #[arg(value_name = "NAME")]
     arguments: Vec<String>,
 }
@@ -83,7 +86,7 @@ const NOTHING_SERVED: u8 = 2;
 const FINDINGS_LIMIT: Duration = Duration::from_secs(2);
 
 impl Why {
-    fn query(&self) -> Query {
+    fn query(&self, tag: Option<&str>) -> Query {
         let protocol = self.protocol.map(|protocol| match protocol {
             Protocol::Dns => "dns",
             Protocol::Http => "http",
@@ -94,7 +97,7 @@ impl Why {
             .query()
             .with_flag("passing", self.passing)
             .with_flag("tcp", self.tcp)
-            .with_some("tag", self.tag.as_deref())
+            .with_some("tag", tag)
             .with_some("as", protocol)
             .with_some("at", self.at.map(|at| at.to_string()).as_deref())
             .with_some("from", self.from.as_deref())
@@ -111,12 +114,54 @@ impl Why {
             );
         };
         let client = self.connection.client.explaining_client()?.without_notice();
+
+        let Some(way) = self.way(&client, name).await else {
+            return self.explain(&client, name, None).await;
+        };
+        if let Some(destination) = way.destination() {
+            return self.explain(&client, destination.service, Some(&way)).await;
+        }
+
+        match self.format {
+            Format::Json => output::print_json(&json!({ "Way": way.states.json }), "    ")?,
+            Format::Pretty => output::print_bytes(way.text(Colours::of_stdout()).as_bytes()),
+        }
+        Err(CommandFailure::silent(NOTHING_SERVED))
+    }
+
+    /// The way of a request, unless the name means something else. An older agent knows no routes, so errors mean that too.
+    async fn way(&self, client: &Client, name: &str) -> Option<Way> {
+        // Proxies know only the present, and only their own datacenter.
+        let is_elsewhere = !self.connection.write().text().is_empty();
+        if self.at.is_some() || is_elsewhere || !name.contains(['.', '/', ':']) {
+            return None;
+        }
+        let request = way::request_of(name)?;
+
+        // A service, a node or a DNS name keeps its meaning, even if a wildcard matches it.
+        let query = self.query(None);
+        let usual = client.get_typed::<Explanation>(&path("/v1/rutter/why/", name), &query).await;
+        if usual
+            .is_ok_and(|found| found.body.absence.is_none() || found.body.kind == NameKind::Name)
+        {
+            return None;
+        }
+
+        let way = Way::find(client, request).await.ok()?;
+        let is_plainly_a_request = name.starts_with(':') || name.contains("://");
+        (is_plainly_a_request || way.is_known()).then_some(way)
+    }
+
+    /// Explains a name, which is the destination of `way` if there is one.
+    async fn explain(&self, client: &Client, name: &str, way: Option<&Way>) -> Outcome {
         let path = path("/v1/rutter/why/", name);
+        let tag_of_route = way.and_then(|way| way.destination()?.tag);
+        let query = self.query(self.tag.as_deref().or(tag_of_route));
         let goal = self.goal.unwrap_or_default();
         let awaited = goal.describe(name);
 
         let found = progress::poll(&awaited, self.wait, async || {
-            let value = client.get_typed::<Explanation>(&path, &self.query()).await?;
+            let value = client.get_typed::<Explanation>(&path, &query).await?;
             Ok(Observation { obstacle: goal.obstacle(&value.body), value })
         })
         .await;
@@ -125,34 +170,45 @@ impl Why {
         })?;
 
         let is_here_and_now = self.at.is_none() && !found.body.agent.is_empty();
-        if found.body.claims_port && is_here_and_now {
-            add_remote_warnings(&client, &mut found).await;
+        if (found.body.claims_port || way.is_some()) && is_here_and_now {
+            add_remote_warnings(client, &mut found).await;
+        }
+        if let Some(way) = way {
+            found.json["Way"] = way.states.json.clone();
         }
 
         match self.format {
             Format::Json => output::print_json(&found.json, "    ")?,
-            Format::Pretty => {
-                let now = jiff::Timestamp::now();
-                let colours = Colours::of_stdout();
-                let url = client.url();
-                let text = explanation::Explanation {
-                    response: &found.body,
-                    colours,
-                    now,
-                    url: &url,
-                    has_token: client.has_token(),
-                };
-                // Not escaped again: it contains colour codes, and its texts are escaped already.
-                output::print_bytes(text.to_string().trim_end().as_bytes());
-            }
+            // Not escaped again: it contains colour codes, and its texts are escaped already.
+            Format::Pretty => output::print_bytes(text(client, &found.body, way).as_bytes()),
         }
 
         if let (Some(_), Some(obstacle)) = (self.wait, obstacle) {
             let text = format!("Timed out waiting for {awaited}: {obstacle}");
             return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
         }
-        if is_served(&found.body) { Ok(()) } else { Err(CommandFailure::silent(NOTHING_SERVED)) }
+
+        let is_served = way.and_then(Way::is_served).unwrap_or_else(|| is_served(&found.body));
+        if is_served { Ok(()) } else { Err(CommandFailure::silent(NOTHING_SERVED)) }
     }
+}
+
+fn text(client: &Client, response: &Explanation, way: Option<&Way>) -> String {
+    let colours = Colours::of_stdout();
+    let url = client.url();
+    let explanation = explanation::Explanation {
+        response,
+        colours,
+        now: jiff::Timestamp::now(),
+        url: &url,
+        has_token: client.has_token(),
+    };
+
+    let text = match way {
+        Some(way) => format!("{}\n\n{explanation}", way.text(colours)),
+        None => explanation.to_string(),
+    };
+    text.trim_end().to_owned()
 }
 
 /// Adds what other nodes report about the service, because the proxy that refuses it usually runs elsewhere.

@@ -1,0 +1,126 @@
+//! `-wait` of `route set` and `route remove`: waits until every proxy has applied the change.
+
+use crate::failure::{CommandFailure, Outcome};
+use crate::output;
+use crate::progress::{self, Observation};
+use crate::status::{self, HAS_DIAGNOSTICS};
+use api::{RouteAtProxy, RouteCondition, RouteOutcome, RouteStates};
+use clap::Args;
+use client::{Client, Query};
+use std::time::Duration;
+
+/// The most proxies that a message names. The others are counted.
+const MAX_NAMED: usize = 10;
+
+/// The flag.
+#[derive(Args)]
+pub struct WaitFlag {
+    /// Wait until every load balancer has applied the change, by default for 30s; exits with 2 on a timeout
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "30s", value_parser = status::duration)]
+    wait: Option<Duration>,
+}
+
+impl WaitFlag {
+    /// Returns at once without the flag. The change stays in effect if the wait fails.
+    pub async fn until_applied(
+        &self,
+        client: &Client,
+        name: &str,
+        outcome: &RouteOutcome,
+    ) -> Outcome {
+        if self.wait.is_none() {
+            return Ok(());
+        }
+
+        let query = Query::new().with("route", name).with("index", outcome.index);
+        let found = progress::poll("the load balancers", self.wait, async || {
+            let states = client.get_typed::<RouteStates>("/v1/rutter/route-states", &query).await?;
+            Ok(Observation { obstacle: obstacle(outcome, &states.body), value: states.body })
+        });
+        let Observation { value: states, obstacle } = found.await.map_err(|error| {
+            format!("The change is stored, but the load balancers cannot be asked: {error}")
+        })?;
+
+        if let Some(obstacle) = obstacle {
+            let obstacle = output::escaped(&obstacle);
+            let text = format!("The change is stored, but not in effect everywhere: {obstacle}");
+            return Err(CommandFailure { text, code: HAS_DIAGNOSTICS });
+        }
+        if states.unasked_nodes > 0 {
+            let count = states.unasked_nodes;
+            progress::warn(&[format!("the proxies of {count} further nodes were not asked")]);
+        }
+        Ok(())
+    }
+}
+
+/// Why the wait is not over.
+fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
+    let Some(route) = states.routes.first() else {
+        return Some("the route now leads to a service that the token may not read".to_owned());
+    };
+
+    // The states are about the present route. Success must not tell a script to stop the instances that serve it.
+    let is_replaced = match &outcome.after {
+        Some(own) => own.service != route.service || own.tag != route.tag,
+        None => !route.service.is_empty(),
+    };
+    if is_replaced {
+        return Some("someone else has changed the route meanwhile".to_owned());
+    }
+    if outcome.after.is_some() && route.proxies.is_empty() {
+        return Some("no load balancer is meant to serve the route".to_owned());
+    }
+
+    let has_instances = outcome.after.as_ref().is_some_and(|own| own.healthy_instances > 0);
+    let behind = route.proxies.iter().filter(|proxy| !is_ready(proxy, has_instances));
+    let mut texts = Vec::from_iter(behind.map(|proxy| proxy.text.clone()));
+    if texts.is_empty() {
+        return None;
+    }
+
+    let unnamed = texts.len().saturating_sub(MAX_NAMED);
+    if unnamed > 0 {
+        texts.truncate(MAX_NAMED);
+        texts.push(format!("and {unnamed} more"));
+    }
+    Some(texts.join("; "))
+}
+
+/// A route without a healthy instance is in effect once it is empty. Otherwise the proxy must have found an instance.
+fn is_ready(proxy: &RouteAtProxy, has_instances: bool) -> bool {
+    match proxy.state {
+        RouteCondition::Serving => true,
+        RouteCondition::Empty => !has_instances,
+        _ => false,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn a_wait_ends_only_when_each_proxy_serves_the_own_change() {
+        for (healthy, present_tag, at_proxies, expected) in [
+            (1, "green", vec!["serving", "serving"], None),
+            (1, "green", vec!["serving", "pending", "unknown"], Some("pending; unknown")),
+            (1, "green", vec!["empty"], Some("empty")),
+            (0, "green", vec!["empty"], None),
+            (1, "green", vec!["a newer word"], Some("a newer word")),
+            (1, "green", vec![], Some("no load balancer is meant to serve the route")),
+            (1, "blue", vec!["serving"], Some("someone else has changed the route meanwhile")),
+        ] {
+            let own = json!({ "Service": "web", "Tag": "green", "HealthyInstances": healthy });
+            let proxies =
+                Vec::from_iter(at_proxies.iter().map(|it| json!({ "State": it, "Text": it })));
+            let present = json!({ "Service": "web", "Tag": present_tag, "Proxies": proxies });
+
+            let outcome = from_value(json!({ "After": own })).unwrap();
+            let states = from_value(json!({ "Routes": [present] })).unwrap();
+
+            assert_eq!(obstacle(&outcome, &states).as_deref(), expected, "{at_proxies:?}");
+        }
+    }
+}

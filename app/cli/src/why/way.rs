@@ -1,0 +1,124 @@
+//! The first part of `why` for a URL, a host or a port: the way from each load balancer to a service.
+
+use super::Colours;
+use crate::output::escaped;
+use api::{RouteAtProxies, RouteCondition, RouteStates};
+use client::{Client, ClientError, Query, Typed};
+use model::route::RouteName;
+
+/// The most proxies that are printed; JSON has all.
+const MAX_PROXIES: usize = 20;
+
+/// What the agent knows about a request.
+pub struct Way {
+    request: RouteName,
+    pub states: Typed<RouteStates>,
+}
+
+/// The instances at which a way ends.
+pub struct Destination<'w> {
+    pub service: &'w str,
+    pub tag: Option<&'w str>,
+}
+
+/// The request that a name stands for, if it can be one. A pasted URL may have a query and a fragment.
+pub fn request_of(name: &str) -> Option<RouteName> {
+    name.split(['?', '#']).next()?.parse().ok()
+}
+
+impl Way {
+    pub async fn find(client: &Client, request: RouteName) -> Result<Way, ClientError> {
+        let query = Query::new().with("request", &request);
+        let states = client.get_typed("/v1/rutter/route-states", &query).await?;
+
+        Ok(Way { request, states })
+    }
+
+    /// Whether a route or a label is known for the host or port.
+    pub fn is_known(&self) -> bool {
+        self.destination().is_some() || !self.states.body.other_routes.is_empty()
+    }
+
+    pub fn destination(&self) -> Option<Destination<'_>> {
+        let RouteStates { routes, labelled_services, .. } = &self.states.body;
+
+        match routes.first() {
+            Some(route) => {
+                let tag = Some(route.tag.as_str()).filter(|tag| !tag.is_empty());
+                Some(Destination { service: &route.service, tag })
+            }
+            None => Some(Destination { service: labelled_services.first()?, tag: None }),
+        }
+    }
+
+    /// Whether a proxy leads the request to an instance; `None` if it takes no route.
+    pub fn is_served(&self) -> Option<bool> {
+        let route = self.states.body.routes.first()?;
+
+        Some(route.proxies.iter().any(|proxy| proxy.state == RouteCondition::Serving))
+    }
+
+    /// The text for people. It contains colour codes, and its other parts are escaped.
+    pub fn text(&self, colours: Colours) -> String {
+        let RouteStates { routes, labelled_services, other_routes, .. } = &self.states.body;
+        let request = colours.strong(&self.request);
+
+        if let Some(route) = routes.first() {
+            return format!("{request} {}", of_route(route, colours));
+        }
+        if !labelled_services.is_empty() {
+            let services = labelled_services.join(", ");
+            return format!(
+                "{request} takes no route; the labels of {} ask for it",
+                escaped(&services)
+            );
+        }
+        if !other_routes.is_empty() {
+            return format!(
+                "{request} ends at the load balancers, because no route of its host matches its path\n  its host has {}",
+                escaped(&other_routes.join(", "))
+            );
+        }
+
+        format!(
+            "{request} takes no route that the token may read\n  to add one, run `rutter route set {} SERVICE`",
+            self.request
+        )
+    }
+}
+
+fn of_route(route: &RouteAtProxies, colours: Colours) -> String {
+    let mut text =
+        format!("takes the route {} to {}", escaped(&route.route), escaped(&route.service));
+    if !route.tag.is_empty() {
+        text += &format!(" with the tag {}", escaped(&route.tag));
+    }
+
+    if route.proxies.is_empty() {
+        let of_group = if route.group.is_empty() {
+            String::new()
+        } else {
+            format!(" of the group {}", route.group)
+        };
+        let verdict = format!("no load balancer{} serves it", escaped(&of_group));
+        text +=
+            &format!("\n  {}; add one with `rutter invite -load-balancer`", colours.bad(verdict));
+    }
+
+    // The proxies with a problem must not be among those that are left out.
+    let mut proxies = Vec::from_iter(&route.proxies);
+    proxies.sort_by_key(|proxy| proxy.state == RouteCondition::Serving);
+
+    for proxy in proxies.iter().take(MAX_PROXIES) {
+        let sentence = escaped(&proxy.text);
+        let line = match proxy.state {
+            RouteCondition::Serving => colours.good(sentence),
+            _ => colours.bad(sentence),
+        };
+        text += &format!("\n  {line}");
+    }
+    if proxies.len() > MAX_PROXIES {
+        text += &format!("\n  and {} more proxies", proxies.len() - MAX_PROXIES);
+    }
+    text
+}

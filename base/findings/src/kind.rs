@@ -203,6 +203,14 @@ kinds! {
     Abandoned = "abandoned", Problem,
         "start a node with its block";
 
+    /// A route leads to a service or tag without a healthy instance.
+    RouteDown = "route-down", Problem,
+        "start an instance, or switch the route with `rutter route set`";
+
+    /// No proxy is meant to serve a route.
+    RouteUnserved = "route-unserved", Problem,
+        "add a load balancer with `rutter invite -load-balancer`, or remove the route";
+
     /// No DNS client can see the zone of a Cloud Map namespace.
     ZoneHidden = "zone-hidden", Problem,
         "give the namespaces different names, or list the networks of their VPCs in cloud_map.vpcs";

@@ -6,6 +6,7 @@
 mod components;
 mod gauge;
 pub(super) mod own;
+mod routes;
 mod servers;
 mod visibility;
 
@@ -61,11 +62,15 @@ pub(super) struct Silenced {
     pub findings: Vec<Finding>,
 }
 
-/// Publishes the findings of this node's sources and sinks, and on a server keeps the gauge current.
+/// Publishes the findings of this node's sources and sinks. A server also watches the routes, and keeps the gauge current.
 pub(super) fn run_for_ever(shared: Arc<HttpState>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let context = &shared.context;
-        tokio::join!(components::publish_for_ever(context), gauge::count_for_ever(context));
+        tokio::join!(
+            components::publish_for_ever(context),
+            routes::publish_for_ever(context),
+            gauge::count_for_ever(context)
+        );
     })
 }
 

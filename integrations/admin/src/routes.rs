@@ -67,20 +67,20 @@ pub(crate) fn timeout_text(timeout: Duration) -> String {
 
 /// The instances that a route selects.
 #[derive(Debug, Clone, Copy, Default)]
-struct Tally {
+pub(crate) struct Tally {
     all: usize,
-    healthy: usize,
+    pub healthy: usize,
 }
 
 /// Describes routes for one caller. It counts each target once, because thousands of routes can share one.
-struct Describer<'d> {
+pub(crate) struct Describer<'d> {
     view: &'d View,
     permissions: &'d Authorizer,
     tallies: BTreeMap<(Folded, Option<Tag>), Tally>,
 }
 
 impl<'d> Describer<'d> {
-    fn new(view: &'d View, permissions: &'d Authorizer) -> Self {
+    pub fn new(view: &'d View, permissions: &'d Authorizer) -> Self {
         Describer { view, permissions, tallies: BTreeMap::new() }
     }
 
@@ -117,7 +117,7 @@ impl<'d> Describer<'d> {
     }
 
     /// Instances on nodes that the token may not read count too, or a narrow token could never switch a route.
-    fn tally(&mut self, route: &Route) -> IfCached<Tally> {
+    pub fn tally(&mut self, route: &Route) -> IfCached<Tally> {
         let target = (route.service.fold(), route.tag.clone());
         if let Some(known) = self.tallies.get(&target) {
             return Ok(*known);

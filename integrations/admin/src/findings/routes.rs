@@ -1,0 +1,153 @@
+//! Publishes the routes whose clients reach no instance. Only the leader does this, so each route is reported once.
+//!
+//! Plain service ports are left out. They stay reserved while their service is stopped, and need no proxy.
+
+use crate::route_states::{self, MAX_ROUTES, Wanted};
+use crate::routes::Describer;
+use catalog::routes::StoredRoute;
+use catalog::{Authorizer, IfCached, Token, View, Watch};
+use model::route::{Group, Route, Tag};
+use model::{Folded, Tenant};
+use rutter_core::{Finding, FindingKind, Reporter};
+use rutter_http::Context;
+use std::collections::BTreeMap;
+use std::time::Duration;
+use tokio::time::sleep;
+
+const PERIOD: Duration = Duration::from_secs(3);
+
+/// The service and tag to which routes lead.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Target {
+    service: Folded,
+    tag: Option<Tag>,
+}
+
+/// What decides which proxies are meant to serve a route.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Audience {
+    is_port: bool,
+    group: Option<Group>,
+}
+
+/// On a server, for ever: keeps the findings about routes current.
+pub(super) async fn publish_for_ever(context: &Context) {
+    if !context.identity.server {
+        return;
+    }
+
+    // Names are hidden later, for each reader of the findings.
+    let mut token = Token::default();
+    token.leave_unchecked();
+
+    let reader = &context.datacenters.here().reader;
+    let changes = reader.subscribe(&[Watch::Services(Tenant::DEFAULT)]);
+    let reporter = Reporter::new();
+
+    loop {
+        let view = reader.view();
+        let mut routes = view.routes(Tenant::DEFAULT).unwrap_or_default();
+        routes.retain(|stored| !stored.is_service_port);
+
+        let mut findings = Vec::new();
+        if reader.leadership().is_leader && !routes.is_empty() {
+            let permissions = view.authorizer(&token);
+            findings.extend(without_instance(&view, &permissions, &routes).unwrap_or_default());
+            findings.extend(without_proxy(context, &permissions, &routes).await);
+        }
+        reporter.set(findings);
+
+        // A cluster without routes pays for no timer, and a waiting task keeps no old view alive.
+        drop(view);
+        if routes.is_empty() {
+            changes.changed().await;
+        }
+        sleep(PERIOD).await;
+    }
+}
+
+fn without_instance(
+    view: &View,
+    permissions: &Authorizer,
+    routes: &[StoredRoute],
+) -> IfCached<Vec<Finding>> {
+    let target = |route: &Route| Target { service: route.service.fold(), tag: route.tag.clone() };
+    let mut describer = Describer::new(view, permissions);
+
+    let mut findings = Vec::new();
+    for alike in grouped(routes, target) {
+        let route = &alike[0].route;
+        if describer.tally(route)?.healthy > 0 {
+            continue;
+        }
+
+        let service = &route.service;
+        let with_tag = route.tag.as_ref().map(|tag| format!(" with the tag {tag}"));
+        let detail = format!(
+            "{} cannot be reached, because {service} has no healthy instance{}",
+            names(&alike),
+            with_tag.unwrap_or_default()
+        );
+
+        let finding = FindingKind::RouteDown.finding(detail);
+        findings.push(finding.about_service(service.as_str()));
+    }
+    Ok(findings)
+}
+
+/// Routes with the same audience have the same proxies, so one of them stands for all.
+///
+/// A proxy that is meant to serve a route and cannot do so reports that itself.
+async fn without_proxy(
+    context: &Context,
+    permissions: &Authorizer,
+    routes: &[StoredRoute],
+) -> Vec<Finding> {
+    let audience = |route: &Route| Audience {
+        is_port: route.name.port().is_some(),
+        group: route.options.group.clone(),
+    };
+    let mut groups = grouped(routes, audience);
+    groups.truncate(MAX_ROUTES);
+
+    let samples = groups
+        .iter()
+        .map(|alike| Wanted { name: alike[0].route.name.clone(), stored: Some(alike[0].clone()) });
+    let states = route_states::survey(context, permissions, &Vec::from_iter(samples)).await;
+
+    let mut findings = Vec::new();
+    for (alike, state) in groups.iter().zip(states.routes) {
+        if !state.proxies.is_empty() {
+            continue;
+        }
+
+        let route = &alike[0].route;
+        let of_group = route.options.group.as_ref().map(|group| format!(" of the group {group}"));
+        let detail =
+            format!("no load balancer{} serves {}", of_group.unwrap_or_default(), names(alike));
+
+        let finding = FindingKind::RouteUnserved.finding(detail);
+        findings.push(finding.about_service(route.service.as_str()));
+    }
+    findings
+}
+
+/// The routes with equal keys. No group is empty.
+fn grouped<K: Ord>(routes: &[StoredRoute], key: impl Fn(&Route) -> K) -> Vec<Vec<&StoredRoute>> {
+    let mut groups: BTreeMap<K, Vec<&StoredRoute>> = BTreeMap::new();
+
+    for stored in routes {
+        groups.entry(key(&stored.route)).or_default().push(stored);
+    }
+    groups.into_values().collect()
+}
+
+/// Names the first route, and counts the others.
+fn names(alike: &[&StoredRoute]) -> String {
+    let first = &alike[0].route.name;
+
+    match alike.len() - 1 {
+        0 => format!("the route {first}"),
+        others => format!("the route {first} and {others} more"),
+    }
+}

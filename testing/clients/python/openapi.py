@@ -182,6 +182,18 @@ def deployments(call: Client) -> None:
     call("setMinHealthy", "web", count=0)
 
 
+def routes(call: Client) -> None:
+    call("setRoute", body={"Route": "shop.example/api", "Service": "web", "StripPrefix": True, "Timeout": "90s"})
+    call("setRoute", body={"Route": "shop.example/api", "Service": "web", "Tag": "unknown"}, status=409)
+    assert call("listRoutes", route="shop.example", service="web")
+    assert call("removeRoute", route="shop.example/api")["Before"]
+
+    call("allowDomain", "shop.example", service=["web", "api"])
+    call("disallowDomain", "shop.example", service=["api"])
+    assert call("listDomainRules") == call("readDomainRule", "shop.example")
+    assert not call("disallowDomain", "shop.example")
+
+
 def integrations(call: Client) -> None:
     assert call("listSources") and call("listSinks")
     for operation in ["readSinkPage", "putSinkPage", "postSinkPage"]:
@@ -359,6 +371,7 @@ def main() -> None:
         queries_and_events(call)
         diagnosis(call)
         deployments(call)
+        routes(call)
         integrations(call)
         access_control(call, public_key, jwt)
         mesh(call)

@@ -51,6 +51,12 @@ pub fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/config/" => return (format!("{pattern}service-intentions/web"), ""),
         "/v1/config" => r#"{"Kind":"mesh"}"#,
         "/v1/query" => r#"{"Name":"new","Service":{"Service":"web"}}"#,
+        "/v1/rutter/routes" => {
+            return (
+                format!("{pattern}?route=a.example"),
+                r#"{"Route":"a.example","Service":"web"}"#,
+            );
+        }
         "/v1/rutter/silences/" => return (format!("{pattern}clock"), ""),
         "/v1/rutter/drain-tag/" => return (format!("{pattern}web?tag=v1"), ""),
         "/v1/rutter/served/" => return (format!("{pattern}web?id=w1&node=n1"), ""),

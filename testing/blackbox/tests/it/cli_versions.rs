@@ -43,6 +43,10 @@ fn the_words_and_fields_of_a_newer_agent_are_printed() -> Result<()> {
         ("vip list", r#"{"VIPs": [{"Datapath": "novel", "New": 1}]}"#),
         ("weight", r#"[{"Service": "novel", "New": 1}]"#),
         ("services port", r#"[{"Service": "novel", "New": 1}]"#),
+        ("route list", r#"[{"Service": "novel", "New": 1}]"#),
+        ("route set a.example web", r#"{"After": {"Service": "novel", "New": 1}, "New": 1}"#),
+        ("route remove a.example", r#"{"Before": {"Route": "novel", "New": 1}, "New": 1}"#),
+        ("route domains", r#"[{"Domain": "novel", "New": 1}]"#),
         ("operator agents", r#"{"ShutOut": ["novel"], "New": 1}"#),
         ("operator history", r#"{"Age": "novel", "New": 1}"#),
     ] {

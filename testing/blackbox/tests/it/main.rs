@@ -121,6 +121,7 @@ mod resolver;
 mod restarts;
 mod rollouts;
 mod route53;
+mod routes;
 mod runbooks;
 mod secrets;
 mod served;

@@ -246,6 +246,12 @@ fn data_of_format_19_keeps_grants_revocations_and_removals() -> Result<()> {
     Ok(())
 }
 
+/// The service `web` has a plain port, and owns a host whose route without a path was removed.
+#[test]
+fn data_of_format_20_is_served_unchanged_with_its_routes_and_domains() -> Result<()> {
+    check(20).map(drop)
+}
+
 /// The release e4f95ea3 has written it, in the old encodings of what format 18 stores as types.
 #[test]
 fn data_of_format_16_keeps_drains_minimums_and_silences() -> Result<()> {

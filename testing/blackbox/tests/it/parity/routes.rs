@@ -25,8 +25,8 @@ const GROUPS: &[&str] = &[
     "rutter/entry-points/web rutter/service-metrics",
     "rutter/instances?service=web rutter/labels/services rutter/labels/nodes",
     "rutter/overview/nodes rutter/overview/services",
-    "rutter/trend?service=web rutter/history/web rutter/history",
-    "rutter/blame/app/ rutter/diff/web?since=1 rutter/diff?since=1 rutter/blame",
+    "rutter/trend?service=web rutter/history/web rutter/history/routed.example rutter/history",
+    "rutter/blame/app/ rutter/diff/web?since=1 rutter/diff?since=1 rutter/blame/routed.example rutter/blame",
     "rutter/served/web?node=app-1 rutter/proxy-findings/web rutter/drain/web@app-1 rutter/drain-tag/web?tag=on-app-1",
     "vips rutter/vips/web rutter/vips",
     // The server answers these, or they need no rows.
@@ -36,6 +36,7 @@ const GROUPS: &[&str] = &[
      acl/replication rutter/quotas rutter/invitations rutter/nodes rutter/agents \
      rutter/weights/ rutter/weights/web rutter/drains/ rutter/drains/web \
      rutter/service-ports/ rutter/service-ports/web rutter/session-keys/SESSION \
+     rutter/routes rutter/routes?service=web rutter/route-domains/ rutter/route-domains/routed.example \
      connect/intentions connect/intentions/ABSENT connect/intentions/exact?source=cache&destination=web \
      connect/intentions/match?by=destination&name=web connect/intentions/check?source=cache&destination=web \
      connect/ca/roots connect/ca/configuration agent/connect/ca/roots \

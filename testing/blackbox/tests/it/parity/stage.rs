@@ -246,6 +246,10 @@ impl Stage {
         self.put("/v1/txn", json!(operations))?;
 
         self.put(&format!("/v1/rutter/weights/web?weight={}", 1 + round), "")?;
+        self.put(
+            "/v1/rutter/routes",
+            json!({ "Route": "routed.example", "Service": "web", "Tag": format!("round-{round}") }),
+        )?;
         self.put("/v1/config", json!({ "Kind": "service-defaults", "Name": "web", "Meta": { "round": round.to_string() } }))?;
         Ok(())
     }
@@ -306,6 +310,12 @@ impl Stage {
             self.put(&format!("/v1/rutter/service-ports/{service}"), "")?;
             self.put(&format!("/v1/rutter/min-healthy/{service}?count=1"), "")?;
         }
+
+        for (route, service) in [("routed.example", "web"), ("routed.example/db", "db")] {
+            self.put("/v1/rutter/routes", json!({ "Route": route, "Service": service }))?;
+        }
+        self.put("/v1/rutter/route-domains/routed.example?service=web", "")?;
+
         self.put("/v1/rutter/drain/web-native@hidden-1", "").map(drop)
     }
 

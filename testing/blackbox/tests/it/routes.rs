@@ -1,0 +1,4 @@
+//! Routes: a host name or a port belongs to a service.
+
+mod api;
+mod owners;

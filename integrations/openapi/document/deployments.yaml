@@ -227,7 +227,7 @@ paths:
       operationId: readRouteStates
       tags: [deployments]
       summary: Ask the proxies of all hosts what they do for some routes
-      x-permissions: "`service:read` for the service of each route. Other routes are left out."
+      x-permissions: Shows only routes to services with `service:read`.
       parameters:
         - name: route
           in: query

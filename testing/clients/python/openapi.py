@@ -186,6 +186,7 @@ def routes(call: Client) -> None:
     call("setRoute", body={"Route": "shop.example/api", "Service": "web", "StripPrefix": True, "Timeout": "90s"})
     call("setRoute", body={"Route": "shop.example/api", "Service": "web", "Tag": "unknown"}, status=409)
     assert call("listRoutes", route="shop.example", service="web")
+    assert call("readRouteStates", request="shop.example/api/users")["Routes"]
     assert call("removeRoute", route="shop.example/api")["Before"]
 
     call("allowDomain", "shop.example", service=["web", "api"])

@@ -22,7 +22,8 @@ const GROUPS: &[&str] = &[
     "query/web-query/execute query/web-query/explain query/QUERY query operator/usage",
     "internal/ui/node/app-1 internal/ui/nodes internal/ui/services",
     "rutter/why/web rutter/import rutter/import/managed",
-    "rutter/entry-points/web rutter/service-metrics",
+    "rutter/route-states?route=routed.example rutter/route-states?request=routed.example/db \
+     rutter/entry-points/web rutter/service-metrics",
     "rutter/instances?service=web rutter/labels/services rutter/labels/nodes",
     "rutter/overview/nodes rutter/overview/services",
     "rutter/trend?service=web rutter/history/web rutter/history/routed.example rutter/history",

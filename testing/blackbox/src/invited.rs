@@ -66,6 +66,11 @@ impl Founder {
 }
 
 impl Invited {
+    /// Adds blocks to its configuration.
+    pub fn with_hcl(self, blocks: &str) -> Invited {
+        Invited { launch: self.launch.args(&["-hcl", blocks]) }
+    }
+
     /// Runs `rutter join`, and waits until the agent is a full member.
     pub fn start(&self) -> Result<Server> {
         start(&self.launch)

@@ -150,6 +150,10 @@ impl SinkAccess for Access {
         true
     }
 
+    fn is_load_balancer(&self) -> bool {
+        true
+    }
+
     fn policy(&self) -> Option<catalog::assessment::Policy> {
         self.snapshot().ok().map(|snapshot| snapshot.options.policy())
     }

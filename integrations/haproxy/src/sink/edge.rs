@@ -151,7 +151,7 @@ impl Edge {
             self.adopt(&built).await;
             self.note_loaded(&built);
         }
-        self.note_routes(&built).await;
+        let has_current_routes = self.note_routes(&built).await;
 
         let owed = self.failure.as_ref().map(|_| "the last reload has failed".to_owned());
         if let Some(reason) = reason.clone().or_else(|| self.forced.clone()).or(owed)
@@ -164,7 +164,7 @@ impl Edge {
         }
 
         let mut diagnostics = self.diagnostics(&built, &followed);
-        let is_complete = reason.is_none() && followed.is_done;
+        let is_complete = reason.is_none() && followed.is_done && has_current_routes;
         let requests_done = self.requests_done(&built);
         self.access.publish(Snapshot {
             process: self.process.clone(),

@@ -62,6 +62,10 @@ impl InEffect {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
     /// The same routes while HAProxy serves none.
     pub fn without_haproxy(&self) -> InEffect {
         let mut routes = self.clone();

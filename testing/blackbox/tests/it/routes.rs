@@ -1,4 +1,5 @@
 //! Routes: a host name or a port belongs to a service.
 
 mod api;
+mod edge;
 mod owners;

@@ -57,7 +57,9 @@ fn path(process: &Process) -> PathBuf {
 
 impl Edge {
     /// Closes the connections that routes no longer allow, and publishes which routes are in effect.
-    pub(super) async fn note_routes(&mut self, built: &Built) {
+    ///
+    /// Returns whether that list is current. A reader takes a route that a complete sink does not list for another's.
+    pub(super) async fn note_routes(&mut self, built: &Built) -> bool {
         let routing = &mut self.routing;
         let running = self.live.running();
 
@@ -69,7 +71,7 @@ impl Edge {
 
         // During a reload it is unknown which worker has answered, and which ports the new one has opened.
         if self.deploying.as_ref().is_some_and(|deploying| lock(&deploying.loading).is_some()) {
-            return;
+            return built.inputs.stored.routes.is_empty() && routing.in_effect.is_empty();
         }
 
         routing.in_effect = Arc::new(match running {
@@ -82,5 +84,6 @@ impl Edge {
             None => routing.in_effect.without_haproxy(),
         });
         self.access.publish_routes(Arc::clone(&routing.in_effect));
+        true
     }
 }

@@ -154,6 +154,10 @@ async fn a_route_takes_a_host_from_a_label_and_gives_it_back_without_a_failed_re
     site.router.sink.apply(&site.view()).await;
     assert_eq!(site.state("a"), None, "it needs a reload");
 
+    // The sink must list the route from the first moment at which it calls itself complete.
+    site.router.apply_while(&site.view(), |applied| !applied.is_complete).await;
+    assert_eq!(site.state("a"), Some((RouteState::Serving(1), true)));
+
     let diagnostics = site.apply().await.diagnostics;
     assert_eq!(diagnostics.len(), 1, "{diagnostics:?}");
     assert!(diagnostics[0].detail.contains("staging: label HAPROXY_0_VHOST: a belongs to a route"));

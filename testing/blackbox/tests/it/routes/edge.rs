@@ -1,0 +1,91 @@
+//! A load balancer on a joined agent whose token may read only one service.
+
+use super::api::play;
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::edge::{self, CONFIG, Haproxy};
+use blackbox::http::Http;
+use blackbox::invited::Founder;
+use blackbox::own_machine::on_own_machine;
+use blackbox::traffic::Backend;
+use std::net::{SocketAddr, TcpStream};
+
+const TOKEN: &str = "0b0c0d0e-0000-4000-8000-000000000021";
+
+const POLICY: &str = r#"service "web" { policy = "write" } node_prefix "" { policy = "read" }"#;
+
+/// Registers an instance of the server's node.
+fn register(founder: &Founder, backend: &Backend, flags: &str) -> Result<()> {
+    let (name, port) = (&backend.name, backend.addr.port());
+
+    let line = format!("services register -name={name} -address=127.0.0.1 -port={port} {flags}");
+    founder.operator.output(&Vec::from_iter(line.split_whitespace())).map(drop)
+}
+
+fn answers(host: &str, path: &str, status: u16, text: &str) -> Result<()> {
+    let mut client = Http::new(SocketAddr::from(([127, 0, 0, 1], 80))).host(host);
+    let page = client.get(path)?.expect_status(status)?.text();
+
+    ensure!(page.contains(text), "{host}{path}: {page}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_hidden_route_keeps_its_name_and_a_drain_waits_for_a_routes_connections() -> Result<()> {
+    on_own_machine(&["haproxy"], || {
+        let founder = Founder::init(&[])?;
+        let invited = founder.invite_with_policy(POLICY)?;
+        let secret = format!("-secret={TOKEN}");
+        founder.operator.output(&["acl", "token", "create", "-policy-name=program", &secret])?;
+
+        // The machine's own token may read all services.
+        let haproxy = Haproxy::default();
+        let keys =
+            format!(r#"groups = ["external"] token = "{TOKEN}" run_dir = {:?}"#, haproxy.directory);
+        let _agent = invited.with_hcl(&format!(r#"sink "haproxy" "edge" {{ {keys} }}"#)).start()?;
+
+        let (web, vault) = (Backend::start("web")?, Backend::start("vault")?);
+        register(
+            &founder,
+            &web,
+            "-tag=blue -meta=HAPROXY_GROUP=external -meta=HAPROXY_0_VHOST=bank.example",
+        )?;
+        register(&founder, &vault, "")?;
+        eventually("the label", || answers("bank.example", "/", 200, "web"))?;
+
+        play(
+            &founder.operator,
+            "route set bank.example vault -force | 0 | leads to
+             route set *.example web             | 0 | leads to
+             route set shop.example web          | 0 | leads to
+             route set shop.example/pay vault    | 0 | leads to
+             route set :7000 web -tag=blue       | 0 | leads to",
+        )?;
+        edge::serves(SocketAddr::from(([127, 0, 0, 1], 7000)), "web")?;
+
+        // Neither the label, nor the wildcard, nor the shorter path gets what belongs to the hidden service.
+        answers("bank.example", "/", 503, "")?;
+        answers("shop.example", "/pay", 503, "")?;
+        answers("shop.example", "/", 200, "web")?;
+        ensure!(!std::fs::read_to_string(CONFIG)?.contains("vault"));
+        eventually("the report", || {
+            play(&founder.operator, "why bank.example | 2 | may not read")
+        })?;
+
+        let connection = TcpStream::connect(("127.0.0.1", 7000))?;
+        eventually("a connection at the instance", || {
+            let streams = haproxy.command("show sess")?;
+            ensure!(streams.contains("fe=web_7000"), "{streams}");
+            Ok(())
+        })?;
+
+        let waited =
+            founder.operator.run(&["drain", "web@s1", "-force", "-wait", "-timeout=2s"])?;
+        ensure!(waited.code != 0, "{waited:?}");
+
+        drop(connection);
+        play(&founder.operator, "drain web@s1 -force -wait -timeout=2m | 0 | web")?;
+        answers("shop.example", "/", 503, "")
+    })
+}

@@ -3,3 +3,4 @@
 mod api;
 mod edge;
 mod owners;
+mod ports;

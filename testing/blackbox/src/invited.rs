@@ -57,10 +57,15 @@ impl Founder {
 
     /// Invites a client agent with these flags of `rutter invite`. It has the same ports after each start.
     pub fn invite(&self, flags: &[&str]) -> Result<Invited> {
+        self.invite_as("a1", flags)
+    }
+
+    /// Invites a client agent that joins under this name.
+    pub fn invite_as(&self, name: &str, flags: &[&str]) -> Result<Invited> {
         let created = self.operator.run(&[&["invite"], flags].concat())?;
         ensure!(created.code == 0, "{}", created.err);
 
-        let launch = node(&["join", created.out.trim(), "-node=a1"]);
+        let launch = node(&["join", created.out.trim(), &format!("-node={name}")]);
         Ok(Invited { launch })
     }
 }

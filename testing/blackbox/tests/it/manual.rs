@@ -72,6 +72,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("source-kubernetes.md", ALL, By("pods_become_instances_under_the_names")),
     ("other-programs.md", ALL, By("a_spring_boot_application_needs_only")),
     ("other-programs.md", ALL, By("patroni_keeps_one_leader")),
+    ("other-programs.md", ALL, By("a_port_follows_a_switchover_of_patroni")),
     ("other-programs.md", ALL, By("opentofu_applies_the_example")),
     ("other-programs.md", ALL, By("traefik_routes_by_the_example")),
     ("upgrades.md", "# rutter operator allow-join", By("data_of_the_first_release_grows")),

@@ -6,6 +6,8 @@
 //! The members run `examples/patroni/patroni.yml` with their own names, ports and directories. PostgreSQL does not run
 //! as root, so root starts them as the user `postgres`, with a copy of Patroni that this user can read.
 
+mod routes;
+
 use std::net::{SocketAddr, TcpListener};
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::path::{Path, PathBuf};
@@ -283,6 +285,22 @@ impl Pair {
     }
 }
 
+/// The client for a port of this machine. It prints results unaligned.
+fn psql(port: u16) -> Command {
+    let mut psql = Command::new("psql");
+    psql.args(["-h", "127.0.0.1", "-p", &port.to_string(), "-U", "postgres", "-XAtq"]);
+    psql.envs([("PGPASSWORD", "change-me"), ("PGCONNECT_TIMEOUT", "5")]);
+    psql
+}
+
+/// The result of one SQL statement.
+fn sql(port: u16, statement: &str) -> Result<String> {
+    let mut psql = psql(port);
+    psql.args(["-c", statement]);
+
+    Ok(printed(psql)?.trim().to_owned())
+}
+
 /// One PostgreSQL server managed by Patroni.
 struct Member {
     name: &'static str,
@@ -301,12 +319,8 @@ impl Member {
         Ok(())
     }
 
-    /// The result of one SQL statement, unaligned.
     fn sql(&self, statement: &str) -> Result<String> {
-        let mut psql = Command::new("psql");
-        psql.args(["-h", "127.0.0.1", "-p", &self.port.to_string(), "-U", "postgres", "-XAtqc"]);
-        psql.arg(statement).envs([("PGPASSWORD", "change-me"), ("PGCONNECT_TIMEOUT", "5")]);
-        Ok(printed(psql)?.trim().to_owned())
+        sql(self.port, statement)
     }
 
     /// Sends a request to Patroni, which must succeed. The body may be JSON or text.

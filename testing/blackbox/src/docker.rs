@@ -32,7 +32,8 @@ unset DOCKER_CONTEXT DOCKER_TLS_VERIFY DOCKER_CERT_PATH
 export DOCKER_HOST=unix:///run/docker.sock DOCKER_CONFIG="$HOME/client" DOCKER_BUILDKIT=0
 "#;
 
-const IMPORT: &str = r#"mkdir -p busybox/bin busybox/tmp
+const IMPORT: &str = r#"mkdir -p busybox/bin
+mkdir -m 1777 busybox/tmp
 cp "$(command -v busybox)" busybox/bin
 for name in $(busybox --list | grep -vx busybox); do ln busybox/bin/busybox "busybox/bin/$name"; done
 tar -C busybox -c . | docker import - busybox"#;

@@ -78,17 +78,17 @@ mod tests {
     fn only_the_shell_gets_quotes() {
         let endpoint = Endpoint {
             url: "https://[fd00::1]:8501".parse().unwrap(),
-            ca_bundle: Some("/home/o'neil/my ca.pem".into()),
+            ca_bundle: Some("/srv/o'neil/my ca.pem".into()),
         };
         let id = KeyId { accessor: uuid::Uuid::max() };
         let variables = Variables { id, secret: "s", region: "r", endpoint: &endpoint };
 
         let shell = variables.text(Syntax::Shell);
         assert!(shell.contains("export AWS_ENDPOINT_URL_ROUTE_53='https://[fd00::1]:8501'\n"));
-        assert!(shell.ends_with(r"export AWS_CA_BUNDLE='/home/o'\''neil/my ca.pem'"), "{shell}");
+        assert!(shell.ends_with(r"export AWS_CA_BUNDLE='/srv/o'\''neil/my ca.pem'"), "{shell}");
 
         let file = variables.text(Syntax::Env);
-        assert!(file.ends_with("\nAWS_CA_BUNDLE=/home/o'neil/my ca.pem"), "{file}");
+        assert!(file.ends_with("\nAWS_CA_BUNDLE=/srv/o'neil/my ca.pem"), "{file}");
     }
 
     #[test]

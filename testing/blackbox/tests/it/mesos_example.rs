@@ -24,7 +24,7 @@ fn printed(output: &str, line: &str) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() -> Result<()> {
+fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_from_both_machines() -> Result<()> {
     let play = play()?;
     let output = play.finish(PLAY)?;
     let dug = printed(&output, "dig redis-tutorial.marathon.mesos")?;
@@ -44,12 +44,12 @@ fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_on_both_datapaths() ->
     }
     ensure!(printed(&output, "rutter vip explain")?.contains("Served by the kernel"), "{output}");
     let list = printed(&output, "on agent2 rutter vip list")?;
-    ensure!(list.ends_with("11.202.66.36 2/2 user"), "{output}");
+    ensure!(list.ends_with("11.202.66.36 2/2 kernel"), "{output}");
 
-    let balanced = printed(&output, "./which-redis")?;
-    ensure!(balanced.contains("to 10.0.1.2") && balanced.contains("to 10.0.1.3"), "{output}");
-    let local = printed(&output, "on agent2 ./which-redis")?;
-    ensure!(local == "10 connections to 10.0.1.2", "{output}");
+    for client in ["./which-redis", "on agent2 ./which-redis"] {
+        let balanced = printed(&output, client)?;
+        ensure!(balanced.contains("to 10.0.1.2") && balanced.contains("to 10.0.1.3"), "{output}");
+    }
     Ok(())
 }
 

@@ -130,8 +130,7 @@ async fn start(
     let access = cluster.access().clone();
     let surroundings = Some(cluster.surroundings());
     let settings = agent_settings(config, shares.probes, open_files);
-    let sources =
-        start_sources(config, process.extensions.setup.blocks.clone(), &settings, access)?;
+    let sources = start_sources(config, process, &settings, access)?;
     let checks = settings.clone();
     let settings = agent::Config { surroundings, tokens: process.tokens(), ..settings };
     let adoption = config.data.as_deref().and_then(Adoption::begin);
@@ -397,14 +396,15 @@ fn agent_settings(config: &Config, most_probes: usize, open_files: Option<u64>) 
 /// The sources of this process, not started yet.
 fn start_sources(
     config: &Config,
-    blocks: http::Extensions,
+    process: &Process,
     settings: &agent::Config,
     access: CatalogAccess,
 ) -> anyhow::Result<Arc<sources::Running>> {
     let mut addresses = net::host::addresses().context("the addresses of this host")?;
     addresses.push(config.advertise);
-    let tokens = settings.tokens.clone();
+    let tokens = process.tokens();
     let this = sources::ThisNode { name: config.node.name.clone(), addresses, tokens };
+    let blocks = process.extensions.setup.blocks.clone();
     let catalog = Arc::clone(&access.reader);
     let definitions = config::read_definitions;
     let node = this.name.clone();

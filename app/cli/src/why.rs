@@ -170,7 +170,7 @@ impl Why {
         })?;
 
         let is_here_and_now = self.at.is_none() && !found.body.agent.is_empty();
-        if (found.body.claims_port || way.is_some()) && is_here_and_now {
+        if found.body.claims_port && is_here_and_now {
             add_remote_warnings(client, &mut found).await;
         }
         if let Some(way) = way {

@@ -138,7 +138,8 @@ impl Explainer<'_, '_> {
         answer.denied = denials.protocols;
         answer.denied_to_proxies = denials.proxies;
         answer.warnings = warnings::of(input, &query.service, &judged);
-        answer.claims_port = judged.iter().any(|it| policies::claims_port(it.offer.instance));
+        answer.claims_port =
+            judged.iter().any(|it| policies::claims_port(input, it.offer.instance));
         if !input.view.is_past() {
             (answer.clients, answer.more_clients) =
                 crate::subscribers::of_service(input.call, &key);

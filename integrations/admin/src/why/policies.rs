@@ -4,7 +4,9 @@
 //! agent's sink if it has one, and otherwise with the defaults.
 
 use api::PolicyDecision;
+use catalog::ServiceKey;
 use catalog::assessment::{Assessment, Decision, Policy, Reason, Treatment, policy};
+use model::route::RouteName;
 use model::{Instance, is_haproxy_label};
 use rutter_http::read::ReadInput;
 
@@ -66,13 +68,15 @@ impl<'i, 'c> Policies<'i, 'c> {
     }
 
     fn relevant_to(&self, instance: &Instance) -> Vec<Policy> {
-        let has_service_port = instance.steered.service_port.is_some() || instance.app().is_some();
+        let has_service_port = instance.steered.service_port.is_some()
+            || instance.app().is_some()
+            || is_routed(self.input, instance, |name| name.port().is_some());
         let mut policies = Vec::from_iter(self.of_cloud_map(instance));
 
         if instance.mesos.is_some() {
             policies.extend([policy::MESOS_DNS, policy::TASK_NAMES]);
         }
-        if has_service_port || has_haproxy_label(instance) {
+        if claims_port(self.input, instance) {
             policies.push(policy::HAPROXY);
         }
         if has_service_port || !instance.vips().is_empty() {
@@ -105,10 +109,19 @@ impl<'i, 'c> Policies<'i, 'c> {
 }
 
 /// Whether an instance may ask proxies for a port.
-pub fn claims_port(instance: &Instance) -> bool {
+pub fn claims_port(input: &ReadInput, instance: &Instance) -> bool {
     instance.steered.service_port.is_some()
         || instance.app().is_some()
         || has_haproxy_label(instance)
+        || is_routed(input, instance, |_| true)
+}
+
+/// Whether a route with a matching name leads to an instance. A client agent without servers may not know.
+fn is_routed(input: &ReadInput, instance: &Instance, matches: fn(&RouteName) -> bool) -> bool {
+    let service = ServiceKey::new(input.tenant(), &instance.service);
+    let routes = input.view.routes_of_service(&service).unwrap_or_default();
+
+    routes.iter().any(|stored| matches(&stored.route.name) && stored.route.selects(instance))
 }
 
 /// Whether an instance has a label for HAProxy, in its metadata or its tags.

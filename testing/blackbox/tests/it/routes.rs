@@ -4,3 +4,4 @@ mod api;
 mod edge;
 mod owners;
 mod ports;
+mod switches;

@@ -1,0 +1,181 @@
+//! A secured cluster with two load balancers, in which a CI job holds only the token of the service `web`.
+//!
+//! The judges are clients that count their failed requests at each load balancer.
+
+use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
+use blackbox::expect::contains;
+use blackbox::findings::Finding;
+use blackbox::own_machine::on_own_machine;
+use blackbox::setup::{Machine, Site};
+use blackbox::tools::run;
+use blackbox::traffic::{Backend, Traffic};
+use std::net::{Ipv4Addr, SocketAddr};
+
+const TOOLS: &[&str] = &["haproxy", "ip", "nsenter", "unshare"];
+
+/// The last numbers of the load balancers' addresses.
+const BALANCERS: [u8; 2] = [5, 6];
+
+/// A starved machine must not end a wait.
+const WAIT: &str = "-wait=2m";
+
+struct Cluster {
+    job: Machine,
+    balancers: Vec<Machine>,
+    server: Machine,
+    /// The address of the test itself, where the instances run.
+    own_address: Ipv4Addr,
+    site: Site,
+}
+
+impl Cluster {
+    /// Starts it without load balancers.
+    fn start() -> Result<Cluster> {
+        let site = Site::new()?;
+        let own_address = site.connect_this_process(9)?;
+
+        let mut server = site.machine("s1", 1)?;
+        server.init(&[])?;
+        let mut job = site.machine("ci", 2)?;
+        job.join(&server.rutter(&["invite", "-service=web"])?, &[])?;
+
+        Ok(Cluster { job, balancers: Vec::new(), server, own_address, site })
+    }
+
+    fn add_balancer(&mut self, number: u8) -> Result<()> {
+        let invitation = self.server.rutter(&["invite", "-load-balancer", "-hardened"])?;
+        let mut balancer = self.site.machine(&format!("lb{number}"), number)?;
+
+        let joined = balancer.join(&invitation, &[]);
+        self.balancers.push(balancer);
+        joined
+    }
+
+    /// Starts and registers an instance that has this tag, and responds with it.
+    fn deploy(&self, tag: &str) -> Result<Backend> {
+        let backend = Backend::start_at(tag, SocketAddr::from((self.own_address, 0)))?;
+        let place = format!("-address={} -port={}", self.own_address, backend.addr.port());
+
+        self.succeeds(&format!("services register -name=web -id=web-{tag} -tag={tag} {place}"))?;
+        self.comes_to(&format!("services find web -tag={tag}"), &["status: 0"])?;
+        Ok(backend)
+    }
+
+    /// Runs a command of the job, and returns its exit code with all that it has printed.
+    fn outcome(&self, line: &str) -> Result<String> {
+        let output = self.job.command(&Vec::from_iter(line.split(' '))).output()?;
+        let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
+
+        Ok(format!("{}\n{printed}", output.status))
+    }
+
+    fn succeeds(&self, line: &str) -> Result<()> {
+        contains(&self.outcome(line)?, &["status: 0"])
+    }
+
+    /// Repeats a command until its outcome has all these parts.
+    fn comes_to(&self, line: &str, parts: &[&str]) -> Result<()> {
+        eventually(line, || contains(&self.outcome(line)?, parts))
+    }
+
+    /// Routes the shop to blue, and waits until the job has heard of both load balancers.
+    fn publish_with_two_balancers(&mut self) -> Result<()> {
+        for number in BALANCERS {
+            self.add_balancer(number)?;
+        }
+
+        self.succeeds(&format!("route set shop.example web -tag=blue {WAIT}"))?;
+        self.comes_to(
+            "why shop.example/cart",
+            &["status: 0", "on lb5 leads to 1 instance", "on lb6 leads to 1 instance"],
+        )
+    }
+}
+
+impl Drop for Cluster {
+    /// HAProxy outlives its agent.
+    fn drop(&mut self) {
+        for balancer in &mut self.balancers {
+            balancer.kill();
+
+            if let Ok(pid) = std::fs::read_to_string(balancer.dir().join("run/haproxy.pid")) {
+                let _has_ended = run(&["kill", pid.trim()]);
+            }
+        }
+    }
+}
+
+fn client_of(balancer: u8) -> Traffic {
+    Traffic::to_host(SocketAddr::from(([10, 0, 0, balancer], 80)), "shop.example")
+}
+
+/// Requires that the next requests all reach this version, and that none has ever failed.
+fn reaches_only(client: &Traffic, tag: &str) -> Result<()> {
+    // The request that is running now may have begun before the switch.
+    client.round(1)?;
+
+    let served = client.round(3)?;
+    ensure!(served.keys().all(|name| name == tag), "after the switch to {tag}: {served:?}");
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn fifty_switches_fail_no_request_and_each_is_in_effect_when_its_wait_ends() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        let mut cluster = Cluster::start()?;
+        let _versions = [cluster.deploy("blue")?, cluster.deploy("green")?];
+        cluster.publish_with_two_balancers()?;
+        let clients = BALANCERS.map(client_of);
+
+        for tag in ["green", "blue"].into_iter().cycle().take(50) {
+            cluster.succeeds(&format!("route set shop.example web -tag={tag} {WAIT}"))?;
+
+            for client in &clients {
+                reaches_only(client, tag)?;
+            }
+        }
+
+        // The HAProxy of a dead agent still serves blue, so the job must not go on to stop that version.
+        cluster.balancers[1].kill();
+        let refused = cluster.outcome("route set shop.example web -tag=green -wait=1s")?;
+        contains(&refused, &["status: 2", "not in effect everywhere", "the agent on lb6"])?;
+
+        clients[0].comes_to(&["green"])?;
+        reaches_only(&clients[1], "blue")
+    })
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn why_and_the_findings_say_where_a_request_ends() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        let mut cluster = Cluster::start()?;
+        let operator = cluster.server.cli();
+        cluster.succeeds("route set shop.example/api web -tag=blue")?;
+
+        for (request, expected) in [
+            ("shop.example/api/cart", "no load balancer serves it"),
+            ("https://Shop.Example./api?page=2", "takes the route shop.example/api to web"),
+            ("shop.example/apiary", "no route of its host matches its path"),
+            ("http://other.example", "takes no route"),
+            (":5432", "takes no route"),
+        ] {
+            cluster.comes_to(&format!("why {request}"), &["status: 2", expected])?;
+        }
+
+        let unserved = Finding::wait_for(&operator, "route-unserved", &["shop.example/api"])?;
+        let down = Finding::wait_for(&operator, "route-down", &["shop.example/api", "blue"])?;
+
+        unserved.ends_by("rutter invite -load-balancer", || cluster.add_balancer(5))?;
+        cluster.comes_to("why shop.example/api", &["status: 2", "on lb5 answers 503"])?;
+
+        let _blue = down.ends_by("start an instance", || cluster.deploy("blue"))?;
+        cluster
+            .comes_to("why shop.example/api", &["status: 0", "leads to 1 instance", "web-blue"])?;
+
+        cluster.succeeds(&format!("route remove shop.example/api {WAIT}"))?;
+        contains(&cluster.outcome("why http://shop.example/api")?, &["takes no route"])
+    })
+}

@@ -150,6 +150,11 @@ impl Route {
         entries.filter(|entry| !entry.starts_with('-')).flat_map(|entry| entry.split(' '))
     }
 
+    /// See [`Lane::keys`]; none for the route of a label.
+    pub fn lookup_keys(&self) -> &[String] {
+        self.lane.as_ref().map_or(&[], |lane| &lane.keys)
+    }
+
     /// Removes its own frontend. The backend keeps its name, and is still reached by host, path or app id.
     pub fn close_port(&mut self) {
         self.port = 0;

@@ -15,7 +15,7 @@ use std::collections::BTreeMap;
 pub fn map(routes: &[Route], options: &Options) -> Option<Map> {
     let mut entries = BTreeMap::new();
     for route in routes {
-        let keys = route.lane.iter().flat_map(|lane| &lane.keys);
+        let keys = route.lookup_keys().iter();
         entries.extend(keys.map(|key| (key.clone(), route.backend.clone())));
     }
     if entries.is_empty() {

@@ -47,6 +47,27 @@ impl Routed {
         self.routes.extend_from_slice(&stored.backends);
         self.routes.sort_by(|one, other| one.app.cmp(&other.app));
     }
+
+    /// The same routes with these newer lanes; `None` if the same keys lead to them as before.
+    pub fn switched_to(&self, lanes: &[Route]) -> Option<Routed> {
+        let is_switched = |new: &Route| {
+            let old = self.routes_of(&new.app).iter().find(|old| old.backend == new.backend);
+            old.is_some_and(|old| old.lookup_keys() != new.lookup_keys())
+        };
+        if !lanes.iter().any(is_switched) {
+            return None;
+        }
+
+        let newer: HashMap<&str, &Route> =
+            lanes.iter().map(|it| (it.backend.as_str(), it)).collect();
+        let mut routed = self.clone();
+        for route in &mut routed.routes {
+            if let Some(new) = newer.get(route.backend.as_str()) {
+                route.clone_from(new);
+            }
+        }
+        Some(routed)
+    }
 }
 
 impl Taken<'_> {

@@ -209,9 +209,15 @@ impl Stored {
         }
     }
 
-    /// The backends whose servers have changed since `before`; `None` if more has changed.
-    pub fn with_other_servers(&self, before: &Stored) -> Option<Vec<Route>> {
-        if self.routes != before.routes || self.backends.len() != before.backends.len() {
+    /// The backends that have changed since `before`; `None` if more has changed than servers and the lanes of hosts.
+    pub fn changed_backends(&self, before: &Stored) -> Option<Vec<Route>> {
+        let has_same_names = self.routes.len() == before.routes.len()
+            && self
+                .routes
+                .iter()
+                .zip(&before.routes)
+                .all(|(new, old)| new.is_at_most_switched(old));
+        if !has_same_names || self.backends.len() != before.backends.len() {
             return None;
         }
 
@@ -226,6 +232,18 @@ impl Stored {
             changed.push(new.clone());
         }
         Some(changed)
+    }
+}
+
+impl Placed {
+    /// Whether it differs from an earlier reading at most in its version and, if it is a host, in its lane.
+    fn is_at_most_switched(&self, before: &Placed) -> bool {
+        let is_host_in_lane =
+            |it: &Placed| matches!(it.placement, Placement::Lane { frontend: None, .. });
+        let has_same_place = self.placement == before.placement && self.service == before.service;
+
+        self.name == before.name
+            && (has_same_place || is_host_in_lane(self) && is_host_in_lane(before))
     }
 }
 

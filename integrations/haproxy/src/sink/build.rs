@@ -6,7 +6,7 @@ use crate::apps::datacenters::{self, Place};
 use crate::apps::{Apps, namesakes};
 use crate::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
-use crate::render::{RefusedApp, Rendered, render, update};
+use crate::render::{RefusedApp, Rendered, lookup, render, update};
 use crate::routes::stored::Stored;
 use crate::routes::{Memory, Routed, routes_on_machine};
 use crate::settings::Options;
@@ -70,8 +70,8 @@ impl Inputs {
         Ok(Inputs { apps, stored, options, fallback: None, memory, owners })
     }
 
-    /// The same as [`Inputs::build`] with less work, if only the tasks of apps have changed since `before` was built. `None`
-    /// if more has changed, or HAProxy would need a reload.
+    /// The same as [`Inputs::build`] with less work, if only tasks and the tags of hosts have changed since `before` was built.
+    /// `None` if more has changed, or HAProxy would need a reload.
     pub fn update(&self, before: &Built) -> Option<Built> {
         let Inputs { apps, options, memory, owners, .. } = &before.inputs;
         let has_same_settings =
@@ -86,7 +86,8 @@ impl Inputs {
             return None;
         }
 
-        let mut routes = self.stored.with_other_servers(&before.inputs.stored)?;
+        let lanes = self.stored.changed_backends(&before.inputs.stored)?;
+        let mut routes = lanes.clone();
         for (old, new) in old.iter().zip(new) {
             let is_same_app =
                 old.id == new.id && old.source == new.source && old.is_defined == new.is_defined;
@@ -105,11 +106,16 @@ impl Inputs {
             }
         }
 
-        let rendered = Rendered {
+        let mut rendered = Rendered {
             unused: before.unused.clone(),
             ..update(&before.configuration, &routes, options)?
         };
-        let routed = Arc::clone(&before.routed);
+
+        let mut routed = Arc::clone(&before.routed);
+        if let Some(switched) = routed.switched_to(&lanes) {
+            rendered.configuration.route_map = lookup::map(&switched.routes, options).map(Arc::new);
+            routed = Arc::new(switched);
+        }
         Some(Built::new(self, routed, rendered, before.structure.clone()))
     }
 

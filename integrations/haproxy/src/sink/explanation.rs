@@ -81,7 +81,7 @@ fn active_lanes<'s>(
         let mut pool = snapshot.routes.routes_of(&backend.app).iter();
         let route = pool.find(|route| route.backend == backend.name)?;
 
-        let is_active = !route.lane.as_ref()?.keys.is_empty();
+        let is_active = !route.lookup_keys().is_empty();
         is_active.then(|| Published::new(snapshot, route, backend, stat()))
     };
     snapshot.configuration.backends().filter(has_instance).filter_map(with_state).collect()

@@ -128,7 +128,7 @@ fn instances_and_tags_change_no_structure_and_an_update_equals_a_whole_build() {
         (instance("n", 1, "blue"), true),
         (instance("n", 2, "green"), false),
         (instance("n", 3, "green"), true),
-        (route("a", Some("green")), false),
+        (route("a", Some("green")), true),
         (instance("n", 3, "blue"), true),
         (route(":2000", Some("blue")), false),
     ] {
@@ -138,8 +138,9 @@ fn instances_and_tags_change_no_structure_and_an_update_equals_a_whole_build() {
         let whole = inputs.build();
 
         assert_eq!(updated.is_some(), is_update, "{:?}", commands.last());
-        assert!(updated.is_none_or(|updated| updated.configuration == whole.configuration));
         assert_eq!(whole.structure, last.structure);
-        last = whole;
+
+        last = updated.unwrap_or_else(|| whole.clone());
+        assert_eq!(last.configuration, whole.configuration);
     }
 }

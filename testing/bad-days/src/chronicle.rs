@@ -3,6 +3,7 @@
 //! Every time is counted from the start of the day.
 
 mod beacons;
+mod routes;
 mod sites;
 mod store;
 
@@ -15,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cast::{Datacenter, Node, Orchestrator, Service, Template};
 pub use beacons::{Beacon, Beacons, Edition, Probe, Question, Sighting, Signal};
+pub use routes::{RouteCommand, RouteListing, RouteVisit, Routes, Target};
 pub use sites::{Entrance, Origin, Sites, Visit};
 pub use store::{Listing, Lock, SESSION_TTL, Store, Tenure, Write};
 
@@ -44,6 +46,8 @@ pub struct Chronicle {
     pub beacons: Beacons,
     #[serde(default)]
     pub sites: Sites,
+    #[serde(default)]
+    pub routes: Routes,
     pub health_reports: Vec<HealthReport>,
     /// The timeline for a reader.
     pub notes: Vec<Note>,

@@ -15,6 +15,7 @@ mod orders;
 mod presence;
 mod reach;
 mod returning;
+mod routes;
 mod sites;
 #[cfg(test)]
 mod tests;
@@ -68,6 +69,10 @@ pub enum Rule {
     AllAgree,
     SitesKeepWorking,
     SitesAreFollowed,
+    RoutesKeepTheirService,
+    RoutesKeepWorking,
+    RoutesLast,
+    SwitchesArrive,
     WritesLast,
     OneHolder,
     DeadHoldersLose,
@@ -94,6 +99,10 @@ impl fmt::Display for Rule {
             Rule::AllAgree => "an answer was wrong although all mishaps were over",
             Rule::SitesKeepWorking => "a working site lost a request",
             Rule::SitesAreFollowed => "HAProxy did not follow the instances of a site",
+            Rule::RoutesKeepTheirService => "a request went where its route has never led",
+            Rule::RoutesKeepWorking => "a working route lost a request",
+            Rule::RoutesLast => "an acknowledged change of a route was lost",
+            Rule::SwitchesArrive => "a proxy did not follow a change of a route",
             Rule::WritesLast => "an acknowledged write was lost",
             Rule::OneHolder => "a lock had two holders",
             Rule::DeadHoldersLose => "a dead holder kept its lock",
@@ -183,6 +192,7 @@ pub fn judge(chronicle: &Chronicle) -> Vec<Finding> {
     findings.extend(operations::findings(chronicle));
     findings.extend(datacenters::findings(chronicle));
     findings.extend(sites::findings(chronicle));
+    findings.extend(routes::findings(chronicle));
 
     for history in histories(chronicle) {
         let empty_answers = emptiness::findings(&history);

@@ -47,6 +47,7 @@ mod site_dns_down;
 mod stop;
 mod stuck_check;
 mod stuck_port;
+mod switch_routes;
 mod takeover;
 mod weight;
 
@@ -101,6 +102,7 @@ pub static ALL: &[&Mishap] = &[
     &weight::MISHAP,
     &bad_template::MISHAP,
     &mislabelled_instance::MISHAP,
+    &switch_routes::MISHAP,
     &orchestrator_down::MISHAP,
     &orchestrator_hangs::MISHAP,
     &new_marathon_leader::MISHAP,
@@ -286,6 +288,10 @@ impl Scene {
 
     fn server_that_keeps_its_data(&self) -> Node {
         Node::SERVERS[(self.unlucky_server as usize + 1) % Node::SERVERS.len()]
+    }
+
+    fn worker_that_survives(&self) -> Node {
+        if self.unlucky_worker == Node::A1 { Node::A2 } else { Node::A1 }
     }
 
     fn node_that_may_lose_data(&mut self) -> Node {

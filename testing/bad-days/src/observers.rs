@@ -11,6 +11,7 @@ mod kubernetes;
 mod locks;
 mod monitor;
 mod proxies;
+mod routes;
 mod template;
 mod visitors;
 mod xds;
@@ -24,7 +25,7 @@ use blackbox::http::Http;
 
 use crate::background::{repeat, spawn};
 use crate::cast::{Node, Service};
-use crate::chronicle::{Entrance, Lock, Observer, Store, Way, WeightReading};
+use crate::chronicle::{Entrance, Lock, Observer, RouteVisit, Store, Way, WeightReading};
 use crate::site::Machine;
 use crate::stage::Stage;
 pub use health::endpoint as endpoint_of_row;
@@ -133,7 +134,22 @@ pub fn watch_weights(stage: Stage, service: Service) {
 pub fn visit(stage: Stage, entrance: Entrance) {
     let clients = Clients { stage, interests: Vec::new() };
 
-    clients.spawn_at(Some(Node::Edge), move || visitors::keep_visiting(stage, &entrance));
+    let record = move |visit| stage.diary.chronicle().sites.visits.push(visit);
+    clients.spawn_at(Some(Node::Edge), move || visitors::keep_visiting(stage, &entrance, record));
+}
+
+/// Starts a client that requests a route through the proxy of a node for the rest of the day.
+pub fn visit_route(stage: Stage, proxy: Node, entrance: Entrance) {
+    let clients = Clients { stage, interests: Vec::new() };
+
+    let record =
+        move |visit| stage.diary.chronicle().routes.visits.push(RouteVisit { proxy, visit });
+    clients.spawn_at(Some(proxy), move || visitors::keep_visiting(stage, &entrance, record));
+}
+
+/// Starts a client that lists the routes for the rest of the day.
+pub fn list_routes(stage: Stage) {
+    spawn("observer", move || routes::keep_listing(stage));
 }
 
 struct Clients {

@@ -8,6 +8,7 @@ mod ecs;
 mod fleet;
 mod kubernetes;
 mod marathon;
+pub mod routes;
 pub mod websites;
 mod wrappers;
 

@@ -18,12 +18,22 @@ pub struct Sites {
     pub visits: Vec<Visit>,
 }
 
-/// A way into HAProxy that a label declares.
+/// A way into a proxy that a label or a route declares.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Entrance {
     /// A host name at the shared port 80.
     Host(String),
     Port(u16),
+}
+
+impl Entrance {
+    /// The name of the route for it.
+    pub fn route_name(&self) -> String {
+        match self {
+            Entrance::Host(name) => name.clone(),
+            Entrance::Port(port) => format!(":{port}"),
+        }
+    }
 }
 
 impl fmt::Display for Entrance {
@@ -51,7 +61,7 @@ pub struct Origin {
     pub deregistered: Option<Duration>,
 }
 
-/// One request through HAProxy.
+/// One request through a proxy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Visit {
     pub entrance: Entrance,

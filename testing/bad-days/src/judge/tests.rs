@@ -4,6 +4,7 @@ mod datacenters;
 mod deadlines;
 mod errors;
 mod known;
+mod routes;
 mod sites;
 mod store;
 

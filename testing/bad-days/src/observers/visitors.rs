@@ -1,4 +1,4 @@
-//! The visitors of a web site. Unlike the other clients of HAProxy, they record every single request.
+//! The visitors of web sites and routes. Unlike the other clients of the proxies, they record every single request.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -16,14 +16,17 @@ const PAUSE: Duration = Duration::from_millis(100);
 /// Several times the longest stall of a day that is judged, so that a busy machine loses no request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Requests the page behind an entrance for the rest of the day. The thread must be in the network of the edge.
-pub(super) fn keep_visiting(stage: Stage, entrance: &Entrance) -> Result<()> {
+/// Requests the page behind an entrance for the rest of the day. The thread must be in the network of the proxy.
+pub(super) fn keep_visiting(
+    stage: Stage,
+    entrance: &Entrance,
+    record: impl Fn(Visit),
+) -> Result<()> {
     repeat(PAUSE, || {
         let asked = stage.diary.now();
         let page = fetch_page(entrance).map_err(|error| format!("{error:#}"));
 
-        let visit = Visit { entrance: entrance.clone(), span: stage.diary.since(asked), page };
-        stage.diary.chronicle().sites.visits.push(visit);
+        record(Visit { entrance: entrance.clone(), span: stage.diary.since(asked), page });
         Ok(())
     })
 }

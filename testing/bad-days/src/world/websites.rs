@@ -28,7 +28,7 @@ impl Labels {
         Labels { port: website.port(), host: format!("{website}.example"), is_host_mistyped: false }
     }
 
-    fn metadata(&self) -> Value {
+    pub fn metadata(&self) -> Value {
         let host_label = if self.is_host_mistyped { "HAPROXY_0_VHOSTS" } else { "HAPROXY_0_VHOST" };
 
         json!({
@@ -49,21 +49,8 @@ impl Labels {
 
 /// Starts and registers an instance. From then on, clients visit each host and port that it declares.
 pub fn publish(stage: Stage, website: Website, id: &str, labels: &Labels) -> Result<()> {
-    let page = id.to_owned();
-    let respond = move |_: &_| Reply::of(200, "text/plain", page.clone());
-    let server = for_the_day(Server::start((CLIENT, 0).into(), 1, Box::new(respond))?);
-
-    let instance = json!({
-        "ID": id,
-        "Service": website.name(),
-        "Port": server.addr.port(),
-        "Meta": labels.metadata(),
-    });
-    let registration = json!({ "Node": NODE, "Address": CLIENT, "Service": instance });
-
     let first_try = stage.diary.now();
-    write(stage, "/v1/catalog/register", &registration)?;
-    stage.diary.note(format!("{id} is registered with {}", labels.metadata()));
+    start(stage, id, json!({ "Service": website.name(), "Meta": labels.metadata() }))?;
 
     let origin = Origin {
         website,
@@ -76,6 +63,23 @@ pub fn publish(stage: Stage, website: Website, id: &str, labels: &Labels) -> Res
     for entrance in record(stage, origin) {
         observers::visit(stage, entrance);
     }
+    Ok(())
+}
+
+/// Starts a server whose page is `id`, and registers it with these further fields of an instance.
+pub fn start(stage: Stage, id: &str, fields: Value) -> Result<()> {
+    let page = id.to_owned();
+    let respond = move |_: &_| Reply::of(200, "text/plain", page.clone());
+    let server = for_the_day(Server::start((CLIENT, 0).into(), 1, Box::new(respond))?);
+
+    let note = format!("{id} is registered with {fields}");
+    let mut instance = fields;
+    instance["ID"] = id.into();
+    instance["Port"] = server.addr.port().into();
+
+    let registration = json!({ "Node": NODE, "Address": CLIENT, "Service": instance });
+    write(stage, "/v1/catalog/register", &registration)?;
+    stage.diary.note(note);
     Ok(())
 }
 

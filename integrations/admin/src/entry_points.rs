@@ -5,6 +5,7 @@
 
 use crate::response::of_view;
 use api::{EntryPoint, EntryPointList};
+use catalog::routes::StoredRoute;
 use catalog::{Interest, ServiceKey};
 use consul_api::catalog::may_read;
 use model::ServiceName;
@@ -37,6 +38,10 @@ pub fn entry_points(input: &ReadInput) -> Result<ReadOutput, Stop> {
         (integration.add_entry_points)(view, &offers, &mut found);
     }
     if !offers.is_empty() {
+        // The other entry points are still worth listing at a client agent that cannot fetch the routes.
+        let routes = view.routes_of_service(&service).unwrap_or_default();
+        add_routes(&routes, &mut found);
+
         let datacenter = call.remote.as_ref().map(|remote| remote.name.as_str());
         for protocol in call.context.subscribers.iter() {
             protocol.add_entry_points(&service, datacenter, &mut found);
@@ -44,6 +49,21 @@ pub fn entry_points(input: &ReadInput) -> Result<ReadOutput, Stop> {
     }
 
     Ok(of_view(input, &response(&found)))
+}
+
+/// The proxies list the plain service port themselves.
+fn add_routes(routes: &[StoredRoute], found: &mut EntryPoints) {
+    for StoredRoute { route, .. } in routes.iter().filter(|stored| !stored.is_service_port) {
+        let note = match &route.tag {
+            Some(tag) => format!("route to the tag {tag}"),
+            None => "route".to_owned(),
+        };
+
+        match route.name.port() {
+            Some(port) => found.add(EntryKind::ServicePort, port.to_string(), &note),
+            None => found.add(EntryKind::VirtualHost, route.name.to_string(), &note),
+        }
+    }
 }
 
 fn response(found: &EntryPoints) -> EntryPointList {

@@ -17,6 +17,7 @@ const { MARKUP: markup, act, api, enter, isAccessible, opened, origin, passing, 
 const CHAPTERS = {
   ...require("./grants.js"),
   ...require("./instances.js"),
+  ...require("./routes.js"),
   ...require("./settings.js"),
   ...require("./status.js"),
 

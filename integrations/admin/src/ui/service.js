@@ -8,6 +8,7 @@ import { grants } from "./grants.js";
 import { InstanceTable } from "./instances.js";
 import { nodeButtons } from "./operations.js";
 import { sessionList } from "./sessions.js";
+import { TagGroups } from "./tags.js";
 import { timeline } from "./timeline.js";
 import { trend } from "./trend.js";
 
@@ -185,8 +186,11 @@ export function service(name, parameters) {
   const problems = h("div");
   const answers = h("div");
   const entryPoints = new EntryPoints();
+  const tagGroups = new TagGroups();
+  /** @type {Ui.Row[]} */
+  let rows = [];
   // The history has neither zones nor virtual IPs, so the names of the past are unknown.
-  const present = !at && { "names and ports": entryPoints.panel };
+  const present = !at && { tags: tagGroups.element, "names and ports": entryPoints.panel };
   const panels = tabs({ instances: table.element, ...present, "time line": changes.element }, parameters, () =>
     table.draw(true),
   );
@@ -202,6 +206,7 @@ export function service(name, parameters) {
     if (await changes.next(isFirst, signal)) {
       const options = { at, tag: tag.value.trim() || null, passing: passing.checked };
       const [why] = await Promise.all([explain("service", name, options, signal), picture.next(isFirst, signal)]);
+      rows = why.Rows;
       update(problems, notices(why));
       const healthy = why.Rows.filter((it) => !it.Withheld).length + why.More;
       update(
@@ -215,7 +220,7 @@ export function service(name, parameters) {
 
     // A reload can change the zones without a change of the service, so this is also read after an idle wait.
     if (present) {
-      await entryPoints.refresh(name, signal);
+      await Promise.all([entryPoints.refresh(name, signal), tagGroups.refresh(name, rows, signal)]);
       panels.count({ "names and ports": entryPoints.count });
     }
   };

@@ -9,6 +9,7 @@ use std::sync::Mutex;
 use algorithms::sync::lock;
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::{rutter, workspace};
+use blackbox::own_machine::on_own_machine;
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{find, installed, require};
@@ -107,6 +108,16 @@ fn a_restart_and_the_end_of_a_token_are_reported_and_lose_nothing_typed() -> Res
 #[ignore = "full tier: other programs"]
 fn a_node_shows_its_role_and_its_grants_or_why_they_are_hidden() -> Result<()> {
     browse("grants", protected(Launch::dev()), |_| Ok(()))
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn a_route_shows_its_outage_although_its_service_has_a_healthy_instance() -> Result<()> {
+    on_own_machine(&["haproxy", "node", CHROMIUM], || {
+        let sink = r#"sink "haproxy" "edge" { groups = ["external"] }"#;
+
+        browse("routes", Launch::dev().hcl(sink), |_| Ok(()))
+    })
 }
 
 #[test]

@@ -78,7 +78,9 @@ impl Bench<'_> {
     }
 
     async fn measure_waiter(&mut self, path: &str, baseline: Span) {
-        let waiting = |bench: &Bench<'_>| bench.server.catalog.waiters().waiting();
+        // The server's own tasks subscribe too.
+        let of_tasks = self.server.catalog.waiters().waiting();
+        let waiting = |bench: &Bench<'_>| bench.server.catalog.waiters().waiting() - of_tasks;
         let separator = if path.contains('?') { '&' } else { '?' };
         let index = self.server.catalog.access().reader.view().index();
 

@@ -112,6 +112,18 @@ const BENCHES: &[Bench] = &[
         seconds: 80,
         needs: &[HAPROXY, IP, NGINX],
     },
+    Bench {
+        name: "haproxy-routes",
+        run: haproxy::requests::routes::requests,
+        seconds: 90,
+        needs: &[HAPROXY, IP, NGINX],
+    },
+    Bench {
+        name: "haproxy-switches",
+        run: haproxy::requests::routes::switches,
+        seconds: 120,
+        needs: &[HAPROXY, NGINX],
+    },
     Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
     Bench { name: "templates", run: templates::run, seconds: 20, needs: &[] },
     Bench { name: "cluster", run: cluster::run, seconds: 190, needs: &[ETCD] },

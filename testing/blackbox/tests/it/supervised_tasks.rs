@@ -97,7 +97,7 @@ fn with_certificates(launch: Launch) -> Result<Launch> {
 /// A node that starts this task. `peer` is the server of the datacenter `main`.
 fn node_with(task: &str, peer: &Server) -> Result<Launch> {
     let client = Launch::client_of(peer, task).args(&["-datacenter=main"]);
-    if task.starts_with("client-") || task == "server-connection" {
+    if task.starts_with("client-") || ["server-connection", "server-zones"].contains(&task) {
         return Ok(client);
     }
 

@@ -86,6 +86,9 @@ fn queries() -> Vec<String> {
         records.map(|it| format!("{} {}", text(&it["name"]), text(&it["type"]))),
     );
 
+    // All agents share this SRV record, and its additional section has the address of a random agent, also on a server.
+    all.remove("_slave._tcp.mesos. SRV");
+
     for name in [
         "mesos",
         "nothing.marathon.mesos",
@@ -177,8 +180,9 @@ fn a_joined_agent_answers_as_its_server_does_also_after_a_restart_without_it() -
         );
         let answers_the_same = |agent: &Machine| {
             let found = responses(agent, &queries)?;
-            let differences = Vec::from_iter(found.symmetric_difference(&expected));
-            ensure!(differences.is_empty(), "{differences:#?}");
+            let missing = Vec::from_iter(expected.difference(&found));
+            let surplus = Vec::from_iter(found.difference(&expected));
+            ensure!(found == expected, "missing: {missing:#?}\nsurplus: {surplus:#?}");
             Ok(())
         };
         answers_the_same(&agent)?;

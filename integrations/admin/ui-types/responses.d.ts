@@ -2,6 +2,7 @@
 
 declare namespace Api {
   export type Duration = string;
+  export type PortProtocol = "tcp" | "http";
 
   export interface Reads {
     "acl/policies": Policy[];
@@ -20,6 +21,8 @@ declare namespace Api {
     "rutter/labels/": LabelList;
     "rutter/nodes": Machine[];
     "rutter/overview/": Overview;
+    "rutter/route-states": RouteStates;
+    "rutter/routes": Route[];
     "rutter/session-keys/": string[];
     "rutter/sinks": Sink[];
     "rutter/sources": Source[];
@@ -433,6 +436,41 @@ declare namespace Api {
     AgeSeconds?: number;
     IsWhole: boolean;
     Rows: unknown[][];
+  }
+  export interface RouteStates {
+    Routes: RouteAtProxies[];
+    LabelledServices: string[];
+    OtherRoutes: string[];
+    UnaskedNodes: number;
+  }
+  export interface RouteAtProxies {
+    Route: string;
+    Service: string;
+    Tag: string;
+    Group: string;
+    Proxies: RouteAtProxy[];
+  }
+  export interface RouteAtProxy {
+    Node: string;
+    Sink: string;
+    State: string;
+    Instances: number;
+    Text: string;
+  }
+  export interface Route {
+    Route: string;
+    Service: string;
+    Tag: string;
+    StripPrefix: boolean;
+    Timeout: string;
+    Sticky: boolean;
+    Group: string;
+    CloseConnections: boolean;
+    Protocol: PortProtocol;
+    Owner: string;
+    Instances: number;
+    HealthyInstances: number;
+    ModifyIndex: number;
   }
   export interface Sink {
     Kind: string;

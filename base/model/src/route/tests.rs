@@ -1,3 +1,5 @@
+//! The names and options of routes, as people write them.
+
 use super::*;
 
 #[test]

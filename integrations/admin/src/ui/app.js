@@ -10,7 +10,18 @@ import { status } from "./status.js";
 
 /** @typedef {import("./api.js").View} View */
 
-const SECTIONS = ["status", "services", "routes", "nodes", "keys", "sessions", "access", "history", "doctor", "cluster"];
+const SECTIONS = [
+  "status",
+  "services",
+  "routes",
+  "nodes",
+  "keys",
+  "sessions",
+  "access",
+  "history",
+  "doctor",
+  "cluster",
+];
 
 /**
  * The views besides the status and the two lists. They are loaded after the first view, which they would delay.

@@ -50,7 +50,12 @@ function states(proxies) {
     const more = alike.length > MOST_NAMED && muted(`and ${digits(alike.length - MOST_NAMED)} more`);
 
     if (state === "serving")
-      return h("div", { key: state }, named.map((it) => badge(colour, `${short(it.Node)}: serving`)), more);
+      return h(
+        "div",
+        { key: state },
+        named.map((it) => badge(colour, `${short(it.Node)}: serving`)),
+        more,
+      );
 
     const lines = named.map((it) => h("div", {}, badge(colour, `${short(it.Node)}: ${state}`), muted(it.Text)));
     return h("div", { key: state }, lines, more);
@@ -100,7 +105,8 @@ export function routes(parameters) {
       severity: (it) => Number(it.HealthyInstances === 0),
       render: (rows, typed) => {
         shown = rows.map((it) => it.Route);
-        if (rows.length) return table(["Route", "Service", "Tag", "Instances", "Load balancers"], rows.map(cells), "routes");
+        if (rows.length)
+          return table(["Route", "Service", "Tag", "Instances", "Load balancers"], rows.map(cells), "routes");
 
         return !typed && h("p", {}, "To add a route, run ", h("code", {}, "rutter route set HOST SERVICE"), ".");
       },

@@ -26,7 +26,7 @@ pub(super) fn play(cli: &Cli, script: &str) -> Result<()> {
 fn a_route_is_set_switched_listed_and_removed() -> Result<()> {
     let (server, cli) = dev_agent()?;
     for (tag, status) in [("blue", "passing"), ("green", "passing"), ("broken", "critical")] {
-        server.client().register_in_catalog(&format!(
+        server.client().register_in_catalog(format!(
             r#"{{"Node": "h1", "Address": "10.1.0.1", "Service": {{"ID": "{tag}", "Service": "web", "Tags": ["{tag}"]}},
                 "Check": {{"CheckID": "{tag}", "Name": "up", "ServiceID": "{tag}", "Status": "{status}"}}}}"#
         ))?;

@@ -85,7 +85,7 @@ impl Connection {
     }
 
     /// Waits for the reset without sending anything.
-    fn is_reset(mut self) -> Result<()> {
+    fn expect_reset(mut self) -> Result<()> {
         let read = self.0.read_line(&mut String::new()).map_err(|error| error.kind());
 
         ensure!(read == Err(ErrorKind::ConnectionReset), "{read:?}");
@@ -131,11 +131,11 @@ fn the_proxy_of_a_joined_machine_follows_the_tag_and_closes_connections_on_reque
         to_two.reaches("two")?;
 
         rutter(operator, "route set :5432 pg -close-connections")?;
-        to_two.is_reset()?;
+        to_two.expect_reset()?;
         to_one.reaches("one")?;
 
         one.register(operator, "pg", "replica")?;
-        to_one.is_reset()?;
+        to_one.expect_reset()?;
         becomes_closed()?;
 
         two.register(operator, "pg", "primary")?;
@@ -143,7 +143,7 @@ fn the_proxy_of_a_joined_machine_follows_the_tag_and_closes_connections_on_reque
         only_reaches("two")?;
 
         rutter(operator, "route set :5432 pg -tag=replica")?;
-        to_two.is_reset()?;
+        to_two.expect_reset()?;
         only_reaches("one")?;
 
         rutter(operator, "route set :5432 pg -group=external")?;

@@ -70,7 +70,7 @@ pub struct Set {
     /// What a port carries: tcp, or http, which HAProxy balances by request
     #[arg(long, value_name = "PROTOCOL")]
     protocol: Option<PortProtocol>,
-    /// Switch although the new target has no healthy instance
+    /// Change the route even if that takes it down, or bypasses the password in a label
     #[arg(long)]
     force: bool,
     #[command(flatten)]

@@ -136,7 +136,6 @@ impl Why {
         if self.at.is_some() || is_elsewhere || !name.contains(['.', '/', ':']) {
             return None;
         }
-        let request = way::request_of(name)?;
 
         // A service, a node or a DNS name keeps its meaning, even if a wildcard matches it.
         let query = self.query(None);
@@ -147,9 +146,8 @@ impl Why {
             return None;
         }
 
-        let way = Way::find(client, request).await.ok()?;
-        let is_plainly_a_request = name.starts_with(':') || name.contains("://");
-        (is_plainly_a_request || way.is_known()).then_some(way)
+        let way = Way::find(client, name).await.ok()?;
+        (way::is_plainly_a_request(name) || way.is_known()).then_some(way)
     }
 
     /// Explains a name, which is the destination of `way` if there is one.

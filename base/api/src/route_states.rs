@@ -54,7 +54,7 @@ pub struct RouteAtProxy {
 
 words! {
     /// Where the traffic of a route ends at one proxy. `empty` means that the route is in effect without an instance,
-    /// and `pending` that the proxy has not applied its last change.
+    /// `pending` that the proxy has not applied its last change, and `left` that its agent has left the cluster.
     pub enum RouteCondition {
         Serving = "serving",
         Empty = "empty",
@@ -63,5 +63,6 @@ words! {
         Refused = "refused",
         Outdated = "outdated",
         Unknown = "unknown",
+        Left = "left",
     }
 }

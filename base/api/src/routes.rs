@@ -69,7 +69,7 @@ pub struct RouteChange {
     /// What a port carries. A new port has `tcp`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub protocol: Option<PortProtocol>,
-    /// Whether to switch although the new target has no healthy instance.
+    /// Whether to change the route even if that takes it down, or bypasses the password in a label.
     pub force: bool,
 }
 

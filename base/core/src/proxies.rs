@@ -102,6 +102,8 @@ pub struct ProxyRoutes {
     pub sink: String,
     /// Whether it serves the routes of host names.
     pub is_load_balancer: bool,
+    /// The groups of load balancers to which it belongs; `*` stands for all.
+    pub groups: Vec<String>,
     /// Whether it has applied the index of the question. If so, a route that it does not list is not meant for it.
     pub is_applied: bool,
     /// The routes that are in effect there.

@@ -96,6 +96,11 @@ pub trait SinkAccess: Any + Send + Sync {
         false
     }
 
+    /// The groups of load balancers to which it belongs; `*` stands for all.
+    fn groups(&self) -> Vec<String> {
+        Vec::new()
+    }
+
     /// The policy by which the sink selects instances, if its settings can choose another than the default.
     fn policy(&self) -> Option<catalog::assessment::Policy> {
         None

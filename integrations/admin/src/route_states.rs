@@ -1,16 +1,19 @@
 //! `GET /v1/rutter/route-states`: what each proxy does for some routes, for `route set -wait`, `why` and the web UI.
 //!
 //! The agent that gets the request asks the proxies directly, so the caller needs only `service:read` for the route's
-//! service, and the states are known while the servers are down. `verdict` puts the responses into words.
+//! service, and the states are known while the servers are down. `request` reads a URL, and `verdict` puts the responses into words.
 
+mod request;
 mod verdict;
 
 use crate::proxies::{ask_all, shown_node};
+use crate::routes::parse;
 use api::{RouteAtProxies, RouteStates};
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, View};
 use model::Index;
-use model::route::{InvalidRoute, RouteName};
+use model::route::{Group, RouteName};
+use request::Request;
 use rutter_core::{ProxyAnswer, ProxyHost, ProxyQuestion, ProxyReach, RouteSupport};
 use rutter_http::Context;
 use rutter_http::answer::Answer;
@@ -43,8 +46,8 @@ struct Reply {
 
 /// Reports on each `route`, or on the route that a `request` takes. With `index`, this agent first catches up to it.
 pub async fn states(call: Call) -> Result<Answer, Problem> {
-    let names = call.query.all("route").map(parse).collect::<Result<Vec<_>, _>>()?;
-    let request = call.query.given("request").map(parse).transpose()?;
+    let names = call.query.all("route").map(parse::<RouteName>).collect::<Result<Vec<_>, _>>()?;
+    let request = call.query.given("request").map(parse::<Request>).transpose()?;
     if names.is_empty() == request.is_none() || names.len() > MAX_ROUTES {
         return Err(Problem::Bad(format!("Give one request, or 1 to {MAX_ROUTES} routes")));
     }
@@ -80,10 +83,6 @@ pub async fn states(call: Call) -> Result<Answer, Problem> {
     }))
 }
 
-fn parse(given: &str) -> Result<RouteName, Problem> {
-    given.parse().map_err(|mistake: InvalidRoute| Problem::Bad(mistake.to_string()))
-}
-
 /// What the catalog says about the names of a request, as far as the caller may read it.
 #[derive(Default)]
 struct Found {
@@ -107,12 +106,13 @@ impl Found {
     }
 
     /// Decides as a load balancer does: the routes of the exact name come first, then labels, and then a wildcard.
-    fn by_request(view: &View, permissions: &Authorizer, request: &RouteName) -> IfCached<Found> {
+    fn by_request(view: &View, permissions: &Authorizer, request: &Request) -> IfCached<Found> {
+        let Request { name, path } = request;
         let tenant = permissions.tenant();
         let mut found = Found { index: view.index(), ..Found::default() };
 
-        if view.is_name_free(tenant, request)? {
-            let labelled = view.labelled(tenant, &request.root())?;
+        if view.is_name_free(tenant, name)? {
+            let labelled = view.labelled(tenant, name)?;
             if !labelled.is_empty() {
                 found.labelled_services.extend(labelled.iter().map(ToString::to_string));
                 found.labelled_services.retain(|service| permissions.service_read(service));
@@ -120,12 +120,12 @@ impl Found {
             }
         }
 
-        let taken = match request {
-            RouteName::Host(host, path) => view.lookup(tenant, host, path.as_str())?,
-            RouteName::Port(_) => view.route(tenant, request)?,
+        let taken = match name.host() {
+            Some(host) => view.lookup(tenant, host, path)?,
+            None => view.route(tenant, name)?,
         };
 
-        match (taken, request.host()) {
+        match (taken, name.host()) {
             (Some(stored), _) if may_read(permissions, &stored) => {
                 found.wanted.push(Wanted { name: stored.route.name.clone(), stored: Some(stored) });
             }
@@ -163,6 +163,18 @@ pub(crate) async fn survey(
 
     let routes = wanted.iter().map(|route| describe(route, &replies, permissions)).collect();
     RouteStates { routes, unasked_nodes, ..RouteStates::default() }
+}
+
+/// Whether a load balancer says that it belongs to a group. `name` is a route that it would then serve.
+pub(crate) async fn has_group(context: &Context, name: &RouteName, group: &Group) -> bool {
+    let mut hosts = context.lifecycle.proxies().map(|it| it.hosts()).unwrap_or_default();
+    hosts.retain(|host| host.route_support == RouteSupport::HostsAndPorts);
+    hosts.truncate(MAX_NODES);
+
+    let replies = ask(context, hosts, &[Wanted { name: name.clone(), stored: None }]).await;
+
+    let proxies = replies.into_iter().filter_map(|reply| reply.answer).flat_map(|it| it.routes);
+    proxies.flat_map(|proxy| proxy.groups).any(|own| own == "*" || own == group.as_str())
 }
 
 /// The replies in the order of the hosts.

@@ -1,10 +1,11 @@
 //! `/v1/rutter/routes`: which service a host name or a port leads to. This runs on servers.
 //!
 //! This file lists the routes. `change` sets and removes one, `request` reads what the caller wants, `rights` decides whether
-//! the caller may do that, and `domains` has the operator's rules. Decision 0096.
+//! the caller may do that, `guards` refuses likely mistakes, and `domains` has the operator's rules. Decision 0096.
 
 pub mod change;
 pub mod domains;
+mod guards;
 mod request;
 pub(crate) mod rights;
 
@@ -56,7 +57,7 @@ pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
 }
 
 /// Parses a name, a host, a tag or a group.
-fn parse<T: FromStr<Err = InvalidRoute>>(given: &str) -> Result<T, Problem> {
+pub(crate) fn parse<T: FromStr<Err = InvalidRoute>>(given: &str) -> Result<T, Problem> {
     given.parse().map_err(|mistake: InvalidRoute| Problem::Bad(mistake.to_string()))
 }
 

@@ -46,6 +46,11 @@ impl WaitFlag {
             let text = format!("The change is stored, but not in effect everywhere: {obstacle}");
             return Err(CommandFailure { text, code: HAS_DIAGNOSTICS });
         }
+
+        let proxies = states.routes.iter().flat_map(|route| &route.proxies);
+        let departed = proxies.filter(|proxy| proxy.state == RouteCondition::Left).take(MAX_NAMED);
+        progress::warn(&Vec::from_iter(departed.map(|proxy| output::escaped(&proxy.text).into())));
+
         if states.unasked_nodes > 0 {
             let count = states.unasked_nodes;
             progress::warn(&[format!("the proxies of {count} further nodes were not asked")]);
@@ -68,12 +73,16 @@ fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
     if is_replaced {
         return Some("someone else has changed the route meanwhile".to_owned());
     }
-    if outcome.after.is_some() && route.proxies.is_empty() {
+
+    // Waiting for a machine that an operator has retired would stop every deployment.
+    let members =
+        Vec::from_iter(route.proxies.iter().filter(|it| it.state != RouteCondition::Left));
+    if outcome.after.is_some() && members.is_empty() {
         return Some("no load balancer is meant to serve the route".to_owned());
     }
 
     let has_instances = outcome.after.as_ref().is_some_and(|own| own.healthy_instances > 0);
-    let behind = route.proxies.iter().filter(|proxy| !is_ready(proxy, has_instances));
+    let behind = members.iter().filter(|proxy| !is_ready(proxy, has_instances));
     let mut texts = Vec::from_iter(behind.map(|proxy| proxy.text.clone()));
     if texts.is_empty() {
         return None;
@@ -109,7 +118,8 @@ mod tests {
             (1, "green", vec!["empty"], Some("empty")),
             (0, "green", vec!["empty"], None),
             (1, "green", vec!["a newer word"], Some("a newer word")),
-            (1, "green", vec![], Some("no load balancer is meant to serve the route")),
+            (1, "green", vec!["serving", "left"], None),
+            (1, "green", vec!["left"], Some("no load balancer is meant to serve the route")),
             (1, "blue", vec!["serving"], Some("someone else has changed the route meanwhile")),
         ] {
             let own = json!({ "Service": "web", "Tag": "green", "HealthyInstances": healthy });

@@ -4,14 +4,18 @@ use super::Colours;
 use crate::output::escaped;
 use api::{RouteAtProxies, RouteCondition, RouteStates};
 use client::{Client, ClientError, Query, Typed};
-use model::route::RouteName;
 
 /// The most proxies that are printed; JSON has all.
 const MAX_PROXIES: usize = 20;
 
+/// The load balancers report their routes, and nothing about their certificates.
+const ONLY_HTTP: &str =
+    "\n  HTTPS was not examined; it also needs a certificate in `ssl_certs` on each load balancer";
+
 /// What the agent knows about a request.
 pub struct Way {
-    request: RouteName,
+    /// The name as the user has given it.
+    request: String,
     pub states: Typed<RouteStates>,
 }
 
@@ -21,17 +25,19 @@ pub struct Destination<'w> {
     pub tag: Option<&'w str>,
 }
 
-/// The request that a name stands for, if it can be one. A pasted URL may have a query and a fragment.
-pub fn request_of(name: &str) -> Option<RouteName> {
-    name.split(['?', '#']).next()?.parse().ok()
+/// Whether a name has the form of a URL or a port, and not that of a service, a node or a DNS name.
+pub fn is_plainly_a_request(name: &str) -> bool {
+    let has_host_and_path = name.split_once('/').is_some_and(|(host, _)| host.contains('.'));
+
+    name.starts_with(':') || name.contains("://") || has_host_and_path
 }
 
 impl Way {
-    pub async fn find(client: &Client, request: RouteName) -> Result<Way, ClientError> {
-        let query = Query::new().with("request", &request);
+    pub async fn find(client: &Client, request: &str) -> Result<Way, ClientError> {
+        let query = Query::new().with("request", request);
         let states = client.get_typed("/v1/rutter/route-states", &query).await?;
 
-        Ok(Way { request, states })
+        Ok(Way { request: request.to_owned(), states })
     }
 
     /// Whether a route or a label is known for the host or port.
@@ -61,10 +67,11 @@ impl Way {
     /// The text for people. It contains colour codes, and its other parts are escaped.
     pub fn text(&self, colours: Colours) -> String {
         let RouteStates { routes, labelled_services, other_routes, .. } = &self.states.body;
-        let request = colours.strong(&self.request);
+        let request = colours.strong(escaped(&self.request));
 
         if let Some(route) = routes.first() {
-            return format!("{request} {}", of_route(route, colours));
+            let note = if self.request.starts_with("https://") { ONLY_HTTP } else { "" };
+            return format!("{request} {}{note}", of_route(route, colours));
         }
         if !labelled_services.is_empty() {
             let services = labelled_services.join(", ");
@@ -81,8 +88,7 @@ impl Way {
         }
 
         format!(
-            "{request} takes no route that the token may read\n  to add one, run `rutter route set {} SERVICE`",
-            self.request
+            "{request} takes no route that the token may read\n  to add one, run `rutter route set`"
         )
     }
 }

@@ -4,6 +4,7 @@
 
 use crate::route_states::{self, MAX_ROUTES, Wanted};
 use crate::routes::Describer;
+use api::RouteCondition;
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, Token, View, Watch};
 use model::route::{Group, Route, Tag};
@@ -117,7 +118,7 @@ async fn without_proxy(
 
     let mut findings = Vec::new();
     for (alike, state) in groups.iter().zip(states.routes) {
-        if !state.proxies.is_empty() {
+        if state.proxies.iter().any(|proxy| proxy.state != RouteCondition::Left) {
             continue;
         }
 

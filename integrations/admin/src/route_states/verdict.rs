@@ -10,9 +10,9 @@ pub(super) fn concerns(host: &ProxyHost, name: &RouteName) -> bool {
     let is_load_balancer = host.route_support == RouteSupport::HostsAndPorts;
 
     match host.reach {
-        ProxyReach::Left | ProxyReach::Older => false,
-        // HAProxy outlives its agent, whereas the proxy for ports has failed with it.
-        ProxyReach::Failed => is_load_balancer,
+        ProxyReach::Older => false,
+        // HAProxy outlives its agent, whereas the proxy for ports has ended with it.
+        ProxyReach::Failed | ProxyReach::Left => is_load_balancer,
         ProxyReach::Local | ProxyReach::Alive => match host.route_support {
             RouteSupport::HostsAndPorts => true,
             RouteSupport::Ports => host.serves_service_ports && name.port().is_some(),
@@ -39,6 +39,12 @@ pub(super) fn of_host(
     let text = if host.route_support == RouteSupport::Outdated {
         state = RouteCondition::Outdated;
         format!("the agent on {node} is too old for routes; upgrade it")
+    } else if host.reach == ProxyReach::Left {
+        state = RouteCondition::Left;
+        format!(
+            "the agent on {node} has left, but its HAProxy may still serve older routes; \
+             `rutter force-leave -prune` forgets a retired node"
+        )
     } else if host.reach == ProxyReach::Failed {
         format!(
             "the agent on {node} has failed, and its HAProxy may still serve older routes; \
@@ -134,6 +140,7 @@ mod tests {
             let proxy = ProxyRoutes {
                 sink: "haproxy/edge".into(),
                 is_load_balancer: true,
+                groups: Vec::new(),
                 is_applied,
                 routes: listed.into_iter().collect(),
             };
@@ -152,7 +159,7 @@ mod tests {
         for (name, reach, route_support, expected) in [
             ("shop.example", Alive, HostsAndPorts, Some(RouteCondition::Unknown)),
             ("shop.example", Failed, HostsAndPorts, Some(RouteCondition::Unknown)),
-            ("shop.example", Left, HostsAndPorts, None),
+            ("shop.example", Left, HostsAndPorts, Some(RouteCondition::Left)),
             ("shop.example", Alive, Outdated, Some(RouteCondition::Outdated)),
             ("shop.example", Alive, Ports, None),
             (":5432", Alive, Ports, Some(RouteCondition::Unknown)),

@@ -3,6 +3,7 @@
 //! A request plans its change on one view. If another writer changes the route or its owner meanwhile, the catalog rejects
 //! the command, and the request plans again.
 
+use super::guards::{self, without_healthy};
 use super::{Describer, parse, request, rights};
 use crate::service_ports::{self, ATTEMPTS};
 use crate::weights::require_writable;
@@ -11,7 +12,7 @@ use catalog::acl::{Access, Resource};
 use catalog::routes::{Change, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, StoredRoute};
 use catalog::{Authorizer, IfCached, View};
 use http::StatusCode;
-use model::route::{Host, Route, RouteName};
+use model::route::{Host, RouteName};
 use model::{Index, Tenant};
 use rutter_core::Consistency;
 use rutter_http::answer::Answer;
@@ -57,7 +58,7 @@ pub async fn set(mut call: Call) -> Result<Answer, Problem> {
             )));
         }
         if !request.force {
-            check_switch(&view, &permissions, before.as_ref(), &route)?;
+            guards::check(&call, &view, before.as_ref(), &route).await?;
         }
 
         if call.write(call.here(), &permissions, vec![command], "").await? {
@@ -77,7 +78,10 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
 
     // A token that could remove no route must not learn which names exist, nor take its request for a success.
     let may_own = permissions.allows_any(Resource::Service, Access::Write);
-    Problem::unless(may_own || permissions.operator_write(), "service:write", "")?;
+    if !may_own && !permissions.operator_write() {
+        let advice = "use the token of the route's owner, which `rutter route list` names";
+        return Err(Problem::denied("service:write", "").advising(advice.to_owned()));
+    }
 
     for _ in 0..ATTEMPTS {
         let view = call.here().reader.current(Consistency::Default).await?;
@@ -93,44 +97,6 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
     }
 
     Err(contended(&name))
-}
-
-/// Refuses to move traffic to a target without a healthy instance. A name that nothing serves yet has no traffic to lose.
-fn check_switch(
-    view: &View,
-    permissions: &Authorizer,
-    before: Option<&StoredRoute>,
-    route: &Route,
-) -> Result<(), Problem> {
-    let is_switch = match before.map(|before| &before.route) {
-        Some(before) => before.service != route.service || before.tag != route.tag,
-        None if view.is_name_free(permissions.tenant(), &route.name)? => {
-            !view.labelled(permissions.tenant(), &route.name.root())?.is_empty()
-        }
-        None => false,
-    };
-
-    let tally = Describer::new(view, permissions).tally(route)?;
-    if !is_switch || tally.healthy > 0 {
-        return Ok(());
-    }
-
-    Err(conflict(format!(
-        "{}, so the switch would take {} down; nothing changed. Use -force to switch anyway",
-        without_healthy(route, tally.all),
-        route.name
-    )))
-}
-
-fn without_healthy(route: &Route, instances: usize) -> String {
-    let service = &route.service;
-    let with_tag = route.tag.as_ref().map(|tag| format!(" with the tag {tag}")).unwrap_or_default();
-
-    if instances == 0 {
-        format!("{service} has no instance{with_tag}")
-    } else {
-        format!("no instance of {service}{with_tag} is healthy")
-    }
 }
 
 /// The response to a request that has found `before` in the view `then`, and has succeeded.
@@ -198,6 +164,6 @@ fn contended(name: &RouteName) -> Problem {
     conflict(format!("others keep changing {name}; nothing changed, so try again"))
 }
 
-fn conflict(text: String) -> Problem {
+pub(super) fn conflict(text: String) -> Problem {
     Problem::Own { status: StatusCode::CONFLICT, code: "RouteConflict", text }
 }

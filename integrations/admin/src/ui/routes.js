@@ -17,7 +17,7 @@ const BATCH = 100;
 const MOST_NAMED = 4;
 
 /** The colour of each state. The others are critical. @type {Record<string, string>} */
-const COLOURS = { serving: "passing", pending: "warning", unknown: "warning" };
+const COLOURS = { serving: "passing", pending: "warning", unknown: "warning", left: "warning" };
 
 /** @type {(route: Api.Route) => Child} */
 function instances({ Instances, HealthyInstances }) {

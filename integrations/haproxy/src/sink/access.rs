@@ -154,6 +154,10 @@ impl SinkAccess for Access {
         true
     }
 
+    fn groups(&self) -> Vec<String> {
+        self.snapshot().map(|snapshot| snapshot.options.groups.clone()).unwrap_or_default()
+    }
+
     fn policy(&self) -> Option<catalog::assessment::Policy> {
         self.snapshot().ok().map(|snapshot| snapshot.options.policy())
     }

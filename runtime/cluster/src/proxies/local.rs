@@ -117,7 +117,14 @@ impl LocalProxies {
 
             let is_load_balancer = access.is_load_balancer();
             if is_load_balancer || access.serves_service_ports() {
-                states.push(ProxyRoutes { sink: name, is_load_balancer, is_applied, routes });
+                let groups = access.groups();
+                states.push(ProxyRoutes {
+                    sink: name,
+                    is_load_balancer,
+                    groups,
+                    is_applied,
+                    routes,
+                });
             }
         }
         states

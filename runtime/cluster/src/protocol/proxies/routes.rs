@@ -14,6 +14,8 @@ pub(super) struct SinkRoutes {
     is_applied: bool,
     #[prost(message, repeated, tag = "4")]
     routes: Vec<ServedRoute>,
+    #[prost(string, repeated, tag = "5")]
+    groups: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -38,19 +40,19 @@ enum State {
 
 impl From<ProxyRoutes> for SinkRoutes {
     fn from(proxy: ProxyRoutes) -> SinkRoutes {
-        let ProxyRoutes { sink, is_load_balancer, is_applied, routes } = proxy;
+        let ProxyRoutes { sink, is_load_balancer, groups, is_applied, routes } = proxy;
         let routes = routes.into_iter().map(ServedRoute::new).collect();
 
-        SinkRoutes { sink, is_load_balancer, is_applied, routes }
+        SinkRoutes { sink, is_load_balancer, groups, is_applied, routes }
     }
 }
 
 impl From<SinkRoutes> for ProxyRoutes {
     fn from(sent: SinkRoutes) -> ProxyRoutes {
-        let SinkRoutes { sink, is_load_balancer, is_applied, routes } = sent;
+        let SinkRoutes { sink, is_load_balancer, groups, is_applied, routes } = sent;
         let routes = routes.into_iter().filter_map(ServedRoute::read).collect();
 
-        ProxyRoutes { sink, is_load_balancer, is_applied, routes }
+        ProxyRoutes { sink, is_load_balancer, groups, is_applied, routes }
     }
 }
 
@@ -93,6 +95,7 @@ mod tests {
             let proxy = ProxyRoutes {
                 sink: "haproxy/edge".into(),
                 is_load_balancer: true,
+                groups: vec!["external".into()],
                 is_applied: false,
                 routes: vec![RouteAtEdge {
                     name: name.parse().unwrap(),

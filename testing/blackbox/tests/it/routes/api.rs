@@ -158,3 +158,28 @@ fn a_blocking_list_returns_after_a_switch() -> Result<()> {
     play(&cli, "route set shop.example web -tag=green -force | 0 | leads to")?;
     waiter.join().expect("it does not panic")
 }
+
+#[test]
+fn a_route_does_not_open_a_site_that_labels_protect() -> Result<()> {
+    let server = Launch::dev().start()?;
+    let cli = Cli::of(server.http);
+
+    for (name, protection) in [
+        ("password", "-meta=HAPROXY_0_AUTH=realm:user:hash"),
+        ("network", "-tag=HAPROXY_0_BACKEND_NETWORK_ALLOWED_ACL=10.0.0.0/8"),
+    ] {
+        let host = format!("{name}.example");
+        let flags = [format!("-name={name}"), format!("-meta=HAPROXY_0_VHOST={host}")];
+        cli.output(&["services", "register", &flags[0], &flags[1], protection, "-port=80"])?;
+
+        let refused = cli.run(&["route", "set", &host, name])?;
+        ensure!(
+            refused.code == 1 && refused.err.contains("open it to everyone"),
+            "{}",
+            refused.err
+        );
+
+        cli.output(&["route", "set", &host, name, "-force"])?;
+    }
+    Ok(())
+}

@@ -146,7 +146,7 @@ fn the_proxy_of_a_joined_machine_follows_the_tag_and_closes_connections_on_reque
         to_two.expect_reset()?;
         only_reaches("one")?;
 
-        rutter(operator, "route set :5432 pg -group=external")?;
+        rutter(operator, "route set :5432 pg -group=external -force")?;
         becomes_closed()
     })
 }

@@ -160,6 +160,7 @@ fn why_and_the_findings_say_where_a_request_ends() -> Result<()> {
             ("https://Shop.Example./api?page=2", "takes the route shop.example/api to web"),
             ("shop.example/apiary", "no route of its host matches its path"),
             ("http://other.example", "takes no route"),
+            ("shop.example:8080/api/a%40b;c", "takes the route shop.example/api to web"),
             (":5432", "takes no route"),
         ] {
             cluster.comes_to(&format!("why {request}"), &["status: 2", expected])?;
@@ -174,6 +175,10 @@ fn why_and_the_findings_say_where_a_request_ends() -> Result<()> {
         let _blue = down.ends_by("start an instance", || cluster.deploy("blue"))?;
         cluster
             .comes_to("why shop.example/api", &["status: 0", "leads to 1 instance", "web-blue"])?;
+
+        let typo = cluster.outcome("route set shop.example/api web -group=externl")?;
+        contains(&typo, &["status: 1", "no load balancer of the group externl"])?;
+        cluster.succeeds(&format!("route set shop.example/api web -group=external {WAIT}"))?;
 
         cluster.succeeds(&format!("route remove shop.example/api {WAIT}"))?;
         contains(&cluster.outcome("why http://shop.example/api")?, &["takes no route"])

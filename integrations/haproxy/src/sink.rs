@@ -21,6 +21,7 @@ mod edge;
 mod effect;
 mod explanation;
 mod file;
+mod old_workers;
 mod reason;
 mod reviews;
 mod standing;

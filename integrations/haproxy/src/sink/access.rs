@@ -2,6 +2,7 @@
 //! on port 9090.
 
 use super::effect::InEffect;
+use super::old_workers::OldWorkers;
 use super::{explanation, statistics, status};
 use crate::apps::Apps;
 use crate::configuration::{Backend, Configuration, ServerLine};
@@ -181,10 +182,13 @@ impl SinkAccess for Access {
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(async move {
             let snapshot = self.snapshot()?;
+
+            // These come first, because each can turn into a connection to the instance meanwhile.
+            let idle = snapshot.idle_in_old_workers(&instance).await?;
             let of_routes = snapshot.connections_in_lanes(&instance).await?;
             let of_labels = snapshot.connections(&instance).await?;
 
-            Ok(of_routes.into_iter().chain(of_labels).reduce(|one, other| one + other))
+            Ok([idle, of_routes, of_labels].into_iter().flatten().reduce(|one, other| one + other))
         })
     }
 
@@ -248,6 +252,21 @@ impl Snapshot {
         Ok(is_used.then_some(total))
     }
 
+    /// The idle clients of old workers whose next request could reach an instance; `None` if there are none.
+    async fn idle_in_old_workers(&self, instance: &InstanceKey) -> Result<Option<u64>, Finding> {
+        let servers = self.configuration.backends().flat_map(|backend| &backend.servers);
+        let own = servers.filter(|server| server.instance == *instance);
+        let mut addresses = BTreeSet::from_iter(own.map(|server| server.address));
+        addresses.extend(self.stored.instances.get(instance).map(|(_, address)| *address));
+        if addresses.is_empty() {
+            return Ok(None);
+        }
+
+        let old = OldWorkers::read(&self.process, &self.options).await.ok_or_else(silent_worker)?;
+        let counts = addresses.into_iter().map(|address| old.connections_to(address));
+        Ok(counts.max().filter(|count| *count > 0))
+    }
+
     /// The response of each old worker to [`statistics::SERVERS`].
     async fn servers_of_old_workers(&self) -> Result<Vec<String>, Finding> {
         let process = self.process.clone();
@@ -255,7 +274,7 @@ impl Snapshot {
             tokio::task::spawn_blocking(move || process.query_old_workers(statistics::SERVERS));
 
         let replies: Option<Vec<String>> = old.await.unwrap_or_default().into_iter().collect();
-        replies.ok_or_else(|| failed("an old worker of HAProxy does not respond".to_owned()))
+        replies.ok_or_else(silent_worker)
     }
 
     /// The connections to the servers of an instance, in all backends of labels and also of old workers.
@@ -365,6 +384,10 @@ fn connections_of(row: &statistics::Row<'_>) -> u64 {
         total += number("idle_conn_cur");
     }
     total
+}
+
+fn silent_worker() -> Finding {
+    failed("an old worker of HAProxy does not respond".to_owned())
 }
 
 fn failed(detail: String) -> Finding {

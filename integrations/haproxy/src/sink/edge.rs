@@ -409,6 +409,7 @@ impl Edge {
             () = self.datacenters.changed() => self.forget_index(),
             () = at(self.block.ports.next_release().map(Instant::from)) => self.forget_index(),
             () = at(self.disagreements.next()) => {}
+            () = at(self.routing.next_look) => {}
             () = self.inspection.changed(&self.process) => {}
             () = self.templates.corrected(idle.map(|built| &built.inputs)) => {
                 self.templates.read_again();

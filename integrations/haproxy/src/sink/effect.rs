@@ -76,6 +76,32 @@ impl InEffect {
         routes
     }
 
+    /// The names that have another version than `before`, are new, or are gone.
+    pub fn changed_since(&self, before: &InEffect) -> Vec<RouteName> {
+        let is_changed = |name: &&RouteName| before.modified(name) != self.modified(name);
+        let gone = before.0.keys().filter(|name| !self.0.contains_key(name));
+
+        self.0.keys().filter(is_changed).chain(gone).cloned().collect()
+    }
+
+    /// The version of a route; `None` if it is not listed.
+    pub fn modified(&self, name: &RouteName) -> Option<Index> {
+        self.0.get(name).map(|version| version.modified)
+    }
+
+    /// The backend that gets the traffic of a route.
+    pub fn backend(&self, name: &RouteName) -> Option<&str> {
+        self.0.get(name)?.backend.as_deref()
+    }
+
+    /// Lists a route as it was `before`.
+    pub fn take_back(&mut self, name: &RouteName, before: &InEffect) {
+        match before.0.get(name) {
+            Some(version) => self.0.insert(name.clone(), version.clone()),
+            None => self.0.remove(name),
+        };
+    }
+
     /// The routes that are in effect now.
     pub fn next(&self, now: &Comparison<'_>) -> InEffect {
         let mut routes = BTreeMap::new();

@@ -18,6 +18,15 @@ pub type Row<'t> = BTreeMap<&'t str, &'t str>;
 
 /// The servers of a backend in a response.
 pub fn rows<'t>(stat: &'t str, backend: &str) -> Vec<Row<'t>> {
+    rows_where(stat, |line| line.split(',').next() == Some(backend))
+}
+
+/// All rows of a response.
+pub fn all_rows(stat: &str) -> Vec<Row<'_>> {
+    rows_where(stat, |line| !line.is_empty())
+}
+
+fn rows_where<'t>(stat: &'t str, is_wanted: impl Fn(&str) -> bool) -> Vec<Row<'t>> {
     let mut lines = stat.lines().skip_while(|line| !line.starts_with('#'));
     let names = lines.next().unwrap_or_default().trim_start_matches(['#', ' ']);
     let row = |line: &'t str| {
@@ -28,7 +37,12 @@ pub fn rows<'t>(stat: &'t str, backend: &str) -> Vec<Row<'t>> {
         });
         names.split(',').zip(fields.map(|it| it.trim_matches('"'))).collect()
     };
-    lines.filter(|line| line.split(',').next() == Some(backend)).map(row).collect()
+    lines.filter(|line| is_wanted(line)).map(row).collect()
+}
+
+/// Whether the server in a row gets new clients.
+pub fn is_served(row: &Row<'_>) -> bool {
+    row.get("status").is_some_and(|status| status.starts_with("UP") || *status == "no check")
 }
 
 /// The address of the server in a row.
@@ -60,7 +74,7 @@ pub fn state(backend: &Backend, row: &Row<'_>) -> AtEdge {
         .map(|name| field(name).trim_start_matches("* "));
     AtEdge {
         server: format!("{}/{}", backend.name, field("svname")),
-        is_served: field("status").starts_with("UP") || field("status") == "no check",
+        is_served: is_served(row),
         state: field("status").to_owned(),
         last_check: Vec::from_iter(parts.into_iter().filter(|it| !it.is_empty())).join(", "),
         diagnostics: Vec::new(),

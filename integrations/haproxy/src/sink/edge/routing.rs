@@ -3,19 +3,30 @@
 use super::Edge;
 use crate::process::Process;
 use crate::routes::lanes::Lanes;
+use crate::runtime::Running;
+use crate::settings::Options;
 use crate::sink::build::Built;
 use crate::sink::closing::Closing;
 use crate::sink::effect::{Comparison, InEffect};
+use crate::sink::old_workers::OldWorkers;
 use algorithms::sync::lock;
+use model::route::RouteName;
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
-use tracing::warn;
+use std::time::Duration;
+use tokio::time::Instant;
+use tracing::{debug, warn};
+
+/// How often old workers are asked again while their idle connections hold back a route.
+const OLD_WORKERS_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Routing {
     pub lanes: Arc<Lanes>,
     /// The backends to which HAProxy sent requests when it last responded.
     pub busy: Arc<BTreeSet<String>>,
+    /// When old workers are asked again; `None` unless they hold back a route.
+    pub next_look: Option<Instant>,
     closing: Closing,
     in_effect: Arc<InEffect>,
 }
@@ -28,6 +39,7 @@ impl Routing {
         Routing {
             lanes: Arc::new(serde_json::from_slice(&text).unwrap_or_default()),
             busy: Arc::default(),
+            next_look: None,
             closing: Closing::default(),
             in_effect: Arc::default(),
         }
@@ -49,6 +61,36 @@ impl Routing {
             warn!(%error, "the tags of HAProxy's backends are not saved");
         }
     }
+
+    /// Takes back the changes that an old worker could still contradict. Returns whether the same names are still listed.
+    async fn hold_back(
+        &mut self,
+        next: &mut InEffect,
+        process: &Process,
+        running: &Running,
+        options: &Options,
+    ) -> bool {
+        let mut held = next.changed_since(&self.in_effect);
+        if held.is_empty() {
+            return true;
+        }
+
+        // A worker that does not respond could contradict any of them.
+        if let Some(old) = OldWorkers::read(process, options).await {
+            held.retain(|name| old.disagree(name, next.backend(name), running, options));
+        }
+
+        let is_in_both =
+            |name: &RouteName| next.modified(name).and(self.in_effect.modified(name)).is_some();
+        let has_same_names = held.iter().all(is_in_both);
+
+        for name in &held {
+            debug!(route = %name, "a route waits for the idle connections of an old worker");
+            next.take_back(name, &self.in_effect);
+            self.next_look = Some(Instant::now() + OLD_WORKERS_INTERVAL);
+        }
+        has_same_names
+    }
 }
 
 fn path(process: &Process) -> PathBuf {
@@ -62,6 +104,7 @@ impl Edge {
     pub(super) async fn note_routes(&mut self, built: &Built) -> bool {
         let routing = &mut self.routing;
         let running = self.live.running();
+        routing.next_look = None;
 
         if let Some(running) = running {
             let entries = running.route_entries(&built.inputs.options).into_iter().flatten();
@@ -74,16 +117,24 @@ impl Edge {
             return built.inputs.stored.routes.is_empty() && routing.in_effect.is_empty();
         }
 
-        routing.in_effect = Arc::new(match running {
+        let mut is_current = true;
+        let next = match running {
             Some(running) => {
                 let none = BTreeSet::new();
                 let closed = self.omissions.as_ref().map_or(&none, |omissions| &omissions.closed);
                 let loaded = self.loaded.as_ref().map(|loaded| &*loaded.routed);
-                routing.in_effect.next(&Comparison::new(built, loaded, running, closed))
+                let mut next =
+                    routing.in_effect.next(&Comparison::new(built, loaded, running, closed));
+
+                let options = &built.inputs.options;
+                is_current = routing.hold_back(&mut next, &self.process, running, options).await;
+                next
             }
             None => routing.in_effect.without_haproxy(),
-        });
+        };
+
+        routing.in_effect = Arc::new(next);
         self.access.publish_routes(Arc::clone(&routing.in_effect));
-        true
+        is_current
     }
 }

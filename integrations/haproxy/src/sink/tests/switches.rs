@@ -216,3 +216,53 @@ async fn a_former_primary_loses_its_connections_in_every_worker_if_the_route_say
     assert!(!is_answered(&mut to_former_service).await);
     assert!(is_answered(&mut connect(closing).await).await);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn switches_and_drains_wait_for_the_idle_connections_of_an_old_worker() {
+    let mut site = Site::new(r#"timeout_keep_alive = "1h" timeout_client = "1h""#);
+    let (blue, green, red) = (Origin::start().await, Origin::start().await, Origin::start().await);
+    for (origin, tag) in [(&blue, "blue"), (&green, "green"), (&red, "red")] {
+        site.register("web", origin.port(), &[tag]);
+    }
+    let port = format!(":{}", testkit::reserve_port());
+    site.set("a", "web@blue");
+    site.set(&port, "web@blue");
+    site.apply().await;
+
+    let mut idle = connect(site.http).await;
+    assert!(is_answered(&mut idle).await);
+    site.register("old", red.port(), &["HAPROXY_GROUP=external", "HAPROXY_0_VHOST=b"]);
+    site.apply().await;
+    assert_eq!(site.router.status("reloads").await, 1);
+
+    // Red gets the lane in which the old worker still has blue.
+    for (target, origin) in [("web@green", &green), ("web@red", &red)] {
+        site.set("a", target);
+        site.set(&port, target);
+        site.apply().await;
+
+        site.expect("a", Some(origin)).await;
+        assert_eq!(site.state("a"), Some((RouteState::Serving(1), false)), "{target}");
+        assert_eq!(
+            site.state(&port),
+            Some((RouteState::Serving(1), true)),
+            "it has no idle client"
+        );
+    }
+
+    let instance = rows::key("n", &format!("web-{}", blue.port()));
+    assert_eq!(site.router.sink.access().connections(instance.clone()).await, Ok(Some(1)));
+
+    assert!(is_answered(&mut idle).await);
+    assert_eq!(blue.requests(), 2);
+
+    // No view follows, so the sink has to look again by itself.
+    let until = tokio::time::Instant::now() + LIMIT;
+    while site.state("a") != Some((RouteState::Serving(1), true)) {
+        tokio::time::timeout_at(until, site.router.sink.changed()).await.unwrap();
+        site.apply().await;
+    }
+    assert!(!is_answered(&mut idle).await);
+    assert_eq!(site.router.sink.access().connections(instance).await, Ok(None));
+}

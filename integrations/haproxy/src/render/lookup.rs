@@ -81,7 +81,12 @@ pub fn options_of_backend(lane: &Lane, is_http: bool) -> String {
 
     // The map has compared the segments, so counting them is enough.
     if lane.stripped_segments > 0 {
-        let prefix = "/[^/]*".repeat(lane.stripped_segments);
+        let segments = lane.stripped_segments;
+        text += &format!(
+            "  http-request set-header X-Forwarded-Prefix /%[path,field(2,/,{segments})]\n"
+        );
+
+        let prefix = "/[^/]*".repeat(segments);
         text += &format!("  http-request replace-path '^{prefix}/?(.*)' '/\\1'\n");
     }
     text

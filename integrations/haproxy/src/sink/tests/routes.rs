@@ -132,7 +132,13 @@ async fn a_request_takes_the_longest_path_of_its_own_host() {
     for (path, passed_on) in [("", "/"), ("/", "/"), ("?q=1", "/?q=1"), ("/a/b?q=1", "/a/b?q=1")] {
         site.expect(&format!("shop.test/api/v1.0{path}"), Some(&web)).await;
         assert!(web.last_request().starts_with(&format!("get {passed_on} http")), "{path}");
+        assert!(web.last_request().contains("x-forwarded-prefix: /api/v1.0\r\n"), "{path}");
     }
+
+    let forged = ["-H", "Host: shop.test", "-H", "X-Forwarded-Prefix: /forged"];
+    status_of(&format!("http://127.0.0.1:{}/api/v1.0/a", site.http), &forged).await;
+    assert!(web.last_request().contains("x-forwarded-prefix: /api/v1.0\r\n"));
+    assert!(!web.last_request().contains("forged"));
 
     assert_eq!(site.state("shop.test"), Some((RouteState::Serving(1), true)));
     assert_eq!(site.state("empty.test"), Some((RouteState::Serving(0), true)));

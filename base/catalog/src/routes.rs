@@ -29,6 +29,9 @@ pub const MAX_DOMAIN_RULES: usize = 10_000;
 /// The most services in the rule for one domain.
 pub const MAX_SERVICES_OF_DOMAIN: usize = 1_000;
 
+/// The most labels that the rule for one domain exempts.
+pub const MAX_EXEMPT_LABELS: usize = 10_000;
+
 /// How long a service keeps a host or port against new routes after its last label for that name has gone.
 pub const LABEL_MEMORY: Nanos = Nanos(600 * 1_000_000_000);
 
@@ -51,12 +54,29 @@ pub struct StoredRoute {
 pub struct HostOwner(pub ServiceName);
 
 /// The services that may become the owner of a domain, of the hosts below it, and of their wildcards.
+///
+/// A reader gets only the services that it may read. That suffices to judge every label that it can see.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DomainRule {
     /// The domain.
     pub domain: Host,
     /// The services. Without any, the domain is left to operators.
     pub services: BTreeSet<Folded>,
+    /// The hosts that the labels of other services had before the rule applied to them, by service.
+    pub exempt: BTreeSet<(Folded, Host)>,
+}
+
+impl DomainRule {
+    /// Whether a label of a service may have a host for which this rule decides.
+    pub fn admits_label(&self, service: &Folded, host: &Host) -> bool {
+        self.services.contains(service) || self.exempt.contains(&(service.clone(), host.clone()))
+    }
+
+    /// Removes every mention of the other services.
+    pub(crate) fn retain_services(&mut self, is_kept: impl Fn(&str) -> bool) {
+        self.services.retain(|service| is_kept(service.as_str()));
+        self.exempt.retain(|(service, _)| is_kept(service.as_str()));
+    }
 }
 
 /// A change of the routes, with the rights of its author.
@@ -189,9 +209,9 @@ impl View {
         Ok(self.state().routes.has_room_for(tenant, route))
     }
 
-    /// The rules for domains, by domain. Unlike the other lookups, this needs the whole catalog.
+    /// The rules for domains, by domain.
     pub fn domain_rules(&self, tenant: Tenant) -> IfCached<impl Iterator<Item = &DomainRule>> {
-        self.holds(|| Interest::Everything)?;
+        self.holds(|| Interest::Services(tenant))?;
 
         let own = self.state().routes.rules.iter().filter(move |((of, _), _)| *of == tenant);
         Ok(own.map(|(_, row)| &row.claim))

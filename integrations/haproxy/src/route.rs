@@ -150,6 +150,17 @@ impl Route {
         entries.filter(|entry| !entry.starts_with('-')).flat_map(|entry| entry.split(' '))
     }
 
+    /// Removes these of its [`Route::host_names`].
+    pub fn remove_hosts(&mut self, is_lost: impl Fn(&str) -> bool) {
+        let rest_of = |entry: &String| {
+            let words = Vec::from_iter(entry.split(' ').filter(|word| !is_lost(word)));
+            let has_host = words.iter().any(|word| !matches!(*word, "-i" | "-m" | "str"));
+            has_host.then(|| words.join(" "))
+        };
+
+        self.hosts = self.hosts.iter().filter_map(rest_of).collect();
+    }
+
     /// See [`Lane::keys`]; none for the route of a label.
     pub fn lookup_keys(&self) -> &[String] {
         self.lane.as_ref().map_or(&[], |lane| &lane.keys)

@@ -11,10 +11,12 @@
 //! `variants` adds what only some tasks of an app declare, and `vacancies` keeps the routes that have lost their tasks.
 //!
 //! The routes of the catalog outrank all labels. `stored` and `lanes` give them backends, and `ranks` adds these to the plan.
+//! `domains` keeps labels out of reserved domains.
 
 mod assigned;
 mod checks;
 mod claims;
+mod domains;
 pub mod lanes;
 mod memory;
 mod plan;
@@ -25,6 +27,7 @@ pub mod stored;
 mod vacancies;
 pub mod variants;
 
+pub use domains::Domains;
 pub use memory::Memory;
 pub use servers::is_served;
 
@@ -87,7 +90,7 @@ struct Used {
 
 /// Determines the routes of apps on a machine whose ports are all free.
 pub fn routes(apps: &[App], options: &Options, memory: &Memory) -> Routed {
-    routes_on_machine(apps, options, memory, &Owners::default())
+    routes_on_machine(apps, options, memory, &Owners::default(), &Domains::default())
 }
 
 /// Determines the routes of apps. The same arguments always give the same routes.
@@ -96,6 +99,7 @@ pub fn routes_on_machine(
     options: &Options,
     memory: &Memory,
     owners: &Owners,
+    domains: &Domains,
 ) -> Routed {
     let absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
     let disagreeing = apps.iter().filter(|app| !app.variants.is_empty());
@@ -105,7 +109,7 @@ pub fn routes_on_machine(
     let mut listed: Vec<&App> = all.filter(|app| !is_router(app.name(), options)).collect();
     listed.sort_by(|one, other| one.id.cmp(&other.id));
 
-    let mut routed = settle(&listed, options, memory, owners);
+    let mut routed = settle(&listed, options, memory, owners, domains);
     routed.variants =
         split.iter().filter(|app| app.variant_of.is_some()).map(|app| app.id.clone()).collect();
 
@@ -113,16 +117,27 @@ pub fn routes_on_machine(
     if options.keeps_vacant_routes() {
         vacancies::add(&mut routed, &listed, options, memory, owners);
     }
+
+    for route in routed.routes.iter_mut().filter(|route| route.is_vacant) {
+        let app = route.app_name().clone();
+        domains.remove_hosts(route, owners.service_of(&app));
+    }
     routed
 }
 
 /// Distributes ports and hosts until no app loses what it had without getting what it wants.
-fn settle(apps: &[&App], options: &Options, memory: &Memory, owners: &Owners) -> Routed {
+fn settle(
+    apps: &[&App],
+    options: &Options,
+    memory: &Memory,
+    owners: &Owners,
+    domains: &Domains,
+) -> Routed {
     let mut memory = Cow::Borrowed(memory);
     let mut staying = BTreeSet::new();
     let mut rounds = 0;
     loop {
-        let routed = distribute(apps, options, &memory, owners, &staying);
+        let routed = distribute(apps, options, &memory, owners, domains, &staying);
         rounds += 1;
         // An app that cannot move may have lost what its last good definition needs, so it now keeps all that it has.
         let known = staying.len();
@@ -220,12 +235,14 @@ fn distribute(
     options: &Options,
     memory: &Memory,
     owners: &Owners,
+    domains: &Domains,
     staying: &BTreeSet<Text>,
 ) -> Routed {
     let mut router = Router {
         options,
         memory,
         owners,
+        domains,
         diagnostics: Vec::new(),
         left_out: BTreeSet::new(),
         has_conflicts: false,
@@ -253,6 +270,7 @@ struct Router<'a> {
     options: &'a Options,
     memory: &'a Memory,
     owners: &'a Owners,
+    domains: &'a Domains,
     diagnostics: Vec<EdgeDiagnostic>,
     left_out: BTreeSet<Text>,
     has_conflicts: bool,
@@ -289,6 +307,11 @@ impl Router<'_> {
             return Err(Finding::bad_input("app is refused", detail));
         }
         plan.finish();
+
+        let service = self.owners.service_of(app.name());
+        for port in &mut plan.ports {
+            plan.refused_hosts.extend(self.domains.remove_hosts(&mut port.route, service));
+        }
         Ok(plan)
     }
 
@@ -440,7 +463,13 @@ impl Router<'_> {
     }
 
     /// The routes with their servers.
-    fn finish(self, given: Vec<Given<'_>>) -> Routed {
+    fn finish(mut self, given: Vec<Given<'_>>) -> Routed {
+        for (plan, _) in &given {
+            for message in &plan.refused_hosts {
+                self.report(plan.app, domains::CAUSE, message);
+            }
+        }
+
         let Router { options, mut diagnostics, left_out, has_conflicts, .. } = self;
         let mut routed = Routed { left_out, has_conflicts, ..Routed::default() };
         let mut ignored = 0;

@@ -106,7 +106,6 @@ fn drop_other_tables(state: &mut State) {
     state.config_entries.clear();
     state.minimums.clear();
     state.silences.clear();
-    Arc::make_mut(&mut state.routes).rules.clear();
     state.cloud_map = Default::default();
     state.acl = Default::default();
     state.leases.clear();
@@ -166,6 +165,12 @@ fn hide_routes(whole: &State, permissions: &Authorizer, state: &mut State) {
             Arc::make_mut(&mut row).claim = HostOwner(ServiceName::default());
             routes::HostOwners::put(state, &key, Some(row));
         }
+    }
+
+    for (key, mut row) in routes::DomainRules::all(whole) {
+        let rule = &mut Arc::make_mut(&mut row).claim;
+        rule.retain_services(|service| permissions.service_read(service));
+        routes::DomainRules::put(state, &key, Some(row));
     }
 }
 

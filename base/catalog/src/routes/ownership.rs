@@ -133,22 +133,18 @@ impl State {
         requirements
     }
 
-    /// The rule for the longest domain decides alone, so that an operator can give a subdomain to another team.
     fn requirement_of_domain(
         &self,
         tenant: Tenant,
         host: &Host,
         service: &Folded,
     ) -> Option<Requirement> {
-        for domain in host.domains() {
-            match self.routes.rules.get(&(tenant, domain.clone())) {
-                Some(rule) if rule.services.contains(service) => return None,
-                Some(_) => return Some(Requirement::Domain(domain)),
-                None => {}
-            }
+        match self.routes.rule_for(tenant, host) {
+            Some(rule) if rule.services.contains(service) => None,
+            Some(rule) => Some(Requirement::Domain(rule.domain.clone())),
+            None if host.is_wildcard() => Some(Requirement::Wildcard),
+            None => None,
         }
-
-        if host.is_wildcard() { Some(Requirement::Wildcard) } else { None }
     }
 
     /// The service that owns the host or port of a name.

@@ -187,6 +187,27 @@ impl State {
         services
     }
 
+    /// The hosts of a domain that labels ask for, or did so within [`LABEL_MEMORY`], each after its service.
+    pub(super) fn recent_labels_in(
+        &self,
+        tenant: Tenant,
+        domain: &Host,
+        now: Timestamp,
+    ) -> BTreeSet<(Folded, Host)> {
+        let ends = self.labels.ends.iter().filter(|(_, end)| is_remembered(**end, now));
+        let mut labels = BTreeSet::new();
+
+        for (of, found) in ends.map(|(key, _)| key).chain(self.labels.present.keys()) {
+            if let Some(host) = found.name.host()
+                && *of == tenant
+                && host.domains().any(|above| above == *domain)
+            {
+                labels.insert((found.service.clone(), host.clone()));
+            }
+        }
+        labels
+    }
+
     /// The services of the rows that asked for a host or port until they were replaced within [`LABEL_MEMORY`].
     pub(crate) fn labelled_in_history(
         &self,

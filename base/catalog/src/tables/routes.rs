@@ -1,12 +1,12 @@
 //! The tables of routes, of the owners of hosts, and of the rules for domains. `routes` has the lookups.
 //!
-//! The first two belong to the interest in all services, like the service ports. So a load balancer gets a route in the same step
+//! They belong to the interest in all services, like the service ports. So a load balancer gets a route in the same step
 //! as the instances, and asks an older server for nothing new.
 
 use super::rows::{Name, Rows, Touch, Visible, replace, stored_in};
 use crate::acl::{Access, Resource};
 use crate::replica::Readable;
-use crate::routes::{Change, DomainRule, HostOwner, Request};
+use crate::routes::{Change, DomainRule, HostOwner, MAX_EXEMPT_LABELS, Request};
 use crate::routes::{MAX_DOMAIN_RULES, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, MAX_SERVICES_OF_DOMAIN};
 use crate::state::{State, Tx};
 use crate::steering::{self, Steer};
@@ -47,7 +47,7 @@ impl Rows for Routes {
     };
     const VISIBLE: Visible<Self> = |by, _, _| may_know_names(by);
     const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
-        if !may_read(by, &row.service) {
+        if !may_read(by, row.service.as_str()) {
             Arc::make_mut(row).claim = row.hidden();
         }
     };
@@ -85,7 +85,7 @@ impl Rows for HostOwners {
     const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
     const VISIBLE: Visible<Self> = |by, _, _| may_know_names(by);
     const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
-        if !may_read(by, &row.0) {
+        if !may_read(by, row.0.as_str()) {
             Arc::make_mut(row).claim = HostOwner(ServiceName::default());
         }
     };
@@ -97,9 +97,14 @@ impl Rows for HostOwners {
 
 impl Rows for DomainRules {
     stored_in!(routes.rules: (Tenant, Host) => Arc<Row<DomainRule>>);
-    const INTEREST: fn(Tenant) -> Interest = |_| Interest::Everything;
+    const INTEREST: fn(Tenant) -> Interest = Interest::Services;
     const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
-    const VISIBLE: Visible<Self> = |by, _, _| by.any(|permissions| permissions.operator_read());
+    const VISIBLE: Visible<Self> = |by, _, _| may_know_names(by) || is_operator(by);
+    const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
+        if !is_operator(by) {
+            Arc::make_mut(row).claim.retain_services(|service| may_read(by, service));
+        }
+    };
     const NAME: Name<Self> = |(_, domain)| Some(format!("domain/{domain}"));
 
     fn put(state: &mut State, key: &Self::Key, row: Option<Self::Row>) {
@@ -108,8 +113,10 @@ impl Rows for DomainRules {
 
     fn weight(_: &Self::Key, row: Option<&Self::Row>) -> u64 {
         let services = row.into_iter().flat_map(|row| &row.services);
+        let exempt = row.into_iter().flat_map(|row| &row.exempt);
 
-        services.map(|service| 32 + service.as_str().len() as u64).sum()
+        let names = exempt.flat_map(|(service, host)| [service.as_str(), host.as_str()]);
+        names.chain(services.map(Folded::as_str)).map(|name| 32 + name.len() as u64).sum()
     }
 }
 
@@ -118,8 +125,12 @@ fn may_know_names(by: Readable) -> bool {
     by.in_registry(|permissions| permissions.allows_any(Resource::Service, Access::Read))
 }
 
-fn may_read(by: Readable, service: &ServiceName) -> bool {
-    by.in_registry(|permissions| permissions.service_read(service.as_str()))
+fn may_read(by: Readable, service: &str) -> bool {
+    by.in_registry(|permissions| permissions.service_read(service))
+}
+
+fn is_operator(by: Readable) -> bool {
+    by.any(|permissions| permissions.operator_read())
 }
 
 impl Tables {
@@ -141,6 +152,11 @@ impl Tables {
         let names = self.by_service.get(key).into_iter().flatten();
 
         names.filter_map(|name| self.by_name.get(&(key.tenant, name.clone())))
+    }
+
+    /// The rule for the longest domain decides alone, so that an operator can give a subdomain to another team.
+    pub fn rule_for(&self, tenant: Tenant, host: &Host) -> Option<&DomainRule> {
+        host.domains().find_map(|domain| Some(&self.rules.get(&(tenant, domain))?.claim))
     }
 
     /// Whether writing a route stays within the limits.
@@ -187,24 +203,70 @@ impl Tx<'_> {
         Some(rule.services.clone())
     }
 
+    /// Writes or removes a rule. Labels that work keep their hosts, as routes do.
     fn set_domain_rule(&mut self, domain: Host, services: Option<BTreeSet<Folded>>) -> Reply {
-        let key = (self.tenant, domain.clone());
-        let old = DomainRules::get(self.state, &key);
-        let rule = services.map(|services| DomainRule { domain, services });
-        if old.as_ref().map(|old| &old.claim) == rule.as_ref() {
+        if self.allowed_in(&domain) == services {
             return Reply::Done;
         }
 
-        let is_table_full = old.is_none() && self.state.routes.rules.len() >= MAX_DOMAIN_RULES;
-        let services = rule.as_ref().map_or(0, |rule| rule.services.len());
-        if is_table_full || services > MAX_SERVICES_OF_DOMAIN {
+        let tables = &self.state.routes;
+        let is_new = !tables.rules.contains_key(&(self.tenant, domain.clone()));
+        let is_table_full = is_new && tables.rules.len() >= MAX_DOMAIN_RULES;
+        if is_table_full || services.as_ref().is_some_and(|it| it.len() > MAX_SERVICES_OF_DOMAIN) {
             return Reply::ConditionFailed;
         }
 
-        let row = rule.map(|rule| Arc::new(self.row(rule, old.as_deref())));
-        self.replace::<DomainRules>(&key, old, row);
+        let is_removed = services.is_none();
+        let mut deciding = match services {
+            Some(services) => {
+                Some(DomainRule { domain: domain.clone(), services, exempt: BTreeSet::new() })
+            }
+            // The hosts fall to the rule above, if there is one.
+            None => {
+                let parent = domain.domains().nth(1);
+                parent.and_then(|parent| tables.rule_for(self.tenant, &parent)).cloned()
+            }
+        };
+
+        if let Some(rule) = &mut deciding {
+            let mut labels = self.working_labels(&domain);
+            labels.retain(|(service, _)| !rule.services.contains(service));
+            rule.exempt.append(&mut labels);
+            if rule.exempt.len() > MAX_EXEMPT_LABELS {
+                return Reply::ConditionFailed;
+            }
+        }
+
+        if is_removed {
+            self.write::<DomainRules>(&(self.tenant, domain), None);
+        }
+        if let Some(rule) = deciding {
+            self.write_domain_rule(rule);
+        }
         self.routes_changed();
         Reply::Done
+    }
+
+    /// The labels that the rules admit now, of those for which a rule for this domain decides or would decide.
+    fn working_labels(&self, domain: &Host) -> BTreeSet<(Folded, Host)> {
+        let mut labels = self.state.recent_labels_in(self.tenant, domain, self.time);
+
+        labels.retain(|(service, host)| match self.state.routes.rule_for(self.tenant, host) {
+            Some(rule) if rule.domain.as_str().len() > domain.as_str().len() => false,
+            Some(rule) => rule.admits_label(service, host),
+            None => true,
+        });
+        labels
+    }
+
+    fn write_domain_rule(&mut self, rule: DomainRule) {
+        let key = (self.tenant, rule.domain.clone());
+        let old = DomainRules::get(self.state, &key);
+
+        if old.as_ref().is_none_or(|old| old.claim != rule) {
+            let row = Arc::new(self.row(rule, old.as_deref()));
+            self.replace::<DomainRules>(&key, old, Some(row));
+        }
     }
 
     fn set_route(&mut self, route: Route, unchanged: Option<Index>) -> Reply {

@@ -410,3 +410,64 @@ fn an_agent_learns_every_name_but_only_the_services_that_it_may_read() {
     server.write(vec![acl(catalog::acl::Change::Update(reading("vault")))]);
     check(&server.view, &[route("shop.example vault")]);
 }
+
+/// Each rule as `DOMAIN: SERVICE… SERVICE@EXEMPT_HOST…`.
+fn rules_of(view: &View) -> Vec<String> {
+    let show = |rule: &catalog::routes::DomainRule| {
+        let exempt = rule.exempt.iter().map(|(service, host)| format!("{service}@{host}"));
+        let words = Vec::from_iter(rule.services.iter().map(Folded::to_string).chain(exempt));
+        format!("{}: {}", rule.domain, words.join(" "))
+    };
+
+    view.domain_rules(TENANT).unwrap().map(show).collect()
+}
+
+#[test]
+fn a_change_of_the_rules_exempts_only_the_labels_that_worked() {
+    let mut server = Server::new();
+    server.write(labelled("blog", "HAPROXY_0_VHOST=blog.shop.example,myshop.example"));
+    server.play("operator may allow shop.example web");
+    assert_eq!(rules_of(&server.view), ["shop.example: web blog@blog.shop.example"]);
+
+    server.write(labelled("staging", "HAPROXY_0_VHOST=pay.shop.example"));
+    server.play(
+        "operator may allow shop.example api
+         operator may allow pay.shop.example pay",
+    );
+    assert_eq!(
+        rules_of(&server.view),
+        ["pay.shop.example: pay", "shop.example: api web blog@blog.shop.example"]
+    );
+
+    server.write(labelled("pay", "HAPROXY_0_VHOST=pay.shop.example"));
+    server.write(labelled("api", "HAPROXY_0_VHOST=api.shop.example"));
+    server.play(
+        "operator may disallow shop.example api
+         operator may open pay.shop.example",
+    );
+    assert_eq!(
+        rules_of(&server.view),
+        ["shop.example: web api@api.shop.example blog@blog.shop.example pay@pay.shop.example"]
+    );
+}
+
+#[test]
+fn an_agent_learns_every_reserved_domain_but_only_the_services_that_it_may_read() {
+    let mut server = Server::new();
+    server.write(labelled("blog", "HAPROXY_0_VHOST=blog.shop.example"));
+    server.play(
+        "operator may allow shop.example web vault
+         operator may allow bank.example vault",
+    );
+    let reading = policy(0, r#"service "web" { policy = "read" }"#);
+    let created = [catalog::acl::Change::Create(reading, None), token(0, links(&[0], &[]))];
+    server.write(created.map(acl).into());
+
+    let mut replica = Replica::default();
+    let now = visibility(&server.view, &[Token::new("s0")], false);
+    follow(&mut replica, &server.view, None, &[Interest::Services(TENANT)], None, &now);
+
+    let expected = ["bank.example: ", "shop.example: web"];
+    assert_eq!(rules_of(&view_of(&replica)), expected);
+    assert_eq!(rules_of(&server.view.visible_to(&permissions(&server.view, 0))), expected);
+}

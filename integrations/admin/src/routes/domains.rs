@@ -4,7 +4,7 @@
 
 use super::parse;
 use crate::weights::check_length;
-use catalog::routes::{Change, MAX_DOMAIN_RULES, MAX_SERVICES_OF_DOMAIN};
+use catalog::routes::{Change, MAX_DOMAIN_RULES, MAX_EXEMPT_LABELS, MAX_SERVICES_OF_DOMAIN};
 use catalog::{IfCached, View};
 use model::Folded;
 use model::route::Host;
@@ -44,7 +44,7 @@ pub async fn disallow(call: Call) -> Result<Answer, Problem> {
 async fn write(call: &Call, domain: &Host, change: Change) -> Result<Answer, Problem> {
     if !call.write(call.here(), &call.authorizer(), vec![change.by_operator()], "").await? {
         return Err(Problem::Bad(format!(
-            "{MAX_DOMAIN_RULES} domains can have a rule, each with {MAX_SERVICES_OF_DOMAIN} services; nothing changed"
+            "{MAX_DOMAIN_RULES} domains can have a rule, each with {MAX_SERVICES_OF_DOMAIN} services and {MAX_EXEMPT_LABELS} hosts in the labels of other services; nothing changed"
         )));
     }
 

@@ -23,6 +23,8 @@ pub struct Plan<'a> {
     pub ports: Vec<PlannedPort>,
     /// Labels that have no effect.
     pub ignored: Vec<Ignored>,
+    /// A message for each host that it has lost to a reserved domain.
+    pub refused_hosts: Vec<String>,
 }
 
 /// A published port of an app.
@@ -44,8 +46,13 @@ pub fn plan<'a>(
     assigned: &BTreeMap<usize, u16>,
 ) -> Result<Plan<'a>, Vec<String>> {
     let mut labels = read_labels(app, definition, options);
-    let mut plan =
-        Plan { app, definition: Arc::clone(definition), ports: Vec::new(), ignored: Vec::new() };
+    let mut plan = Plan {
+        app,
+        definition: Arc::clone(definition),
+        ports: Vec::new(),
+        ignored: Vec::new(),
+        refused_hosts: Vec::new(),
+    };
     let mut errors = Vec::new();
     for (index, service_port) in definition.service_ports.iter().enumerate() {
         let mut port = labels.ports.remove(&index).unwrap_or_default();

@@ -86,12 +86,7 @@ impl Taken<'_> {
             return messages;
         }
 
-        let rest_of = |entry: &String| {
-            let words = Vec::from_iter(entry.split(' ').filter(|word| !is_taken(word)));
-            let has_host = words.iter().any(|word| !matches!(*word, "-i" | "-m" | "str"));
-            has_host.then(|| words.join(" "))
-        };
-        route.hosts = route.hosts.iter().filter_map(rest_of).collect();
+        route.remove_hosts(is_taken);
         messages
     }
 

@@ -4,7 +4,7 @@
 
 use super::claims::Holders;
 use super::lanes::{self, Demand, Lanes, Selector, Usage};
-use super::{checks, servers};
+use super::{Domains, checks, servers};
 use crate::app::{App, Definition, Kind};
 use crate::apps::MAX_UNREACHABLE;
 use crate::apps::datacenters::Place;
@@ -35,6 +35,8 @@ pub struct Stored {
     pub backends: Vec<Route>,
     /// The service and address of each instance of a service that has lanes, with or without the tag of a route.
     pub instances: HashMap<InstanceKey, (Text, SocketAddr)>,
+    /// The reserved domains, which bind labels.
+    pub domains: Domains,
     /// The tags of the lanes.
     pub lanes: Lanes,
     /// The instances that cannot be reached.
@@ -99,7 +101,7 @@ impl Stored {
     pub fn read(context: &Context<'_>) -> IfCached<Stored> {
         let rows = context.view.routes(Tenant::DEFAULT)?;
         let holders = Holders::new(context.options, context.owners, 0);
-        let mut stored = Stored::default();
+        let mut stored = Stored { domains: Domains::read(context.view)?, ..Stored::default() };
         let mut pools = Pools::new();
 
         for (position, row) in rows.iter().enumerate() {
@@ -217,7 +219,10 @@ impl Stored {
                 .iter()
                 .zip(&before.routes)
                 .all(|(new, old)| new.is_at_most_switched(old));
-        if !has_same_names || self.backends.len() != before.backends.len() {
+        if !has_same_names
+            || self.domains != before.domains
+            || self.backends.len() != before.backends.len()
+        {
             return None;
         }
 

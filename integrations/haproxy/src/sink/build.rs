@@ -123,8 +123,13 @@ impl Inputs {
     pub fn build(&mut self) -> Built {
         let mut round = 1;
         loop {
-            let mut routed =
-                routes_on_machine(&self.apps.apps, &self.options, &self.memory, &self.owners);
+            let mut routed = routes_on_machine(
+                &self.apps.apps,
+                &self.options,
+                &self.memory,
+                &self.owners,
+                &self.stored.domains,
+            );
             routed.add_stored(&self.stored, &self.owners);
 
             let rendered = render(&routed.routes, &self.options);

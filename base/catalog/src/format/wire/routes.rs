@@ -69,13 +69,33 @@ pub(in crate::format) struct DomainRule {
     pub domain: String,
     #[prost(string, repeated, tag = "2")]
     pub services: Vec<String>,
+    /// Empty in a command.
+    #[prost(message, repeated, tag = "3")]
+    pub exempt: Vec<ExemptLabel>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct ExemptLabel {
+    #[prost(string, tag = "1")]
+    pub service: String,
+    #[prost(string, tag = "2")]
+    pub host: String,
 }
 
 impl DomainRule {
     pub fn new(domain: &Host, services: &BTreeSet<Folded>) -> DomainRule {
         let services = services.iter().map(Folded::to_string).collect();
 
-        DomainRule { domain: domain.to_string(), services }
+        DomainRule { domain: domain.to_string(), services, exempt: Vec::new() }
+    }
+
+    pub fn of_row(rule: &routes::DomainRule) -> DomainRule {
+        let exempt = rule.exempt.iter().map(|(service, host)| ExemptLabel {
+            service: service.to_string(),
+            host: host.to_string(),
+        });
+
+        DomainRule { exempt: exempt.collect(), ..DomainRule::new(&rule.domain, &rule.services) }
     }
 
     fn services(&self) -> BTreeSet<Folded> {
@@ -87,7 +107,12 @@ impl TryFrom<DomainRule> for routes::DomainRule {
     type Error = Fault;
 
     fn try_from(rule: DomainRule) -> Result<Self, Fault> {
-        Ok(routes::DomainRule { domain: parse(&rule.domain)?, services: rule.services() })
+        let mut exempt = BTreeSet::new();
+        for label in &rule.exempt {
+            exempt.insert((Folded::new(&label.service), parse(&label.host)?));
+        }
+
+        Ok(routes::DomainRule { domain: parse(&rule.domain)?, services: rule.services(), exempt })
     }
 }
 

@@ -260,7 +260,7 @@ claims! {
     model::route::Route: Route(row) = Box::new(row.into()), (*row).try_into();
     HostOwner: HostOwner(row) = row.0.to_string(), Ok(HostOwner(model::ServiceName::new(row)));
     crate::routes::DomainRule: DomainRule(row) =
-        super::routes::DomainRule::new(&row.domain, &row.services),
+        super::routes::DomainRule::of_row(row),
         row.try_into();
     model::Owner: Owner(owner) = owner.to_string(), Ok(model::Owner::new(&owner));
     state::Tombstone: Tombstone(stone) =

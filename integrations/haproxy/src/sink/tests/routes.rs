@@ -52,6 +52,12 @@ impl Site {
         self.commands.push(Change::Remove(name.parse().unwrap()).by_operator());
     }
 
+    fn allow(&mut self, domain: &str, service: &str) {
+        let services = [model::Folded::new(service)].into();
+
+        self.commands.push(Change::Allow(domain.parse().unwrap(), services).by_operator());
+    }
+
     pub fn view(&self) -> Arc<View> {
         Arc::new(rows::view(self.commands.clone()))
     }
@@ -258,4 +264,44 @@ async fn a_port_is_reported_as_it_is_served() {
     site.apply().await;
     assert_eq!(status_of(&url(tagged), &[]).await, 200);
     assert_eq!(site.router.status("reloads").await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_label_gets_no_new_host_in_a_reserved_domain() {
+    let mut site = Site::new("");
+    let (web, api) = (Origin::start().await, Origin::start().await);
+    let (blog, staging) = (Origin::start().await, Origin::start().await);
+    let group = "HAPROXY_GROUP=external";
+
+    site.register("web", web.port(), &[]);
+    site.register("blog", blog.port(), &[group, "HAPROXY_0_VHOST=blog.shop.test"]);
+    site.set("*.shop.test", "web");
+    site.allow("shop.test", "api");
+
+    let hosts = "HAPROXY_0_VHOST=Pay.shop.test,api.shop.test,x.shop.test:80,myshop.test";
+    site.register("staging", staging.port(), &[group, hosts]);
+    let with_path = [group, "HAPROXY_0_VHOST=pay.shop.test", "HAPROXY_0_PATH=/cart"];
+    site.register("cart", staging.port(), &with_path);
+    let diagnostics = site.apply().await.diagnostics;
+    let refused = diagnostics.iter().filter(|it| it.cause == "host is in a reserved domain");
+    assert_eq!(refused.count(), 4, "{diagnostics:?}");
+
+    // The refused label came first, but does not hold the host against this one.
+    site.register("api", api.port(), &[group, "HAPROXY_0_VHOST=api.shop.test"]);
+    site.apply().await;
+    for (request, origin) in [
+        ("pay.shop.test", Some(&web)),
+        ("pay.shop.test/cart", Some(&web)),
+        ("other.test/cart", None),
+        ("api.shop.test", Some(&api)),
+        ("blog.shop.test", Some(&blog)),
+        ("myshop.test", Some(&staging)),
+    ] {
+        site.expect(request, origin).await;
+    }
+
+    site.allow("pay.shop.test", "staging");
+    site.apply().await;
+    site.expect("pay.shop.test", Some(&staging)).await;
 }

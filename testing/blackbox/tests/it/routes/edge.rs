@@ -73,6 +73,16 @@ fn a_hidden_route_keeps_its_name_and_a_drain_waits_for_a_routes_connections() ->
             play(&founder.operator, "why bank.example | 2 | may not read")
         })?;
 
+        // The sink may not read the only allowed service, and must still take the domain for reserved.
+        play(&founder.operator, "route allow vault.test vault | 0 | vault")?;
+        let hosts = "-meta=HAPROXY_0_VHOST=pay.vault.test,free.test";
+        register(&founder, &web, &format!("-tag=blue -meta=HAPROXY_GROUP=external {hosts}"))?;
+        eventually("the new label", || answers("free.test", "/", 200, "web"))?;
+        answers("pay.vault.test", "/", 503, "")?;
+
+        play(&founder.operator, "route allow vault.test web | 0 | web")?;
+        eventually("the allowed label", || answers("pay.vault.test", "/", 200, "web"))?;
+
         let connection = TcpStream::connect(("127.0.0.1", 7000))?;
         eventually("a connection at the instance", || {
             let streams = haproxy.command("show sess")?;

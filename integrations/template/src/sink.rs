@@ -21,9 +21,9 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, sleep_until};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 
-/// How often the template's own files are looked at.
+/// How often the template's own files and its destination are looked at.
 const FILE_POLL: Duration = Duration::from_secs(2);
 
 /// How long a changed file must stay the same before it is read, so that it is complete.
@@ -44,6 +44,8 @@ struct TemplateSink {
     follows: Follows,
     files: BTreeMap<PathBuf, Stamp>,
     next_poll: Instant,
+    /// The destination, while it is known to be current.
+    output: Option<Output>,
     /// The time that the last text shows.
     shown_time: i64,
     /// When the first change that is not in the file was noticed.
@@ -55,6 +57,12 @@ struct TemplateSink {
     installed_at: Option<Instant>,
     retry: Backoff,
     diagnostics: Vec<Finding>,
+}
+
+/// A destination that is written again if somebody deletes it.
+struct Output {
+    file: PathBuf,
+    next_poll: Instant,
 }
 
 pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
@@ -77,6 +85,7 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         follows: Follows::new(Outside::new(tools, settings)),
         files: BTreeMap::new(),
         next_poll: Instant::now() + FILE_POLL,
+        output: None,
         shown_time: reading::now(),
         since: None,
         due: None,
@@ -195,6 +204,7 @@ impl Sink for TemplateSink {
                 () = sleep_until(due.unwrap_or_else(Instant::now)), if due.is_some() => {}
                 () = pages.requested.notified() => self.source = None,
                 () = Self::file_changed(&self.shared, &self.files, &mut self.next_poll) => self.source = None,
+                () = Self::output_deleted(&self.shared, &mut self.output) => {}
                 () = self.follows.changed() => return,
             }
             self.is_due = true;
@@ -233,6 +243,24 @@ impl TemplateSink {
         std::future::pending().await
     }
 
+    async fn exists(shared: &SinkContext, file: PathBuf) -> bool {
+        blocking(&shared.renderings, move || file.exists()).await
+    }
+
+    /// Waits until the destination is missing. An edit by hand stays until the next rendering.
+    async fn output_deleted(shared: &SinkContext, output: &mut Option<Output>) {
+        let Some(Output { file, next_poll }) = output else { return std::future::pending().await };
+
+        loop {
+            sleep_until(*next_poll).await;
+            if !Self::exists(shared, file.clone()).await {
+                debug!(file = %file.display(), "destination was deleted, writing it again");
+                return;
+            }
+            *next_poll = Instant::now() + FILE_POLL;
+        }
+    }
+
     async fn load(&mut self) -> Result<Arc<Source>, UpdateError> {
         let file = source::file(&self.options).map(PathBuf::from);
         if let Some(source) = &self.source {
@@ -251,6 +279,13 @@ impl TemplateSink {
     /// Renders and installs, and records the result.
     async fn update(&mut self, view: &Arc<View>) {
         let done = self.bring_up_to_date(view).await;
+
+        // A file that the `reload` command has moved away must not be written again and again.
+        let file = self.options.destination.clone();
+        let is_in_place =
+            matches!(done, Ok(true)) && Self::exists(&self.shared, file.clone()).await;
+        self.output = is_in_place.then(|| Output { file, next_poll: Instant::now() + FILE_POLL });
+
         let mut status = lock(&self.pages.status);
         match done {
             Ok(false) => return,

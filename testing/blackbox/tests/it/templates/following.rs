@@ -40,6 +40,10 @@ fn a_file_follows_the_service_that_a_key_names() -> Result<()> {
     ensure!(std::fs::metadata(dir.join("out"))?.permissions().mode() & 0o777 == 0o640);
     ensure!(std::fs::read_to_string(&log)? == "x\nx\nx\n");
     std::fs::write(&source, "{{ service('db') | length }}")?;
+    comes_to(&dir.join("out"), "2")?;
+
+    converge(&server)?;
+    std::fs::remove_file(dir.join("out"))?;
     comes_to(&dir.join("out"), "2")
 }
 

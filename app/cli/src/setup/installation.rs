@@ -429,7 +429,7 @@ impl Installation {
         if self.place == Place::Service {
             systemd::install()?;
         }
-        proxy::grant_capability(&self)?;
+        proxy::prepare(&self)?;
         if self.serves_docker {
             docker::prepare(&mut self, &mut state)?;
         }

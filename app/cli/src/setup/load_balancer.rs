@@ -4,6 +4,7 @@
 
 use super::configuration::{self, LOAD_BALANCER, LoadBalancer};
 use super::installation::Installation;
+use super::place::Place;
 use crate::output;
 use anyhow::{Context, bail};
 use config::Loaded;
@@ -32,6 +33,15 @@ pub fn draft(installation: &mut Installation, invitation: &Invitation, token: &s
     let text = configuration::load_balancer(&installation.place, &balancer);
     installation.files.insert(LOAD_BALANCER, text);
     super::proxy::yield_ports(installation);
+}
+
+/// The block of a load balancer whose file the user has deleted, if its HAProxy may still run.
+pub fn deleted_block(place: &Place) -> Option<String> {
+    let is_deleted =
+        place.writable("haproxy.cfg").exists() && !place.config().join(LOAD_BALANCER).exists();
+    let balancer = LoadBalancer { token: "", opens_web_ports: false, is_hardened: false };
+
+    is_deleted.then(|| configuration::load_balancer(place, &balancer))
 }
 
 /// Gives the load balancer the token that the servers have issued, if they have issued one.

@@ -6,11 +6,15 @@ use super::installation::Installation;
 use super::place::Place;
 use super::systemd;
 use crate::output;
+use anyhow::Context;
 use catalog::vip::LOOPBACK_RANGE;
 use config::Loaded;
 use std::fs;
 
 pub const FILE: &str = "proxy.hcl";
+
+/// An empty file among the node's records, which says that the node has been given a proxy that changes the kernel.
+const MARKER: &str = "kernel-proxy";
 
 /// The drop-in that lets the system service change nftables and routes.
 pub const DROP_IN: &str = "proxy.conf";
@@ -56,15 +60,30 @@ pub fn yield_ports(installation: &mut Installation) {
     installation.files.insert(FILE, text.replace(OPENS_PORTS, LEAVES_PORTS));
 }
 
-/// Gives the system service the capability that a newly drafted proxy needs.
-pub fn grant_capability(installation: &Installation) -> anyhow::Result<()> {
+/// Gives the system service the capability that a newly drafted proxy needs, and records the proxy for `reset`.
+pub fn prepare(installation: &Installation) -> anyhow::Result<()> {
     let is_new =
         installation.files.contains_key(FILE) && !installation.place.config().join(FILE).exists();
 
-    if is_new && installation.place == Place::Service && may_change_network() {
+    if !is_new || !may_change_network() {
+        return Ok(());
+    }
+
+    if installation.place == Place::Service {
         systemd::write_drop_in(DROP_IN, DROP_IN_TEXT)?;
     }
-    Ok(())
+
+    let marker = installation.place.records().join(MARKER);
+    fs::write(&marker, "").with_context(|| format!("cannot write {}", marker.display()))
+}
+
+/// The block of a proxy whose file the user has deleted, if that proxy may have left virtual IPs in the kernel.
+///
+/// Without the marker, the kernel's table may belong to another agent on this machine.
+pub fn deleted_block(place: &Place) -> Option<String> {
+    let is_deleted = place.records().join(MARKER).exists() && !place.config().join(FILE).exists();
+
+    is_deleted.then(|| text(OPENS_PORTS, true))
 }
 
 fn text(ports: &str, is_privileged: bool) -> String {

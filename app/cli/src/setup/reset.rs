@@ -160,7 +160,7 @@ impl Reset {
 
         let mut files_of_sinks = Vec::new();
         for sink in node.sinks() {
-            let cleanup = sink_review::clean_up(sink)?;
+            let cleanup = sink_review::clean_up(&sink)?;
             for note in &cleanup.notes {
                 output::print(note);
             }

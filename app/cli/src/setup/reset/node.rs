@@ -7,6 +7,7 @@ use crate::setup::configuration::{
 use crate::setup::launch::later_paths;
 use crate::setup::place::Place;
 use crate::setup::state::State;
+use crate::setup::{load_balancer, proxy};
 use config::{Inputs, Loaded, Raw};
 use integration::sink_review::Configured;
 use std::net::SocketAddr;
@@ -14,7 +15,7 @@ use std::path::PathBuf;
 
 /// The configuration files that `init` and `join` write.
 pub const GENERATED: [&str; 7] =
-    [crate::setup::proxy::FILE, DOCKER_HOST, LOAD_BALANCER, FRAGMENTS, FLAGS, DEFAULTS, MEMBERSHIP];
+    [proxy::FILE, DOCKER_HOST, LOAD_BALANCER, FRAGMENTS, FLAGS, DEFAULTS, MEMBERSHIP];
 
 /// A node, or the remains of one.
 pub struct Node {
@@ -87,8 +88,24 @@ impl Node {
         self.loaded.as_ref()?.config.ports.dns
     }
 
-    pub fn sinks(&self) -> &[Configured] {
-        self.loaded.as_ref().map_or(&[], |loaded| &loaded.own.sinks)
+    /// The configured sinks, and the generated sinks whose files were deleted: a removed sink leaves its target running.
+    pub fn sinks(&self) -> Vec<Configured> {
+        let mut sinks = self.loaded.as_ref().map_or_else(Vec::new, |it| it.own.sinks.clone());
+
+        let deleted =
+            [load_balancer::deleted_block(&self.place), proxy::deleted_block(&self.place)];
+        for block in deleted.into_iter().flatten() {
+            let mut alone = Inputs { fragments: vec![block], ..inputs(Vec::new()) };
+            alone.defaults.data_dir = Some(self.data.clone());
+
+            match alone.load() {
+                Ok(loaded) => sinks.extend(loaded.own.sinks),
+                Err(error) => output::eprint(&format!(
+                    "Warning: a sink whose file was deleted may stay in effect: {error:#}"
+                )),
+            }
+        }
+        sinks
     }
 
     /// The names of the configuration files that `reset` leaves alone.

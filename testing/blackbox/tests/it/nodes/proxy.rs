@@ -69,6 +69,33 @@ fn an_invited_proxy_serves_service_ports_on_loopback_and_named_virtual_ips() -> 
 
 #[test]
 #[ignore = "full tier: namespaces"]
+fn a_reset_ends_the_generated_sinks_also_after_their_files_were_deleted() -> Result<()> {
+    blackbox::tools::require(&["haproxy", "nft", "curl"]);
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let mut agent = site.machine("a1", 2)?;
+    offer_api(&mut server)?;
+    agent.join(&server.rutter(&["invite", "-proxy", "-load-balancer"])?, &[])?;
+
+    let haproxy = || agent.host.curl(&["http://127.0.0.1:9090/_haproxy_health_check"]);
+    eventually("HAProxy", haproxy)?;
+    ask_by_name(&agent)?;
+
+    for name in ["load-balancer.hcl", "proxy.hcl"] {
+        fs::remove_file(agent.dir().join("config").join(name))?;
+    }
+    agent.rutter(&["reload"])?;
+    agent.rutter(&["reset", "-dir=node", "-force"])?;
+
+    let tables = agent.host.run(&["nft", "list", "tables"])?;
+    let routes = agent.host.run(&["ip", "route", "show", "table", "local", "proto", "114"])?;
+    ensure!(tables.is_empty() && routes.is_empty(), "{tables}\n{routes}");
+    ensure!(haproxy().is_err(), "HAProxy still runs");
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
 fn a_running_machine_gains_a_proxy_that_keeps_the_operators_hold_time() -> Result<()> {
     let site = Site::new()?;
     let mut server = site.machine("s1", 1)?;

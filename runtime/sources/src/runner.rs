@@ -8,10 +8,10 @@ use crate::place::ThisNode;
 use crate::tokens::TokenLimit;
 use algorithms::sync::lock;
 use catalog::View;
-use model::{Owner, Tenant};
+use model::{Index, Owner, Tenant};
 use rutter_core::{
-    BoxFuture, CatalogAccess, Earlier, Finding, Job, JobStatus, Prober, Published, Publisher,
-    RunsOn, Set, Source, SystemIdentity, Trial, publishing,
+    BoxFuture, CatalogAccess, Consistency, Earlier, Finding, Job, JobStatus, Prober, Published,
+    Publisher, RunsOn, Set, Source, SystemIdentity, Trial, publishing,
 };
 use std::future::pending;
 use std::sync::{Arc, Mutex, Weak};
@@ -20,12 +20,15 @@ use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
-use tracing::info;
+use tracing::{debug, info};
 
 /// How often a node looks for the rows of the source in the catalog.
 const LOOK: Duration = Duration::from_secs(1);
 /// How many times a node on standby does so: the source may have no instances.
 const LOOKS: u32 = 30;
+
+/// How long a freed lease waits for another node after a restart: as long as after the removal of its block.
+const OFFERED_AGAIN: Duration = Duration::from_secs(15);
 
 /// The channels and the access to the catalog that a source has in this process.
 #[derive(Clone)]
@@ -105,6 +108,30 @@ impl Runner {
             return;
         }
 
+        self.remove_rows().await;
+    }
+
+    /// Completes a withdrawal that a restart has interrupted after the lease was freed in this `term`.
+    ///
+    /// A freed lease does not say who has freed it, so any server does this, unless a node takes the lease meanwhile.
+    pub async fn resume_withdrawal(self, term: Index) {
+        sleep(OFFERED_AGAIN).await;
+
+        let current_term = loop {
+            match self.access.reader.current(Consistency::Default).await {
+                Ok(view) => break view.lease(Tenant::DEFAULT, &self.owner).map(|lease| lease.term),
+                Err(_) => sleep(LOOK).await,
+            }
+        };
+        if current_term != Some(term) {
+            debug!(source = %self.owner, "lease has changed, so its withdrawal is left to others");
+            return;
+        }
+
+        self.remove_rows().await;
+    }
+
+    async fn remove_rows(self) {
         info!(source = %self.owner, "source is not configured any more, its instances are withdrawn");
         let mut set = Set::default();
         set.is_withdrawal = true;

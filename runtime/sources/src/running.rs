@@ -8,7 +8,7 @@ use crate::runner::Runner;
 use crate::tokens::{TOKEN, TokenLimit};
 use algorithms::sync::lock;
 use catalog::{Holdings, Interest, Token, View};
-use model::{NodeName, Owner, Tenant};
+use model::{Index, NodeName, Owner, Tenant};
 use rutter_core::{
     Application, BoxFuture, Candidacy, CatalogAccess, Credential, EventError, Inbox, Leases,
     NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources, sink_of,
@@ -82,7 +82,8 @@ impl Running {
     }
 
     /// Withdraws what sources of this node left in the catalog that are no longer configured: they were taken
-    /// out while the process was down. A source of the whole cluster is one of them if this node has its lease.
+    /// out while the process was down. A source of the whole cluster is one of them if this node has its lease,
+    /// or if this node is a server and the lease was freed.
     pub fn withdraw_leftovers(&self) {
         let view = self.access.reader.view();
         let own = Some(self.this.name.fold());
@@ -97,7 +98,10 @@ impl Running {
         let leases = leases.filter(|owner| sink_of(owner).is_none());
         let owners = view.sources(Tenant::DEFAULT).chain(followed_owners(&view)).chain(leases);
 
-        for owner in owners.filter(is_own) {
+        let freed =
+            view.sources(Tenant::DEFAULT).filter(|owner| freed_term(&view, owner).is_some());
+
+        for owner in owners.filter(is_own).chain(freed) {
             if !followed.iter().any(|one| one.owner == *owner) {
                 followed.push(self.start(owner.clone(), None, Token::default()));
             }
@@ -133,9 +137,12 @@ impl Running {
         };
 
         let Some(Configured { factory, settings, name }) = configured else {
-            followed._withdrawal = Some(AbortOnDropHandle::new(
-                Task::reported("source-withdrawal").may_finish().spawn(runner.withdraw()),
-            ));
+            let task = Task::reported("source-withdrawal").may_finish();
+            let withdrawal = match freed_term(&access.reader.view(), &owner) {
+                Some(term) => task.spawn(runner.resume_withdrawal(term)),
+                None => task.spawn(runner.withdraw()),
+            };
+            followed._withdrawal = Some(AbortOnDropHandle::new(withdrawal));
             return followed;
         };
 
@@ -179,6 +186,14 @@ fn followed_owners(view: &View) -> impl Iterator<Item = &Owner> {
         Interest::Owner(_, owner) => Some(owner),
         _ => None,
     })
+}
+
+/// On a server, the term of a source's lease if its last holder has removed the block.
+fn freed_term(view: &View, owner: &Owner) -> Option<Index> {
+    let lease = view.lease(Tenant::DEFAULT, owner)?;
+    let is_server = matches!(view.holdings(), Holdings::Everything);
+
+    (is_server && lease.holder.is_none()).then_some(lease.term)
 }
 
 fn token_of(configured: Option<&Configured>) -> Token {

@@ -172,6 +172,10 @@ fn a_joined_agent_answers_as_its_server_does_also_after_a_restart_without_it() -
             );
         }
 
+        // No query has fetched the rows of Cloud Map yet.
+        let why = agent.cli().run(&["why", "web.shop.example"])?.out;
+        ensure!(why.contains("NOERROR") && !why.contains("SERVFAIL"), "{why}");
+
         let queries = queries();
         let expected = responses(&server, &queries)?;
         ensure!(
@@ -208,6 +212,33 @@ fn a_joined_agent_answers_as_its_server_does_also_after_a_restart_without_it() -
         };
         ensure!(records(responses(&agent, &queries)?) == records(expected));
         Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn the_instances_of_a_removed_source_disappear_although_its_server_restarts() -> Result<()> {
+    on_own_machine(&["dig"], || {
+        let site = Site::new()?;
+        let mut server = site.machine("s1", 1)?;
+        let mut agent = site.machine("a1", 2)?;
+        let master = server.host.in_its_network(|| Mesos::recorded(3))?;
+        serve_zones(&mut server, &master)?;
+
+        // With another node, the server waits for that node to take the source over.
+        agent.join(&server.rutter(&["invite"])?, &[])?;
+        eventually("the agent", || server.rutter(&["why", "@a1"]))?;
+
+        ensure!(server.rutter(&["catalog", "services"])?.contains("redis"));
+        fs::write(server.dir().join("config/zones.hcl"), BLOCKS)?;
+        server.rutter(&["reload"])?;
+        server.rutter(&["restart"])?;
+
+        eventually("the withdrawal", || {
+            let services = server.rutter(&["catalog", "services"])?;
+            ensure!(services.contains("api") && !services.contains("redis"), "{services}");
+            Ok(())
+        })
     })
 }
 

@@ -42,11 +42,14 @@ pub struct ChangeRights {
     /// Name of the machine, as `rutter nodes list` shows it
     name: String,
     /// A service that the machine registers; repeatable
-    #[arg(long, value_name = "NAME", value_delimiter = ',', required_unless_present = "policy")]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', required_unless_present_any = ["policy", "load_balancer"])]
     service: Vec<String>,
     /// An ACL policy for the machine's user and its services; repeatable
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     policy: Vec<String>,
+    /// Only explains what to do instead, because `rutter nodes list` shows this among the grants
+    #[arg(long, hide = true)]
+    load_balancer: bool,
     #[command(flatten)]
     common: Common,
 }
@@ -98,6 +101,14 @@ impl List {
 
 impl ChangeRights {
     async fn run(self, method: Method, action: &str) -> Outcome {
+        if self.load_balancer {
+            let advice = load_balancer_advice(&method, &escaped(&self.name));
+            return Err(format!(
+                "Error {action}: a load balancer comes with the machine's invitation; nothing changed. {advice}"
+            )
+            .into());
+        }
+
         let client = self.common.client.client()?;
         let path = path("/v1/rutter/grants/", &self.name);
         let rights = MachineRights { services: self.service, policies: self.policy };
@@ -135,6 +146,19 @@ impl Common {
         }
         Ok(())
     }
+}
+
+fn load_balancer_advice(method: &Method, name: &str) -> String {
+    if method == Method::PUT {
+        return format!(
+            "Run `rutter invite -load-balancer`, and `rutter join` with that invitation on {name}."
+        );
+    }
+
+    format!(
+        "To end it, run `rutter reset` on {name} and `rutter nodes remove {name}`. Then join again with an invitation \
+         without -load-balancer."
+    )
 }
 
 async fn failure(client: &Client, action: &str, error: ClientError) -> CommandFailure {

@@ -16,6 +16,7 @@ mod remedy;
 mod requests;
 mod subject;
 mod types;
+mod unsynced;
 mod warnings;
 
 pub(super) use policies::has_haproxy_label;
@@ -342,6 +343,12 @@ impl Explainer<'_, '_> {
         let mut answer = types::explanation(NameKind::Name, name, self.input);
         let (question, mut dns_answer) = self.query_name(name, default_type, None);
         if let Some(absence) = dns_answer.as_ref().and_then(|dns_answer| dns_answer.absence) {
+            // DNS fetches no rows for an explanation. Only Cloud Map's zones need more than the registry, which is held.
+            if absence == Absence::Unreachable && self.input.call.here().reader.contact().has_leader
+            {
+                self.input.view.require(Interest::CloudMap(self.input.tenant()))?;
+            }
+
             set_absence(&mut answer, absence);
         }
         let listed =
@@ -401,11 +408,7 @@ impl Explainer<'_, '_> {
         let unsynced = own.filter_map(|own| {
             let row = view.instance(&on.instance(&own.id)).ok().flatten();
             let cause = match row {
-                None => Cause::plain(
-                    "unsynced",
-                    "registered with the agent, but not in the catalog yet",
-                    "wait for the agent's next sync; if that fails, the agent's log has the reason",
-                ),
+                None => unsynced::cause(self.input, &own),
                 Some(row) if row.owner != owner => Cause::plain(
                     "taken",
                     format!(

@@ -67,7 +67,7 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
 
 /// `PUT service/deregister/:id`; also removes its sidecar.
 pub async fn deregister(call: Call) -> Result<Answer, Problem> {
-    let instance = permissions::instance_to_write(&call, &call.name()).await?;
+    let instance = permissions::instance_to_remove(&call, &call.name()).await?;
     // An instance that a source has discovered is listed on this node, but only that source can remove it.
     if let Some(row) = local_rows::of_source(&call, &instance.id) {
         let id = gocompat::quote(row.id.as_str());

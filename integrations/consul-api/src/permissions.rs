@@ -36,6 +36,24 @@ pub async fn instance_to_write(call: &Call, id: &str) -> Result<Instance, Proble
     Ok(instance)
 }
 
+/// The instance to deregister, as for [`instance_to_write`].
+///
+/// After a revocation, no token of a machine may write the registration that its agent still has. So whoever may change
+/// the agent may also remove a registration that is not in the catalog, and that therefore serves nobody.
+pub async fn instance_to_remove(call: &Call, id: &str) -> Result<Instance, Problem> {
+    let refusal = match instance_to_write(call, id).await {
+        Err(refusal @ Problem::Denied { .. }) => refusal,
+        other => return other,
+    };
+
+    let (view, node) = own_rows(call, &call.authorizer());
+    let is_unlisted = matches!(view.instance(&node.instance(&id.into())), Ok(None));
+    match call.context.registrar.instance(&id.into()) {
+        Some(instance) if is_unlisted && must_write_agent(call).is_ok() => Ok(instance),
+        _ => Err(refusal),
+    }
+}
+
 fn must_write_service(permissions: &Authorizer, name: &str) -> Result<(), Problem> {
     Problem::unless(permissions.service_write(name), "service:write", name)
 }

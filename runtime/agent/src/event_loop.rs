@@ -380,10 +380,9 @@ impl EventLoop {
         {
             let access = self.access.clone();
             let local = self.departures.added_to(&self.local);
-            let token_for_files = self.config.tokens.get(rutter_core::TokenUse::Registration);
-            self.tasks.spawn(async move {
-                Task::Synced(sync::run(access, local, pass, token_for_files).await)
-            });
+            let tokens = self.config.tokens.clone();
+            self.tasks
+                .spawn(async move { Task::Synced(sync::run(access, local, pass, tokens).await) });
         }
     }
 

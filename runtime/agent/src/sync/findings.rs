@@ -5,19 +5,29 @@
 use super::tokens::LeftOut;
 use crate::local::{Local, Operation};
 use catalog::Command;
+use catalog::acl::machines::how_to_grant;
 use model::Folded;
 use reconcile::{Conflict, Contested};
-use rutter_core::{Finding, FindingKind, Reconciled};
+use rutter_core::{Denied, Finding, FindingKind, Reconciled};
 use std::fmt::Display;
 
-/// A finding about a registration that its token does not allow.
-pub fn of_left_out(local: &Local, left_out: &LeftOut) -> Option<Finding> {
+/// A finding about a registration that its token does not allow. `uses_grants` is whether the grants of this machine
+/// reach that token.
+pub fn of_left_out(local: &Local, left_out: &LeftOut, uses_grants: bool) -> Option<Finding> {
     let finding = match &left_out.removal {
         Operation::Deregister(id) => of_instance(local, &id.fold(), &left_out.why),
         Operation::DeregisterCheck(id) => of_check(local, &id.fold(), &left_out.why),
         _ => None,
     };
-    Some(finding?.with_remedy("register it with a token that may write it"))
+
+    let remedy = match &left_out.why {
+        Denied::Lacks(missing) if uses_grants => {
+            let grant = how_to_grant(local.node().as_str(), missing);
+            format!("remove its definition, or {grant}")
+        }
+        _ => "register it with a token that may write it".to_owned(),
+    };
+    Some(finding?.with_remedy(remedy))
 }
 
 /// A finding about a registration whose ID another owner uses on this node.

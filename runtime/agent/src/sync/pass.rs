@@ -4,12 +4,12 @@ use super::plan::{CatalogTags, plan};
 use super::tokens::{Frozen, LeftOut, Tokens};
 use super::{FRESH_RETRY, MAX_RETRY, Pass, Scope, findings};
 use crate::local::Local;
-use catalog::{Command, NodeKey, Token, View};
+use catalog::{Command, NodeKey, View};
 use model::{Author, Folded, Index, Origin, Owner, Tenant};
 use reconcile::Conflict;
 use rutter_core::{
-    CatalogAccess, CatalogReader, Consistency, Finding, ReadError, Reconciled, Reconciler,
-    WriteError, evaluate,
+    AgentTokens, CatalogAccess, CatalogReader, Consistency, Finding, ReadError, Reconciled,
+    Reconciler, TokenUse, WriteError, evaluate,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -66,13 +66,14 @@ impl PassFailure {
     }
 }
 
-/// Runs a pass. `of_files` is the token for definitions that name none.
+/// Runs a pass. Of the agent's tokens, it uses the token for definitions that name none.
 pub async fn run(
     access: CatalogAccess,
     mut local: Local,
     mut pass: Pass,
-    of_files: Token,
+    agent_tokens: AgentTokens,
 ) -> Result<Report, PassFailure> {
+    let of_files = agent_tokens.get(TokenUse::Registration);
     let owner = Owner::agent(&local.node().fold());
     let author = pass.author.clone().unwrap_or_else(|| Author {
         actor: owner.as_str().into(),
@@ -98,7 +99,9 @@ pub async fn run(
         // A token can come back, as by a restore, so the comparison is repeated soon.
         report.refused += refused.left_out.len() + usize::from(!frozen.is_empty());
         for left_out in refused.left_out {
-            report.findings.extend(findings::of_left_out(&local, &left_out));
+            let accessor = view.authorizer(&left_out.token).accessor();
+            let uses_grants = accessor.is_some_and(|id| agent_tokens.is_grantee(id));
+            report.findings.extend(findings::of_left_out(&local, &left_out, uses_grants));
             leave_out(&mut local, &mut pass.scope, left_out);
         }
     }

@@ -31,6 +31,8 @@ pub struct LeftOut {
     pub removal: Operation,
     /// Why the token does not allow it.
     pub why: Denied,
+    /// The token of the registration.
+    pub token: Token,
 }
 
 /// The rows that stay in the catalog although their token no longer exists, by case-folded ID.
@@ -171,7 +173,8 @@ impl<'t> Tokens<'t> {
                 })
             });
             if let Some(why) = denied.flatten() {
-                found.push(LeftOut { removal: Operation::Deregister(new.id.clone()), why });
+                let removal = Operation::Deregister(new.id.clone());
+                found.push(LeftOut { removal, why, token: Token::new(&token.0) });
             }
         }
         for id in &checks {
@@ -192,7 +195,8 @@ impl<'t> Tokens<'t> {
                 })
             });
             if let Some(why) = denied.flatten() {
-                found.push(LeftOut { removal: Operation::DeregisterCheck(new.id.clone()), why });
+                let removal = Operation::DeregisterCheck(new.id.clone());
+                found.push(LeftOut { removal, why, token: Token::new(&token.0) });
             }
         }
         Ok(found)

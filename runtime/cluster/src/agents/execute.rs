@@ -170,7 +170,7 @@ impl Agents {
 
         let mut committed = match authorized {
             Ok(()) => self.relay_write(&view, entry, write.is_repeated).await?,
-            Err(failure) => {
+            Err(mut failure) => {
                 // This may be the retry of a committed write that has removed the very row or token that allowed it.
                 // The agent then gets the recorded outcome.
                 let Some(outcome) = entry.request.and_then(|key| view.outcome_of(&key)) else {
@@ -179,6 +179,10 @@ impl Agents {
                     if failure.denied().is_some() && entry.owner.is_source() {
                         let cause = writes::refusal_with_advice(&view, sender, &failure);
                         self.members.agents.refused(sender, Activity::Write, &cause);
+                    }
+                    if entry.owner.as_agent().is_some() {
+                        failure.text =
+                            writes::refusal_of_registration(&view, sender, &entry, &failure);
                     }
                     return Err(failure);
                 };

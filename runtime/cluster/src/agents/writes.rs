@@ -14,7 +14,7 @@
 
 use super::sender::Sender;
 use crate::protocol::agents::RpcFailure;
-use catalog::acl::machines::{Machine, how_to_grant};
+use catalog::acl::machines::{Machine, how_to_grant, is_plain_service_name};
 use catalog::acl::{Forbidden, quotas};
 use catalog::{Authorizer, Claim, Command, Entry, NodeKey, Outcome, Reply, Token, View, vip};
 use model::{Folded, NodeName, Origin, Owner, Tenant, Text};
@@ -79,6 +79,35 @@ pub(super) fn refusal_with_advice(view: &View, sender: &Sender, failure: &RpcFai
         }
         _ => failure.text.clone(),
     }
+}
+
+/// Why a write of an agent's registrations was refused, with both ways out: a grant, or removing the registration.
+pub(super) fn refusal_of_registration(
+    view: &View,
+    sender: &Sender,
+    entry: &Entry,
+    failure: &RpcFailure,
+) -> String {
+    let refusal = refusal_with_advice(view, sender, failure);
+    let Some(Denied::Lacks(missing)) = failure.denied() else { return refusal };
+
+    let refused = entry.commands.iter().find_map(|command| match command {
+        Command::PutInstance(it) if Folded::same(it.service.as_str(), &missing.name) => {
+            Some(&it.id)
+        }
+        Command::PutCheck(it) if Folded::same(it.service.as_str(), &missing.name) => {
+            Some(&it.instance)
+        }
+        _ => None,
+    });
+    let Some(id) = refused else { return refusal };
+
+    // The agent chooses the ID, and an operator pastes this command into a shell.
+    let id = if is_plain_service_name(id.as_str()) { id.as_str() } else { "ID" };
+    format!(
+        "{refusal}; to give the instance up, remove its definition or run `rutter services deregister -id={id}` on {}",
+        sender.name
+    )
 }
 
 /// Removes the rows from the result of a transaction that the sender may not read.

@@ -15,6 +15,8 @@ use serde_json::Value;
 
 const SETTINGS: &str = r#"-rules=key_prefix "settings/" { policy = "write" }"#;
 
+const GRANT_DB: &str = "`rutter nodes grant a1 -service=db`";
+
 /// The command has failed with a message that contains this text.
 fn refused<T>(result: Result<T>, cause: &str) -> Result<()> {
     let error = result.err().with_context(|| format!("no refusal with {cause:?}"))?;
@@ -33,6 +35,14 @@ fn has_services(server: &Machine, node: &str, expected: &str) -> Result<()> {
         let listed = Vec::from_iter(listed.lines().filter(|line| !line.contains(' '))).join(" ");
         ensure!(listed == expected, "{listed}");
         Ok(())
+    })
+}
+
+/// Waits until a command prints these texts, whatever its exit status is.
+fn shows(machine: &Machine, arguments: &[&str], texts: &[&str]) -> Result<()> {
+    eventually(&format!("{texts:?} from {arguments:?}"), || {
+        let output = machine.cli().run(arguments)?.out;
+        contains(&Vec::from_iter(output.split_whitespace()).join(" "), texts)
     })
 }
 
@@ -86,7 +96,11 @@ fn a_running_machine_gains_and_loses_services_and_policies() -> Result<()> {
         server.rutter(&["nodes", "revoke", "s1", "-policy=global-management"]),
         "comes with the role",
     )?;
+    refused(server.rutter(&["nodes", "revoke", "a1", "-load-balancer"]), "rutter nodes remove a1")?;
+    refused(server.rutter(&["nodes", "grant", "a1", "-load-balancer"]), "invite -load-balancer")?;
     has_services(&server, "a1", "")?;
+    shows(&agent, &["why", "db"], &[GRANT_DB])?;
+    shows(&server, &["status"], &[GRANT_DB])?;
 
     server.rutter(&["nodes", "grant", "a1", "-service=db,web", "-policy=settings"])?;
     eventually("the policy", || agent.rutter(&["kv", "put", "settings/a", "1"]))?;
@@ -124,9 +138,28 @@ fn a_running_machine_gains_and_loses_services_and_policies() -> Result<()> {
     agent.wait_until_ready()?;
     agent.rutter(&["services", "register", "-name=web", "-id=web-2", "-port=81"])?;
     has_services(&server, "a1", "web")?;
+    shows(&agent, &["why", "db"], &[GRANT_DB])?;
+    shows(&server, &["status"], &["remove its definition", GRANT_DB])?;
 
     server.rutter(&["nodes", "grant", "a1", "-service=db"])?;
-    has_services(&server, "a1", "db web")
+    has_services(&server, "a1", "db web")?;
+
+    // The machine's user can remove a revoked registration, but neither can a program, nor can the user remove an
+    // instance that is in use.
+    let operator = format!("-token={}", saved_token(&server)?);
+    agent.rutter(&["services", "register", &operator, "-name=other", "-port=82"])?;
+    shows(&agent, &["catalog", "services", "-node=a1"], &["other"])?;
+    refused(agent.rutter(&["services", "deregister", "-id=other"]), "service:write")?;
+
+    agent.rutter(&["services", "deregister", "-id=web-2"])?;
+    server.rutter(&["nodes", "revoke", "a1", "-service=web"])?;
+    shows(&server, &["status"], &["`rutter services deregister -id=web` on a1"])?;
+
+    let as_program = ["services", "deregister", "-token-file=node/data/services.token", "-id=web"];
+    shows(&agent, &["why", "web"], &["nodes grant a1 -service=web"])?;
+    refused(agent.rutter(&as_program), "service:write")?;
+    agent.rutter(&["services", "deregister", "-id=web"])?;
+    refused(agent.rutter(&["services", "deregister", "-id=web"]), "Unknown service")
 }
 
 #[test]

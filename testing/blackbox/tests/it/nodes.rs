@@ -144,19 +144,23 @@ fn a_running_machine_gains_and_loses_services_and_policies() -> Result<()> {
     server.rutter(&["nodes", "grant", "a1", "-service=db"])?;
     has_services(&server, "a1", "db web")?;
 
-    // The machine's user can remove a revoked registration, but neither can a program, nor can the user remove an
-    // instance that is in use.
-    let operator = format!("-token={}", saved_token(&server)?);
+    removes_only_a_revoked_registration(&server, &agent)
+}
+
+/// The machine's user can remove a revoked registration. A program cannot, and neither can remove an instance of a
+/// service that was registered with another token and is in use.
+fn removes_only_a_revoked_registration(server: &Machine, agent: &Machine) -> Result<()> {
+    let operator = format!("-token={}", saved_token(server)?);
     agent.rutter(&["services", "register", &operator, "-name=other", "-port=82"])?;
-    shows(&agent, &["catalog", "services", "-node=a1"], &["other"])?;
+    shows(agent, &["catalog", "services", "-node=a1"], &["other"])?;
     refused(agent.rutter(&["services", "deregister", "-id=other"]), "service:write")?;
 
     agent.rutter(&["services", "deregister", "-id=web-2"])?;
     server.rutter(&["nodes", "revoke", "a1", "-service=web"])?;
-    shows(&server, &["status"], &["`rutter services deregister -id=web` on a1"])?;
+    shows(server, &["status"], &["`rutter services deregister -id=web` on a1"])?;
 
     let as_program = ["services", "deregister", "-token-file=node/data/services.token", "-id=web"];
-    shows(&agent, &["why", "web"], &["nodes grant a1 -service=web"])?;
+    shows(agent, &["why", "web"], &["nodes grant a1 -service=web"])?;
     refused(agent.rutter(&as_program), "service:write")?;
     agent.rutter(&["services", "deregister", "-id=web"])?;
     refused(agent.rutter(&["services", "deregister", "-id=web"]), "Unknown service")

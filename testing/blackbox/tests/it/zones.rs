@@ -157,9 +157,15 @@ fn a_joined_agent_answers_as_its_server_does_also_after_a_restart_without_it() -
         // `dns install` forwards this list, and `join -dns` reads it without waiting.
         let status: Value =
             serde_json::from_str(&agent.cli().run(&["status", "-format=json"])?.out)?;
-        for zone in ["mesos", "l4lb.thisdcos.directory", "shop.example", "corp.internal"] {
+        for zone in ["mesos", "l4lb.thisdcos.directory"] {
             ensure!(status.to_string().contains(&format!("\"{zone}\"")), "no {zone} in {status}");
         }
+
+        // The server pauses between two offers of its zones, so namespaces that are this new may come later.
+        eventually("the namespaces", || {
+            let status = agent.cli().run(&["status", "-format=json"])?.out;
+            blackbox::expect::contains(&status, &["\"shop.example\"", "\"corp.internal\""])
+        })?;
 
         expect("mesos SOA", "NOERROR", |words| ask(&agent, words))?;
         ensure!(cached_instances(&agent)? <= 1, "the agent caches rows that nobody has asked for");

@@ -13,7 +13,7 @@ use http::Method;
 #[derive(Args)]
 #[command(
     long_about = "From now on, only the allowed services and operators can claim the domain, the hosts below it, and their \
-                  wildcards. Existing routes stay. If several reserved domains match a host, the longest decides.",
+                  wildcards. Existing routes and labels stay. If several reserved domains match a host, the longest decides.",
     after_help = "Examples:\n  $ rutter route allow shop.example web api"
 )]
 pub struct Allow {
@@ -28,7 +28,7 @@ pub struct Allow {
 
 #[derive(Args)]
 #[command(
-    long_about = "The services keep their routes, and the domain stays reserved.",
+    long_about = "The services keep their routes and labels, and the domain stays reserved.",
     after_help = "Examples:\n  $ rutter route disallow shop.example api"
 )]
 pub struct Disallow {

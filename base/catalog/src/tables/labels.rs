@@ -167,7 +167,16 @@ impl State {
     }
 
     fn labelled(&self, tenant: Tenant, name: &RouteName) -> BTreeSet<Folded> {
-        of_name(&self.labels.present, tenant, name).map(|(service, _)| service.clone()).collect()
+        let services = of_name(&self.labels.present, tenant, name).map(|(service, _)| service);
+
+        services.filter(|service| self.admits_label(tenant, service, name)).cloned().collect()
+    }
+
+    /// A label that the rule for its domain refuses serves nothing, so it must not keep the name from the allowed services.
+    fn admits_label(&self, tenant: Tenant, service: &Folded, name: &RouteName) -> bool {
+        let Some(host) = name.host() else { return true };
+
+        self.routes.rule_for(tenant, host).is_none_or(|rule| rule.admits_label(service, host))
     }
 
     /// The services whose labels ask for a host or port, or did so within [`LABEL_MEMORY`].
@@ -180,7 +189,7 @@ impl State {
         let mut services = self.labelled(tenant, name);
 
         for (service, end) in of_name(&self.labels.ends, tenant, name) {
-            if is_remembered(*end, now) {
+            if is_remembered(*end, now) && self.admits_label(tenant, service, name) {
                 services.insert(service.clone());
             }
         }
@@ -215,9 +224,9 @@ impl State {
         name: &RouteName,
         now: Timestamp,
     ) -> BTreeSet<Folded> {
-        let uses = self.past_uses(tenant, now);
+        let uses = self.past_uses(tenant, now).filter(|found| found.name == *name);
 
-        uses.filter(|found| found.name == *name).map(|found| found.service).collect()
+        uses.map(|found| found.service).filter(|it| self.admits_label(tenant, it, name)).collect()
     }
 
     fn past_uses(&self, tenant: Tenant, now: Timestamp) -> impl Iterator<Item = LabelUse> {

@@ -183,3 +183,19 @@ fn a_route_does_not_open_a_site_that_labels_protect() -> Result<()> {
     }
     Ok(())
 }
+
+#[test]
+fn a_label_that_a_reserved_domain_refuses_has_no_claim_to_its_host() -> Result<()> {
+    let (_server, cli) = dev_agent()?;
+
+    play(
+        &cli,
+        "route allow shop.example web                                                     | 0
+         services register -name=staging -port=80 -meta=HAPROXY_0_VHOST=pay.shop.example  | 0
+         services register -name=blog -port=81 -meta=HAPROXY_0_VHOST=blog.example         | 0
+
+         why http://pay.shop.example     | 2 | takes no route that the token may read
+         route set pay.shop.example web  | 0 | pay.shop.example leads to web
+         route set blog.example web      | 1 | would take blog.example down",
+    )
+}

@@ -56,6 +56,7 @@ fn proxies_route_the_same_instances_everywhere() -> Result<()> {
 
         stage.change_catalog()?;
         agree(&stage, &targets, &["10.1.0.1:9001", "10.2.0.1:9001"], &["8000"])?;
+        agree(&stage, &targets[..1], &["routed.example/ 10.1.0.1:9001"], &[])?;
 
         stage.set_rules(&token, Rights::SomeNodes.rules())?;
         stage.change_catalog()?;
@@ -207,6 +208,7 @@ impl Target for Proxy {
     fn lines(&self, node: &Node) -> Result<Lines> {
         let haproxy = Haproxy { directory: format!("/run/{}", node.name).into() };
         let states = haproxy.command("show servers state")?;
+        let map = haproxy.command(&format!("show map /run/routes-{}.map", node.name))?;
 
         // A line with the version precedes the names of the columns.
         let mut rows = states.lines().skip(1).map(|row| row.trim_start_matches("# ").split(' '));
@@ -220,11 +222,25 @@ impl Target for Proxy {
             if server.get("srv_admin_state") == Some(&"0") {
                 let [backend, address, port, weight] =
                     ["be_name", "srv_addr", "srv_port", "srv_uweight"].map(|name| server[name]);
-                lines.insert(format!("{backend} {address}:{port} weight {weight}"));
+                for name in names_of_backend(backend, &map) {
+                    lines.insert(format!("{name} {address}:{port} weight {weight}"));
+                }
             }
         }
         Ok(lines)
     }
+}
+
+/// A lane stands for the routes that lead to it, because its number and the idle lanes depend on a sink's past.
+fn names_of_backend<'t>(backend: &'t str, map: &'t str) -> Vec<&'t str> {
+    let is_lane = backend.rsplit_once(".r").is_some_and(|(_, number)| number.parse::<u8>().is_ok());
+    if !is_lane {
+        return vec![backend];
+    }
+
+    // Each entry has an id, a key and a backend.
+    let entries = map.lines().filter_map(|entry| entry.strip_suffix(backend)?.strip_suffix(' '));
+    entries.filter_map(|entry| entry.split(' ').nth(1)).collect()
 }
 
 /// Has the sinks' token, with which it reads their state. A broader one would let the narrow agent cache more.

@@ -34,7 +34,12 @@ pub struct Invited {
 impl Founder {
     /// Runs `rutter init` with these further flags.
     pub fn init(flags: &[&str]) -> Result<Founder> {
-        let launch = node(&["init", "-node=s1", "-server-port=0"]).args(flags);
+        let mut launch = node(&["init", "-node=s1", "-server-port=0"]);
+        for flag in ["-https-port", "-serf-wan-port"] {
+            launch = launch.args(&[format!("{flag}={}", testkit::reserve_port())]);
+        }
+
+        let launch = launch.args(flags);
         let server = start(&launch)?;
 
         let home = launch.dir().to_string_lossy();

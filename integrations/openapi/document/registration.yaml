@@ -32,7 +32,7 @@ paths:
       operationId: deregisterService
       tags: [registration]
       summary: Deregister an instance
-      x-permissions: "`service:write`."
+      x-permissions: "`service:write`. For a registration that is not in the catalog, `agent:write` is enough."
       parameters:
         - name: id
           in: path

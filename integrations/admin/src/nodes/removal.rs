@@ -17,6 +17,7 @@ use rutter_core::{Consistency, LogServer, MemberStatus, ServerRef, WriteError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 use tracing::info;
@@ -26,6 +27,9 @@ use uuid::Uuid;
 const DEPARTURE_LIMIT: Duration = Duration::from_secs(5);
 const OWN_DEPARTURE_LIMIT: Duration = Duration::from_secs(1);
 const DEPARTURE_POLL: Duration = Duration::from_millis(50);
+
+/// How long a server that has removed itself keeps running at most. It usually stops sooner, when it applies its removal.
+const OWN_STOP_LIMIT: Duration = Duration::from_secs(10);
 
 /// `DELETE :name`. A node that is alive is only removed with `?force`.
 pub async fn remove(call: Call) -> Result<Answer, Problem> {
@@ -51,6 +55,7 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
         ended => ended?,
     };
     info!(machine = %record.name, "machine removed");
+    stop_if_own(&call, &record);
 
     let mut warnings = Vec::new();
     if record.grant.role.is_member()
@@ -81,6 +86,26 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
         warnings,
         ..MachineChange::default()
     }))
+}
+
+/// Stops this server if it has removed itself. The leader may drop it before it has learnt that its removal is committed.
+fn stop_if_own(call: &Call, record: &Admission) {
+    let is_own = Folded::same(&record.name, call.context.identity.node_name.as_str());
+    let servers = members::servers(&call.context);
+
+    // The leader cannot take the vote of one of two servers alone, so that server must stay until it has lost its vote.
+    let is_needed = servers.iter().filter(|server| server.has_vote).count() <= 2;
+    if !is_own || !call.context.identity.server || is_needed {
+        return;
+    }
+
+    let lifecycle = Arc::clone(&call.context.lifecycle);
+    tokio::spawn(async move {
+        sleep(OWN_STOP_LIMIT).await;
+
+        info!("this server was removed from its cluster, so it stops");
+        lifecycle.leave();
+    });
 }
 
 async fn end_access(call: &Call, name: &str, is_forced: bool) -> Result<Amended, Problem> {

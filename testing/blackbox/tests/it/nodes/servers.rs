@@ -68,7 +68,8 @@ fn a_removed_server_stays_out_also_when_its_name_is_used_again() -> Result<()> {
     first.rutter(&["nodes", "remove", "-force", "s1"])?;
     has_voters(&second, &["s2", "s3"])?;
     ensure!(!is_valid(&second, &token)?);
-    eventually("its end", || refused(first.rutter(&["members"]), "connection refused"))?;
+    eventually("its end", || refused(first.rutter(&["members"]), "connection refused"))
+        .with_context(|| first.log())?;
 
     // With two servers, the leader needs the vote of the server that it removes.
     second.rutter(&["nodes", "remove", "-force", "s3"])?;

@@ -1,7 +1,9 @@
 //! `GET /v1/rutter/route-states`: what each proxy does for some routes, for `route set -wait`, `why` and the web UI.
 //!
 //! The agent that gets the request asks the proxies directly, so the caller needs only `service:read` for the route's
-//! service, and the states are known while the servers are down. `request` reads a URL, and `verdict` puts the responses into words.
+//! service, and the states are known while the servers are down.
+//!
+//! `request` reads a URL, and `verdict` puts the responses into words.
 
 mod request;
 mod verdict;
@@ -48,7 +50,11 @@ struct Reply {
 pub async fn states(call: Call) -> Result<Answer, Problem> {
     let names = call.query.all("route").map(parse::<RouteName>).collect::<Result<Vec<_>, _>>()?;
     let request = call.query.given("request").map(parse::<Request>).transpose()?;
-    if names.is_empty() == request.is_none() || names.len() > MAX_ROUTES {
+    let is_valid = match request {
+        Some(_) => names.is_empty(),
+        None => (1..=MAX_ROUTES).contains(&names.len()),
+    };
+    if !is_valid {
         return Err(Problem::Bad(format!("Give one request, or 1 to {MAX_ROUTES} routes")));
     }
 

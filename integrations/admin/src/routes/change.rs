@@ -123,7 +123,9 @@ fn outcome(
         let cause = without_healthy(&stored.route, shown.instances);
         outcome.notes.push(format!("{cause}, so {name} cannot be reached yet"));
     }
-    if let Some(host) = name.host().filter(|_| *name == name.root()) {
+    if let RouteName::Host(host, path) = name
+        && path.is_root()
+    {
         outcome.notes.extend(note_on_paths(then, &now, permissions.tenant(), host)?);
     }
 

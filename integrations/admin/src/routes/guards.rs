@@ -90,9 +90,12 @@ fn check_switch(
         }
         None => false,
     };
+    if !is_switch {
+        return Ok(());
+    }
 
     let tally = Describer::new(view, permissions).tally(route)?;
-    if !is_switch || tally.healthy > 0 {
+    if tally.healthy > 0 {
         return Ok(());
     }
 

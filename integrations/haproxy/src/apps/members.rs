@@ -89,7 +89,7 @@ impl Members {
                 host: member.host.clone(),
                 endpoints: vec![Endpoint::at(Some(member.address))],
                 condition,
-                weight: weight.try_into().ok().filter(|_| self.is_weighted),
+                weight: if self.is_weighted { weight.try_into().ok() } else { None },
             })
         };
         selected.filter_map(task).collect()
@@ -122,7 +122,9 @@ fn in_place(
         let standing = standing::of(assessment, options);
         let host = Host::of(offer.node);
         let Some(address) = host.default_address(row) else {
-            unreachable.extend(host.why_unreachable(row).filter(|_| standing != Standing::Out));
+            if standing != Standing::Out {
+                unreachable.extend(host.why_unreachable(row));
+            }
             continue;
         };
 

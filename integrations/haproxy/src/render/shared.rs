@@ -104,8 +104,9 @@ impl<'a> SharedFrontends<'a> {
             texts.extend(self.groups.texts(options, self.templates, self.lookup.as_ref()));
         } else if options.bind_http_https {
             // A frontend that only passes TLS on cannot see the host.
-            let lookup = self.lookup.iter().filter(|_| !options.passes_tls_on());
-            let rules = lookup.chain(self.ports.iter().flat_map(|(_, rules)| &rules.https));
+            let lookup = if options.passes_tls_on() { None } else { self.lookup.as_ref() };
+            let of_labels = self.ports.iter().flat_map(|(_, rules)| &rules.https);
+            let rules = lookup.into_iter().chain(of_labels);
             texts.push(self.frontend(
                 "HTTPS_FRONTEND_HEAD",
                 Bind { built_in: "*:443", configured: &options.https_bind },

@@ -37,8 +37,11 @@ impl Routed {
             let service = Text::new(owners.service_of(route.app_name()));
             let mut messages = taken.remove_hosts(route);
             messages.extend(taken.close_port(route, &service));
+            if route.is_vacant {
+                continue;
+            }
 
-            for message in messages.into_iter().filter(|_| !route.is_vacant) {
+            for message in messages {
                 let diagnostic = EdgeDiagnostic::of_app(route.app_name(), CAUSE, message);
                 self.diagnostics.push(diagnostic.about_service(&service));
             }

@@ -160,9 +160,13 @@ impl Stored {
         };
         let usages = self.lanes.assign(context.lanes, &pool.name, &demand);
 
-        // Such a pool has only one route.
-        let only_selector = demand.selectors.first().filter(|_| pool.profile.closes_connections);
-        let may_stay = only_selector.map(|selector| pool.members.addresses(selector.as_deref()));
+        // A pool that closes connections has only one route, so its first selector is the only one.
+        let may_stay = match demand.selectors.first() {
+            Some(selector) if pool.profile.closes_connections => {
+                Some(pool.members.addresses(selector.as_deref()))
+            }
+            _ => None,
+        };
 
         for (number, usage) in usages.iter().enumerate() {
             let mut lane = Lane { may_stay: may_stay.clone(), ..pool.lane() };

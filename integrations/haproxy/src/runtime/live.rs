@@ -218,7 +218,7 @@ impl Live {
         // It is read first, so that a server which becomes overdue during the plan is not missed.
         let next_overdue = self.arrivals.next_overdue();
         let planned = switches::plan(running, desired, is_unreachable);
-        self.switch_due = next_overdue.filter(|_| planned.has_waiting);
+        self.switch_due = if planned.has_waiting { next_overdue } else { None };
 
         followed.is_done = planned.commands.is_empty() && !planned.has_waiting;
         if followed.is_done || self.is_loading {

@@ -178,6 +178,7 @@ impl Tx<'_> {
             Command::EndTask(node, id) => self.end_task(&node, &id),
             Command::Steer(steer) => return Ok(self.steer(*steer)),
             Command::Route(request) => return Ok(self.change_routes(*request)),
+            Command::Site(change) => return Ok(self.change_sites(*change)),
             Command::Guest(host, id, change) => return Ok(self.change_guest(&host, &id, change)),
             Command::CloudMap(request) => return self.change_cloud_map(*request),
             Command::Acl(change) => return Ok(self.change_acl(*change)),

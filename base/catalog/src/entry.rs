@@ -121,6 +121,8 @@ pub enum Command {
     Steer(Box<crate::steering::Steer>),
     /// Change a route, or the rule for a domain.
     Route(Box<crate::routes::Request>),
+    /// Change the certificates of sites, or their orders.
+    Site(Box<crate::sites::Change>),
     /// Change the row of the guest with this host and id.
     Guest(NodeName, InstanceId, crate::GuestChange),
     /// Change a resource of AWS Cloud Map.

@@ -46,6 +46,7 @@ pub mod routes;
 pub mod same_task;
 mod service_names;
 pub mod silent_agent;
+pub mod sites;
 mod state;
 pub mod steering;
 mod tables;

@@ -9,6 +9,7 @@
 //! | the index | above that of the backup too, so it may be ahead of the log by a constant offset |
 //! | leases, outcomes of requests, the time | as before: they belong to the running servers |
 //! | objects about nodes; from format 15 on, the settings of ACLs | those of the running cluster, where it has them |
+//! | certificates of sites, and the account at their CA | those of the running cluster, where it has them |
 //! | the certificate authority | as the entry says: see [`RestoredAuthority`] |
 //! | history | empty, so client agents get all their rows again |
 //!
@@ -286,8 +287,9 @@ impl TableIndexes {
     /// After a restore, any row may have changed or may be gone.
     fn restored_at(self, index: Index) -> TableIndexes {
         TableIndexes {
-            // This index raises the format, which a backup without routes must not do.
+            // These indexes raise the format, which a backup without such rows must not do.
             routes: if self.routes > Index(0) { index } else { Index(0) },
+            sites: if self.sites > Index(0) { index } else { Index(0) },
             nodes: index,
             node_removed: index,
             services: index,

@@ -93,6 +93,8 @@ pub struct State {
     pub(crate) vips: Arc<Vips>,
     /// Behind one pointer for the same reason.
     pub(crate) routes: Arc<crate::tables::routes::Tables>,
+    /// Behind one pointer for the same reason.
+    pub(crate) sites: Arc<crate::tables::sites::Tables>,
     pub(crate) authority: OrdMap<(), Arc<Row<model::authority::Authority>>>,
     pub(crate) autopilot: OrdMap<(), Arc<Row<model::Autopilot>>>,
     pub(crate) requests: Requests,
@@ -129,6 +131,8 @@ pub struct TableIndexes {
     pub acl: Index,
     /// The last change of a route or of a rule for a domain; 0 as long as all routes have been plain service ports.
     pub routes: Index,
+    /// The last change of a certificate or an order, or of a route with HTTPS or a named port; 0 if there was none.
+    pub sites: Index,
     /// The last restore of a backup.
     pub restored: Index,
 }

@@ -39,6 +39,8 @@ pub enum Watch {
     Leases(Tenant),
     /// The guests of all servers. Only servers see their changes.
     Guests(Tenant),
+    /// The certificates of sites, their orders, and the routes. Only servers see their changes.
+    Sites(Tenant),
     /// The roots and the settings of the certificate authority.
     Authority,
     /// All objects of access control.

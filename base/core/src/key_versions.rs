@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 const SLOTS: usize = 8192;
 
 /// Number of slots for whole tables. Every write marks some, so each table has its own, for all tenants together.
-const TABLES: usize = 15;
+const TABLES: usize = 16;
 
 /// The slot of all KV prefixes among those for tables.
 const PREFIXES: usize = 0;
@@ -103,6 +103,7 @@ impl KeyVersions {
             Watch::CloudMapServices(_) => 12,
             Watch::Leases(_) => 13,
             Watch::Guests(_) => 14,
+            Watch::Sites(_) => 15,
         };
         &self.tables[table]
     }
@@ -152,6 +153,7 @@ mod tests {
             Watch::Coordinates,
             Watch::Leases,
             Watch::Guests,
+            Watch::Sites,
             Watch::Namespaces,
             Watch::CloudMapServices,
         ];

@@ -37,6 +37,7 @@ mod row;
 mod session;
 mod shared_text;
 mod sink_labels;
+pub mod site;
 mod text;
 mod text_map;
 mod text_pool;

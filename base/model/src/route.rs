@@ -8,7 +8,7 @@ mod name;
 #[cfg(test)]
 mod tests;
 
-pub use name::{Group, Host, MAX_HOST, MAX_PATH, MAX_WORD, Path, RouteName, Tag};
+pub use name::{Group, Host, MAX_HOST, MAX_PATH, MAX_WORD, Path, PortName, RouteName, Tag};
 
 use crate::{Folded, Instance, ServiceName};
 use std::ops::RangeInclusive;
@@ -46,6 +46,10 @@ pub struct Options {
     pub closes_connections: bool,
     /// Whether a port carries HTTP. It is never set for a host; see [`Route::carries_http`].
     pub is_http: bool,
+    /// Whether the host gets a certificate, and requests at port 80 are redirected to HTTPS. It is never set for a port.
+    pub is_https: bool,
+    /// If set, traffic goes to the port of each instance that has this name, in place of its default port.
+    pub target_port: Option<PortName>,
 }
 
 /// Why a text or a combination of options is not a route. The message says what to write instead.
@@ -78,13 +82,22 @@ impl Route {
         self.name.host().is_some() || self.options.is_http
     }
 
-    /// Whether an instance has the route's service and tag. Its health is not considered.
+    /// Whether an instance has the route's service, tag and named port. Its health is not considered.
     pub fn selects(&self, instance: &Instance) -> bool {
         let has_tag = |tag: &Tag| instance.tags.iter().any(|own| Folded::same(own, tag.as_str()));
 
         !self.is_hidden()
             && Folded::same(instance.service.as_str(), self.service.as_str())
             && self.tag.as_ref().is_none_or(has_tag)
+            && self.port_of(instance).is_some()
+    }
+
+    /// The port of an instance to which the route leads; `None` if the instance lacks the named port.
+    pub fn port_of(&self, instance: &Instance) -> Option<i64> {
+        let Some(name) = &self.options.target_port else { return Some(instance.port) };
+        let named = instance.ports.iter().find(|port| Folded::same(&port.name, name.as_str()))?;
+
+        Some(named.number)
     }
 
     /// Checks that the route has a service, and that its options fit its name.
@@ -98,6 +111,8 @@ impl Route {
             format!("{name} has no path, so there is no prefix to strip")
         } else if options.is_http && name.host().is_some() {
             format!("{name} is a host, which always carries HTTP; only a port has a protocol")
+        } else if options.is_https && name.host().is_none() {
+            format!("{name} is a port; only a host name can have HTTPS")
         } else if options.timeout.is_some_and(|timeout| !is_valid_timeout(timeout)) {
             "a timeout must be whole milliseconds, from 1ms to 576h".to_owned()
         } else {

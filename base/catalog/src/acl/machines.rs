@@ -28,6 +28,7 @@ pub use tokens::Mint;
 use super::{Directory, Stored};
 use crate::View;
 use model::acl::{Admission, Kind, Right, Secret, Token, TokenPurpose};
+use model::route::Group;
 use model::{Tenant, Text};
 use std::collections::BTreeSet;
 use uuid::Uuid;
@@ -113,9 +114,19 @@ impl<'v> Machine<'v> {
         self.record.end.is_none() && self.record.tokens.iter().all(|it| has_token(it.purpose))
     }
 
-    /// The services and policies that its tokens have, apart from what its role brings.
+    /// The services and policies that its tokens have, apart from what its role brings, and its groups.
     pub fn rights(self) -> BTreeSet<Right> {
-        self.tokens().flat_map(|held| tokens::granted_to(self.record, held)).collect()
+        let links = self.tokens().flat_map(|held| tokens::granted_to(self.record, held));
+
+        links.chain(self.groups().iter().cloned().map(Right::Group)).collect()
+    }
+
+    /// The groups of load balancers whose keys it gets. They end with the token of its agent.
+    pub fn groups(self) -> &'v [Group] {
+        match self.token(TokenPurpose::Agent) {
+            Some(_) => &self.record.grant.groups,
+            None => &[],
+        }
     }
 
     /// The services among its [`rights`](Machine::rights), sorted.

@@ -202,12 +202,13 @@ impl Decision<'_> {
             | Command::PutAutopilot(..)
             | Command::PutVipRange(..) => self.require_write(Resource::Operator, ""),
             Command::Acl(change) => self.acl(change),
-            // A restore can produce any state, including new tokens, so it needs `acl:write`. The other four commands
+            // A restore can produce any state, including new tokens, so it needs `acl:write`. The other five commands
             // are sent only by servers, and get the same strict rule.
             Command::Restore(_)
             | Command::ReapTombstones(_)
             | Command::EndHolds(_)
             | Command::Guest(..)
+            | Command::Site(_)
             | Command::PutAuthority(..) => self.require_write(Resource::Acl, ""),
         }
     }

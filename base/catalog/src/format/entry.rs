@@ -229,6 +229,7 @@ impl From<&Command> for wire::Command {
                     ConfigEntry { kind: kind.clone(), name: name.clone(), body: Text::EMPTY };
                 CommandKind::RemoveConfigEntry(change(&entry, *unchanged))
             }
+            Command::Site(it) => CommandKind::Site(Box::new((&**it).into())),
             Command::Route(it) => CommandKind::Route(Box::new((&**it).into())),
             Command::SetMinimum(set) => CommandKind::SetMinimum((&**set).into()),
             Command::PutSilence(it) => CommandKind::PutSilence(Box::new((&**it).into())),
@@ -331,6 +332,7 @@ impl TryFrom<wire::Command> for Command {
                 let ConfigEntry { kind, name, .. } = change.entry.unwrap_or_default().into();
                 Command::RemoveConfigEntry { kind, name, unchanged: change.unchanged.map(Index) }
             }
+            CommandKind::Site(it) => Command::Site(Box::new((*it).try_into()?)),
             CommandKind::Route(it) => Command::Route(Box::new((*it).try_into()?)),
             CommandKind::SetMinimum(set) => Command::SetMinimum(Box::new(set.into())),
             CommandKind::PutSilence(it) => Command::PutSilence(Box::new((*it).into())),

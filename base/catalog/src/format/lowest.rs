@@ -7,12 +7,14 @@
 use crate::acl::{self, InvitationChange};
 use crate::legacy::Encoding;
 use crate::restore::Restores;
+use crate::routes;
 use crate::state::State;
 use crate::steering::{Change, Steering};
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply, RestoredAuthority};
-use model::acl::{Admission, Grant, InvitedRole, Key, Kind, Object};
+use model::acl::{Admission, Grant, InvitedRole, Key, Kind, Object, Right};
+use model::route::Route;
 use model::{Check, Index, Instance, Mesos};
 
 /// The format since which there are named ports.
@@ -75,6 +77,9 @@ pub(crate) const RECORDS: u32 = 19;
 /// The format since which there are routes other than plain service ports.
 const ROUTES: u32 = 20;
 
+/// The format since which there are certificates of sites, grants of groups, and routes with HTTPS or a named port.
+const SITES: u32 = 21;
+
 /// The lowest format that can represent an entry, given its commands as they are encoded.
 pub(super) fn of_entry(entry: &Entry, commands: &[Command]) -> u32 {
     let header = if entry.encoding == Encoding::Typed {
@@ -97,7 +102,12 @@ fn of_command(command: &Command) -> u32 {
         Command::TakeLease(_) => SERVERS,
         Command::PutApp(_) | Command::RemoveApp(_) | Command::EndTask(..) => TENURES,
         Command::Steer(steer) => of_change(&steer.change),
-        Command::Route(_) => ROUTES,
+        Command::Route(request) => match &request.change {
+            routes::Change::Set(route, _) if needs_sites(route) => SITES,
+            _ => ROUTES,
+        },
+        Command::Site(_) => SITES,
+        Command::Acl(change) if changes_groups(change) => SITES,
         Command::Guest(..) => GUESTS,
         Command::CloudMap(_) => CLOUD_MAP,
         Command::Acl(change) if changes_records(change) => RECORDS,
@@ -214,11 +224,14 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
-    // The index stays when the last route and its history are gone.
+    // These indexes stay when the last row and its history are gone.
+    if state.tables.sites > Index(0) || has_object(state, names_group) {
+        return SITES;
+    }
     if state.tables.routes > Index(0) {
         return ROUTES;
     }
-    if has_records(state) {
+    if has_object(state, needs_records) {
         return RECORDS;
     }
     if state.encoding == Encoding::Typed {
@@ -352,13 +365,42 @@ fn has_invitations(state: &State) -> bool {
         )
 }
 
-/// Whether a state or its history has a row that needs [`RECORDS`].
-fn has_records(state: &State) -> bool {
+/// Whether a state or its history has such an object of access control.
+fn has_object(state: &State, is_such: fn(&Object) -> bool) -> bool {
     let mut past = state.history.entries.values().flat_map(|entry| &entry.rows);
 
-    state.acl.objects.values().any(|row| needs_records(row))
-        || past
-            .any(|row| matches!(row, PastRow::Row(Before::Acl(_, Some(row))) if needs_records(row)))
+    state.acl.objects.values().any(|row| is_such(row))
+        || past.any(|row| matches!(row, PastRow::Row(Before::Acl(_, Some(row))) if is_such(row)))
+}
+
+/// Whether a route has an option that needs [`SITES`].
+pub(crate) fn needs_sites(route: &Route) -> bool {
+    route.options.is_https || route.options.target_port.is_some()
+}
+
+fn changes_groups(change: &acl::Change) -> bool {
+    match change {
+        acl::Change::Create(object, _) | acl::Change::Update(object) => names_group(object),
+        acl::Change::Invitation(InvitationChange::Amend(it)) => has_groups(&it.admission),
+        acl::Change::Invitation(InvitationChange::Redeem(it)) => has_groups(&it.admission),
+        acl::Change::Invitation(_) | acl::Change::Remove(_) | acl::Change::Bootstrap { .. } => {
+            false
+        }
+    }
+}
+
+/// Whether an object needs [`SITES`].
+fn names_group(object: &Object) -> bool {
+    match object {
+        Object::Invitation(invitation) => !invitation.grant.groups.is_empty(),
+        Object::Admission(admission) => has_groups(admission),
+        _ => false,
+    }
+}
+
+fn has_groups(admission: &Admission) -> bool {
+    !admission.grant.groups.is_empty()
+        || admission.revocations.iter().any(|it| matches!(it.right, Right::Group(_)))
 }
 
 fn changes_records(change: &acl::Change) -> bool {

@@ -30,8 +30,8 @@ pub use backup::{Contents, TableSize, inspect_snapshot};
 pub use claims::{decode_check, decode_instance, encode_check, encode_instance};
 pub use entry::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
 pub use error::{FormatError, SnapshotError};
-pub(crate) use lowest::RECORDS;
 pub use lowest::TYPED;
+pub(crate) use lowest::{RECORDS, needs_sites};
 pub(crate) use replica::encode_head_for;
 pub use replica::{
     decode_changes, decode_interest, encode_changes, encode_head, encode_interest, encode_items,
@@ -42,4 +42,4 @@ pub use wire::autopilot::{decode_autopilot, encode_autopilot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it
 /// (`lowest`). `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 20;
+pub const FORMAT: u32 = 21;

@@ -307,6 +307,16 @@ impl Key for (Tenant, Host) {
     }
 }
 
+impl Key for (Tenant, model::site::Fingerprint) {
+    fn write(&self) -> (Tenant, wire::Key) {
+        (self.0, wire::Key { bytes: self.1.0.to_vec(), ..wire::Key::default() })
+    }
+
+    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+        Ok((tenant, wire::sites::fingerprint(&key.bytes)?))
+    }
+}
+
 impl Key for UseKey {
     fn write(&self) -> (Tenant, wire::Key) {
         let LabelUse { name, service } = &*self.1;
@@ -381,6 +391,7 @@ impl From<&TableIndexes> for wire::TableIndexes {
             acl: tables.acl.0,
             restored: tables.restored.0,
             routes: tables.routes.0,
+            sites: tables.sites.0,
         }
     }
 }
@@ -402,6 +413,7 @@ impl From<wire::TableIndexes> for TableIndexes {
             acl: Index(tables.acl),
             restored: Index(tables.restored),
             routes: Index(tables.routes),
+            sites: Index(tables.sites),
         }
     }
 }

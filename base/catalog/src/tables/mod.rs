@@ -45,6 +45,10 @@ macro_rules! each_table {
             37 HostOwner: crate::tables::routes::HostOwners;
             38 DomainRule: crate::tables::routes::DomainRules;
             39 LabelEnd: crate::tables::labels::LabelEnds;
+            40 SiteCertificate: crate::tables::sites::Certificates;
+            41 CertifiedName: crate::tables::sites::CertifiedNames;
+            42 AcmeAccount: crate::tables::sites::Accounts;
+            43 Orders: crate::tables::sites::HostOrders;
         }
     };
 }
@@ -79,6 +83,7 @@ pub(crate) mod services;
 pub(crate) mod sessions;
 mod sharing;
 pub(crate) mod silences;
+pub(crate) mod sites;
 pub(crate) mod sorted;
 pub(crate) mod steering;
 pub(crate) mod task_ends;

@@ -5,6 +5,7 @@
 
 use super::rows::{Name, Rows, Touch, Visible, replace, stored_in};
 use crate::acl::{Access, Resource};
+use crate::format::needs_sites;
 use crate::replica::Readable;
 use crate::routes::{Change, DomainRule, HostOwner, MAX_EXEMPT_LABELS, Request};
 use crate::routes::{MAX_DOMAIN_RULES, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, MAX_SERVICES_OF_DOMAIN};
@@ -288,6 +289,9 @@ impl Tx<'_> {
             self.release_service_port(before.route.service);
         }
         self.follow_owner(&route);
+        if needs_sites(&route) {
+            self.state.tables.sites = self.index;
+        }
 
         self.write_route(route.name.clone(), Some(route));
         Reply::Done
@@ -340,5 +344,6 @@ impl Tx<'_> {
     fn routes_changed(&mut self) {
         self.state.tables.routes = self.index;
         self.touched.touch(Watch::Services(self.tenant));
+        self.touched.touch(Watch::Sites(self.tenant));
     }
 }

@@ -162,6 +162,7 @@ pub fn answer(view: &View, watch: &Watch) -> Answer {
         Watch::Namespaces(_)
         | Watch::Queries(_)
         | Watch::Guests(_)
+        | Watch::Sites(_)
         | Watch::ConfigEntries(_)
         | Watch::Everything
         | Watch::Authority

@@ -554,6 +554,7 @@ fn command_name(command: &Command) -> &'static str {
         Command::Route(_) => "Route",
         Command::Steer(_) => "Steer",
         Command::Guest(..) => "Guest",
+        Command::Site(_) => "Site",
         Command::CloudMap(_) => "CloudMap",
         Command::CreateQuery(_) | Command::UpdateQuery(_) | Command::RemoveQuery(_) => "Query",
         Command::PutConfigEntry(..) | Command::RemoveConfigEntry { .. } => "ConfigEntry",

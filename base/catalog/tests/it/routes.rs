@@ -319,7 +319,7 @@ fn sample_entry() -> Entry {
         is_sticky: true,
         group: "inner".parse().ok(),
         closes_connections: true,
-        is_http: false,
+        ..Options::default()
     };
     let with_options = Route { options, ..route("shop.example/api api v2") };
     let mut port = route(":8080 web blue");

@@ -1,6 +1,7 @@
 //! Invitations, and what they grant. They contain no secret (decision 0068).
 
 use super::SecretDigest;
+use crate::route::Group;
 use crate::{Nanos, Text, Timestamp};
 use std::fmt;
 use uuid::Uuid;
@@ -32,6 +33,8 @@ pub enum Right {
     Service(Text),
     /// The policy with this ID.
     Policy(Uuid),
+    /// The private keys of the sites that this group of load balancers serves. No token carries this right.
+    Group(Group),
 }
 
 /// What an invitation grants.
@@ -49,6 +52,8 @@ pub struct Grant {
     pub policies: Vec<Uuid>,
     /// For a machine without an agent: how long its token is valid; `None` for no limit.
     pub access_ttl: Option<Nanos>,
+    /// The groups of load balancers whose keys the machine gets.
+    pub groups: Vec<Group>,
 }
 
 /// An invitation as the servers store it.
@@ -146,28 +151,40 @@ impl InvitedRole {
     }
 }
 
+impl Right {
+    /// Whether it is a link of the machine's tokens. Otherwise only the machine's record has it.
+    pub fn is_link(&self) -> bool {
+        !matches!(self, Right::Group(_))
+    }
+}
+
 impl Grant {
-    /// Its services and policies.
+    /// Its services, policies and groups.
     pub fn rights(&self) -> impl Iterator<Item = Right> {
         let services = self.services.iter().cloned().map(Right::Service);
-        services.chain(self.policies.iter().copied().map(Right::Policy))
+        let policies = self.policies.iter().copied().map(Right::Policy);
+        let groups = self.groups.iter().cloned().map(Right::Group);
+
+        services.chain(policies).chain(groups)
     }
 
-    /// Adds a service or a policy, unless it is listed already.
+    /// Adds a right, unless it is listed already.
     pub fn add(&mut self, right: Right) {
         match right {
             Right::Service(name) if !self.services.contains(&name) => self.services.push(name),
             Right::Policy(id) if !self.policies.contains(&id) => self.policies.push(id),
-            Right::Service(_) | Right::Policy(_) => {}
+            Right::Group(group) if !self.groups.contains(&group) => self.groups.push(group),
+            Right::Service(_) | Right::Policy(_) | Right::Group(_) => {}
         }
         self.services.sort();
     }
 
-    /// Removes a service or a policy, if it is listed.
+    /// Removes a right, if it is listed.
     pub fn remove(&mut self, right: &Right) {
         match right {
             Right::Service(name) => self.services.retain(|listed| listed != name),
             Right::Policy(id) => self.policies.retain(|listed| listed != id),
+            Right::Group(group) => self.groups.retain(|listed| listed != group),
         }
     }
 }

@@ -12,7 +12,7 @@ pub const MAX_HOST: usize = 253;
 /// The longest path.
 pub const MAX_PATH: usize = 256;
 
-/// The longest tag or group.
+/// The longest tag, group or name of a port.
 pub const MAX_WORD: usize = 128;
 
 /// The longest part of a host name between two dots, as in DNS.
@@ -47,6 +47,10 @@ pub struct Tag(Text);
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Group(Text);
 
+/// The name of one of an instance's ports, in lower case.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct PortName(Text);
+
 macro_rules! texts {
     ($($type:ident),*) => {$(
         impl $type {
@@ -64,7 +68,7 @@ macro_rules! texts {
     )*};
 }
 
-texts!(Host, Path, Tag, Group);
+texts!(Host, Path, Tag, Group, PortName);
 
 impl RouteName {
     /// The host, unless it is a port.
@@ -298,6 +302,16 @@ impl FromStr for Group {
         check_word("group", given, "-._")?;
 
         Ok(Group(given.into()))
+    }
+}
+
+impl FromStr for PortName {
+    type Err = InvalidRoute;
+
+    fn from_str(given: &str) -> Result<PortName, InvalidRoute> {
+        check_word("name of the port", given, "-._")?;
+
+        Ok(PortName(given.to_ascii_lowercase().into()))
     }
 }
 

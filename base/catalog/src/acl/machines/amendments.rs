@@ -31,7 +31,8 @@ impl Machine<'_> {
         let mut tokens = self.tokens_to_rewrite();
 
         // A node that has joined without services has no token for them yet. Its agent fetches the new one.
-        if record.grant.role.is_member() && self.token(TokenPurpose::Services).is_none() {
+        let lacks_token = self.token(TokenPurpose::Services).is_none();
+        if record.grant.role.is_member() && lacks_token && rights.iter().any(Right::is_link) {
             let mut token = mint.token(&record, TokenPurpose::Services);
             let held = self.rights();
             for right in record.grant.rights().filter(|right| held.contains(right)) {

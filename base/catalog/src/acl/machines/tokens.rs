@@ -93,6 +93,7 @@ impl Mint<'_> {
         match right {
             Right::Service(name) => links.services.push(self.identity(name)),
             Right::Policy(id) => links.policies.push(*id),
+            Right::Group(_) => {}
         }
     }
 }
@@ -123,6 +124,7 @@ impl NewToken {
                     .retain(|it| !(is_service_identity(it) && Folded::same(&it.name, name)));
             }
             Right::Policy(id) => links.policies.retain(|linked| linked != id),
+            Right::Group(_) => {}
         }
     }
 
@@ -142,7 +144,7 @@ pub(super) fn purposes(grant: &Grant) -> Vec<TokenPurpose> {
     }
 
     let mut purposes = vec![TokenPurpose::User, TokenPurpose::Agent, TokenPurpose::Dns];
-    if grant.rights().next().is_some() {
+    if grant.rights().any(|right| right.is_link()) {
         purposes.push(TokenPurpose::Services);
     }
     if grant.is_load_balancer {
@@ -163,6 +165,7 @@ fn manages(role: InvitedRole) -> bool {
 /// The tokens of DNS and of the load balancer answer anonymous clients, so no grant may widen them.
 pub(super) fn carries(role: InvitedRole, purpose: TokenPurpose, right: &Right) -> bool {
     match purpose {
+        _ if !right.is_link() => false,
         TokenPurpose::Services => true,
         TokenPurpose::User => matches!(right, Right::Policy(_)) || !manages(role),
         TokenPurpose::Agent | TokenPurpose::Dns | TokenPurpose::LoadBalancer => false,

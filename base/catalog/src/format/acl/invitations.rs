@@ -3,6 +3,7 @@
 use super::{digest, ids};
 use crate::acl::{Amendment, InvitationChange, NewObject, Redemption};
 use crate::format::error::Fault;
+use crate::format::wire::routes::parse;
 use crate::format::wire::{acl as wire, optional_uuid, strings, text_list, uuid, uuid_bytes};
 use model::acl::{
     AccessEnd, Admission, Contact, EndCause, Grant, Invitation, InvitationId, InvitedRole,
@@ -94,6 +95,7 @@ impl From<&Grant> for wire::Grant {
             services: strings(&grant.services),
             datacenter: grant.datacenter.to_string(),
             policies: grant.policies.iter().map(uuid_bytes).collect(),
+            groups: grant.groups.iter().map(ToString::to_string).collect(),
             access_ttl_ns: grant.access_ttl.map(|ttl| ttl.0),
             is_load_balancer: grant.is_load_balancer,
         }
@@ -109,6 +111,7 @@ impl TryFrom<wire::Grant> for Grant {
             services: text_list(grant.services),
             datacenter: grant.datacenter.into(),
             policies: ids(&grant.policies)?,
+            groups: grant.groups.iter().map(|name| parse(name)).collect::<Result<_, _>>()?,
             access_ttl: grant.access_ttl_ns.map(Nanos),
             is_load_balancer: grant.is_load_balancer,
         })
@@ -232,11 +235,12 @@ impl TryFrom<wire::IssuedToken> for IssuedToken {
 
 impl From<&Revocation> for wire::Revocation {
     fn from(Revocation { right, time }: &Revocation) -> Self {
+        let timed = Self { time: time.0, ..Self::default() };
+
         match right {
-            Right::Service(name) => Self { service: name.to_string(), policy: None, time: time.0 },
-            Right::Policy(id) => {
-                Self { service: String::new(), policy: Some(uuid_bytes(id)), time: time.0 }
-            }
+            Right::Service(name) => Self { service: name.to_string(), ..timed },
+            Right::Policy(id) => Self { policy: Some(uuid_bytes(id)), ..timed },
+            Right::Group(group) => Self { group: Some(group.to_string()), ..timed },
         }
     }
 }
@@ -245,9 +249,10 @@ impl TryFrom<wire::Revocation> for Revocation {
     type Error = Fault;
 
     fn try_from(it: wire::Revocation) -> Result<Self, Fault> {
-        let right = match it.policy {
-            Some(id) => Right::Policy(uuid(&id)?),
-            None => Right::Service(it.service.into()),
+        let right = match (it.policy, it.group) {
+            (Some(id), _) => Right::Policy(uuid(&id)?),
+            (None, Some(group)) => Right::Group(parse(&group)?),
+            (None, None) => Right::Service(it.service.into()),
         };
         Ok(Self { right, time: Timestamp(it.time) })
     }

@@ -235,6 +235,9 @@ pub(in crate::format) struct Grant {
     pub policies: Vec<Vec<u8>>,
     #[prost(int64, optional, tag = "6")]
     pub access_ttl_ns: Option<i64>,
+    /// Since format 21.
+    #[prost(string, repeated, tag = "7")]
+    pub groups: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -305,6 +308,9 @@ pub(in crate::format) struct Revocation {
     pub policy: Option<Vec<u8>>,
     #[prost(uint64, tag = "3")]
     pub time: u64,
+    /// Since format 21.
+    #[prost(string, optional, tag = "4")]
+    pub group: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -44,7 +44,7 @@ pub(in crate::format) struct HistoryLimits {
 pub(in crate::format) struct Command {
     #[prost(
         oneof = "CommandKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40, 41, 42"
     )]
     pub kind: Option<CommandKind>,
 }
@@ -144,6 +144,9 @@ pub(in crate::format) enum CommandKind {
     /// Since format 20.
     #[prost(message, tag = "41")]
     Route(Box<super::routes::Request>),
+    /// Since format 21.
+    #[prost(message, tag = "42")]
+    Site(Box<super::sites::Change>),
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -19,6 +19,7 @@ pub(super) mod queries;
 pub(super) mod restore;
 pub(super) mod routes;
 mod rows;
+pub(super) mod sites;
 pub(super) mod steering;
 mod tables;
 mod transaction;

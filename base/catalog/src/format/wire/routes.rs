@@ -29,6 +29,11 @@ pub(in crate::format) struct Route {
     pub closes_connections: bool,
     #[prost(bool, tag = "9")]
     pub is_http: bool,
+    /// Since format 21, like the next one.
+    #[prost(bool, tag = "10")]
+    pub is_https: bool,
+    #[prost(string, optional, tag = "11")]
+    pub target_port: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -136,6 +141,8 @@ impl From<&route::Route> for Route {
             group: options.group.as_ref().map(ToString::to_string),
             closes_connections: options.closes_connections,
             is_http: options.is_http,
+            is_https: options.is_https,
+            target_port: options.target_port.as_ref().map(ToString::to_string),
         }
     }
 }
@@ -151,6 +158,8 @@ impl TryFrom<Route> for route::Route {
             group: route.group.as_deref().map(parse).transpose()?,
             closes_connections: route.closes_connections,
             is_http: route.is_http,
+            is_https: route.is_https,
+            target_port: route.target_port.as_deref().map(parse).transpose()?,
         };
 
         Ok(route::Route {

@@ -75,6 +75,9 @@ pub(in crate::format) struct TableIndexes {
     /// Since format 20.
     #[prost(uint64, tag = "14")]
     pub routes: u64,
+    /// Since format 21.
+    #[prost(uint64, tag = "15")]
+    pub sites: u64,
 }
 
 /// The owner and the indexes of a row.
@@ -106,7 +109,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 40"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 40"
     )]
     pub claim: Option<Claim>,
 }
@@ -204,6 +207,15 @@ pub(in crate::format) enum Claim {
     HostOwner(String),
     #[prost(message, tag = "34")]
     DomainRule(super::routes::DomainRule),
+    /// Since format 21, like the next three.
+    #[prost(message, tag = "35")]
+    SiteCertificate(Box<super::sites::Certificate>),
+    #[prost(bytes, tag = "36")]
+    Fingerprint(Vec<u8>),
+    #[prost(message, tag = "37")]
+    AcmeAccount(Box<super::sites::Account>),
+    #[prost(message, tag = "38")]
+    Orders(Box<super::sites::Orders>),
 }
 
 /// A value that a record can contain.
@@ -262,6 +274,12 @@ claims! {
     crate::routes::DomainRule: DomainRule(row) =
         super::routes::DomainRule::of_row(row),
         row.try_into();
+    Arc<model::site::SiteCertificate>: SiteCertificate(row) =
+        Box::new((&**row).into()),
+        (*row).try_into().map(Arc::new);
+    model::site::Fingerprint: Fingerprint(row) = row.0.to_vec(), super::sites::fingerprint(&row);
+    model::site::AcmeAccount: AcmeAccount(row) = Box::new(row.into()), Ok((*row).into());
+    model::site::Orders: Orders(row) = Box::new(row.into()), (*row).try_into();
     model::Owner: Owner(owner) = owner.to_string(), Ok(model::Owner::new(&owner));
     state::Tombstone: Tombstone(stone) =
         Tombstone { index: stone.index.0, time: stone.time.0 },

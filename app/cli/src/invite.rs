@@ -65,8 +65,8 @@ struct Create {
     /// Set up the HAProxy sink on the machines, with a token that reads all services
     #[arg(long)]
     load_balancer: bool,
-    /// With -load-balancer: trust neither forwarding headers nor HAProxy syntax in labels, ask for passwords on every
-    /// port, and keep ports 9090 and 9091 on loopback
+    /// With -load-balancer: receive the certificates of sites, trust neither forwarding headers nor HAProxy syntax in
+    /// labels, ask for passwords on every port, and keep ports 9090 and 9091 on loopback
     #[arg(long)]
     hardened: bool,
     /// Let programs on the machines reach every service port on 127.0.0.1, and the named virtual IPs

@@ -17,10 +17,10 @@ const LIST: &str = "/v1/rutter/nodes";
 pub enum Nodes {
     /// List the machines and laptops with their roles and grants
     List(List),
-    /// Give a machine services and policies
+    /// Give a machine services, policies or the keys of a group of load balancers
     #[command(after_help = "Examples:\n  $ rutter nodes grant a1 -service=db -policy=settings")]
     Grant(ChangeRights),
-    /// Take services and policies from a machine, and deregister its instances of those services
+    /// Take such rights from a machine, and deregister its instances of those services
     #[command(after_help = "Examples:\n  $ rutter nodes revoke a1 -service=db")]
     Revoke(ChangeRights),
     /// End all access of a machine: its vote, tokens, certificate, name and instances
@@ -42,11 +42,14 @@ pub struct ChangeRights {
     /// Name of the machine, as `rutter nodes list` shows it
     name: String,
     /// A service that the machine registers; repeatable
-    #[arg(long, value_name = "NAME", value_delimiter = ',', required_unless_present_any = ["policy", "load_balancer"])]
+    #[arg(long, value_name = "NAME", value_delimiter = ',', required_unless_present_any = ["policy", "group", "load_balancer"])]
     service: Vec<String>,
     /// An ACL policy for the machine's user and its services; repeatable
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     policy: Vec<String>,
+    /// For a hardened load balancer: the private keys of this group's sites; repeatable
+    #[arg(long, value_name = "GROUP", value_delimiter = ',')]
+    group: Vec<String>,
     /// Only explains what to do instead, because `rutter nodes list` shows this among the grants
     #[arg(long, hide = true)]
     load_balancer: bool,
@@ -111,7 +114,8 @@ impl ChangeRights {
 
         let client = self.common.client.client()?;
         let path = path("/v1/rutter/grants/", &self.name);
-        let rights = MachineRights { services: self.service, policies: self.policy };
+        let rights =
+            MachineRights { services: self.service, policies: self.policy, groups: self.group };
 
         let response = client
             .request(method, &path, &Query::new(), serde_json::json!(rights).to_string())
@@ -262,6 +266,7 @@ fn table(machines: &[Machine]) -> String {
 fn grants(machine: &Machine) -> String {
     let mut parts = Vec::from_iter(machine.services.iter().map(|name| format!("service={name}")));
     parts.extend(machine.policies.iter().map(|name| format!("policy={name}")));
+    parts.extend(machine.groups.iter().map(|name| format!("group={name}")));
 
     if machine.load_balancer {
         parts.push("load-balancer".to_owned());

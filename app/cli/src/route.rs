@@ -40,7 +40,7 @@ pub enum Route {
 #[derive(Args)]
 #[command(
     long_about = "Leads a host name or a port to a service. If the route exists, what you omit keeps its value, but a route \
-                  that gets another service loses its tag.",
+                  that gets another service loses its tag and its named port.",
     after_help = "Examples:\n  $ rutter route set shop.example web -tag=blue -wait\n  \
                   $ rutter route set shop.example/api api -strip-prefix\n  $ rutter route set :5432 pg -tag=primary"
 )]
@@ -52,6 +52,12 @@ pub struct Set {
     /// Use only the instances with this tag; '*' uses all again
     #[arg(long, value_name = "TAG")]
     tag: Option<String>,
+    /// Use the instances' port with this name; '*' uses their default port again
+    #[arg(long, value_name = "NAME")]
+    port: Option<String>,
+    /// Get a certificate for the host, and redirect port 80 to HTTPS; repeat it to retry a failed order
+    #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = go_bool)]
+    https: Option<bool>,
     /// Remove the route's path from each request
     #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = go_bool)]
     strip_prefix: Option<bool>,
@@ -129,6 +135,8 @@ impl Set {
             route: self.route.clone(),
             service: self.service.clone(),
             tag: self.tag.clone(),
+            target_port: self.port.clone(),
+            https: self.https,
             strip_prefix: self.strip_prefix,
             timeout: self.timeout.clone(),
             sticky: self.sticky,
@@ -193,8 +201,13 @@ fn summary(given: &str, outcome: &RouteOutcome) -> String {
     }
 
     // Whoever has switched by mistake needs to know the way back.
-    if let Some(before) = before.filter(|before| target(before) != target(after)) {
-        text.push_str(&format!("; before, it led to {}", target(before)));
+    if let Some(before) = before {
+        if target(before) != target(after) {
+            text.push_str(&format!("; before, it led to {}", target(before)));
+        } else if before.target_port != after.target_port {
+            let port = if before.target_port.is_empty() { api::ANY } else { &before.target_port };
+            text.push_str(&format!("; before, it had -port={port}"));
+        }
     }
     text
 }

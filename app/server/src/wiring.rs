@@ -449,6 +449,7 @@ fn start_sinks(
         writer: Some(Arc::clone(&access.writer)),
         datacenters: Some(datacenters.clone()),
         certificates: (!config.connect.guards.lacks_authority).then_some(certificates),
+        site_certificates: Some(cluster.site_certificates()),
         ..sinks::Tools::default()
     };
     Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools))

@@ -3,6 +3,9 @@
 use crate::words::words;
 use serde::{Deserialize, Serialize};
 
+/// The group to which an invited load balancer belongs. A hardened one gets the keys of this group's sites.
+pub const INVITED_GROUP: &str = "external";
+
 words! {
     /// What a machine becomes by redeeming an invitation.
     pub enum InvitationRole {

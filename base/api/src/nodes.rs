@@ -34,6 +34,9 @@ pub struct Machine {
     pub services: Vec<String>,
     /// The names of the policies that it has besides those of its role.
     pub policies: Vec<String>,
+    /// The groups of load balancers whose sites' private keys it gets.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
     /// Whether it has a token for a load balancer.
     pub load_balancer: bool,
     /// Its version of rutter; empty if that is not known.
@@ -63,6 +66,9 @@ pub struct MachineRights {
     pub services: Vec<String>,
     /// The names of policies.
     pub policies: Vec<String>,
+    /// The groups of load balancers, whose sites' private keys the machine gets. Older servers refuse this field.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
 }
 
 /// The result of a grant, a revocation or a removal.

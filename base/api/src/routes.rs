@@ -3,7 +3,7 @@
 use crate::PortProtocol;
 use serde::{Deserialize, Serialize};
 
-/// What a request writes to remove the tag or the group of a route.
+/// What a request writes to remove the tag, the named port or the group of a route.
 pub const ANY: &str = "*";
 
 /// The service to which a host name or a port leads.
@@ -17,6 +17,11 @@ pub struct Route {
     pub service: String,
     /// Only instances with this tag get traffic; empty for all instances.
     pub tag: String,
+    /// The name of the instances' port that gets the traffic; empty for their default port.
+    pub target_port: String,
+    /// Whether the host gets a certificate, and port 80 redirects to HTTPS.
+    #[serde(rename = "HTTPS")]
+    pub https: bool,
     /// Whether the path is removed from requests.
     pub strip_prefix: bool,
     /// How long an instance may stay silent, such as `30s`; empty for the default of the load balancer.
@@ -39,7 +44,8 @@ pub struct Route {
     pub modify_index: u64,
 }
 
-/// Creates or changes a route. An omitted field keeps its value, but a route that gets another service loses its tag.
+/// Creates or changes a route. An omitted field keeps its value, but a route that gets another service loses its tag
+/// and its named port.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, deny_unknown_fields, rename_all = "PascalCase")]
@@ -51,6 +57,12 @@ pub struct RouteChange {
     /// Only instances with this tag get traffic; `*` for all instances.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub tag: Option<String>,
+    /// The name of the instances' port that gets the traffic; `*` for their default port.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target_port: Option<String>,
+    /// Whether the host gets a certificate, and port 80 redirects to HTTPS. `true` also retries a failed order.
+    #[serde(rename = "HTTPS", skip_serializing_if = "Option::is_none")]
+    pub https: Option<bool>,
     /// Whether the path is removed from requests.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub strip_prefix: Option<bool>,

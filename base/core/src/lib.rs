@@ -38,6 +38,7 @@ mod securing;
 mod server_api;
 mod sessions;
 mod sink;
+mod site_certificates;
 mod source;
 mod subscribers;
 mod tokens;
@@ -100,6 +101,10 @@ pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{
     Applied, AtEdge, Page, ProxyToken, RouteAtEdge, RouteState, Sink, SinkAccess, SinkReport, Sinks,
+};
+pub use site_certificates::{
+    DeliveredCertificate, Delivery, DeliveryError, DeliveryRequest, HostAtEdge, HttpsState,
+    KeyGrant, SiteCertificates,
 };
 pub use source::{
     CachedInstances, CloudMapInstance, ConsulName, Coverage, Earlier, Ends, EventError, Inbox,

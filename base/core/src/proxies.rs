@@ -1,7 +1,7 @@
 //! The proxies of all hosts, which a rollout asks whether they still use an instance, or already serve it.
 //! They also tell what they do for a route.
 
-use crate::{BoxFuture, Finding, MemberError, RouteAtEdge};
+use crate::{BoxFuture, Finding, HostAtEdge, MemberError, RouteAtEdge};
 use catalog::InstanceKey;
 use model::Index;
 use model::route::RouteName;
@@ -108,6 +108,8 @@ pub struct ProxyRoutes {
     pub is_applied: bool,
     /// The routes that are in effect there.
     pub routes: Vec<RouteAtEdge>,
+    /// The HTTPS of the hosts of those routes. It is empty if the agent is too old for that.
+    pub hosts: Vec<HostAtEdge>,
 }
 
 /// What a proxy does for some instances, the least first.

@@ -3,10 +3,10 @@
 //! A sink gets the newest view after each change of the keys that it watches. It is not called for every view, so it must
 //! compare the view with what it has applied, not with the previous view.
 
-use crate::{BoxFuture, Finding, Job, Position};
+use crate::{BoxFuture, Finding, HostAtEdge, Job, Position};
 use catalog::{InstanceKey, Token, View, Watch};
 use model::Index;
-use model::route::RouteName;
+use model::route::{Host, RouteName};
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -122,6 +122,11 @@ pub trait SinkAccess: Any + Send + Sync {
     ///
     /// It lists a route only once that route is in effect, and leaves out those that are not meant for this proxy.
     fn routes(&self, _names: Option<&[RouteName]>) -> Vec<RouteAtEdge> {
+        Vec::new()
+    }
+
+    /// What the load balancer does at this moment for the HTTPS and the challenges of these hosts. Does not block.
+    fn hosts(&self, _hosts: &[Host]) -> Vec<HostAtEdge> {
         Vec::new()
     }
 

@@ -5,7 +5,7 @@ use super::secure::{must_manage, securing};
 use api::{CreatedInvitation, InvitationRequest, InvitationRole, InvitationStatus};
 use catalog::acl::{Change, InvitationChange};
 use catalog::{Command, View};
-use model::acl::{Grant, Invitation, InvitationState, InvitedRole, Kind, Object};
+use model::acl::{Grant, Invitation, InvitationState, InvitedRole, Kind, Object, Right};
 use model::{Nanos, Tenant, Text, Timestamp};
 use rutter_core::{Consistency, JoinInstructions};
 use rutter_http::answer::Answer;
@@ -184,6 +184,9 @@ fn grant(view: &View, request: &InvitationRequest) -> Result<Grant, Problem> {
     };
     for right in rights::parse(view, &request.services, &request.policies)? {
         grant.add(right);
+    }
+    if request.hardened {
+        grant.add(Right::Group(crate::routes::parse(api::INVITED_GROUP)?));
     }
     Ok(grant)
 }

@@ -13,7 +13,7 @@ use api::PortProtocol;
 use catalog::assessment::policy::{HAPROXY, Treatment};
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, ServiceKey, View, Watch};
-use model::route::{InvalidRoute, Route, RouteName, Tag};
+use model::route::{InvalidRoute, PortName, Route, RouteName, Tag};
 use model::{Folded, Index};
 use rutter_http::answer::json;
 use rutter_http::problem::{Problem, Stop};
@@ -66,6 +66,16 @@ pub(crate) fn timeout_text(timeout: Duration) -> String {
     gocompat::duration::format(timeout.as_nanos().try_into().unwrap_or(i64::MAX))
 }
 
+/// What a route demands of an instance, as words to follow "instance"; empty if it selects all.
+pub(crate) fn selection(route: &Route) -> String {
+    match (&route.tag, &route.options.target_port) {
+        (None, None) => String::new(),
+        (Some(tag), None) => format!(" with the tag {tag}"),
+        (None, Some(port)) => format!(" with a port named {port}"),
+        (Some(tag), Some(port)) => format!(" with the tag {tag} and a port named {port}"),
+    }
+}
+
 /// The instances that a route selects.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Tally {
@@ -73,11 +83,27 @@ pub(crate) struct Tally {
     pub healthy: usize,
 }
 
+/// What decides which instances a route selects.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Target {
+    service: Folded,
+    tag: Option<Tag>,
+    port: Option<PortName>,
+}
+
+impl Target {
+    pub fn of(route: &Route) -> Target {
+        let port = route.options.target_port.clone();
+
+        Target { service: route.service.fold(), tag: route.tag.clone(), port }
+    }
+}
+
 /// Describes routes for one caller. It counts each target once, because thousands of routes can share one.
 pub(crate) struct Describer<'d> {
     view: &'d View,
     permissions: &'d Authorizer,
-    tallies: BTreeMap<(Folded, Option<Tag>), Tally>,
+    tallies: BTreeMap<Target, Tally>,
 }
 
 impl<'d> Describer<'d> {
@@ -94,6 +120,8 @@ impl<'d> Describer<'d> {
             route: route.name.to_string(),
             service: route.service.to_string(),
             tag: route.tag.as_ref().map(ToString::to_string).unwrap_or_default(),
+            target_port: options.target_port.as_ref().map(ToString::to_string).unwrap_or_default(),
+            https: options.is_https,
             strip_prefix: options.strips_prefix,
             timeout: options.timeout.map(timeout_text).unwrap_or_default(),
             sticky: options.is_sticky,
@@ -119,7 +147,7 @@ impl<'d> Describer<'d> {
 
     /// Instances on nodes that the token may not read count too, or a narrow token could never switch a route.
     pub fn tally(&mut self, route: &Route) -> IfCached<Tally> {
-        let target = (route.service.fold(), route.tag.clone());
+        let target = Target::of(route);
         if let Some(known) = self.tallies.get(&target) {
             return Ok(*known);
         }

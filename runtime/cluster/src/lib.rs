@@ -72,6 +72,7 @@ mod reader;
 mod recall;
 #[cfg(test)]
 mod sim;
+mod sites;
 mod sizes;
 mod start;
 mod tags;

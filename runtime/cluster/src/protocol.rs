@@ -15,6 +15,7 @@ pub mod operator;
 pub(crate) mod proxies;
 pub(crate) mod roster;
 pub mod servers;
+pub(crate) mod sites;
 mod values;
 
 /// The kinds of requests. Their numbers are part of the protocol between servers.

@@ -477,6 +477,11 @@ impl Cluster {
         Arc::<Local>::clone(&self.certificates)
     }
 
+    /// The certificates for this server's load balancer.
+    pub fn site_certificates(&self) -> Arc<dyn rutter_core::SiteCertificates> {
+        Arc::new(crate::sites::OwnSites(Arc::clone(&self.access().reader)))
+    }
+
     /// The members of the datacenter and the servers of the log.
     pub fn membership(&self) -> Arc<dyn Membership> {
         Arc::clone(&self.members) as Arc<dyn Membership>

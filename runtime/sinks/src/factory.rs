@@ -50,6 +50,8 @@ pub struct Tools {
     pub datacenters: Option<rutter_core::Datacenters>,
     /// The certificate authority, unless another one is configured.
     pub certificates: Option<std::sync::Arc<dyn rutter_core::Certificates>>,
+    /// The certificates of sites, for a load balancer; `None` if the program is no node of a cluster.
+    pub site_certificates: Option<std::sync::Arc<dyn rutter_core::SiteCertificates>>,
     /// The agent's tokens.
     pub tokens: crate::Tokens,
     /// The sink, as `KIND/NAME`.

@@ -62,6 +62,12 @@ fn or_else(text: &str, fallback: &str) -> String {
 pub(super) fn options(route: &Route) -> String {
     let mut flags = Vec::new();
 
+    if route.https {
+        flags.push("-https".to_owned());
+    }
+    if !route.target_port.is_empty() {
+        flags.push(format!("-port={}", route.target_port));
+    }
     if route.strip_prefix {
         flags.push("-strip-prefix".to_owned());
     }

@@ -202,7 +202,7 @@ pub fn load_balancer(place: &Place, balancer: &LoadBalancer<'_>) -> String {
 # Edit this file, and run `rutter reload`. Joining again keeps your edits.
 
 sink \"haproxy\" \"edge\" {{
-  groups  = [\"external\"]
+  groups  = [\"{group}\"]
   token   = {token}
   config  = {config}
 {run_dir}
@@ -210,6 +210,7 @@ sink \"haproxy\" \"edge\" {{
   bind_http_https = {opens_web_ports}
 {TRAFFIC}{access}}}
 ",
+        group = api::INVITED_GROUP,
         token = json!(balancer.token),
         config = quoted(&place.writable("haproxy.cfg")),
         opens_web_ports = balancer.opens_web_ports,

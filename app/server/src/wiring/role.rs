@@ -354,6 +354,11 @@ impl Role {
         either!(self, certificates())
     }
 
+    /// The certificates for this node's load balancer.
+    pub fn site_certificates(&self) -> Arc<dyn rutter_core::SiteCertificates> {
+        either!(self, site_certificates())
+    }
+
     /// The other datacenters.
     pub fn wan(&self) -> Arc<dyn rutter_core::Wan> {
         either!(self, wan())

@@ -3,12 +3,12 @@
 //! Plain service ports are left out. They stay reserved while their service is stopped, and need no proxy.
 
 use crate::route_states::{self, MAX_ROUTES, Wanted};
-use crate::routes::Describer;
+use crate::routes::{Describer, Target, selection};
 use api::RouteCondition;
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, Token, View, Watch};
-use model::route::{Group, Route, Tag};
-use model::{Folded, Tenant};
+use model::Tenant;
+use model::route::{Group, Route};
 use rutter_core::{Finding, FindingKind, Reporter};
 use rutter_http::Context;
 use std::collections::BTreeMap;
@@ -16,13 +16,6 @@ use std::time::Duration;
 use tokio::time::sleep;
 
 const PERIOD: Duration = Duration::from_secs(3);
-
-/// The service and tag to which routes lead.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
-struct Target {
-    service: Folded,
-    tag: Option<Tag>,
-}
 
 /// What decides which proxies are meant to serve a route.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -72,22 +65,20 @@ fn without_instance(
     permissions: &Authorizer,
     routes: &[StoredRoute],
 ) -> IfCached<Vec<Finding>> {
-    let target = |route: &Route| Target { service: route.service.fold(), tag: route.tag.clone() };
     let mut describer = Describer::new(view, permissions);
 
     let mut findings = Vec::new();
-    for alike in grouped(routes, target) {
+    for alike in grouped(routes, Target::of) {
         let route = &alike[0].route;
         if describer.tally(route)?.healthy > 0 {
             continue;
         }
 
         let service = &route.service;
-        let with_tag = route.tag.as_ref().map(|tag| format!(" with the tag {tag}"));
         let detail = format!(
             "{} cannot be reached, because {service} has no healthy instance{}",
             names(&alike),
-            with_tag.unwrap_or_default()
+            selection(route)
         );
 
         let finding = FindingKind::RouteDown.finding(detail);

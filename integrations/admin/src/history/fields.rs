@@ -9,7 +9,7 @@ use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, ValueDigest};
 use consul_api::types::{BareCheck, NodeService, NodeShape, SessionShape};
 use consul_api::{config, query};
-use model::route::{Group, Route, Tag};
+use model::route::{Group, PortName, Route, Tag};
 use model::{Folded, Owner, Phase};
 use rutter_http::blocked::Data;
 use rutter_http::read::{ReadInput, time_text};
@@ -183,6 +183,8 @@ fn route_fields(route: &Route) -> Value {
     json!({
         "Service": route.service.as_str(),
         "Tag": route.tag.as_ref().map(Tag::as_str),
+        "TargetPort": options.target_port.as_ref().map(PortName::as_str),
+        "HTTPS": options.is_https,
         "StripPrefix": options.strips_prefix,
         "Timeout": options.timeout.map(timeout_text),
         "Sticky": options.is_sticky,

@@ -1,4 +1,4 @@
-//! `/v1/rutter/grants/NAME`: gives a machine services and policies, and takes them away.
+//! `/v1/rutter/grants/NAME`: gives a machine services, policies and groups, and takes them away.
 
 use super::list::Roster;
 use super::{Amended, amend, rights};
@@ -76,13 +76,18 @@ impl Request {
         let named: MachineRights = serde_json::from_slice(&call.body().await?)
             .map_err(|error| Problem::Decode(error.to_string()))?;
         if named == MachineRights::default() {
-            return Err(Problem::bad("name at least one service or policy"));
+            return Err(Problem::bad("name at least one service, policy or group"));
         }
         Ok(Request { name, named })
     }
 
     fn rights(&self, view: &View) -> Result<Vec<Right>, Problem> {
-        rights::parse(view, &self.named.services, &self.named.policies)
+        let mut rights = rights::parse(view, &self.named.services, &self.named.policies)?;
+
+        for name in &self.named.groups {
+            rights.push(Right::Group(crate::routes::parse(name)?));
+        }
+        Ok(rights)
     }
 
     /// The machine's record, unless it has none or its access has ended.
@@ -114,15 +119,16 @@ impl Request {
         let new = self.admitted(call, after)?;
 
         Ok(MachineChange {
-            changed: !has_same_links(Machine::new(before, &old), Machine::new(after, &new)),
+            changed: !has_same_rights(Machine::new(before, &old), Machine::new(after, &new)),
             machine: Roster::of(call, after).describe(&new),
             ..MachineChange::default()
         })
     }
 }
 
-fn has_same_links(old: Machine<'_>, new: Machine<'_>) -> bool {
+fn has_same_rights(old: Machine<'_>, new: Machine<'_>) -> bool {
     old.tokens().map(|held| &held.token.links).eq(new.tokens().map(|held| &held.token.links))
+        && old.groups() == new.groups()
 }
 
 fn check_grant(machine: Machine<'_>, rights: &[Right]) -> Result<(), Problem> {
@@ -147,11 +153,19 @@ fn check_grant(machine: Machine<'_>, rights: &[Right]) -> Result<(), Problem> {
         )));
     }
 
+    let names_group = rights.iter().any(|right| matches!(right, Right::Group(_)));
+    if names_group && machine.token(TokenPurpose::LoadBalancer).is_none() {
+        return Err(Problem::Bad(format!(
+            "{name} is no load balancer, so it needs no keys of sites; nothing changed. To make it one, run `rutter \
+             invite -load-balancer -hardened`, and `rutter join` there"
+        )));
+    }
+
     let mut all = machine.rights();
     all.extend(rights.iter().cloned());
     if all.len() > MAX_RIGHTS {
         return Err(Problem::Bad(format!(
-            "a machine has at most {MAX_RIGHTS} services and policies; nothing changed. Grant one policy for many services"
+            "a machine has at most {MAX_RIGHTS} services, policies and groups; nothing changed. Grant one policy for many services"
         )));
     }
     Ok(())
@@ -216,6 +230,7 @@ fn covers(view: &View, right: &Right, service: &str) -> bool {
 
             rule.is_some_and(|rule| rule.access.includes(Access::Write))
         }
+        Right::Group(_) => false,
     }
 }
 

@@ -155,6 +155,7 @@ impl<'v> Roster<'v> {
             status: self.status(record),
             services: machine.services().iter().map(ToString::to_string).collect(),
             policies: rights::policy_names(self.view, machine.rights()),
+            groups: machine.groups().iter().map(ToString::to_string).collect(),
             load_balancer: machine.token(TokenPurpose::LoadBalancer).is_some(),
             version: version.unwrap_or_default(),
             last_contact: self.last_contact(record).map(time_text),

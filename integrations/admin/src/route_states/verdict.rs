@@ -143,6 +143,7 @@ mod tests {
                 groups: Vec::new(),
                 is_applied,
                 routes: listed.into_iter().collect(),
+                hosts: Vec::new(),
             };
 
             let state = of_proxy(&wanted, &proxy, "lb1").map(|found| found.state);

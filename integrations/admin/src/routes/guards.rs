@@ -1,7 +1,7 @@
 //! Refuses the changes that would take a working name down or expose it. `-force` skips these checks.
 
-use super::Describer;
 use super::change::conflict;
+use super::{Describer, Target, selection};
 use crate::route_states;
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, ServiceKey, View};
@@ -84,7 +84,7 @@ fn check_switch(
     route: &Route,
 ) -> Result<(), Problem> {
     let is_switch = match before.map(|before| &before.route) {
-        Some(before) => before.service != route.service || before.tag != route.tag,
+        Some(before) => Target::of(before) != Target::of(route),
         None if view.is_name_free(permissions.tenant(), &route.name)? => {
             !view.labelled(permissions.tenant(), &route.name.root())?.is_empty()
         }
@@ -108,7 +108,7 @@ fn check_switch(
 
 pub(super) fn without_healthy(route: &Route, instances: usize) -> String {
     let service = &route.service;
-    let with_tag = route.tag.as_ref().map(|tag| format!(" with the tag {tag}")).unwrap_or_default();
+    let with_tag = selection(route);
 
     if instances == 0 {
         format!("{service} has no instance{with_tag}")

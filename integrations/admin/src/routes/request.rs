@@ -19,20 +19,26 @@ pub(super) fn merged(
     if let Some(before) = before {
         route.options = before.options.clone();
 
-        // A tag means something only within its service.
+        // A tag and the name of a port mean something only within their service.
         if before.service.fold() == route.service.fold() {
             route.service = before.service.clone();
             route.tag = before.tag.clone();
+        } else {
+            route.options.target_port = None;
         }
     }
 
     let options = &mut route.options;
     options.strips_prefix = request.strip_prefix.unwrap_or(options.strips_prefix);
+    options.is_https = request.https.unwrap_or(options.is_https);
     options.is_sticky = request.sticky.unwrap_or(options.is_sticky);
     options.closes_connections = request.close_connections.unwrap_or(options.closes_connections);
 
     if let Some(given) = &request.tag {
         route.tag = unless_any("tag", given)?;
+    }
+    if let Some(given) = &request.target_port {
+        options.target_port = unless_any("name of the port", given)?;
     }
     if let Some(given) = &request.group {
         options.group = unless_any("group", given)?;

@@ -86,6 +86,7 @@ impl Agents {
             Operation::ListFindings(()) => Ok(self.list_findings(sender).await),
             Operation::ReportFindings(report) => self.accept_findings(sender, report),
             Operation::ReadZones(request) => self.read_zones(sender, request),
+            Operation::DeliverSites(request) => self.deliver_sites(sender, request).await,
             Operation::ReadAutopilot(is_stale) => {
                 let (configuration, index) = self.members.autopilot(OWN, is_stale).await?;
                 let bytes = format::encode_autopilot(&configuration).into();

@@ -4,7 +4,7 @@
 //! | to find | look in |
 //! |---|---|
 //! | who sends a request; what it needs | `sender`; `permissions`, `writes`, `enrolment` |
-//! | what is done for it | `execute`, `relay`, `leases` |
+//! | what is done for it | `execute`, `relay`, `leases`, `sites` |
 //! | the requests for rows and changes; what is remembered of one agent; which rows it gets | `feeds`; `feed`; `presented` |
 //! | which agents a change concerns; its bytes, which they share | `dispatch`; `feeds/frames`, `encoded` |
 //! | how many agents may begin to follow in a second; how many get rows at a time | `pace`; `turns` |
@@ -28,6 +28,7 @@ mod presented;
 mod relay;
 mod reported;
 mod sender;
+mod sites;
 mod turns;
 mod writes;
 pub(crate) mod zones;

@@ -27,6 +27,8 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
         Operation::ReportFindings(_) => Ok(()),
         // `zones` shows the agent only what its DNS token may read.
         Operation::ReadZones(_) => Ok(()),
+        // `sites` decides about keys. A challenge is public, because every load balancer tells it to anyone.
+        Operation::DeliverSites(_) => Ok(()),
         // These continue an authorized request, whose random ID only its sender knows.
         Operation::NextPage(_) | Operation::NextSaved(_) => Ok(()),
         // Renewing requires `session:write` for the session's node. `execute` looks that node up and checks it.

@@ -75,9 +75,13 @@ impl Operation {
         Authorized { operation: self, credential }
     }
 
-    /// Whether it is a client's read that waits at the server for a change.
+    /// Whether it is a read that waits at the server for a change.
     fn is_long_poll(&self) -> bool {
-        matches!(self, Operation::Forward(request) if request.is_blocking())
+        match self {
+            Operation::Forward(request) => request.is_blocking(),
+            Operation::DeliverSites(request) => request.waits(),
+            _ => false,
+        }
     }
 }
 

@@ -45,6 +45,7 @@ mod replicator;
 mod saved;
 mod search;
 pub(crate) mod servers;
+mod sites;
 mod tokens;
 mod transfer;
 mod writer;

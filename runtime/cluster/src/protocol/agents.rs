@@ -41,7 +41,7 @@ pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
 pub(crate) struct Request {
     #[prost(
         oneof = "Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 30, 31, 32, 33, 40, 50"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 21, 30, 31, 32, 33, 40, 50"
     )]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
@@ -117,6 +117,9 @@ pub(crate) enum Operation {
     /// Reads the description of the server's DNS zones.
     #[prost(message, tag = "14")]
     ReadZones(ZoneRequest),
+    /// Waits for the certificates and challenges of the sender's load balancer.
+    #[prost(message, tag = "21")]
+    DeliverSites(crate::protocol::sites::Request),
     /// Reads the configuration of autopilot. The value says whether a stale result is acceptable.
     #[prost(bool, tag = "20")]
     ReadAutopilot(bool),

@@ -109,6 +109,9 @@ impl LocalProxies {
         let _stays_behind = timeout(CATCH_UP_LIMIT, self.reader.reached(question.index)).await;
         let newest = self.reader.view().index();
 
+        let hosts = BTreeSet::from_iter(question.routes.iter().filter_map(|name| name.host()));
+        let hosts = Vec::from_iter(hosts.into_iter().cloned());
+
         let mut states = Vec::new();
         for Proxy { name, position, access } in self.all() {
             // The position is read first. Otherwise a route that arrives in between would seem not to be meant for the proxy.
@@ -124,6 +127,7 @@ impl LocalProxies {
                     groups,
                     is_applied,
                     routes,
+                    hosts: access.hosts(&hosts),
                 });
             }
         }

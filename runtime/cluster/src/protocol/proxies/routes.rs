@@ -1,8 +1,9 @@
 //! The part of a response that says what one proxy does for some routes.
 
-use model::Index;
+use model::site::Fingerprint;
+use model::{Index, Timestamp};
 use prost::{Message, Oneof};
-use rutter_core::{ProxyRoutes, RouteAtEdge, RouteState};
+use rutter_core::{HostAtEdge, HttpsState, ProxyRoutes, RouteAtEdge, RouteState};
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct SinkRoutes {
@@ -16,6 +17,25 @@ pub(super) struct SinkRoutes {
     routes: Vec<ServedRoute>,
     #[prost(string, repeated, tag = "5")]
     groups: Vec<String>,
+    #[prost(message, repeated, tag = "6")]
+    hosts: Vec<ServedHost>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+struct ServedHost {
+    #[prost(string, tag = "1")]
+    host: String,
+    /// Empty unless it presents a certificate.
+    #[prost(bytes = "vec", tag = "2")]
+    fingerprint: Vec<u8>,
+    #[prost(uint64, tag = "3")]
+    expires: u64,
+    #[prost(string, optional, tag = "4")]
+    barred: Option<String>,
+    #[prost(bool, tag = "5")]
+    opens_http_port: bool,
+    #[prost(string, repeated, tag = "6")]
+    challenges: Vec<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -40,19 +60,21 @@ enum State {
 
 impl From<ProxyRoutes> for SinkRoutes {
     fn from(proxy: ProxyRoutes) -> SinkRoutes {
-        let ProxyRoutes { sink, is_load_balancer, groups, is_applied, routes } = proxy;
+        let ProxyRoutes { sink, is_load_balancer, groups, is_applied, routes, hosts } = proxy;
+        let hosts = hosts.into_iter().map(ServedHost::new).collect();
         let routes = routes.into_iter().map(ServedRoute::new).collect();
 
-        SinkRoutes { sink, is_load_balancer, groups, is_applied, routes }
+        SinkRoutes { sink, is_load_balancer, groups, is_applied, routes, hosts }
     }
 }
 
 impl From<SinkRoutes> for ProxyRoutes {
     fn from(sent: SinkRoutes) -> ProxyRoutes {
-        let SinkRoutes { sink, is_load_balancer, groups, is_applied, routes } = sent;
+        let SinkRoutes { sink, is_load_balancer, groups, is_applied, routes, hosts } = sent;
+        let hosts = hosts.into_iter().filter_map(ServedHost::read).collect();
         let routes = routes.into_iter().filter_map(ServedRoute::read).collect();
 
-        ProxyRoutes { sink, is_load_balancer, groups, is_applied, routes }
+        ProxyRoutes { sink, is_load_balancer, groups, is_applied, routes, hosts }
     }
 }
 
@@ -80,9 +102,56 @@ impl ServedRoute {
     }
 }
 
+impl ServedHost {
+    fn new(at_edge: HostAtEdge) -> ServedHost {
+        let mut sent = ServedHost {
+            host: at_edge.host.to_string(),
+            opens_http_port: at_edge.challenges.is_some(),
+            challenges: at_edge.challenges.unwrap_or_default(),
+            ..ServedHost::default()
+        };
+
+        match at_edge.https {
+            HttpsState::Serving { fingerprint, expires } => {
+                sent.fingerprint = fingerprint.0.to_vec();
+                sent.expires = expires.0;
+            }
+            HttpsState::Missing => {}
+            HttpsState::Barred(reason) => sent.barred = Some(reason),
+        }
+        sent
+    }
+
+    fn read(self) -> Option<HostAtEdge> {
+        let https = match (self.barred, Fingerprint::try_from(&self.fingerprint[..])) {
+            (Some(reason), _) => HttpsState::Barred(reason),
+            (None, Ok(fingerprint)) => {
+                HttpsState::Serving { fingerprint, expires: Timestamp(self.expires) }
+            }
+            (None, Err(_)) => HttpsState::Missing,
+        };
+        let challenges = self.opens_http_port.then_some(self.challenges);
+
+        Some(HostAtEdge { host: self.host.parse().ok()?, https, challenges })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn hosts() -> Vec<HostAtEdge> {
+        let serving =
+            HttpsState::Serving { fingerprint: Fingerprint([7; 32]), expires: Timestamp(9) };
+        let states = [
+            (serving, Some(vec!["token".to_owned()])),
+            (HttpsState::Missing, Some(Vec::new())),
+            (HttpsState::Barred("is not hardened".into()), None),
+        ];
+
+        let host = || "shop.example".parse().unwrap();
+        states.map(|(https, challenges)| HostAtEdge { host: host(), https, challenges }).into()
+    }
 
     #[test]
     fn each_state_arrives_as_it_was_sent() {
@@ -102,6 +171,7 @@ mod tests {
                     modified: Index(7),
                     state,
                 }],
+                hosts: hosts(),
             };
 
             let bytes = SinkRoutes::from(proxy.clone()).encode_to_vec();

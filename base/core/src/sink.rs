@@ -130,6 +130,11 @@ pub trait SinkAccess: Any + Send + Sync {
         Vec::new()
     }
 
+    /// Called after each change of the node's sinks, also for a sink that has just ended, but not when the node stops.
+    ///
+    /// A sink that has ended deletes the secrets on its disk, unless one of those `running` takes them over. Does not block.
+    fn note_sinks(&self, _running: &[Arc<dyn SinkAccess>]) {}
+
     /// Answers a request to `/v1/rutter/sinks/KIND/NAME/PAGE`; `None` if there is no such page.
     fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>>;
 

@@ -4,6 +4,7 @@
 
 use crate::process::running::{self, Running};
 use crate::settings::{CONFIG, RUN_DIR};
+use crate::sites::Store;
 use gocompat::settings::Settings;
 use integration::sink_review::{Cleanup, CleanupError};
 use nix::sys::signal::{Signal, kill};
@@ -16,13 +17,23 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
-/// Stops the block's HAProxy, and lists its files.
+/// Deletes the keys of sites, stops the block's HAProxy, and lists its files.
 pub fn clean_up(settings: &Settings) -> Result<Cleanup, CleanupError> {
     let config = Path::new(settings.text(&CONFIG));
     let configured =
         Some(settings.text(&RUN_DIR)).filter(|path| !path.is_empty()).map(PathBuf::from);
     let mut cleanup = Cleanup::default();
     cleanup.files.extend(configured.clone());
+
+    // The other files are only moved aside, or even stay.
+    let sites = Store::beside(config);
+    let had_keys = sites.delete_keys().map_err(|error| {
+        let directory = sites.directory().display();
+        CleanupError(format!("cannot delete the private keys in {directory}: {error}; delete them"))
+    })?;
+    if had_keys {
+        cleanup.notes.push("Deleted the private keys of the sites.".to_owned());
+    }
 
     if let Some(haproxy) = running::find(config) {
         let Some(run_directory) = own_run_directory(&haproxy, configured.as_deref()) else {
@@ -31,7 +42,8 @@ pub fn clean_up(settings: &Settings) -> Result<Cleanup, CleanupError> {
                 haproxy.pid,
                 config.display()
             );
-            return Ok(Cleanup { notes: vec![note], files: Vec::new() });
+            cleanup.notes.push(note);
+            return Ok(Cleanup { files: Vec::new(), ..cleanup });
         };
 
         stop(&haproxy)?;

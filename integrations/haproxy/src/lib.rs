@@ -11,6 +11,7 @@
 //! | configuration → a valid file, a reload | `process` | no |
 //! | the definitions that HAProxy refuses, and their next chance | `refusals` | no |
 //! | configuration → changes of the running HAProxy | `runtime` | no |
+//! | delivered certificates and challenges → files, and the running HAProxy | `sites` | no |
 //! | all of it, for each view | `sink` | no |
 //! | the same without a catalog, for the commands that replace Marathon-LB | `standalone` | no |
 //! | those commands, and `rutter haproxy` | `drop_in`, `cli` | no |
@@ -38,6 +39,7 @@ mod runtime;
 mod served;
 mod settings;
 mod sink;
+mod sites;
 mod standalone;
 mod templates;
 mod version;

@@ -8,6 +8,7 @@
 //! | validation, and the apps at fault | `attempts`, with `validate` and `trial`; `culprits` |
 //! | ports in use, missing certificates | `ports` and `listening`, `certificates`, `bind_lines` |
 //! | renewed and expiring certificates | `renewal`, `validity` |
+//! | the certificates that the servers deliver | `delivered` |
 //! | when the next reload may begin | `pace` |
 //!
 //! HAProxy lives on when this process ends, in whatever way, and is found again afterwards. At every moment the file on
@@ -18,15 +19,16 @@ pub mod bind_lines;
 pub mod candidate;
 pub mod certificates;
 pub mod culprits;
+mod delivered;
 mod deploy;
-mod file;
+pub(crate) mod file;
 mod listening;
 pub mod master;
 mod pace;
 pub mod ports;
 pub(crate) mod program;
 pub mod reload;
-mod renewal;
+pub(crate) mod renewal;
 pub mod run_directory;
 pub mod running;
 pub mod status;
@@ -40,6 +42,8 @@ pub mod validity;
 use super::configuration::Configuration;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::renaming::Naming;
+use crate::sites::Store;
+use crate::sites::own::Delivered;
 use crate::templates::faults::TemplateFault;
 use crate::version;
 use algorithms::sync::lock;
@@ -54,7 +58,7 @@ use reload::Launch;
 use renewal::Loaded;
 use rutter_core::Finding;
 use status::LastReload;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -91,6 +95,8 @@ pub struct Deployed {
 pub struct Omissions {
     /// The addresses that are not open, as the configuration writes them.
     pub closed: BTreeSet<String>,
+    /// Those of them that a certificate would not open, with the reason.
+    pub blocked: BTreeMap<String, String>,
     /// The addresses that are closed, or lack one of their certificates.
     pub troubled: BTreeSet<String>,
     /// Why, and what else is wrong with the process.
@@ -141,6 +147,8 @@ struct Inner {
     replaces_others: bool,
     start: bool,
     copies: Copies,
+    /// Its lock is taken after `changing`, whenever HAProxy reads its files.
+    sites: Store,
     periods: Mutex<validity::Periods>,
     pace: Mutex<Pace>,
     /// Held while files or the process change.
@@ -179,6 +187,7 @@ impl Process {
             .map_err(|detail| Finding::failure("HAProxy's directory cannot be used", detail))?;
         Ok(Process(Arc::new(Inner {
             copies: Copies::new(run_directory.join("certificates")),
+            sites: Store::beside(&setup.config),
             periods: Mutex::default(),
             launch: Launch { program: setup.program, config: setup.config, run_directory },
             run_dir: setup.run_dir,
@@ -198,6 +207,20 @@ impl Process {
     /// The path of the configuration file with a further extension, for what must outlive a reboot.
     pub fn beside_config(&self, extension: &str) -> PathBuf {
         self.0.launch.config.with_added_extension(extension)
+    }
+
+    pub fn launch(&self) -> &Launch {
+        &self.0.launch
+    }
+
+    /// The delivered certificates as they were at the last reload; `None` if that is unknown, or the file takes none.
+    pub fn delivered(&self) -> Option<Delivered> {
+        lock(&self.0.state).unusable.as_ref()?.delivered.clone()
+    }
+
+    /// The copies of the files that HAProxy has loaded for one of the operator's certificates.
+    pub fn loaded_copies(&self, certificate: &str) -> Vec<PathBuf> {
+        self.0.copies.loaded_files(certificate).into_iter().map(|file| file.copy).collect()
     }
 
     /// The path of the runtime socket that the configuration must open.
@@ -264,6 +287,7 @@ impl Process {
     /// Whether HAProxy would load a configuration. Changes nothing, and blocks.
     pub fn accepts(&self, configuration: Configuration) -> bool {
         let _changing = lock(&self.0.changing);
+        let _sites = self.0.sites.lock();
         let Ok(target) = self.0.target() else { return false };
         self.0.read_version();
         let mut attempts = attempts::Attempts::new(
@@ -282,6 +306,7 @@ impl Process {
         let process = self.clone();
         let start = move || {
             let _changing = lock(&process.0.changing);
+            let _sites = process.0.sites.lock();
             process.0.start_last(false).unwrap_or(Ok(()))
         };
         let started = self.in_background(start).await?;

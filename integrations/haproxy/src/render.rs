@@ -15,6 +15,7 @@ pub mod lookup;
 mod port;
 mod servers;
 mod shared;
+pub mod sites;
 mod unused;
 
 use super::configuration::{Bind, Configuration, Frontend, Section};

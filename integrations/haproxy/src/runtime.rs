@@ -26,4 +26,4 @@ pub mod testing;
 pub use command::is_plain;
 pub use live::{Followed, Live};
 pub use socket::Socket;
-pub use state::{Mode, Running, Server, map_entries};
+pub use state::{Identity, Mode, Running, Server, map_entries};

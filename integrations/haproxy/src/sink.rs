@@ -21,7 +21,7 @@ mod edge;
 mod effect;
 mod explanation;
 mod file;
-mod old_workers;
+pub mod old_workers;
 mod reason;
 mod reviews;
 mod standing;
@@ -33,12 +33,13 @@ mod vacancies;
 
 use super::process::{Process, Setup, ports};
 use super::settings::{self, Options, Surroundings};
+use super::sites::{Custody, Sites};
 use access::Access;
 use catalog::{View, Watch};
 use edge::Edge;
 use gocompat::settings::Settings;
 use model::Tenant;
-use rutter_core::{Applied, BoxFuture, Finding, Sink, SinkAccess};
+use rutter_core::{Applied, BoxFuture, Finding, Sink, SinkAccess, SiteCertificates};
 use sinks::outside::Outside;
 use sinks::ports::PortWatch;
 use sinks::{Metrics, Tools};
@@ -54,6 +55,7 @@ const OPEN_AGAIN: Duration = Duration::from_secs(5);
 /// `sink "haproxy"`.
 pub struct HaproxySink {
     block: Block,
+    site_certificates: Option<Arc<dyn SiteCertificates>>,
     access: Arc<Access>,
     edge: Option<Edge>,
 }
@@ -79,7 +81,10 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         outside: Outside::new(tools, settings),
         ports: PortWatch::new(tools, settings),
     };
-    Box::new(HaproxySink { block, access: Arc::default(), edge: None })
+    let access = Arc::new(Access::new(Custody::new(settings)));
+    let site_certificates = tools.site_certificates.clone();
+
+    Box::new(HaproxySink { block, site_certificates, access, edge: None })
 }
 
 impl Sink for HaproxySink {
@@ -91,7 +96,7 @@ impl Sink for HaproxySink {
     /// Starts HAProxy with its last file, so that there is traffic before the sources have been read.
     fn begin(&mut self) -> BoxFuture<'_, Vec<Finding>> {
         Box::pin(async move {
-            let started = match self.edge() {
+            let started = match self.edge().await {
                 Ok(edge) => edge.start_last().await,
                 Err(diagnostic) => Err(diagnostic),
             };
@@ -101,7 +106,7 @@ impl Sink for HaproxySink {
 
     fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied> {
         Box::pin(async move {
-            match self.edge() {
+            match self.edge().await {
                 Ok(edge) => edge.apply(view).await,
                 Err(diagnostic) => Applied { is_complete: false, diagnostics: vec![diagnostic] },
             }
@@ -128,10 +133,15 @@ impl Sink for HaproxySink {
 
 impl HaproxySink {
     /// HAProxy with its directory, which is made at the first call that succeeds.
-    fn edge(&mut self) -> Result<&mut Edge, Finding> {
+    async fn edge(&mut self) -> Result<&mut Edge, Finding> {
         if self.edge.is_none() {
             let process = self.block.open()?;
-            self.edge = Some(Edge::new(self.block.clone(), process, Arc::clone(&self.access)));
+            let custody = Arc::clone(&self.access.custody);
+            let sites = Sites::start(custody, &process, self.site_certificates.clone()).await?;
+            self.access.follow_sites(&sites);
+
+            let access = Arc::clone(&self.access);
+            self.edge = Some(Edge::new(self.block.clone(), process, sites, access));
         }
         Ok(self.edge.as_mut().expect("it was just made"))
     }

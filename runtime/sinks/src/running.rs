@@ -100,6 +100,7 @@ impl Running {
             sink.candidacy = None;
         }
 
+        let replaced = Vec::from_iter(ended.iter().map(|sink| Arc::clone(&sink.access)));
         for configured in desired {
             if !kept.iter().any(|sink| sink.configured == *configured) {
                 // A sink whose settings have changed replaces its predecessor, and keeps the metrics with its labels.
@@ -114,6 +115,11 @@ impl Running {
             info!(sink = label(&sink.configured), "sink ended, what it updated stays as it is");
             sink.metrics.remove();
             self.reader.configure_tokens(&label(&sink.configured), Vec::new());
+        }
+
+        let running = Vec::from_iter(kept.iter().map(|sink| Arc::clone(&sink.access)));
+        for access in replaced.iter().chain(&running) {
+            access.note_sinks(&running);
         }
 
         *followed = kept;

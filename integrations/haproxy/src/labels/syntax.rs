@@ -44,6 +44,8 @@ fn has_syntax(key: &str, value: &str) -> bool {
         "BIND_OPTIONS" | "SSL_CERT" => true,
         "BIND_ADDR" => value != "*" && value.trim_matches(['[', ']']).parse::<IpAddr>().is_err(),
         "BALANCE" => !is_plain_algorithm(value),
+        // A host is also written into a header, where `%[…]` is an expression.
+        "VHOST" if value.contains('%') => true,
         "VHOST" => values::hosts(value).iter().flat_map(|host| host.split(' ')).any(is_flag),
         "PATH" => quote::words(value).is_ok_and(|words| words.iter().any(|word| is_flag(word))),
         // The path is a part of a regular expression.
@@ -84,6 +86,7 @@ mod tests {
             ("BALANCE", "leastconn", false),
             ("VHOST", "a.example,-m reg .", true),
             ("VHOST", "a.example -f /etc/hosts", true),
+            ("VHOST", "%[env(home)]", true),
             ("VHOST", "a.example, b.example:8080", false),
             ("PATH", "\"-f\" /etc/hosts", true),
             ("PATH", "-i /api /v2", false),

@@ -7,10 +7,11 @@ use super::file::Target;
 use super::renewal::Loaded;
 use super::running::Running;
 use super::trial::Trials;
-use super::validate::validate;
+use super::validate::{Rejection, validate};
 use super::{DeployError, Inner, ports};
 use crate::configuration::Configuration;
 use crate::renaming::Naming;
+use crate::sites::check::Checker;
 use algorithms::sync::lock;
 use rutter_core::Finding;
 use std::collections::BTreeMap;
@@ -92,11 +93,35 @@ impl<'a> Attempts<'a> {
         let certificates =
             copies.bad(binds.iter().flat_map(BindLine::certificates), &self.rejected);
 
-        Unusable {
+        let unusable = Unusable {
             ports: ports::unusable(&addresses, &self.ours),
             stand_ins: copies.stand_ins(binds, &self.loaded_binds, &certificates),
             certificates,
+            delivered: None,
+        };
+        Unusable { delivered: self.inner.plan_delivered(binds, &unusable), ..unusable }
+    }
+
+    /// Finds the certificates in lists that HAProxy rejects, and leaves them out. Returns whether there were any.
+    fn drop_rejected_of_lists(&mut self, rejection: &Rejection) -> bool {
+        let Some(delivered) = &self.last.unusable.delivered else { return false };
+        let lines: Vec<&str> = self.last.files.text.lines().collect();
+        let mut named =
+            rejection.lines.keys().filter_map(|number| lines.get(number.checked_sub(1)?));
+        if !named.any(|line| line.contains(&delivered.list)) {
+            return false;
         }
+
+        // HAProxy's message does not always name the file in a list.
+        let checker = Checker::new(&self.inner.launch);
+        let known = self.rejected.len();
+        for (path, list) in &delivered.replacements {
+            if let Ok(Some(message)) = checker.objection(&list.text) {
+                self.rejected.insert(path.clone(), message);
+            }
+        }
+
+        checker.drop_rejected(&self.inner.sites) || self.rejected.len() > known
     }
 
     /// Tries one, without the ports and certificates that cannot be used.
@@ -116,9 +141,9 @@ impl<'a> Attempts<'a> {
                 last.files.text = last.files.text.replacen(old, new, 1);
             }
             last.versions = Loaded::present(&last.certificates, copies);
-            let path = self
-                .target
-                .prepare(&last.files)
+            let path = (self.inner.prepare_sites(&last.files.text, &last.unusable))
+                .map_err(|error| format!("{}: {error}", self.inner.sites.directory().display()))
+                .and_then(|()| self.target.prepare(&last.files))
                 .inspect_err(|_| self.cause = "configuration file not written")?;
             let Err(rejection) = validate(program, directory, &path)? else {
                 let started = self.trials.run(
@@ -144,8 +169,8 @@ impl<'a> Attempts<'a> {
                 Some((it.clone(), rejection.of_certificate(it, program, &scratch)?.to_owned()))
             }));
             // Without a certificate that was rejected, the rest may be valid.
-            if self.rejected.len() == known {
-                return Ok(Err(last.fault(&rejection)));
+            if self.rejected.len() == known && !self.drop_rejected_of_lists(&rejection) {
+                return Ok(Err(self.last.fault(&rejection)));
             }
         }
     }

@@ -5,6 +5,8 @@
 
 use super::certificates::BadCertificate;
 use crate::renaming;
+use crate::sites::own::Delivered;
+use crate::sites::store;
 use crate::templates::lines::first_word;
 use crate::templates::quote::{join, words};
 use std::borrow::Cow;
@@ -42,7 +44,23 @@ impl BindLine {
 
     /// The paths of its certificates.
     pub fn certificates(&self) -> impl Iterator<Item = &str> {
-        self.words.windows(2).filter(|pair| pair[0] == "crt").map(|pair| pair[1].as_str())
+        self.values("crt")
+    }
+
+    /// Whether it reads this `crt-list`.
+    pub fn has_list(&self, path: &str) -> bool {
+        self.values("crt-list").any(|list| list == path)
+    }
+
+    /// Whether it has no certificates but the delivered ones.
+    pub fn has_only_delivered(&self) -> bool {
+        let lists = Vec::from_iter(self.values("crt-list"));
+
+        self.certificates().next().is_none() && matches!(lists[..], [list] if store::is_list(list))
+    }
+
+    fn values(&self, option: &'static str) -> impl Iterator<Item = &str> {
+        self.words.windows(2).filter(move |pair| pair[0] == option).map(|pair| pair[1].as_str())
     }
 }
 
@@ -55,6 +73,31 @@ pub struct Unusable {
     pub certificates: BTreeMap<String, BadCertificate>,
     /// The copies that stand in for new certificates which cannot be used, by the section and address of their line.
     pub stand_ins: BTreeMap<(String, String), Vec<PathBuf>>,
+    /// Whether there are delivered certificates, and which others give way to them; `None` if no line takes any.
+    pub delivered: Option<Delivered>,
+}
+
+impl Unusable {
+    /// The path that HAProxy gets for a certificate: its own, that of its copy, or none.
+    fn usable(&self, path: &str) -> Option<String> {
+        match self.certificates.get(path) {
+            None => Some(path.to_owned()),
+            Some(bad) => bad.copy.as_ref().map(|copy| copy.display().to_string()),
+        }
+    }
+
+    fn stand_ins_of(&self, bind: &BindLine) -> impl Iterator<Item = String> {
+        let place = (bind.section.clone(), bind.address().to_owned());
+
+        self.stand_ins.get(&place).into_iter().flatten().map(|copy| copy.display().to_string())
+    }
+
+    /// The paths that HAProxy gets for the certificates of a line.
+    pub fn certificates_of(&self, bind: &BindLine) -> Vec<String> {
+        let usable = bind.certificates().filter_map(|path| self.usable(path));
+
+        usable.chain(self.stand_ins_of(bind)).collect()
+    }
 }
 
 /// A line that was left out.
@@ -125,33 +168,49 @@ fn change(bind: &BindLine, unusable: &Unusable) -> Result<Option<Vec<String>>, O
     if let Some(reason) = bind.opens.iter().find_map(|address| unusable.ports.get(address)) {
         return Err(Obstacle::Port(reason.clone()));
     }
-    if !bind.certificates().any(|path| unusable.certificates.contains_key(path)) {
+
+    let delivered = unusable.delivered.as_ref().filter(|it| bind.has_list(&it.list));
+    let has_bad = bind.certificates().any(|path| unusable.certificates.contains_key(path));
+    if !has_bad && delivered.is_none() {
         return Ok(None);
     }
+
+    let has_own = !unusable.certificates_of(bind).is_empty();
+    if !has_own && delivered.is_none_or(|delivered| delivered.names.is_empty()) {
+        return Err(Obstacle::Certificates(bind.certificates().map(str::to_owned).collect()));
+    }
+
+    // The first certificate is the default, which must not be a delivered one.
+    let mut stand_ins = unusable.stand_ins_of(bind);
     let mut changed = Vec::new();
     let mut words = bind.words.iter();
     while let Some(word) = words.next() {
+        if word == "crt-list" {
+            changed.extend(stand_ins.by_ref().flat_map(|copy| own_words(copy, delivered)));
+        }
+
         let path = if word == "crt" { words.next() } else { None };
-        let Some(path) = path else {
-            changed.push(word.clone());
-            continue;
-        };
-        match unusable.certificates.get(path).map(|bad| &bad.copy) {
-            None => changed.extend([word.clone(), path.clone()]),
-            Some(Some(copy)) => changed.extend([word.clone(), copy.display().to_string()]),
+        match path.map(|path| unusable.usable(path)) {
+            None => changed.push(word.clone()),
+            Some(Some(path)) => changed.extend(own_words(path, delivered)),
             Some(None) => {}
         }
     }
+    changed.extend(stand_ins.flat_map(|copy| own_words(copy, delivered)));
 
-    let place = (bind.section.clone(), bind.address().to_owned());
-    for copy in unusable.stand_ins.get(&place).into_iter().flatten() {
-        changed.extend(["crt".to_owned(), copy.display().to_string()]);
-    }
-
-    if !changed.iter().any(|word| word == "crt") {
-        return Err(Obstacle::Certificates(bind.certificates().map(str::to_owned).collect()));
+    if !has_own {
+        // Otherwise a client without a known name would get the first site's certificate.
+        changed.push("strict-sni".to_owned());
     }
     Ok(Some(changed))
+}
+
+/// The option that loads one of the operator's certificates.
+fn own_words(path: String, delivered: Option<&Delivered>) -> [String; 2] {
+    match delivered.and_then(|delivered| delivered.replacements.get(&path)) {
+        Some(list) => ["crt-list".to_owned(), list.path.clone()],
+        None => ["crt".to_owned(), path],
+    }
 }
 
 fn read(line: usize, section: &str, text: &str) -> Option<BindLine> {

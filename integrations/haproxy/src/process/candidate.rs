@@ -93,7 +93,19 @@ impl Candidate {
     pub fn omissions(&self) -> Omissions {
         let closed = self.omitted.iter().map(|omitted| omitted.address.clone()).collect();
 
-        Omissions { closed, troubled: self.troubled.clone(), diagnostics: self.diagnostics() }
+        let mut blocked = BTreeMap::new();
+        for Omitted { address, reason, .. } in &self.omitted {
+            if let Obstacle::Port(reason) = reason {
+                blocked.insert(address.clone(), reason.clone());
+            }
+        }
+
+        Omissions {
+            closed,
+            blocked,
+            troubled: self.troubled.clone(),
+            diagnostics: self.diagnostics(),
+        }
     }
 
     /// What is missing in the files, and why.
@@ -192,8 +204,12 @@ impl Candidate {
             let mut lost = before.filter(|line| !open.iter().any(|new| new.has_place_of(line)));
 
             // A port that another process has taken meanwhile is closed already.
-            let is_port = matches!(omitted.reason, Obstacle::Port(_));
-            lost.any(|line| !is_port || line.address() != omitted.address)
+            if matches!(omitted.reason, Obstacle::Port(_)) {
+                return lost.any(|line| line.address() != omitted.address);
+            }
+
+            // A port that only delivered certificates have opened closes with the last one.
+            lost.any(|line| !line.has_only_delivered())
         };
 
         if let Some(Omitted { address, reason, .. }) =

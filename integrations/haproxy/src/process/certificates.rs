@@ -78,7 +78,7 @@ pub fn absence(path: &str) -> Option<String> {
 }
 
 /// The files in a directory of certificates; none if it is no directory.
-fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+pub fn entries(directory: &Path) -> impl Iterator<Item = PathBuf> + use<> {
     let all = fs::read_dir(directory).into_iter().flatten().flatten().take(MAX_FILES);
 
     // HAProxy ignores hidden files, too.

@@ -33,6 +33,7 @@ impl Inner {
         reason: String,
     ) -> Result<Deployed, DeployError> {
         let _changing = lock(&self.changing);
+        let _sites = self.sites.lock();
         let began = Instant::now();
         lock(&self.pace).begin(began);
         let running = reload::find_started(&self.launch.config);
@@ -65,7 +66,7 @@ impl Inner {
 
             let file = self.launch.config.display();
             info!(%file, "HAProxy does not run, and is started with its last file");
-            self.launch.start(None)
+            self.start_with_sites(&text)
         })
     }
 
@@ -90,6 +91,7 @@ impl Inner {
     /// See [`Process::adopt`](super::Process::adopt).
     pub fn adopt(&self, configuration: &Configuration) -> Option<Omissions> {
         let _changing = lock(&self.changing);
+        let _sites = self.sites.lock();
         let target = self.target().ok()?;
         let running = running::find(&self.launch.config);
         self.read_version();
@@ -211,6 +213,10 @@ impl Inner {
             let detail = format!("{}: {error}", self.launch.run_directory.display());
             diagnostics
                 .push(Finding::failure("certificates not copied", detail).into_note().into());
+        }
+        if let Some(delivered) = &candidate.unusable.delivered {
+            // A list that stays has no key, and is deleted after the next reload.
+            let _ = delivered.delete_others(&self.sites);
         }
         self.has_written();
         let mut state = lock(&self.state);

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The longest command with a certificate, in bytes. HAProxy 2.6 hangs if one is longer than its buffer of 16 KiB.
-const MAX_COMMAND: usize = 15_000;
+pub const MAX_COMMAND: usize = 15_000;
 
 /// How long HAProxy may take for a command.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -82,6 +82,8 @@ impl Inner {
         let loaded = lock(&self.state).certificates.clone().unwrap_or_default();
         let mut renewed = Vec::new();
         for (file, version) in loaded.changed(&self.copies) {
+            // HAProxy allows only one change of a certificate at a time.
+            let _sites = self.sites.lock();
             if validity::defect_of_replacement(&file).is_some()
                 || replace(&self.socket(), &file.path).is_none()
             {

@@ -19,6 +19,9 @@ use std::path::Path;
 /// The words that need something of the system which HAProxy does not check.
 const RISKY: [&str; 4] = ["usesrc", "interface", "namespace", "transparent"];
 
+/// The options of `bind` that the sink writes itself.
+const USUAL: [&str; 5] = ["ssl", "crt", "crt-list", "strict-sni", "v6only"];
+
 /// Which configurations are started for a trial.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Trials {
@@ -131,9 +134,8 @@ fn split(address: &str) -> (&str, &str) {
 /// A new line with other ports in place of those that HAProxy can have; `None` if there is nothing to try.
 fn moved(line: &str, bind: &BindLine, open: &BTreeSet<&str>) -> Option<String> {
     let [_, addresses, options @ ..] = bind.words() else { return None };
-    let is_usual = options
-        .iter()
-        .all(|word| matches!(word.as_str(), "ssl" | "crt" | "v6only") || word.starts_with('/'));
+    let is_usual =
+        options.iter().all(|word| USUAL.contains(&word.as_str()) || word.starts_with('/'));
     let is_free = bind.opens.len() == addresses.split(',').count()
         && bind.opens.iter().all(|it| ports::is_free(*it));
     if is_usual && is_free {

@@ -98,7 +98,7 @@ impl Groups {
 }
 
 fn text_for_routes(name: &str, lookup: &Rules, options: &Options, templates: &Templates) -> String {
-    let files = certificates(&options.ssl_certs);
+    let files = super::sites::all_certificates(options);
     let mut values = Values::default();
     values.set(Placeholder::Name, Value::Word(name));
     values.set(Placeholder::SslCerts, Value::Text(&files));

@@ -2,6 +2,7 @@
 
 use super::frontend::ipv6_bind;
 use super::shared::write;
+use super::sites;
 use crate::configuration::Section;
 use crate::process::user;
 use crate::settings::{DEFAULT_ADMIN_BIND, Options, Traffic};
@@ -17,6 +18,14 @@ defaults http from all
 
 /// Without a log format, HAProxy logs each request when it begins, and so cannot tell whether it will fail.
 const LOG_ONLY_FAILURES: &str = "  option httplog\n  option dontlog-normal\n";
+
+/// The line of `global` which says that no label in the file can read another file.
+const HARDENED: &str = "  # Hardened: no label carries HAProxy's syntax.\n";
+
+/// Whether a hardened sink has written a configuration. Only our own section counts, since a label can write any comment.
+pub fn is_hardened(text: &str) -> bool {
+    text.split_once("\n  description rutter ").is_some_and(|(global, _)| global.contains(HARDENED))
+}
 
 /// The sections before those of apps. The first is `global`, to which the configuration adds its own description.
 pub fn sections(options: &Options, templates: &Templates) -> Vec<Section> {
@@ -93,11 +102,12 @@ fn global(options: &Options, has_own_user: bool) -> String {
     // No `chroot`: the socket of the system's log would be missing in it.
     let user =
         if has_own_user { format!("  user {0}\n  group {0}\n", user::NAME) } else { String::new() };
+    let hardened = if options.traffic.is_hardened() { HARDENED } else { "" };
     format!(
         "\
 # Written by rutter for its sink \"haproxy\" \"{name}\". It replaces this file when the catalog changes.
 global
-  stats socket {socket} mode 600 level admin expose-fd listeners
+{hardened}  stats socket {socket} mode 600 level admin expose-fd listeners
   stats timeout 60s
   hard-stop-after {hard_stop_after}s
   mworker-max-reloads 100000
@@ -153,6 +163,7 @@ fn statistics(options: &Options) -> String {
     let denied = if allowed.is_empty() { String::new() } else { format!(" !{{ src {allowed} }}") };
     let server = options.http.map(|address| format!("  server rutter {address}\n"));
     let server = server.unwrap_or_default();
+    let readiness = sites::readiness_rule(options);
     format!(
         "
 listen stats
@@ -160,7 +171,7 @@ listen stats
   stats enable
   stats uri /haproxy?stats
   monitor-uri /_haproxy_health_check
-  acl rutter path_beg /_mlb_signal/ /_haproxy_get
+{readiness}  acl rutter path_beg /_mlb_signal/ /_haproxy_get
   http-request deny deny_status 404 unless rutter || {{ path /haproxy /metrics }}
   http-request deny if rutter{denied}
   http-request set-path /v1/rutter/sinks/haproxy/{name}/%[path,regsub(^.*/,)] if rutter

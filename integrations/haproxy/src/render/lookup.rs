@@ -4,6 +4,7 @@
 //! longest prefix, so a request costs the same with any number of routes.
 
 use super::hosts::Rules;
+use super::sites::HOST;
 use crate::configuration::Map;
 use crate::route::{LABELS, Lane, NOWHERE, Route, cleaned, label_host, lookup_key};
 use crate::settings::Options;
@@ -42,15 +43,17 @@ pub fn host_rules(routes: &[Route], options: &Options) -> Option<Rules> {
     }
 
     let find = converter(options);
-    let exact = quote::join([format!("var(txn.route_key),{find}").as_str()]);
-    let wildcard = quote::join([format!("var(txn.route_key),regsub(^[^./]+,*),{find}").as_str()]);
+    let lookup = quote::join([format!("var(txn.route_key),{find}").as_str()]);
+    let wildcard = quote::join(["var(txn.route_key),regsub(^[^./]+,*)"]);
 
     // The final slash makes a prefix match whole segments. A slash in the header must not pass for a part of the path.
+    // In the end the key is the one that has found the route, by which the redirect to HTTPS is looked up.
     let requests = format!(
         "  http-request set-var(txn.route_path) path
-  http-request set-var(txn.route_key) req.hdr(host),field(1,:/),lower,rtrim(.),concat(,txn.route_path,/)
-  http-request set-var(txn.route) {exact}
-  http-request set-var(txn.route) {wildcard} unless {{ var(txn.route) -m found }}
+  http-request set-var(txn.route_key) {HOST},concat(,txn.route_path,/)
+  http-request set-var(txn.route) {lookup}
+  http-request set-var(txn.route_key) {wildcard} unless {{ var(txn.route) -m found }}
+  http-request set-var(txn.route) {lookup} unless {{ var(txn.route) -m found }}
 "
     );
     let routes = format!(

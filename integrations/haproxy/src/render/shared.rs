@@ -3,6 +3,7 @@
 use super::grouped::Groups;
 use super::hosts::{PortRules, Rules};
 use super::port::Port;
+use super::sites;
 use crate::configuration::Map;
 use crate::route::Route;
 use crate::settings::Options;
@@ -95,9 +96,7 @@ impl<'a> SharedFrontends<'a> {
         self.ports.sort_by_key(|(weight, _)| std::cmp::Reverse(*weight));
         let mut texts = Vec::new();
         if options.bind_http_https {
-            let rules = self.lookup.iter().chain(self.ports.iter().map(|(_, rules)| &rules.http));
-            let bind = Bind { built_in: "*:80", configured: &options.http_bind };
-            texts.push(self.frontend("HTTP_FRONTEND_HEAD", bind, rules, "MAP_HTTP_FRONTEND_ACL"));
+            texts.push(self.http_frontend());
         }
         texts.push(apps);
         if options.bind_http_https && options.group_https_by_vhost {
@@ -119,6 +118,22 @@ impl<'a> SharedFrontends<'a> {
         (texts, if options.haproxy_map { maps.collect() } else { Vec::new() })
     }
 
+    /// The frontend of port 80. Only routes have challenges and redirects, so a file without routes has no rules for them.
+    fn http_frontend(&self) -> String {
+        let options = self.options;
+        let bind = Bind { built_in: "*:80", configured: &options.http_bind };
+        let of_labels = self.ports.iter().map(|(_, rules)| &rules.http);
+        let Some(lookup) = &self.lookup else {
+            return self.frontend("HTTP_FRONTEND_HEAD", bind, of_labels, "MAP_HTTP_FRONTEND_ACL");
+        };
+
+        let redirect = Rules { requests: sites::redirect_rule(options), ..Rules::default() };
+        let rules = [lookup, &redirect].into_iter().chain(of_labels);
+        let text = self.frontend("HTTP_FRONTEND_HEAD", bind, rules, "MAP_HTTP_FRONTEND_ACL");
+
+        sites::answering_challenges(&text, options)
+    }
+
     fn frontend<'r>(
         &self,
         head: &'static str,
@@ -126,7 +141,7 @@ impl<'a> SharedFrontends<'a> {
         rules: impl Iterator<Item = &'r Rules> + Clone,
         map: &'static str,
     ) -> String {
-        let certificates = certificates(&self.options.ssl_certs);
+        let certificates = sites::all_certificates(self.options);
         let mut values = Values::default();
         values.set(Placeholder::SslCerts, Value::Text(&certificates));
         let mut text = write(self.templates, head, &values);

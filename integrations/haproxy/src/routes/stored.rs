@@ -51,6 +51,9 @@ pub struct Placed {
     /// Empty if the route is hidden.
     pub service: Folded,
     pub placement: Placement,
+    /// Whether it asks for HTTPS, which no backend depends on.
+    pub is_https: bool,
+    pub group: Option<model::route::Group>,
 }
 
 /// What this load balancer does with a route.
@@ -114,8 +117,14 @@ impl Stored {
 
             // The routes of pools get their lanes below.
             let placement = placement.unwrap_or(Placement::Elsewhere);
-            let name = row.route.name.clone();
-            stored.routes.push(Placed { name, modified: row.modified, service, placement });
+            stored.routes.push(Placed {
+                name: row.route.name.clone(),
+                modified: row.modified,
+                service,
+                placement,
+                is_https: row.route.options.is_https,
+                group: row.route.options.group.clone(),
+            });
         }
 
         for (service, pools) in &pools {

@@ -51,6 +51,8 @@ pub struct Options {
     pub groups: Vec<String>,
     /// The directory of the configuration file, which also has the map files.
     pub directory: PathBuf,
+    /// The directory of the delivered certificates and challenges.
+    pub sites: PathBuf,
     pub health_check: bool,
     pub any_alive: bool,
     pub strict: bool,
@@ -139,6 +141,7 @@ impl Options {
                 .parent()
                 .map(Path::to_owned)
                 .unwrap_or_default(),
+            sites: crate::sites::store::directory_for(Path::new(settings.text(&CONFIG))),
             health_check: settings.truth(&HEALTH_CHECK),
             any_alive: settings.truth(&ANY_ALIVE),
             strict: settings.truth(&STRICT),

@@ -152,6 +152,11 @@ impl Traffic {
             },
         }
     }
+
+    /// Whether no label can make HAProxy read a file, so that the sink may have private keys.
+    pub fn is_hardened(&self) -> bool {
+        matches!(&self.trusted_services, Trusted::Only(services) if services.is_empty())
+    }
 }
 
 impl Trusted {

@@ -12,26 +12,30 @@ use crate::routes::Routed;
 use crate::routes::stored::Stored;
 use crate::runtime::Socket;
 use crate::settings::Options;
+use crate::sites::{Custody, Effect, Sites};
 use crate::templates;
 use algorithms::sync::lock;
 use catalog::InstanceKey;
 use model::Text;
-use model::route::RouteName;
-use rutter_core::{AtEdge, BoxFuture, Finding, Page, RouteAtEdge, SinkAccess};
+use model::route::{Host, RouteName};
+use rutter_core::{AtEdge, BoxFuture, Finding, HostAtEdge, Page, RouteAtEdge, SinkAccess};
 use sinks::ServerState;
+use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 /// How long a request waits for its reload.
 const RELOAD_LIMIT: Duration = Duration::from_secs(25);
 
 /// Access to a sink. It is there before the sink has opened anything.
-#[derive(Default)]
 pub struct Access {
+    pub custody: Arc<Custody>,
+    /// What is in effect for HTTPS and challenges.
+    sites: OnceLock<watch::Receiver<Arc<Effect>>>,
     snapshot: Mutex<Option<Arc<Snapshot>>>,
     routes: Mutex<Arc<InEffect>>,
     requests: Mutex<Requests>,
@@ -78,6 +82,23 @@ pub struct Snapshot {
 }
 
 impl Access {
+    pub fn new(custody: Custody) -> Access {
+        Access {
+            custody: Arc::new(custody),
+            sites: OnceLock::new(),
+            snapshot: Mutex::default(),
+            routes: Mutex::default(),
+            requests: Mutex::default(),
+            requested: Notify::new(),
+            total: AtomicU64::new(0),
+            published: Notify::new(),
+        }
+    }
+
+    pub fn follow_sites(&self, sites: &Sites) {
+        self.sites.get_or_init(|| sites.subscribe());
+    }
+
     pub fn publish(&self, snapshot: Snapshot) {
         *lock(&self.snapshot) = Some(Arc::new(snapshot));
         self.published.notify_waiters();
@@ -177,6 +198,19 @@ impl SinkAccess for Access {
         let routes = Arc::clone(&lock(&self.routes));
 
         routes.list(names)
+    }
+
+    fn hosts(&self, hosts: &[Host]) -> Vec<HostAtEdge> {
+        let effect = self.sites.get().map(|it| Arc::clone(&it.borrow())).unwrap_or_default();
+
+        hosts.iter().map(|host| effect.host(host)).collect()
+    }
+
+    fn note_sinks(&self, running: &[Arc<dyn SinkAccess>]) {
+        let of_haproxy =
+            running.iter().filter_map(|it| (&**it as &dyn Any).downcast_ref::<Access>());
+
+        self.custody.note_sinks(&Vec::from_iter(of_haproxy.map(|access| &access.custody)));
     }
 
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {

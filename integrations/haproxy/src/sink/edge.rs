@@ -24,6 +24,7 @@ use crate::refusals::Newest;
 use crate::routes::stored::{Context, Stored};
 use crate::routes::{Memory, Routed};
 use crate::runtime::{Followed, Live, Socket};
+use crate::sites::{Sites, Wishes};
 use algorithms::sync::lock;
 use catalog::View;
 use deploys::{Deploying, Failure, deployed};
@@ -47,6 +48,7 @@ pub struct Edge {
     access: Arc<Access>,
     live: Live,
     routing: Routing,
+    sites: Sites,
     files: Files,
     /// `None` if the next view must be built from scratch.
     last_build: Option<LastBuild>,
@@ -91,7 +93,7 @@ struct Loaded {
 
 impl Edge {
     /// Does nothing outside before the first view.
-    pub fn new(block: Block, process: Process, access: Arc<Access>) -> Edge {
+    pub fn new(block: Block, process: Process, sites: Sites, access: Arc<Access>) -> Edge {
         let templates = Keeper::new(block.clone(), process.clone());
         let options = templates.options();
         let socket = Socket::new(process.socket());
@@ -119,6 +121,7 @@ impl Edge {
             block,
             process,
             templates,
+            sites,
             access,
         }
     }
@@ -151,10 +154,10 @@ impl Edge {
             self.adopt(&built).await;
             self.note_loaded(&built);
         }
+        self.pass_wishes(&built);
         let has_current_routes = self.note_routes(&built).await;
 
-        let owed = self.failure.as_ref().map(|_| "the last reload has failed".to_owned());
-        if let Some(reason) = reason.clone().or_else(|| self.forced.clone()).or(owed)
+        if let Some(reason) = reason.clone().or_else(|| self.owed_reload())
             && self.deploying.is_none()
             && built.template_fault.is_none()
             && (self.forced.is_some() || self.retry.is_due())
@@ -164,7 +167,10 @@ impl Edge {
         }
 
         let mut diagnostics = self.diagnostics(&built, &followed);
-        let is_complete = reason.is_none() && followed.is_done && has_current_routes;
+        let is_complete = reason.is_none()
+            && followed.is_done
+            && has_current_routes
+            && !self.sites.effect().is_waiting;
         let requests_done = self.requests_done(&built);
         self.access.publish(Snapshot {
             process: self.process.clone(),
@@ -190,6 +196,36 @@ impl Edge {
         let redirects = routes.any(|route| route.redirects_to_https && !route.is_vacant);
         diagnostics.retain(|diagnostic| !self.is_expected(diagnostic, redirects));
         Applied { is_complete, diagnostics: diagnostics.into_iter().map(Finding::from).collect() }
+    }
+
+    /// Tells the tasks for certificates what the routes ask for, and what has become of HAProxy.
+    fn pass_wishes(&self, built: &Built) {
+        let Inputs { stored, options, .. } = &built.inputs;
+
+        self.sites.wish(Wishes::new(
+            &stored.routes,
+            options,
+            self.omissions.as_ref(),
+            self.worker(),
+        ));
+    }
+
+    fn worker(&self) -> Option<u32> {
+        self.live.running().map(|running| running.identity.pid)
+    }
+
+    /// Why a reload is needed although HAProxy has the configuration's structure.
+    fn owed_reload(&self) -> Option<String> {
+        if let Some(reason) = &self.forced {
+            return Some(reason.clone());
+        }
+        if self.failure.is_some() {
+            return Some("the last reload has failed".to_owned());
+        }
+
+        // What an earlier worker has lacked, its successor has read from the disk.
+        let sites = self.sites.effect();
+        if sites.worker == self.worker() { sites.reload.map(str::to_owned) } else { None }
     }
 
     /// Changes the servers and maps of the running HAProxy.
@@ -404,6 +440,7 @@ impl Edge {
         tokio::select! {
             () = self.live.changed() => {}
             () = self.files.changed() => {}
+            () = self.sites.changed() => {}
             () = deployed(&mut self.deploying) => {}
             () = self.access.requested() => {}
             () = self.datacenters.changed() => self.forget_index(),

@@ -74,8 +74,23 @@ impl OldWorkers {
     }
 }
 
+/// Whether an old worker can still get a request. One that does not respond could.
+pub fn awaits_requests(query: &dyn Fn(&str) -> Option<String>) -> bool {
+    OldWorker::read_connections(query).is_none_or(|worker| !worker.idle.is_empty())
+}
+
 impl OldWorker {
     fn read(query: &dyn Fn(&str) -> Option<String>, show_map: &str) -> Option<OldWorker> {
+        let mut worker = OldWorker::read_connections(query)?;
+
+        if !worker.idle.is_empty() {
+            worker.entries = map_entries(&query(show_map)?);
+        }
+        Some(worker)
+    }
+
+    /// Reads all but the map.
+    fn read_connections(query: &dyn Fn(&str) -> Option<String>) -> Option<OldWorker> {
         let stat = query(statistics::SERVERS_AND_FRONTENDS)?;
         let mut worker = OldWorker::default();
         statistics::all_rows(&stat).iter().for_each(|row| worker.add(row));
@@ -92,10 +107,6 @@ impl OldWorker {
             }
         }
         worker.idle.retain(|_, count| *count > 0);
-
-        if !worker.idle.is_empty() {
-            worker.entries = map_entries(&query(show_map)?);
-        }
         Some(worker)
     }
 

@@ -2,6 +2,7 @@
 
 mod mistakes;
 mod routes;
+mod sites;
 mod switches;
 mod traffic;
 mod vacancies;
@@ -29,6 +30,7 @@ struct Router {
     block: Block,
     sink: Box<dyn Sink>,
     process: Process,
+    tools: Tools,
     place: TempDir,
 }
 
@@ -44,12 +46,12 @@ impl Router {
 
         let block = block(place.path(), keys);
         let sink = open("edge", &block.settings, &Tools::default());
-        Router { sink, process: block.open().unwrap(), block, place }
+        Router { sink, process: block.open().unwrap(), tools: Tools::default(), block, place }
     }
 
     /// Another process of the agent, after the first was killed.
     fn restart(&mut self) {
-        self.sink = open("edge", &self.block.settings, &Tools::default());
+        self.sink = open("edge", &self.block.settings, &self.tools);
     }
 
     /// The same with other keys. Port 9091 and the admin port change too.

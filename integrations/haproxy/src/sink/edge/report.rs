@@ -73,6 +73,7 @@ impl Edge {
         }
 
         diagnostics.extend(self.files.diagnostic.clone().map(EdgeDiagnostic::from));
+        diagnostics.extend(self.sites.effect().findings.iter().cloned().map(EdgeDiagnostic::from));
         diagnostics.extend(self.datacenters.diagnostics().into_iter().map(EdgeDiagnostic::from));
         diagnostics
     }

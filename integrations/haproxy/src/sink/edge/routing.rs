@@ -128,6 +128,12 @@ impl Edge {
 
                 let options = &built.inputs.options;
                 is_current = routing.hold_back(&mut next, &self.process, running, options).await;
+
+                // `-wait` must not return before a redirect is set or cleared.
+                for name in self.sites.unsettled_routes() {
+                    next.take_back(&name, &routing.in_effect);
+                    is_current = false;
+                }
                 next
             }
             None => routing.in_effect.without_haproxy(),

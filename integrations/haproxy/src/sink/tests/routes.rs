@@ -9,7 +9,7 @@ use rutter_core::RouteState;
 pub(super) struct Site {
     pub router: Router,
     pub http: u16,
-    https: u16,
+    pub https: u16,
     commands: Vec<Command>,
 }
 

@@ -1,0 +1,159 @@
+//! What the configuration needs for delivered certificates, ACME challenges and redirects to HTTPS (decision 0100).
+//!
+//! It names only files, whose contents change while HAProxy runs. So no host, token or certificate needs a reload.
+
+use super::shared::certificates;
+use crate::process::bind_lines::bind_lines;
+use crate::settings::Options;
+use crate::sites::store;
+use crate::templates::{quote, section};
+use model::site::Challenge;
+
+/// The port that a URL with `https` need not name.
+const DEFAULT_HTTPS_PORT: &str = "443";
+
+/// The host of a request, as routes write it.
+pub const HOST: &str = "req.hdr(host),field(1,:/),lower,rtrim(.)";
+
+/// Port 80 or 443, as the keys or the operator's template define it.
+pub struct SharedPort {
+    /// As the configuration writes it, such as `*:443`.
+    pub address: String,
+    /// The certificates that the template itself names.
+    pub certificates: Vec<String>,
+}
+
+impl SharedPort {
+    pub fn http(options: &Options) -> SharedPort {
+        SharedPort::new("HTTP_FRONTEND_HEAD", &options.http_bind, options)
+    }
+
+    pub fn https(options: &Options) -> SharedPort {
+        let is_grouped = options.group_https_by_vhost;
+        let head = if is_grouped { "HTTPS_GROUPED_FRONTEND_HEAD" } else { "HTTPS_FRONTEND_HEAD" };
+
+        SharedPort::new(head, &options.https_bind, options)
+    }
+
+    fn new(head: &str, configured: &str, options: &Options) -> SharedPort {
+        let binds = options.templates.get(head).map(|text| bind_lines(text)).unwrap_or_default();
+
+        match binds.first() {
+            Some(bind) => SharedPort {
+                address: bind.address().to_owned(),
+                certificates: bind.certificates().map(str::to_owned).collect(),
+            },
+            None => SharedPort { address: configured.to_owned(), certificates: Vec::new() },
+        }
+    }
+
+    /// What follows the host in a URL for this port.
+    fn in_https_url(&self) -> String {
+        let addresses = self.address.split(',');
+        let ports = Vec::from_iter(addresses.filter_map(|it| Some(it.rsplit_once(':')?.1)));
+
+        match ports.iter().find_map(|port| port.parse::<u16>().ok()) {
+            Some(port) if !ports.contains(&DEFAULT_HTTPS_PORT) => format!(":{port}"),
+            _ => String::new(),
+        }
+    }
+}
+
+/// The value of `{sslCerts}` for the hosts of routes. The operator's certificates come first, so one stays the default.
+pub fn all_certificates(options: &Options) -> String {
+    let own = certificates(&options.ssl_certs);
+    if !options.traffic.is_hardened() {
+        return own;
+    }
+
+    format!("{own} crt-list {}", quote::join([path(store::LIST, options).as_str()]))
+}
+
+/// Whether the template for those hosts writes [`all_certificates`].
+pub fn takes_delivered(options: &Options) -> bool {
+    let is_grouped = options.group_https_by_vhost;
+    let head = if is_grouped { "HTTPS_GROUPED_VHOST_FRONTEND_HEAD" } else { "HTTPS_FRONTEND_HEAD" };
+
+    options.templates.get(head).is_none_or(|text| text.contains("{sslCerts}"))
+}
+
+/// The frontend of port 80 with the rules that answer challenges. They precede even the rules of the operator's template.
+pub fn answering_challenges(frontend: &str, options: &Options) -> String {
+    let map = path(store::CHALLENGES, options);
+    let lookup = quote::join([format!("{HOST},concat(,txn.acme_path),map({map})").as_str()]);
+    let is_challenge = format!("{{ path_beg {} }}", Challenge::PATH);
+    let mut rules = Some(format!(
+        "  http-request set-var(txn.acme_path) path if {is_challenge}
+  http-request set-var(txn.acme) {lookup} if {{ var(txn.acme_path) -m found }}
+  http-request return status 200 content-type text/plain lf-string %[var(txn.acme)] if {{ var(txn.acme) -m found }}
+"
+    ));
+
+    let mut text = String::new();
+    for line in frontend.split_inclusive('\n') {
+        text.push_str(line);
+        if section(line) == Some("frontend") {
+            text.extend(rules.take());
+        }
+    }
+    text
+}
+
+/// The rule of port 80 that redirects to HTTPS. It follows the rules that find the route.
+///
+/// Only a trusted proxy can say that its client has used HTTPS, since the headers of all others are removed before.
+pub fn redirect_rule(options: &Options) -> String {
+    let port = SharedPort::https(options).in_https_url();
+    let map = path(store::REDIRECTS, options);
+    let lookup = quote::join([format!("var(txn.route_key),map_beg({map})").as_str()]);
+
+    let conditions = [
+        format!("{{ {lookup} -m str {} }}", store::REDIRECTED),
+        "!{ var(txn.acme_path) -m found }".to_owned(),
+        "!{ ssl_fc }".to_owned(),
+        "!{ req.hdr(x-forwarded-proto) -i -m str https }".to_owned(),
+        r#"!{ req.hdr(forwarded) -i -m sub proto=https 'proto="https"' }"#.to_owned(),
+    ];
+
+    // Unlike 301, this status makes clients keep the method and the body.
+    format!(
+        "  http-request redirect code 308 location https://%[{HOST}]{port}%[pathq] if {}\n",
+        conditions.join(" ")
+    )
+}
+
+/// The rule that fails the health check of a new load balancer until it has all certificates.
+pub fn readiness_rule(options: &Options) -> String {
+    if !options.traffic.is_hardened() || !options.bind_http_https {
+        return String::new();
+    }
+
+    let lookup = format!("str({}),map({})", store::WAITING_KEY, path(store::WAITING, options));
+    format!("  monitor fail if {{ {} -m found }}\n", quote::join([lookup.as_str()]))
+}
+
+fn path(name: &str, options: &Options) -> String {
+    options.sites.join(name).display().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_redirect_names_the_port_unless_it_is_443() {
+        for (https_bind, template, expected) in [
+            ("*:443", None, ""),
+            ("[::1]:8443", None, ":8443"),
+            ("10.0.0.1:8443,*:443", None, ""),
+            ("*:443", Some("frontend a\n  bind *:4443 ssl {sslCerts}\n"), ":4443"),
+        ] {
+            let mut options = Options { https_bind: https_bind.to_owned(), ..Options::default() };
+            if let Some(text) = template {
+                options.templates.insert("HTTPS_FRONTEND_HEAD".into(), text.to_owned());
+            }
+
+            assert_eq!(SharedPort::https(&options).in_https_url(), expected, "{https_bind}");
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Whether a sink may have keys on its disk. It may only while no label can make any HAProxy of this agent read a file.
+
+use super::store::{self, Store};
+use crate::process::file::is_ours;
+use crate::render::head;
+use crate::settings::{self, Traffic};
+use gocompat::settings::Settings;
+use rutter_core::Finding;
+use std::io;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, MutexGuard};
+use tokio::sync::watch;
+use tracing::{info, warn};
+
+/// The keys of one sink.
+#[derive(Debug)]
+pub struct Custody {
+    pub store: Store,
+    config: PathBuf,
+    /// Whether the sink's own labels cannot read files.
+    pub is_hardened: bool,
+    /// The key `bind_http_https`.
+    pub opens_ports: bool,
+    /// The groups whose keys it asks for.
+    pub groups: Vec<String>,
+    /// Whether another sink is not hardened. Its HAProxy has the same user, so its labels could read this sink's files.
+    exposure: watch::Sender<bool>,
+    has_ended: AtomicBool,
+}
+
+impl Custody {
+    /// Touches no file.
+    pub fn new(settings: &Settings) -> Custody {
+        let config = PathBuf::from(settings.text(&settings::CONFIG));
+
+        Custody {
+            store: Store::beside(&config),
+            config,
+            is_hardened: Traffic::new(settings, false).is_hardened(),
+            opens_ports: settings.truth(&settings::BIND_HTTP_HTTPS),
+            groups: settings.texts(&settings::GROUPS).to_vec(),
+            exposure: watch::Sender::new(false),
+            has_ended: AtomicBool::new(false),
+        }
+    }
+
+    pub fn may_have_keys(&self) -> bool {
+        self.is_hardened && self.opens_ports && !self.is_exposed()
+    }
+
+    pub fn is_exposed(&self) -> bool {
+        *self.exposure.borrow()
+    }
+
+    /// Tells of each change of [`Custody::is_exposed`].
+    pub fn watch_exposure(&self) -> watch::Receiver<bool> {
+        self.exposure.subscribe()
+    }
+
+    /// Takes the store's lock; `None` if the sink has ended, and must change nothing any more.
+    pub fn lock(&self) -> Option<MutexGuard<'_, ()>> {
+        let guard = self.store.lock();
+        if self.has_ended.load(Ordering::Relaxed) {
+            return None;
+        }
+
+        Some(guard)
+    }
+
+    pub fn end(&self) {
+        self.has_ended.store(true, Ordering::Relaxed);
+    }
+
+    /// Prepares the directory before HAProxy gets a file from this sink. Returns whether the sink waits for certificates
+    /// before it is ready. Blocks.
+    pub fn prepare(&self, has_source: bool) -> Result<bool, Finding> {
+        let _lock = self.store.lock();
+        if !self.may_have_keys() {
+            self.delete_keys()?;
+            return Ok(false);
+        }
+        if !has_source {
+            return Ok(false);
+        }
+
+        // A load balancer that has served before must not fail its health check just because no server responds.
+        let has_served = std::fs::read_to_string(&self.config).is_ok_and(|text| is_ours(&text));
+        let is_new = !has_served && self.store.entries().is_ok_and(|entries| entries.is_empty());
+        if is_new
+            && let Err(error) =
+                self.store.write(store::WAITING, &format!("{} missing\n", store::WAITING_KEY))
+        {
+            // The configuration file cannot be written either, and has a finding.
+            warn!(%error, "the directory for certificates is not prepared");
+        }
+
+        Ok(self.store.is_waiting())
+    }
+
+    /// Whether HAProxy no longer has a file from before the sink was hardened, whose labels could read keys. Blocks.
+    pub fn has_hardened_file(&self) -> bool {
+        // During a reload the file is newer than what HAProxy has.
+        let _lock = self.store.lock();
+
+        match std::fs::read_to_string(&self.config) {
+            Ok(text) => head::is_hardened(&text),
+            Err(error) => error.kind() == io::ErrorKind::NotFound,
+        }
+    }
+
+    /// Follows a change of the agent's sinks. `running` are all HAProxy sinks that run now.
+    pub fn note_sinks(self: &Arc<Custody>, running: &[&Arc<Custody>]) {
+        let must_delete = if running.iter().any(|other| Arc::ptr_eq(other, self)) {
+            let is_exposed = self.is_hardened && running.iter().any(|other| !other.is_hardened);
+            if is_exposed == self.is_exposed() {
+                return;
+            }
+
+            self.exposure.send_replace(is_exposed);
+            is_exposed
+        } else {
+            // A successor with the same file decides for itself.
+            self.end();
+            running.iter().all(|other| other.config != self.config)
+        };
+
+        if must_delete {
+            let custody = Arc::clone(self);
+            tokio::task::spawn_blocking(move || {
+                let _lock = custody.store.lock();
+                if let Err(finding) = custody.delete_keys() {
+                    warn!(detail = finding.detail, "private keys are not deleted");
+                }
+            });
+        }
+    }
+
+    fn delete_keys(&self) -> Result<(), Finding> {
+        let directory = self.store.directory().display();
+        let had_keys = self.store.delete_keys().map_err(|error| {
+            let detail = format!("{directory}: {error}; delete the files *.pem there");
+            Finding::failure("private keys not deleted", detail)
+        })?;
+
+        if had_keys {
+            info!(%directory, "the keys of sites are deleted, because this sink may no longer have them");
+        }
+        Ok(())
+    }
+}

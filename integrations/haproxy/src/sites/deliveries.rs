@@ -1,0 +1,197 @@
+//! Follows what the servers deliver. An error changes nothing on disk.
+
+use super::custody::Custody;
+use super::intake::{self, IntakeError, Rejected, Saved};
+use crate::process::Process;
+use algorithms::Backoff;
+use model::site::{Challenge, Fingerprint};
+use rutter_core::{Delivery, DeliveryError, DeliveryRequest, KeyGrant, SiteCertificates};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep};
+use tracing::debug;
+
+/// The time until a failed request is retried. An order waits for every load balancer, so it stays short.
+const RETRIES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
+
+/// How long requests must fail before that explains a missing certificate. An election is quicker.
+const LASTING: Duration = Duration::from_secs(30);
+
+/// How often a sink that has just been hardened checks whether HAProxy has loaded its new file.
+const HARDENING_INTERVAL: Duration = Duration::from_millis(500);
+
+/// What is known from the servers. The certificates themselves are in the store.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Received {
+    /// `None` before the first delivery.
+    pub challenges: Option<Vec<Challenge>>,
+    /// `None` before the first delivery.
+    pub grant: Option<KeyGrant>,
+    pub rejected: BTreeMap<Fingerprint, Rejected>,
+    /// Whether the store has all that the servers have for this load balancer.
+    pub is_whole: bool,
+    /// Set if the last request has failed.
+    pub outage: Option<Outage>,
+    /// Why the last delivery is not in the store.
+    pub unsaved: Option<String>,
+}
+
+/// Requests that fail.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Outage {
+    pub reason: String,
+    /// Whether they have failed for [`LASTING`].
+    pub is_lasting: bool,
+}
+
+/// The task that asks the servers.
+pub struct Follower {
+    pub source: Arc<dyn SiteCertificates>,
+    pub custody: Arc<Custody>,
+    pub process: Process,
+    /// Each message also means that the store may have changed.
+    pub receipts: watch::Sender<Arc<Received>>,
+}
+
+/// How far the follower has got.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Progress {
+    /// It has all of this version.
+    Whole(u64),
+    /// Further keys are to come.
+    Partial,
+    /// It must ask from the start, after a back-off.
+    Failed,
+}
+
+impl Follower {
+    pub async fn run(self) {
+        let mut exposure = self.custody.watch_exposure();
+        let mut retries = RETRIES;
+        let mut progress = Progress::Failed;
+        let mut failing_since = None;
+
+        loop {
+            exposure.mark_unchanged();
+            let request = self.request(progress).await;
+            let has_asked_for_keys = request.is_hardened;
+
+            let response = tokio::select! {
+                response = self.source.next(request) => response,
+                _ = exposure.changed() => {
+                    progress = Progress::Failed;
+                    continue;
+                }
+            };
+
+            progress = match response {
+                Ok(delivery) => {
+                    failing_since = None;
+                    self.accept(delivery, has_asked_for_keys).await
+                }
+                Err(error) => {
+                    self.note_failure(error, *failing_since.get_or_insert_with(Instant::now));
+                    Progress::Failed
+                }
+            };
+
+            if progress == Progress::Failed {
+                sleep(retries.next_wait()).await;
+            } else {
+                retries.reset();
+            }
+        }
+    }
+
+    async fn request(&self, progress: Progress) -> DeliveryRequest {
+        let is_hardened = self.custody.may_have_keys();
+        while is_hardened && progress == Progress::Failed && !self.has_hardened_file().await {
+            debug!("no keys are requested until HAProxy has loaded a hardened file");
+            sleep(HARDENING_INTERVAL).await;
+        }
+
+        let custody = Arc::clone(&self.custody);
+        let mut held = spawn_blocking(move || custody.store.held()).await.unwrap_or_default();
+        if progress == Progress::Partial {
+            // Otherwise rejected certificates could fill every response.
+            held.extend(self.receipts.borrow().rejected.keys());
+        }
+
+        let known = match progress {
+            Progress::Whole(version) => Some(version),
+            Progress::Partial | Progress::Failed => None,
+        };
+        DeliveryRequest { is_hardened, groups: self.custody.groups.clone(), held, known }
+    }
+
+    async fn has_hardened_file(&self) -> bool {
+        let custody = Arc::clone(&self.custody);
+
+        spawn_blocking(move || custody.has_hardened_file()).await.unwrap_or(false)
+    }
+
+    async fn accept(&self, delivery: Delivery, has_asked_for_keys: bool) -> Progress {
+        let Delivery { version, granted, certificates, challenges } = delivery;
+
+        // A CA is waiting for the challenges, so they do not wait for the certificates.
+        self.publish(|received| {
+            received.challenges = Some(challenges);
+            received.grant = Some(granted);
+            received.outage = None;
+            received.is_whole = !has_asked_for_keys;
+        });
+        if !has_asked_for_keys {
+            return Progress::Whole(version);
+        }
+
+        let has_keys = certificates.iter().any(|certificate| certificate.pem.is_some());
+        let custody = Arc::clone(&self.custody);
+        let process = self.process.clone();
+        let before = Arc::clone(&self.receipts.borrow());
+        let save = move || intake::save(&certificates, &before.rejected, &custody, &process);
+
+        match spawn_blocking(save).await {
+            Ok(Ok(Saved { rejected, lacks_keys })) => {
+                self.publish(|received| {
+                    received.rejected = rejected;
+                    received.is_whole = !lacks_keys;
+                    received.unsaved = None;
+                });
+
+                if !lacks_keys {
+                    Progress::Whole(version)
+                } else if has_keys {
+                    Progress::Partial
+                } else {
+                    Progress::Failed
+                }
+            }
+            Ok(Err(IntakeError::NotAllowed)) | Err(_) => Progress::Failed,
+            Ok(Err(error)) => {
+                self.publish(|received| received.unsaved = Some(error.to_string()));
+                Progress::Failed
+            }
+        }
+    }
+
+    fn note_failure(&self, error: DeliveryError, since: Instant) {
+        debug!(%error, "no certificates were delivered");
+
+        self.publish(|received| match error {
+            DeliveryError::Unsupported => {
+                received.is_whole = true;
+                received.outage = None;
+            }
+            DeliveryError::Unavailable(reason) => {
+                received.outage = Some(Outage { reason, is_lasting: since.elapsed() >= LASTING });
+            }
+        });
+    }
+
+    fn publish(&self, change: impl FnOnce(&mut Received)) {
+        self.receipts.send_modify(|received| change(Arc::make_mut(received)));
+    }
+}

@@ -1,0 +1,363 @@
+//! Makes the running HAProxy match the store and the routes, and reads back what is in effect.
+//!
+//! Each step holds the store's lock, so it never runs during a reload, and changes a bounded number of certificates.
+
+use super::custody::Custody;
+use super::deliveries::Received;
+use super::effect::{Certificates, Effect, Obstacle};
+use super::list::{self, Entry};
+use super::store::{self, Store};
+use super::wishes::Wishes;
+use super::worker::{Entries, Listed, Worker};
+use crate::process::{Process, master};
+use crate::sink::old_workers;
+use model::Timestamp;
+use model::route::Host;
+use model::site::Challenge;
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+use tracing::debug;
+
+/// The most certificates that one step adds, and that it removes. Reloads and challenges wait for one step at most.
+const PORTION: usize = 25;
+
+/// How long HAProxy may take for a command.
+const COMMAND_LIMIT: Duration = Duration::from_secs(3);
+
+/// When a step is repeated that a worker has held up.
+const RETRY: Duration = Duration::from_millis(500);
+
+/// How often the clock, the operator's files and HAProxy are looked at while there is any certificate.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// The task that talks to HAProxy.
+pub struct Loader {
+    custody: Arc<Custody>,
+    process: Process,
+    last: Arc<Effect>,
+    /// The entries that the worker of `last` takes only by a reload.
+    refused: BTreeSet<Entry>,
+}
+
+/// One pass over everything.
+struct Step {
+    effect: Effect,
+    /// When the next one is due; `None` if only a change needs one.
+    next: Option<Duration>,
+}
+
+/// The difference between the list on disk and in HAProxy.
+struct Difference {
+    missing: Vec<Entry>,
+    surplus: Vec<Listed>,
+}
+
+impl Loader {
+    pub fn new(custody: Arc<Custody>, process: Process) -> Loader {
+        Loader { custody, process, last: Arc::default(), refused: BTreeSet::new() }
+    }
+
+    pub async fn run(
+        mut self,
+        mut wishes: watch::Receiver<Arc<Wishes>>,
+        mut received: watch::Receiver<Arc<Received>>,
+        effects: watch::Sender<Arc<Effect>>,
+    ) {
+        loop {
+            let effect = Effect {
+                wishes: Arc::clone(&wishes.borrow_and_update()),
+                received: Arc::clone(&received.borrow_and_update()),
+                ..Effect::default()
+            };
+            let work = move || (self.step(effect), self);
+            let Ok((Some(step), loader)) = tokio::task::spawn_blocking(work).await else { return };
+
+            self = loader;
+            self.last = Arc::new(step.effect);
+            if *effects.borrow() != self.last {
+                effects.send_replace(Arc::clone(&self.last));
+            }
+
+            tokio::select! {
+                changed = wishes.changed() => if changed.is_err() { return },
+                // Without a source of certificates, this channel is closed.
+                Ok(()) = received.changed() => {}
+                () = tokio::time::sleep(step.next.unwrap_or_default()), if step.next.is_some() => {}
+            }
+        }
+    }
+
+    /// `None` if the sink has ended.
+    fn step(&mut self, effect: Effect) -> Option<Step> {
+        let custody = Arc::clone(&self.custody);
+        let _lock = custody.lock()?;
+
+        let mut step = Step { effect, next: None };
+        step.effect.obstacle = Obstacle::of(&custody);
+        step.effect.is_waiting = custody.store.is_waiting();
+
+        if let Err(error) = self.follow(&mut step) {
+            debug!(%error, "HAProxy's certificates and challenges are unknown");
+            step.effect.forget_worker();
+
+            // The sink tells when a HAProxy runs again.
+            step.next = step.effect.wishes.worker.and(Some(RETRY));
+        }
+
+        step.effect.findings = step.effect.find_problems(custody.store.directory(), now());
+        Some(step)
+    }
+
+    fn follow(&mut self, step: &mut Step) -> io::Result<()> {
+        let custody = Arc::clone(&self.custody);
+        let store = &custody.store;
+        let challenges = step.effect.received.challenges.as_deref().map(challenge_entries);
+        if let Some(challenges) = &challenges {
+            save_map(store, store::CHALLENGES, challenges, &mut step.effect);
+        }
+
+        step.effect.own = self.own_certificates(&step.effect.wishes);
+        if !step.effect.own.is_empty() {
+            step.next = Some(INTERVAL);
+        }
+
+        // Without the directory, the configuration has no route and takes no delivered certificate.
+        if !store.directory().exists() {
+            step.effect.worker = step.effect.wishes.worker;
+            return Ok(());
+        }
+
+        let socket = self.process.socket();
+        let query = |command: &str| master::request(&socket, command, COMMAND_LIMIT);
+        let worker = Worker(&query);
+        let pid = worker.pid()?;
+        if self.last.worker != Some(pid) {
+            self.refused.clear();
+        }
+
+        let is_done = self.follow_certificates(&worker, step)?;
+        self.follow_challenges(&worker, challenges.as_ref(), step)?;
+
+        if is_done && step.effect.received.is_whole && step.effect.wishes.ports.is_some() {
+            save_map(store, store::WAITING, &Entries::new(), &mut step.effect);
+            worker.follow_map(&store.path(store::WAITING), &Entries::new())?;
+            step.effect.is_waiting = false;
+        }
+
+        if worker.pid()? != pid {
+            return Err(io::Error::other("somebody else has reloaded HAProxy"));
+        }
+        step.effect.worker = Some(pid);
+        Ok(())
+    }
+
+    /// The operator's certificates that HAProxy has loaded for the HTTPS port.
+    fn own_certificates(&self, wishes: &Wishes) -> Certificates {
+        let mut certificates = Certificates::default();
+        let Some(ports) = wishes.ports.as_ref().filter(|ports| ports.is_https_open) else {
+            return certificates;
+        };
+
+        for copy in ports.own_certificates.iter().flat_map(|it| self.process.loaded_copies(it)) {
+            if let Some(leaf) = self.custody.store.leaf(&copy) {
+                certificates.add(&leaf.names, &leaf);
+            }
+        }
+        certificates
+    }
+
+    /// Returns whether HAProxy has all certificates that it can get.
+    fn follow_certificates(&mut self, worker: &Worker<'_>, step: &mut Step) -> io::Result<bool> {
+        let custody = Arc::clone(&self.custody);
+        let store = &custody.store;
+        let desired = store.entries()?;
+        if !desired.is_empty() {
+            step.sooner(INTERVAL);
+        }
+
+        let loaded = self.process.delivered();
+        if let Some(loaded) = &loaded
+            && loaded.is_outdated(store, &desired)
+        {
+            step.effect.yielded = Some(loaded.names.clone());
+            step.effect.reload = Some("a delivered certificate has the name of one in `ssl_certs`");
+        }
+
+        let Some(mut listed) = worker.certificates(store)? else {
+            if !desired.is_empty() && loaded.is_some_and(|loaded| loaded.names.is_empty()) {
+                step.effect.reload = Some("the first certificate opens the HTTPS port");
+            }
+
+            follow_redirects(worker, store, &Certificates::default(), &mut step.effect)?;
+            return Ok(step.effect.reload.is_none());
+        };
+
+        // A certificate goes only after its successor has come, and after the redirects that need it have gone.
+        if self.add_portion(worker, Difference::new(&desired, &listed).missing)? {
+            listed = worker.certificates(store)?.unwrap_or_default();
+        }
+
+        let Difference { missing, mut surplus } = Difference::new(&desired, &listed);
+        let mut awaited: Vec<Host> = missing.iter().flat_map(|it| it.names.clone()).collect();
+        if step.effect.yielded.is_some() {
+            awaited.extend(step.effect.own.names().cloned());
+        }
+        surplus.retain(|old| !list::overlap(&old.entry.names, &awaited));
+
+        let leaving = BTreeSet::from_iter(surplus.iter().map(|it| &it.entry));
+        let staying = listed.iter().filter(|it| !leaving.contains(&it.entry));
+        follow_redirects(worker, store, &self.presented(staying), &mut step.effect)?;
+
+        for old in surplus.iter().take(PORTION) {
+            if !worker.remove(old, store)? {
+                step.effect.reload = Some("HAProxy does not remove a certificate at run time");
+            } else {
+                step.sooner(Duration::ZERO);
+            }
+        }
+        if !surplus.is_empty() {
+            listed = worker.certificates(store)?.unwrap_or_default();
+        }
+        step.effect.delivered = self.presented(listed.iter());
+
+        if missing.iter().any(|entry| !self.refused.contains(entry)) {
+            step.sooner(Duration::ZERO);
+        } else if !missing.is_empty() {
+            step.effect.reload = Some("HAProxy does not take a certificate at run time");
+        }
+        Ok(missing.is_empty() && step.effect.reload.is_none())
+    }
+
+    /// Adds some of the missing entries. Returns whether it has tried any.
+    fn add_portion(&mut self, worker: &Worker<'_>, mut missing: Vec<Entry>) -> io::Result<bool> {
+        let store = &self.custody.store;
+        missing.retain(|entry| !self.refused.contains(entry));
+        missing.truncate(PORTION);
+        if missing.is_empty() {
+            return Ok(false);
+        }
+
+        worker.abort_leftover(store)?;
+        for entry in missing {
+            debug!(fingerprint = %entry.fingerprint, "HAProxy gets a certificate");
+            if !worker.add(&entry, store)? {
+                self.refused.insert(entry);
+            }
+        }
+        Ok(true)
+    }
+
+    /// What clients get from these entries.
+    fn presented<'l>(&self, listed: impl Iterator<Item = &'l Listed>) -> Certificates {
+        let store = &self.custody.store;
+        let mut certificates = Certificates::default();
+
+        for Listed { entry, .. } in listed {
+            // The file of a certificate that is being replaced is gone already.
+            let saved = store.leaf(&list::file(store.directory(), entry.fingerprint));
+            if let Some(leaf) = saved.or_else(|| self.last.delivered.leaf(entry.fingerprint)) {
+                certificates.add(&entry.names, &leaf);
+            }
+        }
+        certificates
+    }
+
+    /// `desired` is `None` before the first delivery, when HAProxy keeps what it has.
+    fn follow_challenges(
+        &self,
+        worker: &Worker<'_>,
+        desired: Option<&Entries>,
+        step: &mut Step,
+    ) -> io::Result<()> {
+        let Some(desired) = desired else { return Ok(()) };
+        let map = self.custody.store.path(store::CHALLENGES);
+        let Some(mut answered) = worker.follow_map(&map, desired)? else { return Ok(()) };
+        if answered != *desired {
+            step.effect.reload = Some("HAProxy does not take a challenge at run time");
+        }
+        if desired.is_empty() && self.last.answered.is_empty() {
+            return Ok(());
+        }
+
+        // A proxy in front can pass the CA's request to an old worker, on a connection that it has kept.
+        let mut is_held_up = false;
+        self.process.visit_old_workers(|query| {
+            let ask = |command: &str| query(command).ok_or_else(|| io::Error::other("no response"));
+            let has_all =
+                Worker(&ask).follow_map(&map, desired).is_ok_and(|it| it.as_ref() == Some(desired));
+
+            is_held_up |= !has_all && old_workers::awaits_requests(query);
+        });
+
+        answered.retain(|key, response| desired.get(key) == Some(response));
+        if is_held_up {
+            debug!("new challenges wait for the idle connections of an old worker");
+            answered.retain(|key, _| self.last.answered.contains_key(key));
+            step.sooner(RETRY);
+        }
+        step.effect.answered = answered;
+        Ok(())
+    }
+}
+
+impl Step {
+    fn sooner(&mut self, delay: Duration) {
+        self.next = Some(self.next.map_or(delay, |next| next.min(delay)));
+    }
+}
+
+impl Difference {
+    fn new(desired: &[Entry], listed: &[Listed]) -> Difference {
+        let wanted = BTreeSet::from_iter(desired);
+        let present = BTreeSet::from_iter(listed.iter().map(|it| &it.entry));
+
+        Difference {
+            missing: desired.iter().filter(|it| !present.contains(it)).cloned().collect(),
+            surplus: listed.iter().filter(|it| !wanted.contains(&it.entry)).cloned().collect(),
+        }
+    }
+}
+
+/// Redirects the hosts that have a valid certificate, among the operator's or the `delivered` ones.
+fn follow_redirects(
+    worker: &Worker<'_>,
+    store: &Store,
+    delivered: &Certificates,
+    effect: &mut Effect,
+) -> io::Result<()> {
+    // After the agent's start, HAProxy keeps its redirects until the routes and the ports are known.
+    if effect.wishes.ports.is_none() {
+        return Ok(());
+    }
+
+    let now = now();
+    let can_serve = |host: &Host| effect.choice(host, delivered).is_some_and(|it| it.expires > now);
+    let redirects = effect.wishes.redirects(can_serve);
+
+    save_map(store, store::REDIRECTS, &redirects, effect);
+    let present = worker.follow_map(&store.path(store::REDIRECTS), &redirects)?;
+    if present.is_some_and(|present| present != redirects) {
+        effect.reload = Some("HAProxy does not take a redirect at run time");
+    }
+    Ok(())
+}
+
+fn challenge_entries(challenges: &[Challenge]) -> Entries {
+    challenges.iter().map(|it| (Effect::key_of(it), it.response().to_owned())).collect()
+}
+
+/// A full disk must not fail the orders of the whole cluster, so the running HAProxy gets the entries in any case.
+fn save_map(store: &Store, name: &str, entries: &Entries, effect: &mut Effect) {
+    let text: String = entries.iter().map(|(key, value)| format!("{key} {value}\n")).collect();
+
+    if let Err(error) = store.write(name, &text) {
+        effect.unsaved = Some(error.to_string());
+    }
+}
+
+fn now() -> Timestamp {
+    Timestamp(u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0))
+}

@@ -1,5 +1,8 @@
 //! What is written after changes that were made at run time: the configuration file, so that HAProxy finds the
 //! truth after a crash or a reload by an operator, and the memory of the routes.
+//!
+//! The file can only be replaced as a whole, and has megabytes for thousands of servers. So changes that concern only
+//! servers are written within a budget of bytes. The sink corrects the servers of a HAProxy that has loaded an older file.
 
 use crate::configuration::Configuration;
 use crate::process::Process;
@@ -18,6 +21,15 @@ const DELAY: Duration = Duration::from_millis(250);
 /// The shortest time between the beginnings of two writes, because the file of thousands of apps has megabytes.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// The average rate at which changes of servers may write to the disk: 177 MB a day.
+const BYTES_PER_SECOND: u64 = 2 << 10;
+
+/// How far writes may be ahead of that rate, so that a small file follows a rollout at once.
+const BURST: Duration = Duration::from_secs(128);
+
+/// What replacing a file costs besides its contents: a partly filled block, and its directory.
+const REPLACEMENT_BYTES: usize = 8 << 10;
+
 /// The time until a file that could not be written is tried again.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -32,6 +44,8 @@ pub struct Files {
     due: Option<Instant>,
     /// Nothing is written before.
     earliest: Instant,
+    /// When the writes so far will have been within [`BYTES_PER_SECOND`].
+    paid_at: Instant,
     writing: Option<JoinHandle<(Contents, Result<bool, Finding>)>>,
     /// Why the last attempt has failed.
     pub diagnostic: Option<Finding>,
@@ -51,6 +65,36 @@ impl Contents {
         }
         same(&self.configuration, &other.configuration) && same(&self.memory, &other.memory)
     }
+
+    /// Whether both lead the same names to the same backends, whatever servers these have.
+    ///
+    /// A switch of a route must reach the file at once, or a restart of HAProxy would take it back.
+    fn has_routes_of(&self, other: &Contents) -> bool {
+        let (Some(own), Some(other)) = (&self.configuration, &other.configuration) else {
+            return false;
+        };
+        let texts = own.sections.iter().map(|section| &section.text);
+
+        own.maps == other.maps
+            && own.route_map == other.route_map
+            && texts.eq(other.sections.iter().map(|section| &section.text))
+    }
+
+    /// The share of the budget that it takes to write the configuration.
+    fn cost(&self) -> Duration {
+        let Some(configuration) = &self.configuration else { return Duration::ZERO };
+        let text = configuration.text().len() + REPLACEMENT_BYTES;
+
+        let mut maps = 0;
+        for map in configuration.maps.iter().chain(configuration.route_map.as_deref()) {
+            let lines = map.entries.iter().map(|(key, backend)| key.len() + backend.len() + 2);
+            maps += REPLACEMENT_BYTES + lines.sum::<usize>();
+        }
+
+        // A file with maps is written twice; see `process::file`.
+        let bytes = if maps == 0 { text } else { 2 * text + maps };
+        Duration::from_millis(bytes as u64 * 1000 / BYTES_PER_SECOND)
+    }
 }
 
 impl Files {
@@ -62,6 +106,7 @@ impl Files {
             written: Contents::default(),
             due: None,
             earliest: Instant::now(),
+            paid_at: Instant::now(),
             writing: None,
             diagnostic: None,
         }
@@ -89,7 +134,7 @@ impl Files {
                 }
             }
             let Some(due) = self.due else { return std::future::pending().await };
-            sleep_until(due.max(self.earliest)).await;
+            sleep_until(due.max(self.next_turn())).await;
             self.due = None;
             self.earliest = Instant::now() + INTERVAL;
             let process = self.process.clone();
@@ -102,11 +147,22 @@ impl Files {
         }
     }
 
+    /// The earliest time at which the newest contents may be written.
+    fn next_turn(&self) -> Instant {
+        if !self.newest.has_routes_of(&self.written) {
+            return self.earliest;
+        }
+
+        let debt = self.paid_at.saturating_duration_since(self.earliest);
+        self.earliest + debt.saturating_sub(BURST)
+    }
+
     /// Returns whether there is another diagnostic.
     fn ended(&mut self, ended: Option<(Contents, Result<bool, Finding>)>) -> bool {
         let diagnostic = match ended {
             Some((contents, Ok(is_written))) => {
                 if is_written {
+                    self.paid_at = self.paid_at.max(Instant::now()) + contents.cost();
                     self.written = contents;
                 }
                 None
@@ -168,4 +224,32 @@ pub fn load(process: &Process) -> Memory {
     }
     let text = std::fs::read(path).unwrap_or_default();
     serde_json::from_slice(&text).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::configuration::{Backend, Map, Section};
+
+    fn contents(text: &str, spare_servers: usize, lane: &str) -> Contents {
+        let backend = Some(Backend { slots: spare_servers, ..Backend::default() });
+        let entries = vec![("shop.example/".to_owned(), lane.to_owned())];
+        let configuration = Configuration {
+            sections: vec![Arc::new(Section { text: text.to_owned(), backend })],
+            route_map: Some(Arc::new(Map { entries, ..Map::default() })),
+            ..Configuration::default()
+        };
+
+        Contents { configuration: Some(Arc::new(configuration)), memory: None }
+    }
+
+    #[test]
+    fn only_changes_of_servers_wait_for_the_budget() {
+        let written = contents("backend web", 1, "web.r1");
+
+        assert!(contents("backend web", 2, "web.r1").has_routes_of(&written));
+        assert!(!contents("backend web", 1, "web.r2").has_routes_of(&written));
+        assert!(!contents("backend api", 1, "web.r1").has_routes_of(&written));
+        assert!(!written.has_routes_of(&Contents::default()));
+    }
 }

@@ -159,6 +159,8 @@ pub struct EventLoop {
     reported: BTreeSet<Folded>,
     /// When the reports in `reported` are to be stored.
     report_due: Option<Moment>,
+    /// When the store was last told of a report that changed nothing.
+    heartbeat_noted: Option<Moment>,
     tasks: JoinSet<Task>,
     probes: HashMap<Id, RunningProbe>,
     /// The rows that are registered here, but that another reconciler owns in the catalog.
@@ -260,6 +262,7 @@ impl EventLoop {
             result_waiters: Vec::new(),
             reported: BTreeSet::new(),
             report_due: None,
+            heartbeat_noted: None,
             tasks: JoinSet::new(),
             probes: HashMap::new(),
             conflicts: BTreeSet::new(),
@@ -566,7 +569,7 @@ impl EventLoop {
     async fn close(mut self) {
         self.tasks.shutdown().await;
         self.rewrite_if_unwritable();
-        self.store_reports();
+        self.store_last_reports();
 
         let store = self.store;
         // Joins the store's thread, which first syncs pending writes.

@@ -4,7 +4,7 @@ use crate::checks::MAX_PROBES;
 use crate::counters::{AgentCollector, Metrics};
 use crate::event_loop::{EventLoop, Outputs, PendingResults, Request};
 use crate::local::{AddressChange, Local, Operation};
-use crate::store::{Done, StartError, Store};
+use crate::store::{Done, StartError, Store, heartbeats};
 use crate::time::WallTime;
 use algorithms::sync::lock;
 use model::acl::Secret;
@@ -149,9 +149,11 @@ pub fn start(
             Some(data) => {
                 let directory = data.join("agent");
                 let path = directory.clone();
-                let opened = tokio::task::spawn_blocking(move || Store::open(&directory));
-                let (store, operations, done) =
-                    opened.await.expect("opening the store does not panic")?;
+                let open = move || (Store::open(&directory), heartbeats::last(&directory));
+                let (opened, last_heartbeat) =
+                    tokio::task::spawn_blocking(open).await.expect("opening does not panic");
+                let (store, operations, done) = opened?;
+
                 for operation in operations {
                     // An operation that was rejected originally is rejected again, because the
                     // state is the same.
@@ -159,7 +161,13 @@ pub fn start(
                         return Err(StartError::Newer { path });
                     }
                 }
-                local.restored(WallTime::now());
+
+                if let Some(last) = last_heartbeat {
+                    local.repeat_reports(last);
+                }
+                for dropped in local.restored(WallTime::now()) {
+                    store.append_lazily(&Operation::TtlState(dropped));
+                }
                 (store, done)
             }
         };

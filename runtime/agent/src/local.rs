@@ -293,6 +293,18 @@ impl Local {
         Arc::make_mut(held).check.take_result_of(last);
     }
 
+    /// Lets each report last as if it had been repeated at `last`. Must precede [`Local::restored`].
+    pub fn repeat_reports(&mut self, last: WallTime) {
+        for (id, held) in self.checks.clone() {
+            if let Kind::Ttl(ttl) = held.kind()
+                && held.expires.is_some_and(|expires| expires < last + ttl)
+            {
+                let repeated = LocalCheck { expires: Some(last + ttl), ..LocalCheck::clone(&held) };
+                self.checks.insert(id, Arc::new(repeated));
+            }
+        }
+    }
+
     /// Must be called after the store was read. Checks without a valid result become critical until
     /// they have one.
     ///
@@ -300,7 +312,9 @@ impl Local {
     /// accepted none. Only after [`MAX_OUTAGE`] it becomes critical. So does one that only has an
     /// initial status (recorded Consul behaviour), unless the status comes from a file, which still has
     /// it. For a probe or an alias, the catalog keeps the last known status until the first result.
-    pub fn restored(&mut self, now: WallTime) {
+    ///
+    /// Returns what the store must record, so that later heartbeats of other checks do not revive the dropped reports.
+    pub fn restored(&mut self, now: WallTime) -> Vec<TtlState> {
         let stale: Vec<(Folded, Arc<LocalCheck>)> = self
             .checks
             .iter()
@@ -314,8 +328,20 @@ impl Local {
             })
             .map(|(id, held)| (id.clone(), Arc::clone(held)))
             .collect();
+
+        let mut dropped = Vec::new();
         for (id, held) in stale {
             let mut held = Arc::unwrap_or_clone(held);
+            if held.check.status != Status::Critical
+                && let Some(report) = held.ttl_state()
+            {
+                dropped.push(TtlState {
+                    status: Status::Critical,
+                    output: Text::default(),
+                    ..report
+                });
+            }
+
             held.unproven = matches!(held.kind(), Kind::Probe(_) | Kind::Alias);
             held.expires = None;
             held.check.status = Status::Critical;
@@ -323,6 +349,7 @@ impl Local {
             held.check.set_expired(false);
             self.checks.insert(id, Arc::new(held));
         }
+        dropped
     }
 
     /// The fewest operations that result in this state, for a compacted store.

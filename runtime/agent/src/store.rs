@@ -4,12 +4,14 @@
 //! once, so with many concurrent writers there are far fewer syncs than operations. When the file
 //! has grown to several times the size of its contents, it is compacted: written again, synced and
 //! renamed. Reports on TTL checks are written without waiting for a sync, because clients repeat
-//! them, and if one is lost, its check only becomes critical sooner.
+//! them, and if one is lost, its check only becomes critical sooner. A report that changes
+//! nothing is not written at all; see `heartbeats`.
 //!
 //! A full or read-only disk makes the store *unwritable*. The agent then withdraws instances in memory only, so the file
 //! is outdated, and nothing is appended to it until a compaction has replaced it.
 
 mod frame;
+pub mod heartbeats;
 mod record;
 mod writer;
 
@@ -176,10 +178,17 @@ impl Store {
 
     /// Appends an operation that is synced later, without a message.
     pub fn append_lazily(&self, operation: &Operation) {
-        if let Some(jobs) = &self.jobs {
-            // If the writer has ended, it already reported why.
-            let _ = jobs.send(Job::Append { payload: encode(operation), ticket: None });
-        }
+        self.send_lazily(Job::Append { payload: encode(operation), ticket: None });
+    }
+
+    /// Notes that TTL checks get reports which are not stored.
+    pub fn note_heartbeats(&self) {
+        self.send_lazily(Job::NoteHeartbeats);
+    }
+
+    /// Notes that the operations so far include the last report on each TTL check.
+    pub fn forget_heartbeats(&self) {
+        self.send_lazily(Job::ForgetHeartbeats);
     }
 
     /// Compacts the store: replaces all operations with these.
@@ -196,6 +205,13 @@ impl Store {
     /// How many times it was synced.
     pub fn syncs(&self) -> u64 {
         self.metrics.syncs()
+    }
+
+    fn send_lazily(&self, job: Job) {
+        if let Some(jobs) = &self.jobs {
+            // If the writer has ended, it already reported why.
+            let _ = jobs.send(job);
+        }
     }
 
     fn send(&self, job: Job, done: impl FnOnce() -> Done) {

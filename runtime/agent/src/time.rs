@@ -30,7 +30,12 @@ pub struct WallTime(pub u64);
 impl WallTime {
     /// The current time.
     pub fn now() -> WallTime {
-        let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        WallTime::of(SystemTime::now())
+    }
+
+    /// A time of the system's clock.
+    pub fn of(time: SystemTime) -> WallTime {
+        let since = time.duration_since(UNIX_EPOCH).unwrap_or_default();
         WallTime(u64::try_from(since.as_millis()).unwrap_or(u64::MAX))
     }
 

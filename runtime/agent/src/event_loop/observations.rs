@@ -6,7 +6,8 @@ use crate::counters::count;
 use crate::handle::Scripts;
 use crate::local::{Observed, Operation, Touched, TtlState};
 use crate::probe::{self, Limits, Observation};
-use crate::time::WallTime;
+use crate::store::heartbeats;
+use crate::time::{Moment, WallTime};
 use model::{CheckId, Folded, Status};
 use std::time::Duration;
 use tokio::sync::oneshot;
@@ -43,7 +44,7 @@ impl EventLoop {
         }
     }
 
-    /// Processes a report on a TTL check. It takes effect immediately and is stored later.
+    /// Processes a report on a TTL check. It takes effect immediately, and is stored later unless it changes nothing.
     pub(super) fn observe(&mut self, id: CheckId, status: Status, output: String, reply: Reply) {
         let folded = id.fold();
         let spec = self.local.check(&folded).map(|held| held.spec());
@@ -58,6 +59,7 @@ impl EventLoop {
         let expires = WallTime::now() + ttl;
         let now = self.now();
         let input = Input::Reported { id: folded.clone(), status: status.clone(), output };
+        let before = self.last_report(&folded);
         let mut change = None;
         for output in self.checks.step(input, now) {
             if let Output::Result { id, status, output } = output {
@@ -65,12 +67,42 @@ impl EventLoop {
             }
         }
         self.wake_result_waiters(&folded, &status);
-        self.reported.insert(folded);
-        self.report_due.get_or_insert(now + REPORT_DELAY);
+
+        let before = before.map(|report| TtlState { expires, ..report });
+        if before == self.last_report(&folded) {
+            self.note_heartbeat(now);
+        } else {
+            self.reported.insert(folded);
+            self.report_due.get_or_insert(now + REPORT_DELAY);
+        }
+
         match change {
             Some(change) => self.answer_when_visible(change, Some(reply)),
             None => answer(Some(reply), Ok(())),
         }
+    }
+
+    fn last_report(&self, check: &Folded) -> Option<TtlState> {
+        self.local.check(check)?.ttl_state()
+    }
+
+    /// Notes that a report has arrived which is not stored.
+    fn note_heartbeat(&mut self, now: Moment) {
+        if self.heartbeat_noted.is_none_or(|noted| now.since(noted) >= heartbeats::PERIOD) {
+            self.heartbeat_noted = Some(now);
+            self.store.note_heartbeats();
+        }
+    }
+
+    /// Stores all reports with the times at which they expire, before the agent stops.
+    pub(super) fn store_last_reports(&mut self) {
+        if self.heartbeat_noted.is_none() {
+            return self.store_reports();
+        }
+
+        self.reported.extend(self.local.checks().map(|(id, _)| id.clone()));
+        self.store_reports();
+        self.store.forget_heartbeats();
     }
 
     /// Processes the result of a probe.
@@ -117,7 +149,7 @@ impl EventLoop {
     pub(super) fn store_reports(&mut self) {
         self.report_due = None;
         for id in std::mem::take(&mut self.reported) {
-            if let Some(state) = self.local.check(&id).and_then(|held| held.ttl_state()) {
+            if let Some(state) = self.last_report(&id) {
                 self.store.append_lazily(&Operation::TtlState(state));
             }
         }

@@ -161,3 +161,52 @@ impl CatalogReader for Panics {
         self.0.log_position()
     }
 }
+
+/// The status of a TTL check after a start, at which reports were last noted so many minutes ago.
+async fn status_after_crash(data: &Path, minutes: Option<u64>) -> Status {
+    if let Some(minutes) = minutes {
+        let noted = std::time::SystemTime::now() - Duration::from_secs(minutes * 60);
+        File::create(data.join("agent/heartbeats")).unwrap().set_modified(noted).unwrap();
+    }
+
+    let config = Config { data: Some(data.to_owned()), ..Config::new("n1".into()) };
+    let agent = start(config, FakeCatalog::new(Acl::default()).access()).await.unwrap();
+    let status = agent.registrar().check(&"beat".into()).unwrap().status.clone();
+    agent.shutdown().await;
+    status
+}
+
+#[tokio::test]
+async fn an_old_report_outlives_a_crash_only_if_heartbeats_arrived_until_shortly_before() {
+    use Status::{Critical, Passing};
+
+    for (starts, expected) in [
+        (&[Some(1)][..], Passing),
+        (&[Some(60)], Critical),
+        (&[None], Critical),
+        // The second note is about other checks.
+        (&[Some(60), Some(1)], Critical),
+    ] {
+        let data = tempfile::tempdir().unwrap();
+        let definition = CheckDefinition { ttl: Nanos::seconds(600), ..CheckDefinition::default() };
+        let check =
+            Check { id: "beat".into(), definition: Some(definition.into()), ..Check::default() };
+        let report = crate::local::TtlState {
+            id: "beat".into(),
+            status: Passing,
+            output: "".into(),
+            expires: WallTime(1),
+        };
+
+        let (store, ..) = Store::open(&data.path().join("agent")).unwrap();
+        store.append_lazily(&Operation::RegisterCheck(Box::new(check), None));
+        store.append_lazily(&Operation::TtlState(report));
+        drop(store);
+
+        let mut status = None;
+        for minutes in starts {
+            status = Some(status_after_crash(data.path(), *minutes).await);
+        }
+        assert_eq!(status, Some(expected), "{starts:?}");
+    }
+}

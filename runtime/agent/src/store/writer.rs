@@ -5,8 +5,8 @@
 //! ftruncate, rename, and fsync of the directory. After a failed sync, the contents of the file are
 //! unknown, so the process must exit.
 
-use super::frame;
 use super::{Done, GROWTH, Loss, SMALL};
+use super::{frame, heartbeats};
 use os::files::Draft;
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc::UnboundedSender;
-use tracing::{error, info, warn};
+use tracing::{debug, error, info, warn};
 
 /// The delay until lazily written operations are synced.
 const LAZY_SYNC: Duration = Duration::from_secs(1);
@@ -44,6 +44,10 @@ pub enum Job {
         /// The encoded operations, one payload per frame.
         payloads: Vec<Vec<u8>>,
     },
+    /// Note that reports arrive which are not stored.
+    NoteHeartbeats,
+    /// Remove that note, once the operations so far are on disk.
+    ForgetHeartbeats,
 }
 
 /// Values that other threads can read.
@@ -251,10 +255,34 @@ impl Writer {
                     let _ = answers.send(Done::Compacted);
                     None
                 }
+                Job::NoteHeartbeats => {
+                    // Without the note, checks only become critical sooner after a crash.
+                    if let Err(error) = heartbeats::note(&self.location.directory) {
+                        debug!(%error, "time of heartbeats not noted");
+                    }
+                    None
+                }
+                Job::ForgetHeartbeats => {
+                    self.forget_heartbeats();
+                    None
+                }
             };
         }
         if self.needs_sync() {
             self.sync_and_mark();
+        }
+    }
+
+    fn forget_heartbeats(&mut self) {
+        if self.needs_sync() {
+            self.sync_and_mark();
+        }
+
+        if self.broken.is_none()
+            && self.handle.is_ok()
+            && let Err(error) = heartbeats::forget(&self.location.directory)
+        {
+            debug!(%error, "time of heartbeats not removed");
         }
     }
 

@@ -144,6 +144,26 @@ async fn a_store_with_repeated_reports_has_a_limited_size() {
     assert!(world.checks().iter().all(|check| check.contains(" passing 29x")));
 }
 
+#[tokio::test(start_paused = true)]
+async fn reports_that_change_nothing_are_not_stored() {
+    let directory = tempfile::tempdir().unwrap();
+    let world = World::on(directory.path(), catalog()).await;
+    world.register("web", vec![ttl("beat", 1_000_000)]).await.unwrap();
+
+    for output in ["up", "still up"] {
+        for _ in 0..100 {
+            world.observe("beat", Status::Passing, output).await.unwrap();
+            tokio::time::advance(Duration::from_secs(2)).await;
+        }
+    }
+    world.agent.shutdown().await;
+
+    // One for each output, and one with the time of the last report.
+    let store = fs::read(directory.path().join("agent/registrations")).unwrap();
+    assert_eq!(store.windows(7).filter(|bytes| bytes == b"passing").count(), 3);
+    assert!(!directory.path().join("agent/heartbeats").exists());
+}
+
 #[tokio::test]
 async fn an_agent_does_not_start_with_a_corrupt_store() {
     let directory = tempfile::tempdir().unwrap();

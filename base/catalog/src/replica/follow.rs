@@ -70,6 +70,13 @@ impl Replica {
         changes.is_whole || changes.omitted.is_some() == self.is_filtered()
     }
 
+    /// Whether changes may remove rows because the agent's permissions have changed. Its own tokens do not count.
+    pub fn is_restricted_by(&self, changes: &Changes) -> bool {
+        let is_removal = |row: &Before| !row.exists() && !matches!(row, Before::Acl(..));
+
+        changes.visibility != self.visibility && changes.rows.iter().any(is_removal)
+    }
+
     /// Makes the next changes have all rows.
     pub fn forget_position(&mut self) {
         self.position = Position::default();

@@ -31,7 +31,7 @@ pub(super) struct Cache {
     pub replica: Replica,
     /// The cluster that the rows are from.
     pub cluster: Bytes,
-    /// Grows with each change of the rows or of the interests that needed them.
+    /// Grows with each change of the rows or of the interests that needed them, which must then be saved.
     pub version: u64,
     /// What has changed since the rows were saved.
     pub journal: Journal,
@@ -166,6 +166,7 @@ impl Cache {
         }
         if is_new {
             self.added.push(interest.clone());
+            self.journal.note_covered(interest);
         }
         self.publish_with(Touched::default(), std::slice::from_ref(interest));
         true
@@ -177,20 +178,40 @@ impl Cache {
             changes.use_wan_addresses();
         }
 
-        // A response with all rows may come from another cluster or drop rows that are now forbidden, and secrets must
-        // not reach the disk. In both cases the saved file is rewritten instead of appending to its journal.
-        let has_secrets = fetched.contains(&SECRETS) || self.replica.interests().contains(&SECRETS);
-        if changes.is_whole() || has_secrets {
-            self.journal.interrupt();
-        } else {
-            self.journal.record(&changes, fetched);
+        // A heartbeat only moves the position, which the next change states again. So it is not saved, unless it changes
+        // an index that clients wait for.
+        if changes.is_empty() && fetched.is_empty() {
+            let touched = self.replica.apply(changes.clone(), fetched);
+            if !touched.is_empty() {
+                self.record(&changes, fetched);
+            }
+            return self.publish(&touched);
         }
 
+        self.record(&changes, fetched);
         let touched = self.replica.apply(changes, fetched);
-        if !fetched.is_empty() || !touched.is_empty() {
-            self.version += 1;
-        }
         self.publish_with(touched, fetched);
+    }
+
+    /// Notes that a response must be saved.
+    fn record(&mut self, changes: &Changes, fetched: &[Interest]) {
+        self.version += 1;
+
+        // Rows of another cluster and rows that are now forbidden must leave the disk, and secrets must not reach it. So
+        // the saved file is rewritten instead of appending to its journal.
+        let has_secrets = fetched.contains(&SECRETS) || self.replica.interests().contains(&SECRETS);
+        if changes.is_whole() || self.replica.is_restricted_by(changes) || has_secrets {
+            self.journal.interrupt();
+        } else {
+            self.journal.record(changes, fetched);
+        }
+    }
+
+    /// Takes the rows of the last run, and shows all their interests.
+    pub fn restore(&mut self, replica: Replica) {
+        self.shown = replica.interests().clone();
+        self.replica = replica;
+        self.publish(&Touched::everything());
     }
 
     /// Replaces the rows with a copy into which the interest `fetched` was loaded, and shows that interest.
@@ -246,11 +267,14 @@ impl Cache {
             self.shown.remove(interest);
         }
         self.added.retain(|interest| !released.contains(interest));
-        self.replica.release(released);
-        self.journal.interrupt();
-
-        self.version += 1;
+        self.drop_rows_of(released);
         self.publish(&Touched::everything());
+    }
+
+    fn drop_rows_of(&mut self, released: &[Interest]) {
+        self.replica.release(released);
+        self.journal.record_release(released);
+        self.version += 1;
     }
 
     /// Makes the next response contain all rows, after a change to an older server that filters nothing.
@@ -283,12 +307,10 @@ impl Cache {
         }
 
         self.added.retain(|interest| self.shown.contains(interest));
-        self.replica.release(&released);
         if !released.is_empty() {
-            self.journal.interrupt();
+            self.drop_rows_of(&released);
         }
         self.shown = kept;
-        self.version += 1;
 
         // Requests that wait are woken, and so request their rows again.
         self.publish(&Touched::everything());

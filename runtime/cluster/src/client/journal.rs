@@ -1,30 +1,33 @@
 //! The changes that an agent has applied since it last saved all of its rows. `saved` writes and reads the file.
 //!
-//! Without them, an agent that was killed would start with rows that are some seconds old, and would serve instances
-//! again that its clients have seen go. Each record has a length, a checksum and an [`Entry`]. The checksum continues
-//! that of the saved rows, so a journal that belongs to other rows reads as empty.
+//! With them, an agent writes in proportion to what changes, and not to what it holds (decision 0101). Each record has a
+//! length, a checksum and an [`Entry`]. The checksum continues that of the saved rows, so a journal that belongs to other
+//! rows reads as empty.
 
 use crate::protocol::agents::{decode_interests, encode_interests};
 use bytes::{Buf, BufMut, Bytes};
-use catalog::{Changes, Interest, format};
+use catalog::{Changes, Interest, Replica, format};
 use prost::Message;
 
-/// The most bytes of changes in one journal. Beyond it, all rows are saved again.
-const MAX_BYTES: usize = 4 << 20;
+/// The most bytes of entries that wait for the disk. Beyond it, they are dropped and all rows are saved again.
+const MAX_UNWRITTEN_BYTES: usize = 4 << 20;
 
-/// One response of a server, encoded.
+/// The most releases in one journal. Replaying one examines all rows, so many of them would delay the next start.
+const MAX_RELEASES: usize = 16;
+
+/// One response of a server, or one release of interests.
 #[derive(Message)]
 pub(super) struct Entry {
+    /// Empty for a release. An older version cannot decode that, and ignores the rest of the journal.
     #[prost(bytes = "bytes", tag = "1")]
     changes: Bytes,
     #[prost(bytes = "vec", repeated, tag = "2")]
     fetched: Vec<Vec<u8>>,
-}
-
-/// One response of a server, as the cache applies it.
-pub(super) struct Replayed {
-    pub changes: Changes,
-    pub fetched: Vec<Interest>,
+    #[prost(bytes = "vec", repeated, tag = "3")]
+    released: Vec<Vec<u8>>,
+    /// The interests that have needed no fetch since the last release. Their rows outlive the released interests.
+    #[prost(bytes = "vec", repeated, tag = "4")]
+    covered: Vec<Vec<u8>>,
 }
 
 /// The entries that are not in the file yet. It records nothing until [`Journal::restart`] is called.
@@ -32,38 +35,84 @@ pub(super) struct Replayed {
 pub(super) struct Journal {
     /// `None` while entries cannot lead from the saved rows to the present rows.
     unwritten: Option<Vec<Entry>>,
-    /// The size of all entries since the last restart, written or not.
-    bytes: usize,
+    unwritten_bytes: usize,
+    /// For the next [`Entry::covered`]. Reads add them, and a read must not write to the disk.
+    covered: Vec<Interest>,
+    releases: usize,
 }
 
 impl Journal {
     /// Begins anew, because the present rows are being saved.
     pub fn restart(&mut self) {
-        *self = Journal { unwritten: Some(Vec::new()), bytes: 0 };
+        *self = Journal { unwritten: Some(Vec::new()), ..Journal::default() };
     }
 
     /// Stops recording until the next restart, because the rows have changed in a way that no entry describes.
     pub fn interrupt(&mut self) {
-        self.unwritten = None;
+        *self = Journal::default();
     }
 
-    /// Records a response. One without rows counts too, because the following responses build on its position.
+    /// Records a response.
     pub fn record(&mut self, changes: &Changes, fetched: &[Interest]) {
-        let Some(unwritten) = &mut self.unwritten else { return };
+        if self.unwritten.is_none() {
+            return;
+        }
 
         let changes = format::encode_changes(changes).into();
-        let entry = Entry { changes, fetched: encode_interests(fetched) };
-        self.bytes += entry.encoded_len();
-        unwritten.push(entry);
+        self.push(Entry { changes, fetched: encode_interests(fetched), ..Entry::default() });
+    }
 
-        if self.bytes > MAX_BYTES {
-            self.interrupt();
+    /// Notes a new interest whose rows other interests include.
+    pub fn note_covered(&mut self, interest: &Interest) {
+        if self.unwritten.is_some() {
+            self.covered.push(interest.clone());
         }
+    }
+
+    /// Records that interests were released.
+    pub fn record_release(&mut self, released: &[Interest]) {
+        self.releases += 1;
+        if self.releases > MAX_RELEASES {
+            return self.interrupt();
+        }
+
+        let covered = encode_interests(&std::mem::take(&mut self.covered));
+        self.push(Entry { released: encode_interests(released), covered, ..Entry::default() });
     }
 
     /// The entries since the last call; `None` if all rows must be saved instead.
     pub fn take_unwritten(&mut self) -> Option<Vec<Entry>> {
+        self.unwritten_bytes = 0;
         self.unwritten.as_mut().map(std::mem::take)
+    }
+
+    fn push(&mut self, entry: Entry) {
+        let Some(unwritten) = &mut self.unwritten else { return };
+
+        self.unwritten_bytes += entry.encoded_len();
+        unwritten.push(entry);
+
+        if self.unwritten_bytes > MAX_UNWRITTEN_BYTES {
+            self.interrupt();
+        }
+    }
+}
+
+impl Entry {
+    /// Applies it; `None`, with nothing changed, if this version cannot read it.
+    fn replay(&self, replica: &mut Replica) -> Option<()> {
+        if !self.changes.is_empty() {
+            let changes = format::decode_changes(&self.changes).ok()?;
+            replica.apply(changes, &decode_interests(&self.fetched).ok()?);
+            return Some(());
+        }
+
+        let released = decode_interests(&self.released).ok()?;
+        for interest in decode_interests(&self.covered).ok()? {
+            replica.add_covered(&interest);
+        }
+        replica.release(&released);
+        Some(())
     }
 }
 
@@ -79,22 +128,25 @@ pub(super) fn encode(base: u32, entries: &[Entry]) -> Vec<u8> {
     records
 }
 
-/// The responses up to the first record that is incomplete or damaged, as the last one may be after a crash.
-pub(super) fn decode(base: u32, mut records: &[u8]) -> impl Iterator<Item = Replayed> {
-    std::iter::from_fn(move || {
-        let length = records.try_get_u32().ok()?;
-        let expected = records.try_get_u32().ok()?;
-        let bytes = records.split_off(..length as usize)?;
-        if checksum(base, bytes) != expected {
-            return None;
+/// Applies the records up to the first that is incomplete or damaged, as the last ones may be after a power failure.
+pub(super) fn replay(base: u32, mut records: &[u8], replica: &mut Replica) {
+    while let Some(entry) = next_entry(base, &mut records) {
+        if entry.replay(replica).is_none() {
+            return;
         }
+    }
+}
 
-        let entry = Entry::decode(bytes).ok()?;
-        Some(Replayed {
-            changes: format::decode_changes(&entry.changes).ok()?,
-            fetched: decode_interests(&entry.fetched).ok()?,
-        })
-    })
+fn next_entry(base: u32, records: &mut &[u8]) -> Option<Entry> {
+    let length = records.try_get_u32().ok()?;
+    let expected = records.try_get_u32().ok()?;
+    let bytes = records.split_off(..length as usize)?;
+
+    // A power failure can leave zeros, which look like empty records.
+    if bytes.is_empty() || checksum(base, bytes) != expected {
+        return None;
+    }
+    Entry::decode(bytes).ok()
 }
 
 fn checksum(base: u32, bytes: &[u8]) -> u32 {

@@ -124,9 +124,7 @@ struct ClientState {
     vouched: AtomicU64,
     /// The last known servers that gossip does not list, while it lists no living server.
     forgotten_servers: Mutex<Vec<gossip::Member>>,
-    /// Notified when the rows of new interests have arrived.
-    fetched: Notify,
-    /// Notified when a response has changed rows.
+    /// Notified when a response has changed rows or interests.
     changed: Notify,
     large: large::LargeInterests,
     link: Link,
@@ -449,7 +447,7 @@ impl Client {
             self.tasks.iter().for_each(JoinHandle::abort);
             self.wan.remotes.stop();
             if let Some(saved) = &self.saved {
-                saved.save(&self.shared).await;
+                saved.finish(&self.shared).await;
             }
             self.members.gossip.shutdown().await;
         })
@@ -471,7 +469,6 @@ impl ClientState {
             vouched: AtomicU64::new(0),
             forgotten_servers: Mutex::default(),
             cache: cache.into(),
-            fetched: Notify::new(),
             changed: Notify::new(),
             large: large::LargeInterests::default(),
             link,

@@ -69,7 +69,6 @@ impl Transfer {
         }
 
         shared.cache.lock().await.replace(self.replica, self.interest);
-        shared.fetched.notify_one();
         shared.changed.notify_one();
         Ok(self.feed)
     }

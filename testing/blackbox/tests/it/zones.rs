@@ -204,7 +204,8 @@ fn a_joined_agent_answers_as_its_server_does_also_after_a_restart_without_it() -
         ensure!(ask(&agent, "-b 198.51.100.7 web.corp.internal")?.status == "REFUSED");
 
         eventually("saved rows", || {
-            let held = fs::read(agent.dir().join("data/held"))?;
+            let read = |name: &str| fs::read(agent.dir().join(name)).unwrap_or_default();
+            let held = ["data/held-changes", "data/held"].map(read).concat();
             ensure!(String::from_utf8_lossy(&held).contains("corp.internal"));
             Ok(())
         })?;

@@ -255,9 +255,6 @@ impl Replicator {
                 debug!(index = cache.replica.position().index.0, "server has sent all rows");
                 shared.histories.send_modify(|count| *count += 1);
             }
-            if !requested.is_empty() {
-                shared.fetched.notify_one();
-            }
             Ok(Ok(()))
         })
         .await

@@ -1,11 +1,19 @@
-//! What an agent finds on its disk after it was killed.
+//! What an agent writes to its disk, and what it finds there after it was killed.
 
 use super::*;
+use crate::client::cache::SECRETS;
+use crate::client::link::{Link, Route, SimulatedNetwork};
+use crate::client::tokens::Presenter;
 use crate::machine::Published;
-use catalog::{Acl, Command, Interest, Interests};
+use crate::protocol::agents::{Response, RpcFailure};
+use bytes::Bytes;
+use catalog::{Acl, Command, Interest, Interests, NodeKey, Replica};
 use doubles::FakeCatalog;
 use model::{Node, Owner, Tenant};
-use rutter_core::{CatalogReader, Waiters};
+use net::peers::Target;
+use rutter_core::{BoxFuture, CatalogReader, Waiters};
+use std::fs;
+use std::os::unix::fs::MetadataExt;
 use tempfile::TempDir;
 
 const REGISTRY: Interest = Interest::Registry(Tenant::DEFAULT);
@@ -13,109 +21,223 @@ const REGISTRY: Interest = Interest::Registry(Tenant::DEFAULT);
 /// An agent that holds all nodes of its server.
 struct Agent {
     server: Arc<FakeCatalog>,
-    cache: Cache,
-    data: TempDir,
-    checksum: u32,
+    shared: Arc<ClientState>,
+    saved: Saved,
+    _data: TempDir,
 }
 
-fn empty_cache() -> Cache {
-    let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
-    Cache::new(Acl::Off, published, Interests::default(), 1 << 20)
+struct NoNetwork;
+
+impl SimulatedNetwork for NoNetwork {
+    fn call(&self, _: &Target, _: Bytes) -> BoxFuture<'_, Result<Response, RpcFailure>> {
+        Box::pin(std::future::pending())
+    }
 }
 
 impl Agent {
-    /// It has saved one node.
-    fn new() -> Agent {
-        let server = FakeCatalog::new(Acl::Off);
-        let mut agent =
-            Agent { server, cache: empty_cache(), data: TempDir::new().unwrap(), checksum: 0 };
+    /// It has saved the node `first`.
+    async fn new() -> Agent {
+        let published = Arc::new(Published::new(Acl::Off, Vec::new(), Waiters::default()));
+        let mut cache = Cache::new(Acl::Off, Arc::clone(&published), Interests::default(), 1 << 30);
+        cache.cluster = "cluster".into();
+        let link =
+            Link::new(Route::Simulated(Arc::new(NoNetwork)), Presenter::new("n", None), None);
 
-        agent.follow(&[REGISTRY]);
-        agent.receive_node("first");
-        agent.save();
+        let data = TempDir::new().unwrap();
+        let agent = Agent {
+            server: FakeCatalog::new(Acl::Off),
+            shared: ClientState::new(Node::default(), published, cache, link, None),
+            saved: Saved::new(data.path()),
+            _data: data,
+        };
+
+        agent.follow(&[REGISTRY]).await;
+        agent.save_node("first", "").await;
         agent
     }
 
-    fn path(&self) -> PathBuf {
-        self.data.path().join("held")
-    }
-
-    fn follow(&mut self, fetched: &[Interest]) {
-        let replica = &self.cache.replica;
+    async fn follow(&self, fetched: &[Interest]) {
+        let mut cache = self.shared.cache.lock().await;
+        let replica = &cache.replica;
         let changes =
             self.server.view().changes(replica.position(), None, replica.interests(), fetched);
-        self.cache.apply(changes, fetched);
+        cache.apply(changes, fetched);
     }
 
-    fn receive_node(&mut self, name: &str) {
-        let node = Node { name: name.into(), ..Node::default() };
+    async fn save_node(&self, name: &str, address: &str) {
+        let node = Node { name: name.into(), address: address.into(), ..Node::default() };
         self.server.write_as(Owner::http(), vec![Command::PutNode(node)]);
-        self.follow(&[]);
+
+        self.follow(&[]).await;
+        self.save().await;
     }
 
-    fn save(&mut self) {
-        self.cache.journal.restart();
-        self.checksum =
-            write(&self.path(), &self.cache.replica, "cluster".into(), SystemTime::now()).unwrap();
+    async fn save(&self) {
+        self.saved.save(&self.shared, IDLE_PERIOD).await;
     }
 
-    fn append_node(&mut self, name: &str) {
-        self.receive_node(name);
+    fn journal(&self) -> PathBuf {
+        files::journal_path(&self.saved.path)
+    }
 
-        let entries = self.cache.journal.take_unwritten().unwrap();
-        append(&self.path(), self.checksum, &entries).unwrap();
+    /// Changes with each snapshot, because the new file is created while the old one exists.
+    fn snapshot(&self) -> u64 {
+        fs::metadata(&self.saved.path).unwrap().ino()
     }
 
     fn restarted(&self) -> Replica {
-        let mut cache = empty_cache();
-        read(&self.path(), &mut cache).unwrap();
-        cache.replica
+        files::read(&self.saved.path).unwrap().replica
+    }
+
+    fn nodes_after_restart(&self) -> Vec<String> {
+        let view = self.restarted().view(Acl::Off, Interests::from_iter([REGISTRY]));
+        let nodes = view.nodes(Tenant::DEFAULT).unwrap().value;
+
+        nodes.iter().map(|node| node.name.to_string()).collect()
     }
 }
 
-#[test]
-fn a_journal_that_is_cut_anywhere_gives_the_rows_of_its_complete_records() {
-    let mut agent = Agent::new();
-    agent.append_node("second");
-    agent.append_node("third");
-    let journal = journal_path(&agent.path());
-    let records = fs::read(&journal).unwrap();
-
-    let mut nodes = Vec::new();
-    for length in 0..=records.len() {
-        fs::write(&journal, &records[..length]).unwrap();
-        let view = agent.restarted().view(Acl::Off, Interests::from_iter([REGISTRY]));
-        nodes.push(view.nodes(Tenant::DEFAULT).unwrap().value.len());
-    }
-
-    nodes.dedup();
-    assert_eq!(nodes, [1, 2, 3]);
-    assert_eq!(agent.restarted().position(), agent.cache.replica.position());
+fn node(name: &str) -> Interest {
+    Interest::Node(NodeKey::new(Tenant::DEFAULT, &name.into()))
 }
 
-#[test]
-fn a_journal_of_earlier_rows_does_not_take_the_agent_back() {
-    let mut agent = Agent::new();
-    agent.append_node("second");
-    let journal = journal_path(&agent.path());
-    let outdated = fs::read(&journal).unwrap();
+#[tokio::test]
+async fn a_journal_that_is_cut_or_zeroed_anywhere_gives_the_rows_of_its_complete_records() {
+    let agent = Agent::new().await;
+    agent.save_node("second", "").await;
+    agent.save_node("third", "").await;
+    let records = fs::read(agent.journal()).unwrap();
+
+    for padding in [0, 64] {
+        let mut nodes = Vec::new();
+        for length in 0..=records.len() {
+            fs::write(agent.journal(), [&records[..length], &vec![0; padding]].concat()).unwrap();
+            nodes.push(agent.nodes_after_restart().len());
+        }
+
+        nodes.dedup();
+        assert_eq!(nodes, [1, 2, 3]);
+    }
+    assert_eq!(agent.restarted().position(), agent.server.view().position());
+}
+
+#[tokio::test]
+async fn a_journal_of_earlier_rows_does_not_take_the_agent_back() {
+    let agent = Agent::new().await;
+    agent.save_node("second", "").await;
+    let outdated = fs::read(agent.journal()).unwrap();
 
     // The agent is killed between saving its rows and removing the journal.
-    agent.receive_node("third");
-    agent.save();
-    fs::write(&journal, outdated).unwrap();
+    agent.shared.cache.lock().await.journal.interrupt();
+    agent.save_node("third", "").await;
+    fs::write(agent.journal(), outdated).unwrap();
 
-    assert_eq!(agent.restarted().position(), agent.cache.replica.position());
+    assert_eq!(agent.restarted().position(), agent.server.view().position());
 }
 
-#[test]
-fn secrets_and_changes_after_a_release_stay_out_of_the_journal() {
-    let mut agent = Agent::new();
-    agent.follow(&[SECRETS]);
-    assert!(agent.cache.journal.take_unwritten().is_none());
+#[tokio::test]
+async fn all_rows_are_saved_again_only_when_the_journal_has_outgrown_them() {
+    let agent = Agent::new().await;
+    let mut snapshot = agent.snapshot();
 
-    let mut agent = Agent::new();
-    agent.cache.release(&[REGISTRY]);
-    agent.receive_node("second");
-    assert!(agent.cache.journal.take_unwritten().is_none());
+    let mut rewritten_at = Vec::new();
+    for change in 1..=25 {
+        agent.save_node("large", &format!("{change}{}", "x".repeat(100 << 10))).await;
+        if std::mem::replace(&mut snapshot, agent.snapshot()) != snapshot {
+            rewritten_at.push(change);
+        }
+    }
+
+    assert_eq!(rewritten_at, [12, 24]);
+    assert_eq!(agent.restarted().position(), agent.server.view().position());
+}
+
+#[tokio::test]
+async fn heartbeats_reads_and_sweeps_that_release_nothing_write_nothing() {
+    let agent = Agent::new().await;
+    let modified = || fs::metadata(&agent.saved.path).unwrap().modified().unwrap();
+    let before = modified();
+
+    agent.server.write_as(Owner::http(), vec![Command::SetHistoryLimits(Default::default())]);
+    agent.follow(&[]).await;
+    let mut cache = agent.shared.cache.lock().await;
+    assert!(cache.show(&node("first")));
+    assert_eq!(cache.sweep(), []);
+    drop(cache);
+    agent.save().await;
+
+    assert_eq!(modified(), before);
+    assert!(!agent.journal().exists());
+}
+
+#[tokio::test]
+async fn an_idle_agent_notes_the_age_of_its_rows_rarely_but_precisely_when_it_stops() {
+    let agent = Agent::new().await;
+    let age = || files::age(&agent.saved.path).unwrap();
+
+    for (noted_ago, is_noted_again) in [(IDLE_PERIOD * 2, true), (IDLE_PERIOD / 2, false)] {
+        let noted = SystemTime::now() - noted_ago;
+        File::open(&agent.saved.path).unwrap().set_modified(noted).unwrap();
+        agent.saved.state.lock().await.current_at = Some(noted);
+
+        agent.save().await;
+        assert_eq!(age() < IDLE_PERIOD / 2, is_noted_again);
+    }
+
+    agent.saved.finish(&agent.shared).await;
+    assert!(age() < IDLE_PERIOD / 2);
+}
+
+#[tokio::test]
+async fn fetches_and_releases_are_appended_and_a_part_outlives_its_list() {
+    let agent = Agent::new().await;
+    let snapshot = agent.snapshot();
+    agent.save_node("second", "").await;
+    agent.follow(&[Interest::Sessions(Tenant::DEFAULT)]).await;
+
+    let mut cache = agent.shared.cache.lock().await;
+    assert!(cache.show(&node("second")));
+    cache.release(&[REGISTRY]);
+    let interests = cache.replica.interests().clone();
+    drop(cache);
+    agent.save().await;
+
+    assert_eq!(agent.snapshot(), snapshot);
+    assert_eq!(agent.nodes_after_restart(), ["second"]);
+    assert_eq!(*agent.restarted().interests(), interests);
+}
+
+#[tokio::test]
+async fn an_agent_that_stops_leaves_no_journal() {
+    let agent = Agent::new().await;
+    agent.save_node("second", "").await;
+
+    agent.saved.finish(&agent.shared).await;
+
+    assert!(!agent.journal().exists());
+    assert_eq!(agent.nodes_after_restart(), ["first", "second"]);
+}
+
+#[tokio::test]
+async fn a_file_that_was_removed_is_written_again() {
+    for name in ["held", "held-changes"] {
+        let agent = Agent::new().await;
+        agent.save_node("second", "").await;
+
+        fs::remove_file(agent.saved.path.with_file_name(name)).unwrap();
+        agent.save_node("third", "").await;
+
+        assert_eq!(agent.nodes_after_restart(), ["first", "second", "third"], "{name}");
+    }
+}
+
+#[tokio::test]
+async fn secrets_stay_out_of_both_files() {
+    let agent = Agent::new().await;
+
+    agent.follow(&[SECRETS]).await;
+    agent.save().await;
+
+    assert!(!agent.journal().exists());
+    assert!(!agent.restarted().interests().contains(&SECRETS));
 }

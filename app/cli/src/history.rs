@@ -157,7 +157,10 @@ impl Common {
         let client = self.connection.client()?;
         let path =
             path(&format!("/v1/rutter/{endpoint}/"), self.name.as_deref().unwrap_or_default());
-        let found = client.get_typed(&path, query).await;
+        let found = client.get(&path, query).await.and_then(|response| {
+            response.print_warning();
+            response.typed()
+        });
         let found = found.map_err(|why| {
             format!("Error reading the history: {}", local_time::sentence(&status::reason(why)))
         })?;

@@ -13,13 +13,15 @@ use super::local_time;
 use super::output::{self, Format};
 use super::progress::{self, Observation};
 use super::status;
+use algorithms::sync::lock;
 use anstream::{AutoStream, ColorChoice};
 use api::{Explanation, NameKind, ProxyFindings};
 use clap::{Args, ValueEnum};
-use client::{Client, Query, Typed, path};
+use client::{Client, Query, Response, Typed, path};
 use goal::Goal;
 use serde_json::json;
 use std::fmt;
+use std::sync::Mutex;
 use std::time::Duration;
 use tokio::time::timeout;
 use way::Way;
@@ -79,6 +81,14 @@ enum Protocol {
     Http,
 }
 
+/// What the argument of the command stands for.
+enum Meaning {
+    /// A service, a node or a DNS name, with its explanation if that was needed to find this out.
+    Name(Option<Response>),
+    /// A request to a load balancer.
+    Request(Box<Way>),
+}
+
 /// The exit code if no instance is returned.
 const NOTHING_SERVED: u8 = 2;
 
@@ -115,11 +125,12 @@ impl Why {
         };
         let client = self.connection.client.explaining_client()?.without_notice();
 
-        let Some(way) = self.way(&client, name).await else {
-            return self.explain(&client, name, None).await;
+        let way = match self.meaning(&client, name).await {
+            Meaning::Name(known) => return self.explain(&client, name, None, known).await,
+            Meaning::Request(way) => way,
         };
         if let Some(destination) = way.destination() {
-            return self.explain(&client, destination.service, Some(&way)).await;
+            return self.explain(&client, destination.service, Some(&way), None).await;
         }
 
         match self.format {
@@ -129,38 +140,62 @@ impl Why {
         Err(CommandFailure::silent(NOTHING_SERVED))
     }
 
-    /// The way of a request, unless the name means something else. An older agent knows no routes, so errors mean that too.
-    async fn way(&self, client: &Client, name: &str) -> Option<Way> {
+    /// Whether a name is a request to a load balancer. An older agent knows no routes, so errors mean that it is not.
+    async fn meaning(&self, client: &Client, name: &str) -> Meaning {
         // Proxies know only the present, and only their own datacenter.
         let is_elsewhere = !self.connection.write().text().is_empty();
         if self.at.is_some() || is_elsewhere || !name.contains(['.', '/', ':']) {
-            return None;
+            return Meaning::Name(None);
         }
 
         // A service, a node or a DNS name keeps its meaning, even if a wildcard matches it.
-        let query = self.query(None);
-        let usual = client.get_typed::<Explanation>(&path("/v1/rutter/why/", name), &query).await;
-        if usual
-            .is_ok_and(|found| found.body.absence.is_none() || found.body.kind == NameKind::Name)
-        {
-            return None;
+        let query = self.query(self.tag.as_deref());
+        let usual = client.get(&path("/v1/rutter/why/", name), &query).await.ok();
+        let found = usual.as_ref().and_then(|response| response.parse::<Explanation>().ok());
+        if found.is_some_and(|found| found.absence.is_none() || found.kind == NameKind::Name) {
+            return Meaning::Name(usual);
         }
 
-        let way = Way::find(client, name).await.ok()?;
-        (way::is_plainly_a_request(name) || way.is_known()).then_some(way)
+        match Way::find(client, name).await {
+            Ok(way) if way::is_plainly_a_request(name) || way.is_known() => {
+                Meaning::Request(Box::new(way))
+            }
+            _ => Meaning::Name(usual),
+        }
     }
 
-    /// Explains a name, which is the destination of `way` if there is one.
-    async fn explain(&self, client: &Client, name: &str, way: Option<&Way>) -> Outcome {
+    /// Explains a name, which is the destination of `way` if there is one. `known` takes the place of the first request.
+    async fn explain(
+        &self,
+        client: &Client,
+        name: &str,
+        way: Option<&Way>,
+        known: Option<Response>,
+    ) -> Outcome {
         let path = path("/v1/rutter/why/", name);
         let tag_of_route = way.and_then(|way| way.destination()?.tag);
         let query = self.query(self.tag.as_deref().or(tag_of_route));
         let goal = self.goal.unwrap_or_default();
         let awaited = goal.describe(name);
 
+        let known = Mutex::new(known);
         let found = progress::poll(&awaited, self.wait, async || {
-            let value = client.get_typed::<Explanation>(&path, &query).await?;
-            Ok(Observation { obstacle: goal.obstacle(&value.body), value })
+            let known = lock(&known).take();
+            let response = match known {
+                Some(response) => response,
+                None => client.get(&path, &query).await?,
+            };
+
+            let value = response.typed::<Explanation>()?;
+            let obstacle = match response.header("x-rutter-warning") {
+                // The agent has no leader, and its last known state proves nothing.
+                Some(warning) if self.wait.is_some() => Some(output::escaped(warning).to_string()),
+                _ => {
+                    response.print_warning();
+                    goal.obstacle(&value.body)
+                }
+            };
+            Ok(Observation { obstacle, value })
         })
         .await;
         let Observation { value: mut found, obstacle } = found.map_err(|error| {

@@ -344,6 +344,14 @@ impl View {
         Ok(rows.filter_map(|row| self.offer(key.tenant, row)).collect())
     }
 
+    /// An instance that another read of this view has listed, with its node. A client agent need not hold all of that node,
+    /// so `None` does not prove that the instance is absent.
+    pub fn listed(&self, key: &InstanceKey) -> Option<Offer<'_>> {
+        let instance = self.state.instance(key)?;
+
+        Some(Offer { node: self.state.node(&key.node_key())?, instance })
+    }
+
     /// An instance of this view with its node; `None` if another row stands for its task.
     pub fn offer<'v>(
         &'v self,

@@ -5,7 +5,7 @@
 
 use crate::{Absence, BoxFuture, CatalogReader, EntryPoints};
 use catalog::why::{Causes, Preference};
-use catalog::{InstanceKey, Offer, View};
+use catalog::{InstanceKey, NotCached, Offer, View};
 use model::{InstanceId, NodeName};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -269,6 +269,8 @@ pub struct NameAnswer {
     pub instances: Vec<(NodeName, InstanceId, Causes)>,
     /// How the response prefers the agent's availability zone, if it does.
     pub preference: Option<Preference>,
+    /// The rows that a client agent would have fetched for a real query. An explanation fetches none.
+    pub not_cached: Option<NotCached>,
 }
 
 /// A domain name or a label as Route 53 prints it: in lower case, and with an octal escape such as `\057` for each

@@ -58,6 +58,11 @@ pub trait ServerApi: Send + Sync {
     /// Executes a request. What it has written is then visible on this node.
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>>;
 
+    /// Whether a server responds at present, with or without a leader. Otherwise a request first waits for one.
+    fn is_connected(&self) -> bool {
+        true
+    }
+
     /// Counts a write that the client of an agent makes in another way; false if it is above the limit of requests.
     fn admits_write(&self) -> bool {
         true

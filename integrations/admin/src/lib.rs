@@ -56,7 +56,7 @@ use rutter_http::admission::Class::{Bulk, Read, Write};
 use rutter_http::blocked::Data::{Keys, Nodes, Services};
 use rutter_http::dialect::WebPage;
 use rutter_http::problem::Stop;
-use rutter_http::read::{self, ReadInput, ReadOutput};
+use rutter_http::read::{self, AtServer, ReadInput, ReadOutput};
 use rutter_http::routes::Verb::{Delete, Get, Post, Put};
 use rutter_http::routes::{Handler, Route};
 use rutter_http::{act, wait};
@@ -76,10 +76,20 @@ const fn search(evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>) -> Handler
     Handler::Read(read::Read { searches: true, ..read::Read::new(&ReadKind::Plain, evaluate) })
 }
 
+/// A search of the history, which a client agent leaves to its server.
+const fn of_history(evaluate: fn(&ReadInput) -> Result<ReadOutput, Stop>) -> Handler {
+    Handler::Read(read::Read {
+        searches: true,
+        at_server: Some(AtServer::Whole),
+        ..read::Read::new(&ReadKind::Plain, evaluate)
+    })
+}
+
 const IMPORT: Handler = Handler::Read(read::Read::new(&ReadKind::Plain, import::record));
 const WHY: Handler = Handler::Read(read::Read {
     searches: true,
     prepare: Some(why::prepare),
+    at_server: Some(AtServer::Completed(why::at_server::explain)),
     ..read::Read::new(&ReadKind::Plain, why::why)
 });
 const SINK_PAGE: Handler = act!(sinks::page);
@@ -89,13 +99,13 @@ const SINK_PAGE: Handler = act!(sinks::page);
 const ROUTES: &[Route] = &[
     // The history, and what tokens have used.
     Route::new("/v1/rutter/audit", Bulk, &[(Get, search(access::audit))]).with_dc(),
-    Route::new("/v1/rutter/blame", Bulk, &[(Get, search(history::blame))]).with_dc(),
-    Route::new("/v1/rutter/blame/", Bulk, &[(Get, search(history::blame))]).with_dc(),
-    Route::new("/v1/rutter/diff", Bulk, &[(Get, search(history::diff))]).with_dc(),
-    Route::new("/v1/rutter/diff/", Bulk, &[(Get, search(history::diff))]).with_dc(),
-    Route::new("/v1/rutter/history", Bulk, &[(Get, search(history::history))]).with_dc(),
+    Route::new("/v1/rutter/blame", Bulk, &[(Get, of_history(history::blame))]).with_dc(),
+    Route::new("/v1/rutter/blame/", Bulk, &[(Get, of_history(history::blame))]).with_dc(),
+    Route::new("/v1/rutter/diff", Bulk, &[(Get, of_history(history::diff))]).with_dc(),
+    Route::new("/v1/rutter/diff/", Bulk, &[(Get, of_history(history::diff))]).with_dc(),
+    Route::new("/v1/rutter/history", Bulk, &[(Get, of_history(history::history))]).with_dc(),
     Route::new("/v1/rutter/history-limits", Read, &[(Get, act!(history::limits::get)), (Put, act!(history::limits::put))]).with_dc(),
-    Route::new("/v1/rutter/history/", Bulk, &[(Get, search(history::history))]).with_dc(),
+    Route::new("/v1/rutter/history/", Bulk, &[(Get, of_history(history::history))]).with_dc(),
     Route::new("/v1/rutter/quotas", Bulk, &[(Get, search(access::quotas))]),
 
     Route::new("/v1/rutter/admission", Read, &[(Put, act!(nodes::own::refresh)), (Delete, act!(nodes::own::give_up))]),

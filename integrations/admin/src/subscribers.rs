@@ -73,7 +73,8 @@ pub fn findings(
     let left_out = protocols
         .flat_map(|of| of.left_out(view, service).into_iter().map(|it| (of.protocol(), it)));
     let findings = left_out.filter_map(|(protocol, (key, why))| {
-        let row = view.instance(&key).ok()?.filter(|row| permissions.instance_read(row))?;
+        let row =
+            view.listed(&key).map(|it| it.instance).filter(|row| permissions.instance_read(row))?;
         let detail = format!("clients of {protocol} do not get it: {why}");
         Some(about_row(FindingKind::Xds.finding(detail), row))
     });

@@ -2,14 +2,16 @@
 //!
 //! This module evaluates no conditions itself. DNS explains its own responses ([`rutter_core::Names`]). For HTTP,
 //! the conditions are those that its endpoints filter by. Everything else is read from the view and the log's
-//! history.
+//! history. A client agent has its server do that; see `at_server`.
 
+pub(super) mod at_server;
 pub(super) mod authors;
 mod denied;
 mod edges;
 mod losses;
 mod options;
 mod outcome;
+mod own;
 mod policies;
 mod quoting;
 mod remedy;
@@ -22,16 +24,14 @@ mod warnings;
 pub(super) use policies::has_haproxy_label;
 
 use super::response::of_view;
-use api::{Cause, Elsewhere, ExplainedInstance, Gone, NameKind};
+use api::{Elsewhere, Gone, NameKind};
 use catalog::why::{Causes, Judge, Terms, nearest};
-use catalog::{Interest, NodeKey, Offer, ServiceKey, Watch};
+use catalog::{IfCached, Interest, NodeKey, ServiceKey, Watch};
 use consul_api::catalog::{datacenter, may_read};
 use consul_api::params;
-use model::{Folded, InstanceId, NodeName, Owner, ServiceName, Text};
+use model::{Folded, InstanceId, NodeName, ServiceName, Text};
 use options::{Options, Protocol};
-use outcome::{
-    DnsOutcomes, JudgedInstance, MAX_INSTANCES, Outcome, preferred_zone, render_instances,
-};
+use outcome::{DnsOutcomes, JudgedInstance, Outcome, preferred_zone, render_instances};
 use rutter_core::Absence;
 use rutter_core::{BoxFuture, NameAnswer, NameQuestion};
 use rutter_http::call::Call;
@@ -49,6 +49,9 @@ const MAX_NODES: usize = 10;
 
 /// The most services of a node that are explained.
 const MAX_SERVICES: usize = 64;
+
+const ONLY_OWN_INSTANCES: &str =
+    "no server responds, and this agent has cached only its own instances of the service";
 
 /// Takes the request where DNS takes a query for its name: to the datacenter in the name, and through a failover.
 pub fn prepare(call: &mut Call) -> BoxFuture<'_, Result<(), Problem>> {
@@ -70,33 +73,49 @@ pub fn prepare(call: &mut Call) -> BoxFuture<'_, Result<(), Problem>> {
     })
 }
 
-/// Explains a name.
+/// Explains a name from this node's own view.
 pub fn why(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let options = Options::of(input)?;
-    // Without a server, a client agent explains what it can from the rows that it holds.
-    if input.call.here().reader.contact().has_leader {
+    let options = Options::of(input.call)?;
+    let has_leader = input.call.here().reader.contact().has_leader;
+    let answer = explain(input, &options, if has_leader { Reach::Catalog } else { Reach::Cached })?;
+
+    let watches = vec![Watch::Services(input.tenant()), Watch::Checks(input.tenant())];
+    Ok(ReadOutput { watches, ..of_view(input, &answer) })
+}
+
+/// Which rows a client agent fetches for an explanation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Reach {
+    /// The registry and the history, because no server explains the name for it.
+    Catalog,
+    /// The rows of the name. Its server has supplied the rest.
+    Subject,
+    /// Only the rows without which it can say nothing, because there may be no server.
+    Cached,
+}
+
+fn explain(input: &ReadInput, options: &Options, reach: Reach) -> Result<Explanation, Stop> {
+    if reach == Reach::Catalog {
         input.view.require(Interest::Registry(input.tenant()))?;
         input.view.require(Interest::History)?;
     }
-    let subject = subject::of(input, &options)?;
-    let explainer = Explainer { input, options: &options };
-    let answer = match &subject {
+
+    let explainer = Explainer { input, options, reach };
+    match &subject::of(input, options)? {
         Subject::Service(query) => {
             let name = &query.service;
             Problem::unless(input.auth.service_read(name), "service:read", name)?;
-            explainer.service(query)?
+            explainer.service(query)
         }
         Subject::Node { node, name } => {
             Problem::unless(input.auth.node_read(node), "node:read", node)?;
-            explainer.node(node, name.as_deref())?
+            explainer.node(node, name.as_deref())
         }
         Subject::Name { name, default_type } => {
             Problem::unless(input.auth.service_read(name), "service:read", name)?;
-            explainer.name(name, default_type)?
+            explainer.name(name, default_type)
         }
-    };
-    let watches = vec![Watch::Services(input.tenant()), Watch::Checks(input.tenant())];
-    Ok(ReadOutput { watches, ..of_view(input, &answer) })
+    }
 }
 
 /// A query for a service.
@@ -120,6 +139,7 @@ struct ServiceOutcome<'v> {
 struct Explainer<'s, 'c> {
     input: &'s ReadInput<'c>,
     options: &'s Options,
+    reach: Reach,
 }
 
 impl Explainer<'_, '_> {
@@ -131,26 +151,37 @@ impl Explainer<'_, '_> {
         let mut answer = types::explanation(NameKind::Service, &query.service, input);
         answer.tag = query.tag.clone().unwrap_or_default();
         answer.node = query.node.clone().unwrap_or_default();
-        if judged.is_empty() {
+
+        let is_partial = own::has_only_own_instances(input, &key);
+        if judged.is_empty() && !is_partial {
             self.missing(&mut answer, query, &key, dns_absence)?;
         }
-        (answer.unsynced, answer.more_unsynced) = self.unsynced(&key);
+        own::add(input, &key, &mut answer);
+
         let denials = denied::of(input, &key)?;
         answer.denied = denials.protocols;
         answer.denied_to_proxies = denials.proxies;
         answer.warnings = warnings::of(input, &query.service, &judged);
+        if is_partial {
+            answer.warnings.push(ONLY_OWN_INSTANCES.to_owned());
+        }
+
         answer.claims_port =
             judged.iter().any(|it| policies::claims_port(input, it.offer.instance));
-        if !input.view.is_past() {
-            (answer.clients, answer.more_clients) =
-                crate::subscribers::of_service(input.call, &key);
-        }
-        answer.minimum = losses::minimum(input, &key)?;
+        answer.minimum = self.optional(losses::minimum(input, &key))?;
         answer.endings = losses::endings(input, Some(&query.service), query.node.as_deref());
         answer.gone = self.gone(&key, query.node.as_deref());
         (answer.instances, answer.more_instances) = render_instances(input, judged);
         answer.protocols = protocols;
         Ok(answer)
+    }
+
+    /// A detail that needs more rows than those of the name. It is left out unless this node is to fetch them.
+    fn optional<T>(&self, detail: IfCached<Option<T>>) -> IfCached<Option<T>> {
+        match detail {
+            Err(_) if self.reach != Reach::Catalog => Ok(None),
+            detail => detail,
+        }
     }
 
     /// Reports why there are no instances: where the service is instead, or the most similar name.
@@ -171,16 +202,16 @@ impl Explainer<'_, '_> {
         let (absence, nearest) = match &query.node {
             Some(node) if !self.node_is_known(node)? => {
                 let nearest = match known {
-                    true => self.nearest_node(node)?,
-                    false => self.nearest_service(&query.service)?,
+                    true => self.nearest_node(node),
+                    false => self.nearest_service(&query.service),
                 };
                 (Absence::NoSuchNode, nearest)
             }
-            Some(_) if known => (Absence::NotOnNode, None),
-            _ => (Absence::NoSuchService, self.nearest_service(&query.service)?),
+            Some(_) if known => (Absence::NotOnNode, Ok(None)),
+            _ => (Absence::NoSuchService, self.nearest_service(&query.service)),
         };
         set_absence(answer, absence);
-        answer.nearest = nearest;
+        answer.nearest = self.optional(nearest)?;
         answer.elsewhere = known.then_some(elsewhere);
         Ok(())
     }
@@ -200,14 +231,14 @@ impl Explainer<'_, '_> {
     fn judged(&self, key: &ServiceKey, query: &ServiceQuery) -> Result<ServiceOutcome<'_>, Stop> {
         let input = self.input;
         let tenant = self.input.tenant();
-        let mut dns = self.options.includes(Protocol::Dns).then(|| self.query_dns(query));
+        let mut dns = None;
+        if self.options.includes(Protocol::Dns) {
+            dns = Some(self.query_dns(query)?);
+        }
         let dns_absence = dns.as_ref().and_then(|(_, answer)| answer.as_ref()?.absence);
         let elsewhere = dns_absence == Some(Absence::NoSuchDatacenter);
-        let offers = match query.node.as_deref() {
-            _ if elsewhere => Vec::new(),
-            Some(node) => input.view.service_on(key, &NodeName::new(node))?,
-            None => input.view.service(key)?,
-        };
+        let offers =
+            if elsewhere { Vec::new() } else { own::offers(input, key, query.node.as_deref())? };
         let preferred_zone = dns.as_ref().and_then(|(_, answer)| preferred_zone(answer.as_ref()));
         let tags: Vec<Folded> = query.tag.iter().map(|tag| Folded::new(tag)).collect();
         let mut dns_outcomes = dns.as_mut().map(|(_, answer)| {
@@ -255,19 +286,20 @@ impl Explainer<'_, '_> {
     }
 
     /// The DNS query and its response; empty if the name is not possible in DNS.
-    fn query_dns(&self, query: &ServiceQuery) -> (String, Option<NameAnswer>) {
+    fn query_dns(&self, query: &ServiceQuery) -> IfCached<(String, Option<NameAnswer>)> {
         let name = query.name.clone().or_else(|| self.default_name(query));
-        let on = query.node.as_deref();
-        name.map_or_else(Default::default, |name| self.query_name(&name, "SRV", on))
+        self.query_name(name.as_deref(), "SRV", query.node.as_deref())
     }
 
     fn query_name(
         &self,
-        name: &str,
+        name: Option<&str>,
         default_type: &'static str,
         on: Option<&str>,
-    ) -> (String, Option<NameAnswer>) {
-        let Some(names) = self.input.call.names() else { return Default::default() };
+    ) -> IfCached<(String, Option<NameAnswer>)> {
+        let (Some(name), Some(names)) = (name, self.input.call.names()) else {
+            return Ok(Default::default());
+        };
         let (qtype, number) = self.options.qtype(default_type);
         let question = NameQuestion {
             name,
@@ -278,7 +310,13 @@ impl Explainer<'_, '_> {
             on,
             client: self.options.from,
         };
-        (format!("{name} {qtype}"), names.explain(self.input.view, &question))
+
+        let mut answer = names.explain(self.input.view, &question);
+        match answer.as_mut().and_then(|answer| answer.not_cached.take()) {
+            // A real query would fetch these rows, and so not fail.
+            Some(missing) if self.reach != Reach::Cached => Err(missing),
+            _ => Ok((format!("{name} {qtype}"), answer)),
+        }
     }
 
     fn node(&self, node: &str, name: Option<&str>) -> Result<Explanation, Stop> {
@@ -294,16 +332,13 @@ impl Explainer<'_, '_> {
         // DNS has the addresses of nodes only as they are now.
         if self.options.includes(Protocol::Dns) && !input.view.is_past() {
             let own = input.call.names().and_then(|names| names.of_node(node));
-            let (question, dns_answer) = name
-                .map(str::to_owned)
-                .or(own)
-                .map_or_else(Default::default, |name| self.query_name(&name, "ANY", None));
+            let (question, dns_answer) = self.query_name(name.or(own.as_deref()), "ANY", None)?;
             dns_absence = dns_answer.as_ref().and_then(|answer| answer.absence);
             answer.protocols.push(types::dns_response(question, dns_answer, 0, 0));
         }
         let Some(row) = input.view.node(&key)?.value else {
             set_absence(&mut answer, Absence::NoSuchNode);
-            answer.nearest = self.nearest_node(node)?;
+            answer.nearest = self.optional(self.nearest_node(node))?;
             return Ok(answer);
         };
         if dns_absence == Some(Absence::NoSuchDatacenter) {
@@ -326,6 +361,14 @@ impl Explainer<'_, '_> {
             }
         }
         answer.more_services = services.len().saturating_sub(MAX_SERVICES);
+
+        // Each missing service begins this function again, so all are requested before any is judged.
+        if self.reach == Reach::Subject {
+            for key in services.keys().take(MAX_SERVICES) {
+                input.view.require(Interest::Service(key.clone()))?;
+            }
+        }
+
         let mut judged = Vec::new();
         for (key, service) in services.into_iter().take(MAX_SERVICES) {
             let service = service.to_string();
@@ -341,20 +384,14 @@ impl Explainer<'_, '_> {
     /// Consul's, the response has the instances that the name refers to.
     fn name(&self, name: &str, default_type: &'static str) -> Result<Explanation, Stop> {
         let mut answer = types::explanation(NameKind::Name, name, self.input);
-        let (question, mut dns_answer) = self.query_name(name, default_type, None);
+        let (question, mut dns_answer) = self.query_name(Some(name), default_type, None)?;
         if let Some(absence) = dns_answer.as_ref().and_then(|dns_answer| dns_answer.absence) {
-            // DNS fetches no rows for an explanation. Only Cloud Map's zones need more than the registry, which is held.
-            if absence == Absence::Unreachable && self.input.call.here().reader.contact().has_leader
-            {
-                self.input.view.require(Interest::CloudMap(self.input.tenant()))?;
-            }
-
             set_absence(&mut answer, absence);
         }
         let listed =
             dns_answer.as_mut().map(|dns_answer| std::mem::take(&mut dns_answer.instances));
         let judged =
-            self.of_dns(listed.unwrap_or_default(), preferred_zone(dns_answer.as_ref()).as_ref())?;
+            self.of_dns(listed.unwrap_or_default(), preferred_zone(dns_answer.as_ref()).as_ref());
         answer.warnings = warnings::of(self.input, name, &judged);
         let served = judged.iter().filter(|judged| judged.is_served()).count();
         answer.protocols.push(types::dns_response(question, dns_answer, served, judged.len()));
@@ -367,17 +404,15 @@ impl Explainer<'_, '_> {
         &self,
         listed: Vec<(NodeName, InstanceId, Causes)>,
         preferred_zone: Option<&Text>,
-    ) -> Result<Vec<JudgedInstance<'_>>, Stop> {
+    ) -> Vec<JudgedInstance<'_>> {
         let view = self.input.view;
         let tenant = self.input.tenant();
         let mut judged = Vec::new();
         for (node, id, causes) in listed {
-            let key = NodeKey::new(tenant, &node);
-            let node = view.node(&key)?.value;
-            let instance = view.instance(&key.instance(&id))?;
-            // Either may have been removed since the response was made.
-            let Some((node, instance)) = node.zip(instance) else { continue };
-            let offer = Offer { node, instance };
+            // It may have been removed since the response was made.
+            let Some(offer) = view.listed(&NodeKey::new(tenant, &node).instance(&id)) else {
+                continue;
+            };
             if may_read(self.input, &offer) {
                 judged.push(JudgedInstance {
                     offer,
@@ -387,44 +422,7 @@ impl Explainer<'_, '_> {
                 });
             }
         }
-        Ok(judged)
-    }
-
-    /// The instances of this node's agent that are not in the catalog, or are there with another owner.
-    fn unsynced(&self, key: &ServiceKey) -> (Vec<ExplainedInstance>, usize) {
-        let ReadInput { view, call, auth } = self.input;
-        let datacenters = &call.context.datacenters;
-        if view.is_past() || !datacenter(self.input).eq_ignore_ascii_case(datacenters.own()) {
-            return (Vec::new(), 0);
-        }
-        let node = &call.context.identity.node_name;
-        let owner = Owner::agent(&node.fold());
-        let on = NodeKey::new(key.tenant, node);
-        let own = call.context.registrar.instances().into_iter();
-        let own = own.filter(|own| {
-            ServiceKey::new(key.tenant, &own.service) == *key
-                && auth.service_read(own.service.as_str())
-        });
-        let unsynced = own.filter_map(|own| {
-            let row = view.instance(&on.instance(&own.id)).ok().flatten();
-            let cause = match row {
-                None => unsynced::cause(self.input, &own),
-                Some(row) if row.owner != owner => Cause::plain(
-                    "taken",
-                    format!(
-                        "registered with the agent, but its id is taken in the catalog by {}, for service {}",
-                        row.owner, row.service
-                    ),
-                    "register it under another id",
-                ),
-                Some(_) => return None,
-            };
-            Some(types::unsynced(&own, &owner, cause))
-        });
-        let mut unsynced: Vec<ExplainedInstance> = unsynced.collect();
-        let more = unsynced.len().saturating_sub(MAX_INSTANCES);
-        unsynced.truncate(MAX_INSTANCES);
-        (unsynced, more)
+        judged
     }
 
     fn gone(&self, key: &ServiceKey, node: Option<&str>) -> Vec<Gone> {
@@ -441,7 +439,7 @@ impl Explainer<'_, '_> {
     }
 
     /// The most similar name among the services and nodes that the caller may read.
-    fn nearest_service(&self, name: &str) -> Result<Option<String>, Stop> {
+    fn nearest_service(&self, name: &str) -> IfCached<Option<String>> {
         let keys = self.input.view.service_keys(self.input.tenant())?;
         let names = keys.map(|key| key.service.as_str());
         let near = nearest(name, names.filter(|name| self.input.auth.service_read(name)));
@@ -451,7 +449,7 @@ impl Explainer<'_, '_> {
         }
     }
 
-    fn nearest_node(&self, name: &str) -> Result<Option<String>, Stop> {
+    fn nearest_node(&self, name: &str) -> IfCached<Option<String>> {
         let nodes = self.input.view.nodes(self.input.tenant())?.value.into_iter();
         let names = nodes.map(|row| row.name.as_str());
         let near = nearest(name, names.filter(|name| self.input.auth.node_read(name)));

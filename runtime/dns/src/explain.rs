@@ -26,7 +26,7 @@ use rutter_core::{
     NameQuestion, Names, Presence, ZoneRecord,
 };
 use std::borrow::Cow;
-use std::cell::LazyCell;
+use std::cell::{Cell, LazyCell};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::sync::Arc;
 
@@ -196,7 +196,8 @@ impl Names for Live {
         // The table shows neither the past nor stricter terms, and that of another datacenter may lag behind the view.
         let is_private = asked.passing || view.is_past() || is_elsewhere;
         let table = (!is_private).then_some(&*self.table);
-        let rows = RowSource { view: Arc::new(view.clone()), encoder, table };
+        let rows =
+            RowSource { view: Arc::new(view.clone()), encoder, table, not_cached: Cell::default() };
 
         let base = match lookup {
             Lookup::Query { query, .. } => rows.of_query(&request(query)).ok(),
@@ -242,7 +243,13 @@ impl Names for Live {
         if let Some(preference) = preference.as_ref().filter(|it| it.omits_far()) {
             near::omit_far(view, preference, &mut instances);
         }
-        Some(NameAnswer { instances, preference, ..summary(reply, &out, encoded.may_hide) })
+        let not_cached = rows.not_cached.take();
+        Some(NameAnswer {
+            instances,
+            preference,
+            not_cached,
+            ..summary(reply, &out, encoded.may_hide)
+        })
     }
 
     fn records(&self, view: &View, zone: &str) -> Option<Vec<ZoneRecord>> {
@@ -375,6 +382,7 @@ fn summary(reply: Reply, response: &[u8], may_hide: bool) -> NameAnswer {
         absence,
         instances: Vec::new(),
         preference: None,
+        not_cached: None,
     }
 }
 
@@ -390,13 +398,22 @@ fn forwarded(options: &Options, question: &Question<'_>) -> NameAnswer {
         absence: Some(Absence::Forwarded),
         instances: Vec::new(),
         preference: None,
+        not_cached: None,
     }
 }
 
 /// The explanation for a name in a private zone that the client does not see.
 fn hidden(code: &'static str, reason: Option<String>) -> NameAnswer {
     let absence = Some(Absence::PrivateZone);
-    NameAnswer { code, records: 0, reason, absence, instances: Vec::new(), preference: None }
+    NameAnswer {
+        code,
+        records: 0,
+        reason,
+        absence,
+        instances: Vec::new(),
+        preference: None,
+        not_cached: None,
+    }
 }
 
 /// Every instance of a prepared query's service, with all reasons why the response does not have it.

@@ -1,7 +1,8 @@
 //! Reads: functions of one view, whose results are cached until a key that they depend on changes.
 //!
 //! `blocking` waits for a result to change, `follow` does so repeatedly for a stream, and `past` reads an earlier state.
-//! `remote` has the server of a client agent evaluate a read. `pace` limits what an expensive blocking query costs.
+//! `remote` and `search` have the server of a client agent evaluate a read. `pace` limits what an expensive blocking
+//! query costs.
 //! `repeat` decides whether a finished response may be sent again.
 
 mod blocking;
@@ -11,12 +12,14 @@ mod pace;
 mod past;
 mod remote;
 mod repeat;
+mod search;
 
 pub use blocking::jitter;
 pub use follow::Watcher;
 pub use options::ReadOptions;
 pub use past::{At, InvalidAt, time_text};
 pub(crate) use repeat::{CacheHit, Preconditions};
+pub use search::AtServer;
 
 use crate::answer::{Answer, Content};
 use crate::cache::{Audience, CachedRead, ReadInfo, ReadKey, ResponseCache};
@@ -115,6 +118,8 @@ pub struct Read {
     pub searches: bool,
     /// Runs before the evaluation, for a read that finds its datacenter in the path.
     pub prepare: Option<Prepare>,
+    /// How a client agent has its server answer, for a read that needs the history or the whole catalog.
+    pub at_server: Option<AtServer>,
 }
 
 /// Changes a request before it is evaluated.
@@ -133,6 +138,7 @@ impl Read {
             sees_all: |_, _| false,
             searches: false,
             prepare: None,
+            at_server: None,
         }
     }
 }
@@ -232,29 +238,12 @@ pub async fn answer(mut call: Box<Call>, read: &Read) -> Answer {
         Ok(access) => access,
         Err(problem) => return request.failed(&problem),
     };
-    if let Some(at) = options.at {
-        // Boxed, so that the futures of blocking queries stay small.
-        return Box::pin(request.answer_at(at, &*access.reader)).await;
-    }
-    request.holds_only_small = request.prefers_server();
-    match request.wait(&*access.reader).await {
-        Err(problem @ Problem::Read(ReadError::TooLarge(_) | ReadError::NotCached(_)))
-            if request.call.may_forward() =>
-        {
-            let answered = Box::pin(request.answer_remotely(problem, &*access.reader)).await;
-            answered.unwrap_or_else(|problem| request.failed(&problem))
+
+    match read.at_server {
+        Some(at_server) if request.call.may_search_at_server() => {
+            Box::pin(request.answer_search(at_server, &*access.reader)).await
         }
-        Ok(found) => {
-            let better = match read.format.elsewhere(&request.call) {
-                Some(elsewhere) => elsewhere.await,
-                None => None,
-            };
-            match better.unwrap_or(Ok(found)) {
-                Ok(found) => request.found(found, &*access.reader),
-                Err(problem) => request.failed(&problem),
-            }
-        }
-        Err(problem) => request.failed(&problem),
+        _ => request.answer_here(&*access.reader).await,
     }
 }
 
@@ -274,6 +263,7 @@ pub(crate) fn answer_at_once(call: Box<Call>, read: &Read) -> AtOnce {
     if options.index > 0
         || options.at.is_some()
         || read.prepare.is_some()
+        || read.at_server.is_some()
         || read.format.elsewhere(&call).is_some()
     {
         return AtOnce::MustWait(call);
@@ -329,6 +319,35 @@ impl<'d> ReadRequest<'d> {
             holds_only_small: false,
             previous_size: None,
             pace: Pace::default(),
+        }
+    }
+
+    /// Responds from this node's rows, which a client agent fetches unless they are too many.
+    async fn answer_here(&mut self, reader: &dyn CatalogReader) -> Answer {
+        if let Some(at) = self.options.at {
+            // Boxed, so that the futures of blocking queries stay small.
+            return Box::pin(self.answer_at(at, reader)).await;
+        }
+
+        self.holds_only_small = self.prefers_server();
+        match self.wait(reader).await {
+            Err(problem @ Problem::Read(ReadError::TooLarge(_) | ReadError::NotCached(_)))
+                if self.call.may_forward() =>
+            {
+                let answered = Box::pin(self.answer_remotely(problem, reader)).await;
+                answered.unwrap_or_else(|problem| self.failed(&problem))
+            }
+            Ok(found) => {
+                let better = match self.read.format.elsewhere(&self.call) {
+                    Some(elsewhere) => elsewhere.await,
+                    None => None,
+                };
+                match better.unwrap_or(Ok(found)) {
+                    Ok(found) => self.found(found, reader),
+                    Err(problem) => self.failed(&problem),
+                }
+            }
+            Err(problem) => self.failed(&problem),
         }
     }
 
@@ -550,6 +569,11 @@ impl<'d> ReadRequest<'d> {
             .map(|caller| caller.explain(problem.clone(), &self.call.context));
         let problem = explained.as_ref().unwrap_or(problem);
         self.call.context.metrics.count_rejection(problem);
-        self.read.format.failed(&self.call, &self.options, problem)
+
+        let answer = self.read.format.failed(&self.call, &self.options, problem);
+        if self.read.at_server.is_some() && self.call.is_forwarded() {
+            return search::mark_as_final(answer);
+        }
+        answer
     }
 }

@@ -11,6 +11,16 @@ use serde_json::{Value, json};
 use crate::http::Http;
 
 impl Http {
+    /// Executes any number of operations, in as few transactions as possible.
+    pub fn transact(&mut self, operations: impl IntoIterator<Item = Value>) -> Result<()> {
+        const MAX_OPERATIONS: usize = 128;
+
+        for some in Vec::from_iter(operations).chunks(MAX_OPERATIONS) {
+            self.put_ok("/v1/txn", serde_json::to_vec(some)?)?;
+        }
+        Ok(())
+    }
+
     /// Registers a service definition with the agent. The catalog may show the instance only later.
     pub fn register_service(&mut self, definition: impl Display) -> Result<()> {
         self.put_ok("/v1/agent/service/register", definition.to_string()).map(drop)

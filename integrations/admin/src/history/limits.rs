@@ -8,7 +8,7 @@ use rutter_http::problem::Problem;
 use std::ops::RangeInclusive;
 
 /// With less history, client agents would get all their rows again after most changes. More would take the memory of
-/// a large catalog, on each server and on each agent that explains something.
+/// a large catalog on each server.
 const ENTRIES: RangeInclusive<u64> = 1_000..=1_000_000;
 const BYTES: RangeInclusive<u64> = 1 << 20..=256 << 20;
 const AGE_MS: RangeInclusive<u64> = 60_000..=366 * 24 * 3_600_000;

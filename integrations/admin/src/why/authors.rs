@@ -1,7 +1,7 @@
 //! Who made a change. The log has only the accessor of an author's token; people know the token by its description.
 
-use catalog::HistoryEntry;
 use catalog::why::Trace;
+use catalog::{HistoryEntry, Interest};
 use model::acl::Kind;
 use model::{Index, Origin};
 use rutter_http::read::{ReadInput, time_text};
@@ -14,7 +14,11 @@ pub fn trace(input: &ReadInput, index: Index) -> api::Trace {
     match input.view.trace(index) {
         Trace::Known(index, entry) => trace_of_entry(input, index, &entry),
         Trace::Beyond(index, window) => {
-            api::Trace { index: index.0, beyond: Some(window.to_string()), ..Default::default() }
+            let beyond = match input.view.require(Interest::History) {
+                Ok(()) => window.to_string(),
+                Err(_) => "only the servers have the history".to_owned(),
+            };
+            api::Trace { index: index.0, beyond: Some(beyond), ..Default::default() }
         }
     }
 }

@@ -1,6 +1,7 @@
 //! The permissions whose lack withholds instances of a service: from the caller over HTTP, from everybody over DNS, and from
 //! the clients of this agent's proxies.
 
+use super::own;
 use api::{Denied, DeniedToProxy, ProtocolName};
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, IfCached, ServiceKey};
@@ -67,7 +68,7 @@ pub fn of(input: &ReadInput, key: &ServiceKey) -> IfCached<Denials> {
     let Some(caller) = input.call.caller.as_deref() else { return Ok(denials) };
 
     let may_inspect = caller.may_inspect(input.view);
-    let offers = input.view.service(key)?;
+    let offers = own::offers(input, key, None)?;
     let nodes = offers.iter().map(|offer| offer.node.name.as_str());
     let needs = Needs {
         service: key.service.as_str(),
@@ -86,7 +87,7 @@ pub fn of(input: &ReadInput, key: &ServiceKey) -> IfCached<Denials> {
 
     // Nobody knows which proxies ran in the past, or with which tokens.
     if !input.view.is_past()
-        && let Some(sinks) = &context.sinks
+        && let Some(sinks) = own::sinks(input.call)
     {
         for proxy in sinks.proxy_tokens() {
             for MissingPermission { right, reason } in

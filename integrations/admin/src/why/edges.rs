@@ -1,5 +1,6 @@
 //! What the proxies of this agent's sinks say of instances.
 
+use super::own;
 use api::Edge;
 use catalog::InstanceKey;
 use rutter_http::read::ReadInput;
@@ -15,7 +16,7 @@ pub fn of(
     if input.view.is_past() {
         return found;
     }
-    let Some(sinks) = &call.context.sinks else { return found };
+    let Some(sinks) = own::sinks(call) else { return found };
 
     let datacenter = call.remote.as_ref().map(|datacenter| datacenter.name.as_str());
     let may_read = call.must_read_agent().is_ok();

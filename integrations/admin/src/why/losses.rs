@@ -38,13 +38,10 @@ pub fn endings(input: &ReadInput, service: Option<&str>, node: Option<&str>) -> 
 /// The minimum of a service, if it states one.
 pub fn minimum(input: &ReadInput, key: &ServiceKey) -> IfCached<Option<api::Minimum>> {
     let view = input.view;
-    let needed = match view.min_healthy(key) {
-        Ok(0) => return Ok(None),
-        Ok(needed) => needed.into(),
-        // Without a server, a client agent explains what it can from the rows that it holds.
-        Err(_) if !input.call.here().reader.contact().has_leader => return Ok(None),
-        Err(missing) => return Err(missing),
-    };
+    let needed = view.min_healthy(key)?.into();
+    if needed == 0 {
+        return Ok(None);
+    }
 
     let counts = crate::overview::health_counts(view, input.auth, &key.service)?;
     Ok(Some(api::Minimum { needed, healthy: counts.map_or(0, |counts| counts.healthy()) }))

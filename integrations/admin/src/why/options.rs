@@ -2,8 +2,8 @@
 
 use super::quoting::{path_segment, url_word};
 use consul_api::params;
+use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use rutter_http::read::ReadInput;
 use std::net::IpAddr;
 
 /// A protocol that serves the catalog.
@@ -53,9 +53,9 @@ const TYPES: [(&str, u16); 9] = [
 
 impl Options {
     /// Parses the parameters.
-    pub fn of(input: &ReadInput) -> Result<Options, Problem> {
-        let query = &input.call.query;
-        let has_dns = input.call.context.names.is_some();
+    pub fn of(call: &Call) -> Result<Options, Problem> {
+        let query = &call.query;
+        let has_dns = call.context.names.is_some();
         let only = match query.given("as") {
             None if !has_dns => Some(Protocol::Http),
             None => None,
@@ -94,7 +94,7 @@ impl Options {
         Ok(Options {
             name: query
                 .given("service")
-                .map_or_else(|| input.call.required_name("name"), |name| Ok(name.to_owned()))?,
+                .map_or_else(|| call.required_name("name"), |name| Ok(name.to_owned()))?,
             node: query.given("node").map(str::to_owned),
             tag: tag.map(str::to_owned),
             passing: params::passing(query)?,

@@ -3,6 +3,7 @@
 //! Proxies usually run on other nodes. So a policy is shown if the instance is published there, with the settings of this
 //! agent's sink if it has one, and otherwise with the defaults.
 
+use super::own;
 use api::PolicyDecision;
 use catalog::ServiceKey;
 use catalog::assessment::{Assessment, Decision, Policy, Reason, Treatment, policy};
@@ -28,7 +29,7 @@ impl<'i, 'c> Policies<'i, 'c> {
     pub fn of(input: &'i ReadInput<'c>) -> Self {
         let mut sinks = Vec::new();
 
-        if let Some(running) = &input.call.context.sinks {
+        if let Some(running) = own::sinks(input.call) {
             for report in running.reports() {
                 let policy = running.find(report.kind, &report.name).and_then(|sink| sink.policy());
                 sinks.push(LocalSink { kind: report.kind, name: report.name, policy });

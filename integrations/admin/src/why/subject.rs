@@ -1,7 +1,7 @@
 //! Determines whether a name is a service, a node or another name in the DNS zone.
 
-use super::ServiceQuery;
 use super::options::Options;
+use super::{ServiceQuery, own};
 use catalog::query::{self, Caller};
 use catalog::{IfCached, NodeKey, ServiceKey};
 use gocompat::quote;
@@ -120,7 +120,7 @@ fn one_node(options: &Options, named: &str) -> Result<(), Problem> {
 }
 
 /// The service that a DNS name stands for. A tag in the parameters is added to the name.
-fn of_dns(
+pub fn of_dns(
     names: &dyn Names,
     options: &Options,
     service: String,
@@ -176,5 +176,16 @@ pub fn is_node(input: &ReadInput, name: &str) -> Result<bool, Stop> {
 
 fn is_service(input: &ReadInput, name: &str) -> Result<bool, Stop> {
     let key = ServiceKey::new(input.tenant(), &ServiceName::new(name));
-    Ok(input.view.service_mark(&key)?.count > 0)
+
+    match input.view.service_mark(&key) {
+        Ok(mark) => Ok(mark.count > 0),
+        // Without a server, a name means what this agent knows under it.
+        Err(_) if own::has_only_own_instances(input, &key) => Ok(true),
+        Err(_) if input.call.is_cut_off() && has_other_meaning(input, name) => Ok(false),
+        Err(missing) => Err(missing.into()),
+    }
+}
+
+fn has_other_meaning(input: &ReadInput, name: &str) -> bool {
+    name.contains('@') || matches!(is_node(input, name), Ok(true))
 }

@@ -1,7 +1,7 @@
 //! Describes the catalog's rows and causes in the types of the API.
 
 use super::requests::request;
-use super::{authors, remedy};
+use super::{authors, own, remedy};
 use crate::response::shortened;
 use api::{
     ExplainedCheck, ExplainedInstance, ExplainedPort, NameKind, Protocol, ProtocolName, Retention,
@@ -32,11 +32,8 @@ pub type Explanation = api::Explanation<Box<RawValue>>;
 
 /// An explanation that says nothing about its name yet.
 pub fn explanation(kind: NameKind, name: &str, input: &ReadInput) -> Explanation {
-    let own = input.call.context.identity.node_name.as_str();
-    let is_named = input.call.remote.is_none() && input.auth.node_read(own);
-
     Explanation {
-        agent: if is_named { own.to_owned() } else { String::new() },
+        agent: own::name(input),
         kind,
         name: name.to_owned(),
         index: input.view.index().0,

@@ -1,14 +1,49 @@
-//! Explains why an instance that is registered with this agent is not in the catalog.
+//! The instances that are registered with this agent and are not in the catalog, and why.
 
-use api::Cause;
+use super::types;
+use api::{Cause, ExplainedInstance};
 use catalog::acl::Lack;
 use catalog::acl::machines::how_to_grant;
-use model::Instance;
+use catalog::{NodeKey, ServiceKey};
+use model::{Instance, Owner};
 use rutter_core::TokenUse;
 use rutter_http::read::ReadInput;
 
-/// The cause for such an instance.
-pub fn cause(input: &ReadInput, instance: &Instance) -> Cause {
+/// The agent's instances of a service that are not in the catalog, or are there with another owner.
+pub fn of(input: &ReadInput, key: &ServiceKey) -> Vec<ExplainedInstance> {
+    let ReadInput { view, call, auth } = input;
+    let node = &call.context.identity.node_name;
+    let owner = Owner::agent(&node.fold());
+    let on = NodeKey::new(key.tenant, node);
+
+    let mut unsynced = Vec::new();
+    for own in call.context.registrar.instances() {
+        if ServiceKey::new(key.tenant, &own.service) != *key
+            || !auth.service_read(own.service.as_str())
+        {
+            continue;
+        }
+
+        let cause = match view.instance(&on.instance(&own.id)).ok().flatten() {
+            None => cause(input, &own),
+            Some(row) if row.owner != owner => Cause::plain(
+                "taken",
+                format!(
+                    "registered with the agent, but its id is taken in the catalog by {}, for service {}",
+                    row.owner, row.service
+                ),
+                "register it under another id",
+            ),
+            Some(_) => continue,
+        };
+        unsynced.push(types::unsynced(&own, &owner, cause));
+    }
+
+    unsynced
+}
+
+/// The cause for an instance that the catalog lacks.
+fn cause(input: &ReadInput, instance: &Instance) -> Cause {
     let Some(missing) = missing_grant(input, instance) else {
         return Cause::plain(
             "unsynced",

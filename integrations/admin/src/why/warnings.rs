@@ -3,11 +3,12 @@
 
 use super::ReadInput;
 use super::outcome::JudgedInstance;
+use super::own;
 use crate::{sources, subscribers};
 use catalog::why::LIVENESS;
 use catalog::{NodeKey, ServiceKey, min_healthy};
 use model::{Folded, NodeName};
-use rutter_core::FindingKind;
+use rutter_core::{Finding, FindingKind};
 use std::collections::BTreeSet;
 
 /// The most warnings for one name.
@@ -17,19 +18,9 @@ const MOST: usize = 10;
 pub(super) fn of(input: &ReadInput, service: &str, judged: &[JudgedInstance<'_>]) -> Vec<String> {
     let mut findings =
         reconcile::doctor::of_imported(&Vec::from_iter(judged.iter().map(|it| it.offer)));
-    if !input.view.is_past() {
-        let key = ServiceKey::new(input.tenant(), &service.into());
-        findings.extend(subscribers::findings(input.call, input.view, input.auth, &key));
-        findings.extend(
-            sources::findings(input.call)
-                .into_iter()
-                .filter(|it| Folded::same(&it.subject.service, service)),
-        );
-    }
-    let texts = findings.iter().take(MOST).map(|it| match it.subject.instance.as_str() {
-        "" => format!("{}; {}", it.detail, it.remedy()),
-        id => format!("{id} on {}: {}; {}", it.subject.node, it.detail, it.remedy()),
-    });
+    findings.extend(own_findings(input, service));
+
+    let texts = findings.iter().take(MOST).map(text);
     let nodes = BTreeSet::from_iter(judged.iter().map(|it| &it.offer.node.name));
     old_results(input, nodes)
         .into_iter()
@@ -37,6 +28,35 @@ pub(super) fn of(input: &ReadInput, service: &str, judged: &[JudgedInstance<'_>]
         .chain(texts)
         .chain(of_sinks(input, service))
         .collect()
+}
+
+/// The warnings for a service that only this agent can give.
+pub(super) fn of_agent(input: &ReadInput, service: &str) -> Vec<String> {
+    let findings = own_findings(input, service);
+
+    findings.iter().take(MOST).map(text).chain(of_sinks(input, service)).collect()
+}
+
+/// What this agent's subscribers and sources report about a service.
+fn own_findings(input: &ReadInput, service: &str) -> Vec<Finding> {
+    if input.view.is_past() || input.call.is_forwarded() {
+        return Vec::new();
+    }
+
+    let key = ServiceKey::new(input.tenant(), &service.into());
+    let mut findings = subscribers::findings(input.call, input.view, input.auth, &key);
+    let of_sources = sources::findings(input.call).into_iter();
+    findings.extend(of_sources.filter(|it| Folded::same(&it.subject.service, service)));
+    findings
+}
+
+fn text(finding: &Finding) -> String {
+    let Finding { subject, detail, .. } = finding;
+
+    match subject.instance.as_str() {
+        "" => format!("{detail}; {}", finding.remedy()),
+        id => format!("{id} on {}: {detail}; {}", subject.node, finding.remedy()),
+    }
 }
 
 /// What this agent's sinks cannot do for the service, such as opening its port.
@@ -49,7 +69,7 @@ fn of_sinks(input: &ReadInput, service: &str) -> Vec<String> {
     }
 
     let mut texts = Vec::new();
-    for report in call.context.sinks.iter().flat_map(|sinks| sinks.reports()) {
+    for report in own::sinks(call).iter().flat_map(|sinks| sinks.reports()) {
         for finding in &report.diagnostics {
             if finding.kind == FindingKind::BadInput
                 && Folded::same(&finding.subject.service, service)
@@ -92,8 +112,10 @@ pub(super) fn old_results<'n>(
     };
 
     let warning = |node: &NodeName| {
-        let key = NodeKey::new(input.tenant(), node).check(&LIVENESS.into());
-        let since = input.view.check(&key).ok()??.silent_since()?;
+        let key = NodeKey::new(input.tenant(), node);
+        let mut checks = input.view.node_checks(&key);
+        let since =
+            checks.find(|check| Folded::same(check.id.as_str(), LIVENESS))?.silent_since()?;
         let seconds = now.0.saturating_sub(since.0) / 1000;
 
         Some(format!(

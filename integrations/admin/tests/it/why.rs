@@ -468,6 +468,7 @@ impl Names for FixedNames {
             absence: self.absence,
             instances,
             preference: None,
+            not_cached: None,
         })
     }
 

@@ -24,6 +24,10 @@ const WRITE_LIMIT: Duration = Duration::from_secs(60);
 pub(super) struct Api(pub Arc<ClientState>);
 
 impl ServerApi for Api {
+    fn is_connected(&self) -> bool {
+        self.0.link.contact.borrow().server.is_some()
+    }
+
     fn send(&self, request: ApiRequest) -> BoxFuture<'_, Result<ApiResponse, WriteError>> {
         Box::pin(async move {
             // The server keeps the rest of a long response under this ID, as it does with a backup.

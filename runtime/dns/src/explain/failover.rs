@@ -113,6 +113,7 @@ impl Live {
             absence: Some(Absence::Unreachable),
             instances: Vec::new(),
             preference: None,
+            not_cached: None,
         })
     }
 }

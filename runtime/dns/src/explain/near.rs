@@ -45,10 +45,8 @@ pub(super) fn omit_far(
 ) {
     let zone = &preference.availability_zone;
     let is_far = |node: &NodeName, id: &InstanceId| {
-        let key = NodeKey::new(Tenant::DEFAULT, node);
-        let node = view.node_row(&key).ok()??;
-        let instance = view.instance(&key.instance(id)).ok()??;
-        Some(instance.availability_zone(node) != Some(zone))
+        let offer = view.listed(&NodeKey::new(Tenant::DEFAULT, node).instance(id))?;
+        Some(offer.instance.availability_zone(offer.node) != Some(zone))
     };
     for (node, id, causes) in instances {
         if causes.is_empty() && is_far(node, id) == Some(true) {

@@ -2,8 +2,9 @@
 
 use crate::encoded::{EncodedView, Encoder, Part, QueryRequest};
 use crate::table::Table;
-use catalog::{IfCached, View};
+use catalog::{IfCached, NotCached, View};
 use model::Folded;
+use std::cell::Cell;
 use std::sync::Arc;
 
 /// Where the rows for one explanation come from.
@@ -12,15 +13,19 @@ pub(super) struct RowSource<'r> {
     pub encoder: &'r Encoder,
     /// The table, if it shows this view with this encoder's settings.
     pub table: Option<&'r Table>,
+    /// The last rows that were needed and not held.
+    pub not_cached: Cell<Option<NotCached>>,
 }
 
 impl RowSource<'_> {
     /// An encoded view with a part; `None` if its rows are not held.
     pub fn with_part(&self, part: &Part) -> Option<Arc<EncodedView>> {
-        match self.table {
-            Some(table) => table.with_part_of(&self.view, part).ok(),
-            None => self.encoder.build(&self.view, part).ok().map(Arc::new),
-        }
+        let encoded = match self.table {
+            Some(table) => table.with_part_of(&self.view, part),
+            None => self.encoder.build(&self.view, part).map(Arc::new),
+        };
+
+        encoded.map_err(|missing| self.not_cached.set(Some(missing))).ok()
     }
 
     /// Only the rows under one key. If they are not held, the response says that they cannot be reached.

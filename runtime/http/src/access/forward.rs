@@ -30,9 +30,6 @@ enum When {
     NodesHidden,
     /// The same, if the request is for another datacenter.
     Distant,
-    /// For the history, if the token may read ACLs and a server responds. The agent's own history lacks the tokens and
-    /// policies of others, but must stay available during an outage.
-    AclsHidden,
     /// The handler decides.
     Requested,
 }
@@ -62,9 +59,9 @@ fn when(call: &Call) -> Option<When> {
         "/v1/rutter/drain/" | "/v1/rutter/flapping/" if call.request.head.method != Method::GET => {
             When::NodesHidden
         }
-        "/v1/rutter/history" | "/v1/rutter/history/" => When::AclsHidden,
-        "/v1/rutter/diff" | "/v1/rutter/diff/" => When::AclsHidden,
-        "/v1/rutter/blame" | "/v1/rutter/blame/" => When::AclsHidden,
+        "/v1/rutter/history" | "/v1/rutter/history/" | "/v1/rutter/why/" => When::Requested,
+        "/v1/rutter/diff" | "/v1/rutter/diff/" => When::Requested,
+        "/v1/rutter/blame" | "/v1/rutter/blame/" => When::Requested,
         "/v1/rutter/import/acl/" => When::Filtered,
         "/v1/txn" | "/v1/rutter/status" => When::Requested,
         "/v1/query" | "/v1/query/" | "/v1/rutter/audit" | "/v1/rutter/quotas" => When::Filtered,
@@ -93,6 +90,17 @@ const OF_ROWS: [&str; 6] = [
 
 /// A response of a server is passed on in chunks of about this size.
 const CHUNK_BYTES: usize = 1 << 20;
+
+/// How the request to a server differs from that of the agent's client.
+#[derive(Debug, Clone, Default)]
+pub struct Rewrite {
+    /// Another path, which must be encoded.
+    pub path: Option<String>,
+    /// The names of the parameters that are left out.
+    pub without: Vec<&'static str>,
+    /// Further parameters, encoded as `NAME=VALUE`.
+    pub with: Vec<String>,
+}
 
 /// Whether the ACL settings of this node refuse more than those of its cluster.
 fn has_stricter_acl(view: &View) -> bool {
@@ -138,13 +146,6 @@ impl Call {
                     && !permissions.allows_all(Resource::Node, "", Access::Read)
                     && permissions.allows_any(Resource::Service, Access::Read)
             }
-            When::AclsHidden => {
-                is_filtered
-                    && view.authorizer(&self.token).acl_read()
-                    && self.here().reader.contact().has_leader
-                    && self.context.settings.block_endpoints.is_empty()
-                    && self.may_forward()
-            }
             When::Requested => false,
         }
     }
@@ -155,12 +156,6 @@ impl Call {
         // The server would apply its own default policy, and return what this agent denies.
         if when(self) == Some(When::Requested) && has_stricter_acl(&self.here().reader.view()) {
             return Ok(None);
-        }
-
-        if when(self) == Some(When::AclsHidden) {
-            // A server of an older version refuses the request. The agent then answers with what it has.
-            let response = self.send_to_server().await.ok().flatten();
-            return Ok(response.filter(|it| it.status == StatusCode::OK).map(answer));
         }
 
         let accepts_last_known = is_read
@@ -174,18 +169,27 @@ impl Call {
 
     /// The response of the server; `None` without one, or if its version does not accept such requests.
     pub async fn send_to_server(&mut self) -> Result<Option<ApiResponse>, Problem> {
+        self.send_rewritten(&Rewrite::default()).await
+    }
+
+    /// Like [`Call::send_to_server`], for a request that differs from the client's.
+    pub(crate) async fn send_rewritten(
+        &mut self,
+        rewrite: &Rewrite,
+    ) -> Result<Option<ApiResponse>, Problem> {
         let Some(server) = self.context.settings.access.server.clone() else { return Ok(None) };
         let body = self.body().await?;
         self.request.put_back(body.clone());
 
         let is_blocking = self.request.head.method == Method::GET && self.query.has("index");
         let interruption = if is_blocking { &self.draining } else { &self.ending };
-        let mut sent =
-            interruption.run_until_cancelled(server.send(self.for_server(body.clone()))).await;
+        let request = self.for_server(body.clone(), rewrite);
+        let mut sent = interruption.run_until_cancelled(server.send(request)).await;
         if sent.is_none() && !self.ending.is_cancelled() {
             // This agent restarts, so it asks for the current result instead of waiting for a change.
-            let mut request = self.for_server(body);
-            request.target = without_index(&request.target);
+            let mut rewrite = rewrite.clone();
+            rewrite.without.push("index");
+            let request = self.for_server(body, &rewrite);
             sent = self.ending.run_until_cancelled(server.send(request)).await;
         }
 
@@ -196,7 +200,7 @@ impl Call {
         }
     }
 
-    fn for_server(&self, body: Bytes) -> ApiRequest {
+    fn for_server(&self, body: Bytes, rewrite: &Rewrite) -> ApiRequest {
         let head = &self.request.head;
         let mut headers = passed(&head.headers);
         let token = self.credential().tokens.pop();
@@ -204,30 +208,29 @@ impl Call {
             token.map(|it| ("x-consul-token".to_owned(), it.secret().0.as_bytes().to_vec())),
         );
         headers.push(("x-rutter-request-id".to_owned(), self.id.as_bytes().to_vec()));
-        let pairs = head
-            .uri
-            .query()
-            .unwrap_or_default()
-            .split('&')
-            .filter(|pair| !pair.starts_with("token="));
-        let pairs = pairs.map(|pair| match pair {
-            "near=_agent" if self.remote.is_none() => {
-                format!("near={}", query_escape(self.context.identity.node_name.as_str()))
+
+        let mut pairs = Vec::new();
+        for pair in head.uri.query().unwrap_or_default().split('&') {
+            let name = pair.split_once('=').map_or(pair, |(name, _)| name);
+            if name == "token" || rewrite.without.contains(&name) {
+                continue;
             }
-            other => other.to_owned(),
-        });
-        let target = format!("{}?{}", head.uri.path(), pairs.collect::<Vec<_>>().join("&"));
+
+            if pair == "near=_agent" && self.remote.is_none() {
+                let node = self.context.identity.node_name.as_str();
+                pairs.push(format!("near={}", query_escape(node)));
+            } else {
+                pairs.push(pair.to_owned());
+            }
+        }
+        pairs.extend_from_slice(&rewrite.with);
+
+        let path = rewrite.path.as_deref().unwrap_or(head.uri.path());
+        let target = format!("{path}?{}", pairs.join("&"));
         let client = self.request.peer;
         let agent = self.request.peer;
         ApiRequest { method: head.method.to_string(), target, headers, body, client, agent }
     }
-}
-
-fn without_index(target: &str) -> String {
-    let (path, query) = target.split_once('?').unwrap_or((target, ""));
-    let pairs = Vec::from_iter(query.split('&').filter(|pair| !pair.starts_with("index=")));
-
-    format!("{path}?{}", pairs.join("&"))
 }
 
 /// The headers that mean the same at both nodes.
@@ -246,7 +249,7 @@ fn passed(headers: &HeaderMap) -> Headers {
 }
 
 /// The response for the agent's client.
-pub(crate) fn answer(ApiResponse { status, headers, body, rest }: ApiResponse) -> Answer {
+pub fn answer(ApiResponse { status, headers, body, rest }: ApiResponse) -> Answer {
     let valid = |(name, value): (String, Vec<u8>)| {
         HeaderName::try_from(name).ok().zip(HeaderValue::try_from(value).ok())
     };

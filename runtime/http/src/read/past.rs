@@ -157,7 +157,7 @@ fn with_name_of_zone(text: &str, zone: &TimeZone) -> Option<jiff::Timestamp> {
 
 impl ReadRequest<'_> {
     /// Responds with a past state. That never changes, so the request does not wait.
-    pub(super) async fn answer_at(mut self, at: At, reader: &dyn CatalogReader) -> Answer {
+    pub(super) async fn answer_at(&mut self, at: At, reader: &dyn CatalogReader) -> Answer {
         let found = async {
             self.options.view(reader).await?;
             let limit = self.call.context.settings.hold_limit;

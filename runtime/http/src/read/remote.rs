@@ -113,7 +113,7 @@ impl ReadRequest<'_> {
     }
 
     /// Keeps the result in a response, and returns the response for the client.
-    fn remember(&self, response: ApiResponse) -> Answer {
+    pub(super) fn remember(&self, response: ApiResponse) -> Answer {
         let header = |name: &str| {
             let (_, value) = response.headers.iter().find(|(it, _)| it == name)?;
             std::str::from_utf8(value).ok()

@@ -6,6 +6,8 @@ mod holding;
 mod large;
 mod lives;
 mod outages;
+mod searches;
+mod written;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
@@ -46,6 +48,15 @@ fn started(launch: &Launch) -> Result<Server> {
         Ok(())
     })?;
     Ok(agent)
+}
+
+/// Kills the server, and waits until the agent has noticed it.
+fn cut_off(agent: &Server, server: Server) -> Result<()> {
+    server.kill()?;
+    eventually("no server", || {
+        ensure!(agent.metric("rutter_replica_connected")? == 0);
+        Ok(())
+    })
 }
 
 /// Waits until a node's liveness check has this status; `None` until there is no such check.

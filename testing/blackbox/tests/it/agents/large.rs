@@ -5,7 +5,7 @@ use blackbox::cluster::eventually;
 use blackbox::server::Server;
 use serde_json::json;
 
-use super::{client, server, started};
+use super::{client, cut_off, server, started};
 
 const KEYS: &str = r#"rutter_catalog_rows{table="kv"}"#;
 const INSTANCES: &str = r#"rutter_catalog_rows{table="instances"}"#;
@@ -19,15 +19,6 @@ fn put_values(at: &Server, prefix: &str, numbers: std::ops::Range<u8>) -> Result
     numbers
         .into_iter()
         .try_for_each(|it| http.put_ok(&format!("/v1/kv/{prefix}{it}"), value(it)).map(drop))
-}
-
-/// Kills the server, and waits until the agent has noticed it.
-fn cut_off(agent: &Server, server: Server) -> Result<()> {
-    server.kill()?;
-    eventually("no server", || {
-        ensure!(agent.metric("rutter_replica_connected")? == 0);
-        Ok(())
-    })
 }
 
 #[test]

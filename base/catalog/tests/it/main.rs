@@ -8,6 +8,7 @@ mod answers;
 mod authority;
 mod autopilot;
 mod bytes;
+mod churn;
 mod cloud_map;
 mod dedup;
 mod golden;

@@ -110,6 +110,7 @@ mod older_data;
 mod openapi;
 mod parity;
 mod patroni;
+mod plateau;
 mod power_failures;
 mod production_guide;
 mod prometheus_sd;

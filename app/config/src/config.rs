@@ -79,8 +79,8 @@ pub struct Config {
     pub kv_max_value_size: usize,
     /// The largest transaction, in bytes; at least the largest value.
     pub txn_max_req_len: usize,
-    /// The most HTTP connections of each client address.
-    pub http_max_conns_per_client: usize,
+    /// The most HTTP connections of each client address; `None` for the defaults, which allow loopback more.
+    pub http_max_conns_per_client: Option<usize>,
     /// Settings for all HTTP requests and responses.
     pub http_api: HttpConfig,
     /// Whether network coordinates are served.

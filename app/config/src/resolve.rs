@@ -24,8 +24,6 @@ const KV_MAX_VALUE_SIZE: i64 = 512 * 1024;
 const TXN_MAX_REQ_LEN: i64 = KV_MAX_VALUE_SIZE;
 /// The upper limit for both: what fits into a log entry.
 const MAX_KV_VALUE: usize = 15 << 20;
-/// Consul's limit of connections for each client address.
-const HTTP_MAX_CONNS_PER_CLIENT: i64 = 200;
 
 /// Consul's default and maximal wait time of a blocking query.
 const DEFAULT_QUERY_TIME: Duration = Duration::from_secs(300);
@@ -168,7 +166,7 @@ fn session_ttl_min(raw: &Raw) -> anyhow::Result<Nanos> {
 struct Limits {
     kv_max_value_size: usize,
     txn_max_req_len: usize,
-    http_max_conns_per_client: usize,
+    http_max_conns_per_client: Option<usize>,
 }
 
 fn limits(raw: &Raw) -> anyhow::Result<Limits> {
@@ -184,7 +182,6 @@ fn limits(raw: &Raw) -> anyhow::Result<Limits> {
         Ok(bytes)
     };
     let typed = &raw.limits;
-    let connections = typed.http_max_conns_per_client.unwrap_or(HTTP_MAX_CONNS_PER_CLIENT);
     Ok(Limits {
         kv_max_value_size: bytes(
             "limits.kv_max_value_size",
@@ -196,10 +193,9 @@ fn limits(raw: &Raw) -> anyhow::Result<Limits> {
             typed.txn_max_req_len.filter(|it| *it != 0),
             TXN_MAX_REQ_LEN,
         )?,
-        http_max_conns_per_client: usize::try_from(connections)
-            .ok()
-            .filter(|most| *most > 0)
-            .unwrap_or(usize::MAX),
+        http_max_conns_per_client: typed
+            .http_max_conns_per_client
+            .map(|most| usize::try_from(most).ok().filter(|most| *most > 0).unwrap_or(usize::MAX)),
     })
 }
 

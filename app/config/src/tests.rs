@@ -241,7 +241,7 @@ fn values_that_consul_reads_as_off_or_default_are_read_so() {
     let text = r#"{"limits": {"http_max_conns_per_client": 0}, "reconnect_timeout": "0s", "log_level": "", "client_addr": "",
         "addresses": {"http": "unix:///a 127.0.0.2", "dns": ""}, "ports": {"dns": -2}}"#;
     let (config, _) = resolved(text).expect("it is taken");
-    assert_eq!(config.http_max_conns_per_client, usize::MAX);
+    assert_eq!(config.http_max_conns_per_client, Some(usize::MAX));
     assert_eq!(config.members.timing.remember, gossip::Timing::default().remember);
     assert_eq!(
         (

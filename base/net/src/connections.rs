@@ -13,6 +13,8 @@ const MAX_RESERVE: usize = 256;
 #[derive(Debug, Clone)]
 pub struct Connections {
     per_client: usize,
+    /// Takes the place of `per_client` for loopback, which all programs of a machine share.
+    per_loopback: usize,
     all: usize,
     open: Arc<Mutex<Open>>,
 }
@@ -55,6 +57,7 @@ pub struct Permit {
     /// `None` if it counts only for the total.
     client: Option<IpAddr>,
     is_waiting: bool,
+    leaves_room: bool,
     connections: Connections,
 }
 
@@ -67,12 +70,21 @@ impl std::fmt::Debug for Open {
 impl Connections {
     /// Allows `per_client` connections from one address, and `all` in total.
     pub fn new(per_client: usize, all: usize) -> Connections {
-        Connections { per_client, all, open: Arc::default() }
+        Connections::in_pool(per_client, all, &Pool::default())
     }
 
     /// The same, counted in a pool.
     pub fn in_pool(per_client: usize, all: usize, pool: &Pool) -> Connections {
-        Connections { per_client, all, open: Arc::clone(&pool.0) }
+        Connections { per_client, per_loopback: per_client, all, open: Arc::clone(&pool.0) }
+    }
+
+    /// Gives the addresses of loopback another limit than other clients.
+    pub(crate) fn with_loopback_limit(self, per_loopback: usize) -> Connections {
+        Connections { per_loopback, ..self }
+    }
+
+    fn limit_of(&self, client: IpAddr) -> usize {
+        if client.is_loopback() { self.per_loopback } else { self.per_client }
     }
 
     /// Records for [`Pool::take_refusal`] that a connection was turned away.
@@ -90,7 +102,12 @@ impl Connections {
         let mut open = lock(&self.open);
         (open.all < self.all).then(|| {
             open.all += 1;
-            Permit { client: None, is_waiting: false, connections: self.clone() }
+            Permit {
+                client: None,
+                is_waiting: false,
+                leaves_room: false,
+                connections: self.clone(),
+            }
         })
     }
 
@@ -102,16 +119,30 @@ impl Connections {
         if open.all >= self.all {
             return Err(ConnectionLimit::All);
         }
-        if open.by_client.of(&client) >= self.per_client {
+        let of_client = open.by_client.of(&client);
+        let limit = self.limit_of(client);
+        if of_client >= limit {
             return Err(ConnectionLimit::Client);
         }
+        let leaves_room = of_client < limit / 2 && open.all < self.all / 2;
+
         open.by_client.add(client, 1);
         open.all += 1;
-        Ok(Permit { client: Some(client), is_waiting: false, connections: self.clone() })
+        Ok(Permit {
+            client: Some(client),
+            is_waiting: false,
+            leaves_room,
+            connections: self.clone(),
+        })
     }
 }
 
 impl Permit {
+    /// Whether it was within half of each limit, so that its connection locks nobody out by staying open for good.
+    pub(crate) fn leaves_room(&self) -> bool {
+        self.leaves_room
+    }
+
     /// Counts the connection among those whose requests wait. A client may have as many of these as of the others.
     pub(crate) fn count_as_waiting(&mut self) -> Result<(), ConnectionLimit> {
         let Some(client) = self.client else { return Ok(()) };
@@ -119,13 +150,13 @@ impl Permit {
             return Ok(());
         }
 
-        let Connections { per_client, all, open } = &self.connections;
+        let Connections { all, open, .. } = &self.connections;
         let reserve = (all / RESERVED_SHARE).min(MAX_RESERVE);
         let mut open = lock(open);
         if open.waiting >= all - reserve {
             return Err(ConnectionLimit::All);
         }
-        if open.waiting_by_client.of(&client) >= *per_client {
+        if open.waiting_by_client.of(&client) >= self.connections.limit_of(client) {
             return Err(ConnectionLimit::Client);
         }
 
@@ -155,6 +186,23 @@ impl Drop for Permit {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn loopback_has_its_own_limit_and_half_of_a_limit_leaves_room() {
+        for (client, all, admitted, with_room) in [
+            ("10.0.0.1", 100, 4, 2),
+            ("127.0.0.1", 100, 10, 5),
+            ("::ffff:127.0.0.1", 100, 10, 5),
+            ("::1", 6, 6, 3),
+        ] {
+            let connections = Connections::new(4, all).with_loopback_limit(10);
+            let acquire = || connections.acquire(client.parse().unwrap()).ok();
+            let permits = Vec::from_iter(std::iter::from_fn(acquire));
+
+            assert_eq!(permits.len(), admitted, "{client}");
+            assert_eq!(permits.iter().filter(|it| it.leaves_room()).count(), with_room, "{client}");
+        }
+    }
 
     #[test]
     fn a_released_permit_can_be_acquired_again() {

@@ -35,7 +35,7 @@ use body::{BodyBudget, BodySpace, Source};
 use bytes::Bytes;
 use chunks::SendLimits;
 use dispatcher::{Dispatcher, Parked};
-use http::{HeaderValue, StatusCode, header};
+use http::{HeaderName, HeaderValue, StatusCode, header};
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use listener::Listener;
@@ -67,6 +67,8 @@ pub struct Limits {
     ///
     /// Connections on which a request has waited are counted separately, against a second limit of the same size.
     pub connections_per_client: usize,
+    /// If set, it takes the place of `connections_per_client` for the addresses of loopback.
+    pub connections_of_loopback: Option<usize>,
     /// The most connections in total; further ones get a 503 and are closed.
     pub connections: usize,
     /// Counts the connections for the total limit, which several ports can share.
@@ -106,6 +108,13 @@ pub struct Limits {
     pub backlog_time: Duration,
 }
 
+/// The header with which a client asks whether it may keep its connection for good. If there is room for that, the
+/// response has the header [`KEEP_ALIVE`].
+pub const WANTS_TO_STAY: HeaderName = HeaderName::from_static("x-rutter-keep-alive");
+
+/// The header that answers [`WANTS_TO_STAY`].
+pub const KEEP_ALIVE: HeaderName = HeaderName::from_static("keep-alive");
+
 /// The usual largest size of a log entry. A body may be a little larger, because its encoding is longer.
 const MAX_ENTRY: usize = 4 << 20;
 
@@ -122,6 +131,7 @@ impl Default for Limits {
     fn default() -> Limits {
         Limits {
             connections_per_client: 200,
+            connections_of_loopback: None,
             connections: 100_000,
             pool: Pool::default(),
             refusing: 128,
@@ -264,12 +274,12 @@ fn serve_descriptors(
 ) -> std::io::Result<Server> {
     let tasks = TaskTracker::new();
     let grace = limits.shutdown_grace;
+    let per_client = limits.connections_per_client;
+    let connections = Connections::in_pool(per_client, limits.connections, &limits.pool)
+        .with_loopback_limit(limits.connections_of_loopback.unwrap_or(per_client));
+
     let shared = Arc::new(Shared {
-        connections: Connections::in_pool(
-            limits.connections_per_client,
-            limits.connections,
-            &limits.pool,
-        ),
+        connections,
         bodies: BodyBudget::new(&limits, traffic.clone()),
         traffic,
         rejections: Rejections::new(limits.refusing),
@@ -562,7 +572,7 @@ impl Shared {
 fn head_size(head: &http::request::Parts) -> usize {
     let line = head.method.as_str().len() + head.uri.path().len() + " HTTP/1.1\r\n".len() + 1;
     let query = head.uri.query().map_or(0, |query| query.len() + 1);
-    let header = |(name, value): (&http::HeaderName, &HeaderValue)| {
+    let header = |(name, value): (&HeaderName, &HeaderValue)| {
         name.as_str().len() + value.len() + ": \r\n".len()
     };
     line + query + head.headers.iter().map(header).sum::<usize>()

@@ -1,10 +1,11 @@
 //! TLS. This file is for clients of other programs: which certificates they accept, and errors with Go's texts.
 //!
 //! Our own ports have a [`Tls`] (`port`), which gets `settings` with `certificates`; `refusal` explains failures.
-//! `ended` and `rejections` let nodes repair their certificates.
+//! `https` tells an overloaded server from one without TLS. `ended` and `rejections` let nodes repair their certificates.
 
 mod certificates;
 mod ended;
+mod https;
 mod listed;
 mod port;
 mod refusal;
@@ -12,6 +13,7 @@ mod rejections;
 mod settings;
 
 pub use certificates::{Certificates, Identity, NodeCertificate};
+pub use https::{HttpsError, open_https};
 pub(crate) use port::drain;
 pub use port::{
     Connection, Expected, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, OutgoingTls, Presented, Role, Tls,
@@ -120,10 +122,13 @@ pub async fn open(
     stream: TcpStream,
     name: &str,
 ) -> Result<TlsStream<TcpStream>, HandshakeError> {
-    let server = ServerName::try_from(name.to_owned())
-        .map_err(|_| HandshakeError::Refused(format!("tls: {name:?} is no name of a server")))?;
-    let spoken = TlsConnector::from(config).connect(server, stream).await;
+    let spoken = TlsConnector::from(config).connect(server_name(name)?, stream).await;
     spoken.map_err(|error| explain(&error, name))
+}
+
+fn server_name(name: &str) -> Result<ServerName<'static>, HandshakeError> {
+    ServerName::try_from(name.to_owned())
+        .map_err(|_| HandshakeError::Refused(format!("tls: {name:?} is no name of a server")))
 }
 
 /// Go's text for a failed handshake.

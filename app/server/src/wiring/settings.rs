@@ -85,13 +85,22 @@ pub(super) fn dns_settings(config: &Config, shares: &nofile::Shares) -> dns::Con
     settings
 }
 
+/// The default limit for loopback. All wrappers of a machine come from there, and each keeps a connection.
+const LOOPBACK_CONNECTIONS: usize = 4096;
+
 pub(super) fn http_limits(config: &Config, shares: &nofile::Shares) -> net::http::Limits {
     let usual = net::http::Limits::default();
     let entry = largest_entry(config);
+
+    // With few file descriptors, local programs must still leave connections to other machines.
+    let of_loopback = LOOPBACK_CONNECTIONS.min(shares.http / 2).max(usual.connections_per_client);
+    let configured = config.http_max_conns_per_client;
+
     net::http::Limits {
         connections: shares.http,
         refusing: shares.refusing,
-        connections_per_client: config.http_max_conns_per_client,
+        connections_per_client: configured.unwrap_or(usual.connections_per_client),
+        connections_of_loopback: Some(configured.unwrap_or(of_loopback)),
         head: config.http_api.max_header_bytes.unwrap_or(usual.head),
         // The JSON of an entry is slightly longer than the entry.
         body: entry + entry / 4,

@@ -10,8 +10,8 @@ use super::seat::{Seat, WaitFlag};
 use super::socket::Watch;
 use super::stream::Stream;
 use super::writer::ResponseFormat;
+use super::{KEEP_ALIVE, WANTS_TO_STAY, counted, head_size, head_too_large};
 use super::{Limit, Request, Response, ResponseFuture, Service, Shared};
-use super::{counted, head_size, head_too_large};
 use algorithms::sync::lock;
 use futures_util::future::Either;
 use http::request::Parts;
@@ -20,6 +20,7 @@ use hyper::body::{Body, Incoming};
 use std::future::{poll_fn, ready};
 use std::io::Error;
 use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Instant;
@@ -33,6 +34,8 @@ pub(super) struct Dispatcher {
     /// Observes the socket, for example to notice that the client has disconnected.
     watch: Watch,
     wait_flag: WaitFlag,
+    /// Whether the connection leaves room for others, and each of its requests has had [`WANTS_TO_STAY`].
+    may_stay: AtomicBool,
     current: Mutex<Current>,
 }
 
@@ -65,6 +68,7 @@ impl Dispatcher {
             peer,
             watch,
             wait_flag: WaitFlag::at(seat),
+            may_stay: AtomicBool::new(seat.leaves_room()),
             current: Mutex::default(),
         })
     }
@@ -84,9 +88,14 @@ impl Dispatcher {
             return Either::Left(ready(Ok(head_too_large())));
         }
 
+        // Other clients pay for this lookup only once for each connection.
+        if self.may_stay.load(Ordering::Relaxed) && !head.headers.contains_key(WANTS_TO_STAY) {
+            self.may_stay.store(false, Ordering::Relaxed);
+        }
+
         if !has_body && let Some(response) = self.service.ready_response(&head, self.peer) {
             let mut response = counted(response, self.peer.ip(), &self.shared);
-            self.close_if_retiring(&mut response);
+            self.add_connection_headers(&mut response);
             return Either::Left(ready(Ok(response)));
         }
 
@@ -103,14 +112,26 @@ impl Dispatcher {
             gone = self.gone() => return Err(gone),
         };
 
-        self.close_if_retiring(&mut response);
+        self.add_connection_headers(&mut response);
         Ok(response)
     }
 
-    fn close_if_retiring(&self, response: &mut Response) {
+    fn add_connection_headers(&self, response: &mut Response) {
         if self.shared.retirement.has_begun() {
             response.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("close"));
+        } else {
+            self.offer_to_stay(response);
         }
+    }
+
+    fn offer_to_stay(&self, response: &mut Response) {
+        if !self.may_stay.load(Ordering::Relaxed) {
+            return;
+        }
+
+        let idle_timeout = format!("timeout={}", self.shared.limits.header_timeout.as_secs());
+        let value = HeaderValue::try_from(idle_timeout).expect("the text is ASCII");
+        response.headers_mut().insert(KEEP_ALIVE, value);
     }
 
     /// Whether the current request waits and can be taken out of the engine.
@@ -135,7 +156,7 @@ impl Dispatcher {
     /// Waits for the response and writes it. Returns whether the connection stays open.
     pub async fn respond(&self, parked: Parked, stream: &mut Stream) -> bool {
         let Parked { mut answer, format } = parked;
-        let response = tokio::select! {
+        let mut response = tokio::select! {
             biased;
             response = poll_fn(|context| self.poll_answer(&mut answer, context)) => response,
             _ = self.watch.gone() => return false,
@@ -143,6 +164,7 @@ impl Dispatcher {
 
         // Frees the data that the response was made from, because the client may read slowly.
         drop(answer);
+        self.offer_to_stay(&mut response);
 
         let is_shutting_down =
             self.shared.retirement.has_begun() || self.shared.ending.is_cancelled();

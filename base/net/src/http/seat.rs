@@ -15,6 +15,11 @@ impl Seat {
     pub fn new(permit: Permit) -> Arc<Seat> {
         Arc::new(Seat(Mutex::new(permit)))
     }
+
+    /// See [`Permit::leaves_room`].
+    pub fn leaves_room(&self) -> bool {
+        lock(&self.0).leaves_room()
+    }
 }
 
 /// What a request tells its connection about waiting. Clones share it.

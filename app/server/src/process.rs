@@ -16,7 +16,7 @@ use algorithms::sync::lock;
 use config::{Fingerprint, Inputs, Loaded, Own};
 use rutter_core::{
     BoxFuture, CompletedBackup, FindingKind, Lifecycle, LogMonitor, PortSecurity, Registrar,
-    ReloadError, Reloaded, Reporter, RestartError, SetTokenError, TokenUse,
+    ReloadError, Reloaded, Reporter, RestartError, SetTokenError, Subscribers, TokenUse,
 };
 use rutter_http::rates::Rates;
 use serde_json::Value;
@@ -158,16 +158,25 @@ impl Process {
     }
 
     /// Sets the running parts.
-    pub fn runs(&self, parts: Parts) {
-        let proxies = cluster::ClusterProxies::start(
+    pub fn runs(&self, parts: Parts, subscribers: Vec<Arc<dyn Subscribers>>) {
+        let proxies = Arc::new(cluster::ClusterProxies::start(
             self.node.to_string(),
             Arc::clone(&parts.role.access().reader),
             Arc::<sinks::Running>::clone(&parts.sinks),
+            subscribers,
             parts.role.gossip(),
-        );
+        ));
+
+        // The proxies own the sinks, so a strong reference would keep both alive.
+        let announcer = Arc::downgrade(&proxies);
+        parts.sinks.observe_listings(move || {
+            if let Some(proxies) = announcer.upgrade() {
+                proxies.announce();
+            }
+        });
 
         // The parts are started once.
-        let _ = self.proxies.set(Arc::new(proxies));
+        let _ = self.proxies.set(proxies);
         let _ = self.parts.set(parts);
     }
 

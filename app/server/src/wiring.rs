@@ -250,16 +250,6 @@ fn serve(
     let dns = start_dns(config, sockets.dns, &shares, &table, &cluster, &numbers.dns)?;
     crate::zones::start(config, &cluster, dns.live(), process);
     SelfCheck::start(config, process, &access.reader, &numbers.dns, &http_limits.pool);
-    process.runs(Parts {
-        role: cluster.clone(),
-        files: agent.files(),
-        registrar: agent.registrar(),
-        sources: Arc::clone(&sources),
-        sinks: Arc::clone(&sinks),
-        protection: Arc::clone(&secrets.tls),
-        securing,
-        dns: dns.live(),
-    });
 
     let mut bound = sockets.bound;
     identity.dns_port = bound.dns.first().map_or(0, SocketAddr::port);
@@ -277,6 +267,17 @@ fn serve(
         registry: &mut numbers.registry,
     };
     let subscribers = process.extensions.serve(&mut bound.added, &mut tasks, own)?;
+    let parts = Parts {
+        role: cluster.clone(),
+        files: agent.files(),
+        registrar: agent.registrar(),
+        sources: Arc::clone(&sources),
+        sinks: Arc::clone(&sinks),
+        protection: Arc::clone(&secrets.tls),
+        securing,
+        dns: dns.live(),
+    };
+    process.runs(parts, subscribers.clone());
 
     let context = rutter_http::Context {
         identity,

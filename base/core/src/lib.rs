@@ -100,7 +100,8 @@ pub use securing::{DraftInvitation, JoinInstructions, Progress, Securing, Securi
 pub use server_api::{ApiRequest, ApiResponse, Headers, ServerApi};
 pub use sessions::Sessions;
 pub use sink::{
-    Applied, AtEdge, Page, ProxyToken, RouteAtEdge, RouteState, Sink, SinkAccess, SinkReport, Sinks,
+    Applied, AtEdge, ListedServices, Page, ProxyToken, RouteAtEdge, RouteState, Sink, SinkAccess,
+    SinkReport, Sinks,
 };
 pub use site_certificates::{
     DeliveredCertificate, Delivery, DeliveryError, DeliveryRequest, HostAtEdge, HttpsState,

@@ -1,5 +1,5 @@
 //! The proxies of all hosts, which a rollout asks whether they still use an instance, or already serve it.
-//! They also tell what they do for a route.
+//! They also tell what they do for a route. Templates that list instances, and subscribers, count as proxies in a rollout.
 
 use crate::{BoxFuture, Finding, HostAtEdge, MemberError, RouteAtEdge};
 use catalog::InstanceKey;
@@ -64,7 +64,7 @@ pub struct ProxyQuestion {
     pub index: Index,
     /// The instances.
     pub instances: Vec<InstanceKey>,
-    /// The services whose findings the caller wants. With the goal `Served`, it is the service of the instances.
+    /// The services whose findings the caller wants. If there are instances, these are their services.
     pub services: Vec<String>,
     /// The routes whose states the caller wants.
     pub routes: Vec<RouteName>,

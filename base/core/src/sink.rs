@@ -4,13 +4,14 @@
 //! compare the view with what it has applied, not with the previous view.
 
 use crate::{BoxFuture, Finding, HostAtEdge, Job, Position};
-use catalog::{InstanceKey, Token, View, Watch};
+use catalog::{InstanceKey, ServiceKey, Token, View, Watch};
 use model::Index;
 use model::route::{Host, RouteName};
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::time::Instant;
 
 /// Something outside that follows the catalog.
 pub trait Sink: Send {
@@ -46,6 +47,11 @@ pub trait Sink: Send {
     /// What takes long must go on in the background, so that the next view does not wait for it; [`Sink::changed`]
     /// resolves when it is done.
     fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied>;
+
+    /// When the outside will use what was last applied, if it takes its time and confirms nothing.
+    fn takes_effect_at(&self) -> Option<Instant> {
+        None
+    }
 
     /// Called before a view that shows other rows because the sink's permissions have changed, which its indexes do not say.
     fn permissions_changed(&mut self) {}
@@ -84,6 +90,13 @@ pub trait SinkAccess: Any + Send + Sync {
     /// Whether clients reach services through the sink's target, so that they miss each service that the sink cannot read.
     fn is_proxy(&self) -> bool {
         false
+    }
+
+    /// The services whose instances a sink that is no proxy hands to a program on this host, such as nginx.
+    ///
+    /// Rollouts on other hosts wait for it.
+    fn listed_services(&self) -> ListedServices {
+        ListedServices::default()
     }
 
     /// Whether this proxy opens the service ports.
@@ -141,6 +154,51 @@ pub trait SinkAccess: Any + Send + Sync {
     /// The prefix of the keys that a page shows, if it shows any.
     fn keys_of_page(&self, _page: &str) -> Option<&'static str> {
         None
+    }
+}
+
+/// The services whose instances the target of a sink may list. The default has none.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum ListedServices {
+    /// Only these.
+    Only(BTreeSet<ServiceKey>),
+    /// Any service.
+    Any,
+}
+
+impl Default for ListedServices {
+    fn default() -> ListedServices {
+        ListedServices::Only(BTreeSet::new())
+    }
+}
+
+impl ListedServices {
+    /// Adds the services whose instances a reader of these keys sees.
+    pub fn add(&mut self, watches: &[Watch]) {
+        for watch in watches {
+            match (watch, &mut *self) {
+                (Watch::Service(key), ListedServices::Only(services)) => {
+                    services.insert(key.clone());
+                }
+                (Watch::Services(_) | Watch::Checks(_) | Watch::Node(_), _) => {
+                    *self = ListedServices::Any;
+                }
+                _ => {}
+            }
+        }
+    }
+
+    /// Whether the target lists no instances at all.
+    pub fn is_empty(&self) -> bool {
+        matches!(self, ListedServices::Only(services) if services.is_empty())
+    }
+
+    /// Whether the target may list the instances of this service.
+    pub fn contains(&self, service: &ServiceKey) -> bool {
+        match self {
+            ListedServices::Only(services) => services.contains(service),
+            ListedServices::Any => true,
+        }
     }
 }
 

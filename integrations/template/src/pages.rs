@@ -15,9 +15,9 @@ use super::settings::{Options, Syntax};
 use super::source::Rendered;
 use super::{SinkContext, sink};
 use algorithms::sync::lock;
-use catalog::InstanceKey;
+use catalog::{InstanceKey, Watch};
 use gocompat::template::{Dialect, JsonStyle, Value, time};
-use rutter_core::{BoxFuture, Finding, Page, SinkAccess};
+use rutter_core::{BoxFuture, Finding, ListedServices, Page, SinkAccess};
 use serde_json::json;
 use sinks::outside::{Follows, Outside};
 use sinks::permissions::Permissions;
@@ -51,6 +51,8 @@ pub struct Status {
     pub syntax: Option<Syntax>,
     pub failure: Option<UpdateError>,
     pub warnings: Vec<(&'static str, String)>,
+    /// `None` until the first attempt to render. The file may be from an earlier start then.
+    listed: Option<ListedServices>,
     warned: BTreeMap<&'static str, u64>,
     renderings: u64,
     rendered_at: i64,
@@ -62,6 +64,17 @@ pub struct Status {
 }
 
 impl Status {
+    /// Notes that the file was rendered from these keys.
+    pub fn lists_only(&mut self, watches: &[Watch]) {
+        self.listed = None;
+        self.may_also_list(watches);
+    }
+
+    /// Notes that the next file will be rendered from these keys.
+    pub fn may_also_list(&mut self, watches: &[Watch]) {
+        self.listed.get_or_insert_default().add(watches);
+    }
+
     pub fn rendered(&mut self, warnings: BTreeSet<(&'static str, String)>) {
         self.renderings += 1;
         self.rendered_at = reading::now();
@@ -227,6 +240,10 @@ impl SinkAccess for Pages {
     /// The connections of the program that reads the file are not known.
     fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(std::future::ready(Ok(None)))
+    }
+
+    fn listed_services(&self) -> ListedServices {
+        lock(&self.status).listed.clone().unwrap_or(ListedServices::Any)
     }
 
     fn keys_of_page(&self, page: &str) -> Option<&'static str> {

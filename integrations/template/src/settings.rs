@@ -42,6 +42,13 @@ const RELOAD_INTERVAL: Key = Key::duration(
     Duration::ZERO,
     HOUR,
 );
+const RELOAD_DELAY: Key = Key::duration(
+    "reload_delay",
+    "how long after `reload` the program may still use the previous file; rollouts wait for it",
+    Duration::from_secs(1),
+    Duration::ZERO,
+    HOUR,
+);
 const PERMS: Key = Key::text_or(
     "perms",
     "the mode of the file in octal; otherwise it stays, and is `0644` for a new file",
@@ -94,6 +101,7 @@ pub const KEYS: &[Key] = &[
     COMMAND_TIMEOUT,
     WAIT,
     RELOAD_INTERVAL,
+    RELOAD_DELAY,
     PERMS,
     USER,
     GROUP,
@@ -141,6 +149,7 @@ pub struct Options {
     /// The quiet period, and the longest time that a change waits for one.
     pub wait: (Duration, Duration),
     pub reload_interval: Duration,
+    pub reload_delay: Duration,
     pub mode: Option<u32>,
     pub user: String,
     pub group: String,
@@ -205,6 +214,11 @@ impl Options {
             wait: wait(settings.text(&WAIT), has_reload)?,
             reload_interval: if has_reload {
                 settings.duration(&RELOAD_INTERVAL)
+            } else {
+                Duration::ZERO
+            },
+            reload_delay: if has_reload {
+                settings.duration(&RELOAD_DELAY)
             } else {
                 Duration::ZERO
             },

@@ -192,6 +192,11 @@ impl Sink for TemplateSink {
         })
     }
 
+    /// A command such as `nginx -s reload` only sends a signal, and the old workers accept requests a little longer.
+    fn takes_effect_at(&self) -> Option<Instant> {
+        Some(self.installed_at? + self.options.reload_delay)
+    }
+
     fn permissions_changed(&mut self) {
         self.follows.restart();
     }
@@ -287,6 +292,12 @@ impl TemplateSink {
         self.output = is_in_place.then(|| Output { file, next_poll: Instant::now() + FILE_POLL });
 
         let mut status = lock(&self.pages.status);
+        match &done {
+            Ok(true) => status.lists_only(&self.watches),
+            // The file is still the previous one, which may list other services.
+            _ => status.may_also_list(&self.watches),
+        }
+
         match done {
             Ok(false) => return,
             Ok(true) => {

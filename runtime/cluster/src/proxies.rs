@@ -1,20 +1,23 @@
 //! Lets any node ask the proxies of all hosts about an instance.
 //!
 //! A node with proxies announces that in a gossip tag, and is asked directly. So nothing is counted or sent while nobody
-//! waits, and the caller needs no token for the other agent. Decision 0056.
+//! waits, and the caller needs no token for the other agent. Decision 0056. Templates that list instances, and subscribers,
+//! count as proxies here (`followers`, decision 0104).
 
+mod followers;
 mod local;
 
 use crate::protocol::proxies::{Question, Response, TOPIC};
 use crate::tags::VERSION_TAG;
+use algorithms::sync::lock;
 use gossip::{Gossip, Member, RequestError, Status, Tags};
 use local::LocalProxies;
 use prost::Message;
 use rutter_core::{
     BoxFuture, CatalogReader, MemberError, Proxies, ProxyAnswer, ProxyHost, ProxyQuestion,
-    ProxyReach, RouteSupport, Sinks,
+    ProxyReach, RouteSupport, Sinks, Subscribers,
 };
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::timeout;
 use tracing::{debug, warn};
@@ -37,6 +40,8 @@ pub struct ClusterProxies {
     node: String,
     local: Arc<LocalProxies>,
     gossip: Option<Gossip>,
+    /// Keeps an older announcement from overwriting a newer one.
+    announcing: Mutex<()>,
 }
 
 impl ClusterProxies {
@@ -45,19 +50,21 @@ impl ClusterProxies {
         node: String,
         reader: Arc<dyn CatalogReader>,
         sinks: Arc<dyn Sinks>,
+        subscribers: Vec<Arc<dyn Subscribers>>,
         gossip: Option<Gossip>,
     ) -> ClusterProxies {
-        let local = Arc::new(LocalProxies::new(reader, sinks));
+        let local = Arc::new(LocalProxies::new(reader, sinks, subscribers));
         if let Some(gossip) = &gossip {
             gossip.answer_topic(TOPIC, answerer(&local));
         }
 
-        ClusterProxies { node, local, gossip }
+        ClusterProxies { node, local, gossip, announcing: Mutex::default() }
     }
 
     /// Tells the other nodes whether this node runs proxies. Call it whenever the set of sinks may have changed.
     pub fn announce(&self) {
         let Some(gossip) = &self.gossip else { return };
+        let _turn = lock(&self.announcing);
 
         let result = match self.own_host() {
             Some(host) => gossip.set_extra_tags(tags(&host)),
@@ -71,7 +78,7 @@ impl ClusterProxies {
 
     fn own_host(&self) -> Option<ProxyHost> {
         let proxies = self.local.all();
-        if proxies.is_empty() {
+        if proxies.is_empty() && self.local.followers.is_empty() {
             return None;
         }
 

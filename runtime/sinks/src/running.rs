@@ -5,6 +5,8 @@
 //! afterwards. It runs in a task of its own, so no writer ever waits for it. How far it has applied the catalog is recorded
 //! in its [`Position`].
 
+mod settling;
+
 use crate::Metrics;
 use crate::factory::{Configured, Tools};
 use crate::gauges::Gauges;
@@ -19,7 +21,8 @@ use rutter_core::{
     Position, ProxyToken, RunsOn, Sink, SinkAccess, SinkReport, Sinks, Sources, Subscription,
     TokenInUse,
 };
-use std::sync::{Arc, Mutex};
+use settling::{AppliedView, Settling};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 use supervisor::Task;
 use tokio::sync::watch;
@@ -46,7 +49,11 @@ pub struct Running {
     sources: Arc<dyn Sources>,
     tools: Tools,
     followed: Mutex<Vec<RunningSink>>,
+    listing_observer: Observer,
 }
+
+/// See [`Running::observe_listings`].
+type Observer = Arc<OnceLock<Box<dyn Fn() + Send + Sync>>>;
 
 /// The handle of one sink's task.
 struct RunningSink {
@@ -84,7 +91,19 @@ pub(crate) struct Progress {
 impl Running {
     /// Creates an empty set of sinks. Each sink that is started later waits until the `sources` have been read once.
     pub fn new(reader: Arc<dyn CatalogReader>, sources: Arc<dyn Sources>, tools: Tools) -> Running {
-        Running { reader, sources, tools, followed: Mutex::default() }
+        Running {
+            reader,
+            sources,
+            tools,
+            followed: Mutex::default(),
+            listing_observer: Observer::default(),
+        }
+    }
+
+    /// Sets the function that is called when a sink begins or ceases to [list services](SinkAccess::listed_services).
+    /// Only the first call has an effect.
+    pub fn observe_listings(&self, observer: impl Fn() + Send + Sync + 'static) {
+        self.listing_observer.get_or_init(|| Box::new(observer));
     }
 
     /// Makes the running sinks match `desired`. New sinks start, unchanged sinks continue, and all other sinks end and
@@ -167,6 +186,8 @@ impl Running {
             is_denied: false,
             position: Arc::clone(&position),
             progress: sender,
+            lists_services: !access.listed_services().is_empty(),
+            listing_observer: Arc::clone(&self.listing_observer),
             sink,
         };
 
@@ -305,6 +326,8 @@ struct Runner {
     is_denied: bool,
     position: Arc<Position>,
     progress: watch::Sender<Progress>,
+    lists_services: bool,
+    listing_observer: Observer,
     sink: Box<dyn Sink>,
 }
 
@@ -332,6 +355,7 @@ impl Runner {
         self.catch_up().await;
 
         let mut subscription = self.reader.subscribe(&self.watches);
+        let mut settling = Settling::new(Arc::clone(&self.position));
         loop {
             let began = Instant::now();
 
@@ -346,7 +370,9 @@ impl Runner {
             let Applied { is_complete, diagnostics } = self.apply(&view).await;
 
             let may_have_missed = self.resubscribe(&mut subscription, &view);
-            self.position.applied(view.index(), began, is_complete && !may_have_missed);
+            let applied = AppliedView { index: view.index(), began };
+            settling.record(applied, is_complete && !may_have_missed, self.sink.takes_effect_at());
+            self.report_listing();
             self.log(&mut logged, &diagnostics);
             self.progress.send_modify(|progress| {
                 progress.began = None;
@@ -362,8 +388,21 @@ impl Runner {
                     () = self.sink.changed(), if !self.is_denied => {}
                     () = token_changed => {}
                     () = permission_changes.changed() => {}
+                    never = settling.confirm_when_due() => match never {},
                 }
             }
+        }
+    }
+
+    fn report_listing(&mut self) {
+        let lists_services = !self.sink.access().listed_services().is_empty();
+        if lists_services == self.lists_services {
+            return;
+        }
+
+        self.lists_services = lists_services;
+        if let Some(observer) = self.listing_observer.get() {
+            observer();
         }
     }
 

@@ -13,6 +13,7 @@ use rutter_core::{Finding, Position, ProxyGoal, ProxyQuestion};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -47,10 +48,12 @@ pub async fn uses(call: Call) -> Result<Answer, Problem> {
         let checks = subject.iter().filter_map(|row| view.draining(Tenant::DEFAULT, row));
         if let Some(index) = checks.map(|check| check.modified).max() {
             let instances = subject.iter().map(|row| key_of(row)).collect();
+            let services = BTreeSet::from_iter(subject.iter().map(|row| row.service.to_string()));
             let question = ProxyQuestion {
                 goal: ProxyGoal::Unused,
                 index,
                 instances,
+                services: Vec::from_iter(services),
                 ..ProxyQuestion::default()
             };
             let report = survey.ask(&call, question).await;

@@ -1,10 +1,11 @@
 //! Finds out whether the proxies of this node have reached the goal of a rollout, and what they report about a service or route.
 
+use super::followers::Followers;
 use catalog::InstanceKey;
 use model::Folded;
 use rutter_core::{
     AtEdge, CatalogReader, Component, DelayCause, Finding, Position, ProxyAnswer, ProxyDelay,
-    ProxyFinding, ProxyGoal, ProxyQuestion, ProxyRoutes, Routing, SinkAccess, Sinks,
+    ProxyFinding, ProxyGoal, ProxyQuestion, ProxyRoutes, Routing, SinkAccess, Sinks, Subscribers,
 };
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
 /// How long a question waits for this node's catalog to reach its index.
-const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
+pub(super) const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
 
 /// A sink that is behind for so long is stuck, so its position says nothing about one instance.
 const STUCK_AFTER: Duration = Duration::from_secs(30);
@@ -34,6 +35,7 @@ const MAX_REASON_BYTES: usize = 600;
 pub(super) struct LocalProxies {
     reader: Arc<dyn CatalogReader>,
     sinks: Arc<dyn Sinks>,
+    pub followers: Followers,
     turns: Semaphore,
 }
 
@@ -45,8 +47,15 @@ pub(super) struct Proxy {
 }
 
 impl LocalProxies {
-    pub fn new(reader: Arc<dyn CatalogReader>, sinks: Arc<dyn Sinks>) -> LocalProxies {
-        LocalProxies { reader, sinks, turns: Semaphore::new(MAX_QUESTIONS) }
+    pub fn new(
+        reader: Arc<dyn CatalogReader>,
+        sinks: Arc<dyn Sinks>,
+        subscribers: Vec<Arc<dyn Subscribers>>,
+    ) -> LocalProxies {
+        let followers =
+            Followers { reader: Arc::clone(&reader), sinks: Arc::clone(&sinks), subscribers };
+
+        LocalProxies { reader, sinks, followers, turns: Semaphore::new(MAX_QUESTIONS) }
     }
 
     pub fn all(&self) -> Vec<Proxy> {
@@ -62,7 +71,9 @@ impl LocalProxies {
     pub async fn answer(&self, question: &ProxyQuestion) -> ProxyAnswer {
         let mut answer = ProxyAnswer::default();
         if !question.instances.is_empty() {
-            self.add_progress(question, &mut answer).await;
+            let progress = self.add_progress(question, &mut answer);
+            let ((), of_followers) = tokio::join!(progress, self.followers.delays(question));
+            answer.delays.extend(of_followers);
         }
 
         if !question.routes.is_empty() {
@@ -78,7 +89,9 @@ impl LocalProxies {
 
     async fn add_progress(&self, question: &ProxyQuestion, answer: &mut ProxyAnswer) {
         let index = question.index;
-        let _stays_behind = timeout(CATCH_UP_LIMIT, self.reader.reached(index)).await;
+        if !self.all().is_empty() {
+            let _stays_behind = timeout(CATCH_UP_LIMIT, self.reader.reached(index)).await;
+        }
         let _turn = self.turns.acquire().await;
         let newest = self.reader.view().index();
 
@@ -201,7 +214,7 @@ impl Proxy {
         // Counting comes second, because a count of zero is final only after the withdrawal.
         Ok(match self.connections(instances).await? {
             Some(_) if still_serves => Some(DelayCause::Unapplied),
-            Some(0) if !is_applied && servers.is_empty() => Some(self.lag()),
+            Some(0) if !is_applied && servers.is_empty() => Some(lag(&self.position)),
             None | Some(0) => None,
             Some(count) => Some(DelayCause::Connections(count)),
         })
@@ -227,17 +240,8 @@ impl Proxy {
 
         Ok(Some(match withheld {
             Some(server) => DelayCause::Withheld(server.state.clone()),
-            None => self.lag(),
+            None => lag(&self.position),
         }))
-    }
-
-    /// The cause for a proxy that has not applied the index, and has no view of its own of the instances.
-    fn lag(&self) -> DelayCause {
-        if self.position.behind() > Some(STUCK_AFTER) {
-            DelayCause::Unknown("it is stuck".to_owned())
-        } else {
-            DelayCause::Unapplied
-        }
     }
 
     /// Returns `None` if the proxy routes to none of the instances.
@@ -260,6 +264,15 @@ impl Proxy {
         let found = tokio::task::spawn_blocking(move || access.explain(&instances, None)).await;
 
         found.unwrap_or_default().into_iter().map(|(_, state)| state).collect()
+    }
+}
+
+/// The cause for a sink that has not applied the index, and has no view of its own of the instances.
+pub(super) fn lag(position: &Position) -> DelayCause {
+    if position.behind() > Some(STUCK_AFTER) {
+        DelayCause::Unknown("it is stuck".to_owned())
+    } else {
+        DelayCause::Unapplied
     }
 }
 

@@ -3,6 +3,7 @@
 mod faults;
 mod following;
 mod originals;
+mod rollouts;
 
 use anyhow::{Result, ensure};
 use blackbox::server::{Launch, Server};

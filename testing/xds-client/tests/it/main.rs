@@ -209,6 +209,32 @@ fn a_client_that_rejects_or_is_silent_delays_nobody_and_is_named() -> Result<()>
 
 #[test]
 #[ignore = "full tier: Envoy's generated code"]
+fn a_rollout_waits_for_the_clients_of_another_agent() -> Result<()> {
+    let server = Launch::durable().start()?;
+    let cli = Cli::of(server.http);
+    let agent = Launch::client_of(&server, "a1").args(&[XDS]).start()?;
+    register(&server, "web", 1, json!({}))?;
+    let mut client = open(&agent, "far", &["web"])?;
+    gets(&mut client, "web: 10.0.0.1:80")?;
+
+    register(&server, "web", 2, json!({}))?;
+    let find = |wait| cli.run(&["services", "find", "web", "-id=web-2", wait]);
+    eventually("the wait for the new instance", || {
+        contains(&find("-wait=300ms")?.err, &["xds on a1", "not acknowledged"])
+    })?;
+    gets(&mut client, "web: 10.0.0.1:80 10.0.0.2:80")?;
+    ensure!(find("-wait=1m")?.code == 0);
+
+    eventually("the wait for the old instance", || {
+        let ran = cli.run(&["drain", "-wait", "-timeout=300ms", "web-1@m1"])?;
+        contains(&ran.err, &["xds on a1 has not applied"])
+    })?;
+    gets(&mut client, "web: 10.0.0.2:80")?;
+    cli.output(&["drain", "-wait", "web-1@m1"]).map(drop)
+}
+
+#[test]
+#[ignore = "full tier: Envoy's generated code"]
 fn a_stream_at_a_client_agent_has_the_permissions_of_its_token_now() -> Result<()> {
     let server = Launch::durable().args(&[ACL]).listen()?;
     register(&server, "web", 1, json!({}))?;

@@ -79,7 +79,9 @@ async fn ask(proxy: FakeProxy, acl: Acl, question: ProxyQuestion) -> ProxyAnswer
     let position = catalog.consumers().add(&[]);
     position.applied(catalog.view().index(), Instant::now(), true);
 
-    LocalProxies::new(catalog, Arc::new(OneSink { proxy, position })).answer(&question).await
+    LocalProxies::new(catalog, Arc::new(OneSink { proxy, position }), Vec::new())
+        .answer(&question)
+        .await
 }
 
 fn server(state: &str, is_served: bool) -> AtEdge {

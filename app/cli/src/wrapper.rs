@@ -7,6 +7,7 @@
 mod children;
 mod ending;
 mod launch;
+mod ports;
 mod program;
 mod registration;
 mod service_port;
@@ -27,19 +28,25 @@ use crate::services::warnings;
 use crate::{output, status};
 use catalog::ending::Ending;
 use clap::Args;
+use client::ClientError;
 use os::wrapped::SignalNumber;
+use ports::{Port, Ports};
 use program::{Event, Exit, Program};
-use registration::Registration;
+use registration::{DrainStart, Registration};
 use serde_json::{Value, json};
 use service_port::ServicePort;
 use signals::Signals;
 use std::ffi::OsString;
 use std::io::Write;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout_at};
+use trouble::cause;
 
 /// How long a drain waits in silence.
 const QUIET_TIME: Duration = Duration::from_secs(2);
+
+/// What a drain waits for when nothing else holds it up.
+const DELAY: &str = "-drain-delay has not passed";
 
 /// How long a message waits for a full pipe before it is dropped. No signal is passed on meanwhile.
 const MESSAGE_LIMIT: Duration = Duration::from_millis(500);
@@ -48,19 +55,22 @@ const MESSAGE_LIMIT: Duration = Duration::from_millis(500);
 #[derive(Args)]
 #[command(
     long_about = "Runs a program, and keeps it registered with the agent meanwhile. The program gets the variables HOST, \
-                  PORT and PORT0, and is served once its checks pass. Without a flag for a check, its port must accept \
-                  connections. At SIGTERM or SIGINT the instance is drained before the program gets the signal. The \
+                  PORT and PORT0, and is served once its checks pass. Named ports are also in PORT0, PORT1 and so on, \
+                  and in PORT_NAME. Without a flag for a check, the first port must accept connections. \
+                  At SIGTERM or SIGINT the instance is drained before the program gets the signal. The \
                   command ends with the program, and has its exit status. If the agent hangs or has no leader, the \
                   program starts anyway and is registered later.",
-    after_help = "Examples:\n  $ rutter run -name=web -port=0 -check-http=/health -- printenv HOST PORT"
+    after_help = "Examples:\n  $ rutter run -name=web -port=0 -check-http=/health -- printenv HOST PORT\n  $ rutter run -name=web -port=http -port=metrics=9100 -- printenv PORT_METRICS"
 )]
 pub struct Run {
     /// Name of the service
     #[arg(long, value_name = "NAME")]
     name: String,
-    /// Port on which the program listens; 0 picks a free one
-    #[arg(long, value_name = "PORT")]
-    port: Option<u16>,
+    /// Port on which the program listens; 0 or a name alone picks a free one; may be repeated with names
+    #[arg(long = "port", value_name = "PORT|NAME[=PORT]", value_parser = Port::parse)]
+    port_flags: Vec<Port>,
+    #[arg(skip)]
+    ports: Ports,
     #[command(flatten)]
     proxy: ServicePortFlags,
     /// Address of the instance; default: that of the agent's node
@@ -82,7 +92,7 @@ pub struct Run {
     /// Serve the program as long as it runs, for example if it uses only UDP
     #[arg(long, conflicts_with_all = ["check_http", "check_tcp", "check_grpc"])]
     no_check: bool,
-    /// Minimum duration of the drain, in which proxies on other nodes learn of it
+    /// Minimum duration of the drain, for proxies that rutter cannot ask, such as Traefik
     #[arg(long, value_name = "DURATION", default_value = "1s", value_parser = status::duration)]
     drain_delay: Duration,
     /// Maximum time that the drain waits for connections and for the TTL of DNS
@@ -107,7 +117,7 @@ pub struct Run {
 impl Run {
     /// Registers the program, runs it to its end, and deregisters it.
     pub async fn run(mut self) -> Outcome {
-        let client = self.client.client()?.without_notice();
+        let client = self.client.client()?.without_notice().keeping_connection();
         self.complete_flags()?;
 
         let registration = Registration::new(&self, &client, self.service()?);
@@ -137,7 +147,7 @@ impl Run {
         }
         service_port.announce();
 
-        let command = launch::command(&self.command, &host, self.port);
+        let command = launch::command(&self.command, &host, &self.ports);
         let mut program = match Program::start(command, signals, self.stop_signal) {
             Ok(program) => program,
             Err(failure) => {
@@ -160,45 +170,55 @@ impl Run {
         program.finish(exit)
     }
 
-    /// Fills in the port and the default check, and finds the mistakes that need no agent to be found.
+    /// The default port, which the checks and the service port use.
+    fn port(&self) -> Option<u16> {
+        self.ports.numbers().next()
+    }
+
+    /// Fills in the ports and the default check, and finds the mistakes that need no agent to be found.
     fn complete_flags(&mut self) -> Result<(), String> {
         if self.name.is_empty() {
             return Err("-name must not be empty".to_owned());
         }
-        if self.proxy.service_port.is_some() && self.port.is_none() {
+        if self.proxy.service_port.is_some() && self.port_flags.is_empty() {
             return Err("-service-port needs -port".to_owned());
         }
         if let Some(warning) = self.address.as_deref().and_then(warnings::of_address) {
             warn(&warning);
         }
 
-        if self.port == Some(0) {
-            self.port = Some(start::pick_port(self.proxy.service_port)?);
-        }
-        if self.port.is_some() && self.checks.is_empty() && !self.no_check {
+        self.ports = Ports::assign(&self.port_flags, self.proxy.service_port)
+            .map_err(|error| error.to_string())?;
+        if self.port().is_some() && self.checks.is_empty() && !self.no_check {
             self.checks.check_tcp = true;
         }
 
-        self.checks.definitions(start::ALL_ADDRESSES, self.port).map(drop)
+        self.checks.definitions(start::ALL_ADDRESSES, self.port()).map(drop)
     }
 
     /// The definition of the service, without its checks.
     fn service(&self) -> Result<Value, String> {
         // A program that is started again at the same place replaces its earlier instance.
-        let place = match (&self.address, self.port) {
+        let place = match (&self.address, self.port()) {
             (Some(address), Some(port)) => format!("{address}-{port}"),
             (None, Some(port)) => port.to_string(),
             (_, None) => uuid::Uuid::new_v4().to_string(),
         };
 
-        Ok(json!({
+        let mut service = json!({
             "ID": self.id.clone().unwrap_or_else(|| format!("{}-{place}", self.name)),
             "Name": self.name,
             "Address": self.address.as_deref().unwrap_or_default(),
-            "Port": self.port.unwrap_or_default(),
+            "Port": self.port().unwrap_or_default(),
             "Tags": self.tag,
             "Meta": self.minimum.added_to(parse_meta(&self.meta)?),
-        }))
+        });
+
+        let named_ports = self.ports.definitions();
+        if !named_ports.is_empty() {
+            service["Ports"] = named_ports.into();
+        }
+        Ok(service)
     }
 
     /// Keeps the program registered until it ends or must stop, and then waits for its end.
@@ -245,25 +265,54 @@ impl Run {
         if !registration.may_exist() {
             return;
         }
-        if registration.has_successor().await {
-            // Proxies may not have learnt of the successor yet.
-            return sleep(self.drain_delay).await;
-        }
 
         let wait = Wait::default();
-        let deadline = Instant::now() + self.drain_timeout;
-        let draining = timeout_at(deadline, registration.drain(deadline, &wait));
-        let (drained, ()) =
-            tokio::join!(announce_if_slow(draining, &wait), sleep(self.drain_delay));
-
-        match drained {
-            Ok(Ok(Waited::Reached { warnings })) => warnings.iter().for_each(|text| warn(text)),
-            Ok(Ok(Waited::Gone)) => {}
-            Ok(Err(error)) => warn(&format!("the instance cannot be drained: {error}")),
-            Ok(Ok(Waited::TimedOut { .. })) | Err(_) => warn(&format!(
+        match announce_if_slow(self.leave_service(registration, &wait), &wait).await {
+            Ok(Waited::Reached { warnings }) => warnings.iter().for_each(|text| warn(text)),
+            Ok(Waited::Gone) => {}
+            Ok(Waited::TimedOut { .. }) => warn(&format!(
                 "the instance may still be in use ({}); -drain-timeout gives it more time",
                 wait.obstacle()
             )),
+            Err(error) => warn(&format!("the instance cannot be drained: {}", cause(&error))),
+        }
+    }
+
+    /// Begins the drain, and waits for the instance's users and for `-drain-delay`.
+    async fn leave_service(
+        &self,
+        registration: &Registration<'_>,
+        wait: &Wait,
+    ) -> Result<Waited, ClientError> {
+        let began = Instant::now();
+        let deadline = began + self.drain_timeout;
+        let start = registration.begin_drain(self.drain_timeout).await;
+
+        // Proxies can learn of the drain only from now on, so a slow agent must not use up their delay.
+        let latest_end = deadline.max(began + self.drain_delay);
+        let delay = sleep_until(latest_end.min(Instant::now() + self.drain_delay));
+
+        let Ok(DrainStart::Draining(path)) = &start else {
+            // Proxies may not have learnt of the successor, or of the failed check.
+            wait.set_obstacle(DELAY.to_owned());
+            delay.await;
+            return start.map(|_superseded| Waited::Gone);
+        };
+
+        let unused = async {
+            let waited =
+                timeout_at(deadline, registration.until_unused(path, deadline, wait)).await;
+
+            if matches!(waited, Ok(Ok(Waited::Reached { .. } | Waited::Gone))) {
+                wait.set_obstacle(DELAY.to_owned());
+            }
+            waited.unwrap_or(Ok(Waited::TimedOut { obstacles: Vec::new() }))
+        };
+
+        tokio::select! {
+            (waited, ()) = async { tokio::join!(unused, delay) } => waited,
+            // If the heartbeat expired, proxies would take the instance for dead.
+            never = registration.only_send_heartbeats() => match never {},
         }
     }
 }
@@ -283,7 +332,10 @@ async fn announce_if_slow<T>(draining: impl Future<Output = T>, wait: &Wait) -> 
 
 async fn deregister(registration: &Registration<'_>, ending: Option<Ending>) {
     if let Err(error) = registration.end(ending).await {
-        warn(&format!("the deregistration is not confirmed; the instance will expire: {error}"));
+        warn(&format!(
+            "the deregistration is not confirmed; the instance will expire: {}",
+            cause(&error)
+        ));
     }
 }
 

@@ -2,6 +2,7 @@
 
 use super::tls;
 use super::transport::Transport;
+use http::StatusCode;
 use net::client::connection;
 use net::dial;
 use socket2::{SockRef, TcpKeepalive};
@@ -19,8 +20,28 @@ const KEEPALIVE_PROBES: u32 = 3;
 /// A TCP, TLS or Unix connection.
 pub type Stream = Box<dyn connection::Stream>;
 
-/// Opens a connection; the error is worded as in Go.
-pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<Stream, String> {
+/// Why a request got no response.
+#[derive(Debug, thiserror::Error)]
+pub enum SendError {
+    /// The agent has answered the handshake with this status.
+    #[error("the agent has too many connections")]
+    Overloaded(StatusCode),
+    /// The agent has accepted the connection, and closed it before the handshake.
+    #[error("{0}")]
+    Closed(String),
+    /// Any other cause, worded as in Go.
+    #[error("{0}")]
+    Failed(String),
+}
+
+impl From<String> for SendError {
+    fn from(cause: String) -> SendError {
+        SendError::Failed(cause)
+    }
+}
+
+/// Opens a connection.
+pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<Stream, SendError> {
     if let Transport::Unix(path) = transport {
         let stream = UnixStream::connect(path).await;
         let stream = stream.map_err(|error| failed(transport, &error))?;

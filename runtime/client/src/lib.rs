@@ -33,18 +33,19 @@ pub use transport::Transport;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use connect::SendError;
 use credentials::{Command, Credentials, Dialer, Opened, SavedToken};
 use failure::CommandFailure;
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE, HOST, HeaderValue, USER_AGENT};
 use http::{Method, Request, StatusCode};
 use http_body_util::Full;
-use idle::{Connection, Idle};
+use idle::{Connection, Idle, Reuse};
 use net::redirect::MAX_REDIRECTS;
 use redirect::Target;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::sync::{Arc, Once};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use token::Token;
 use tokio::time::timeout;
 
@@ -82,7 +83,7 @@ pub struct Client {
     /// Recognises the nodes of the clusters for which the user has saved credentials, if there are any.
     dialer: Option<Arc<Dialer>>,
     config: Option<tls::Config>,
-    idle: Option<Idle>,
+    idle: Option<Arc<Idle>>,
     /// A command says only once that its results may be incomplete.
     noted: Once,
     /// A further header with a secret, which is sent wherever the token is.
@@ -157,7 +158,18 @@ impl Client {
 
     /// Makes the client reuse connections. Thousands of requests would otherwise use up the local ports.
     pub fn reusing_connections(self) -> Client {
-        Client { idle: Some(Idle::default()), ..self }
+        Client { idle: Some(Arc::new(Idle::new(Reuse::Briefly))), ..self }
+    }
+
+    /// Makes the client keep one connection, for a command that runs for days.
+    ///
+    /// The agent may close it just as a request is sent, so the caller must retry after [`ClientError::NoResponse`].
+    pub fn keeping_connection(self) -> Client {
+        Client { idle: Some(Arc::new(Idle::new(Reuse::Lastingly))), ..self }
+    }
+
+    fn keeps_connection(&self) -> bool {
+        self.idle.as_ref().is_some_and(|idle| idle.reuse == Reuse::Lastingly)
     }
 
     /// Makes the client send a secret in a header of this name. Like the token, it follows no redirect to another host.
@@ -166,7 +178,7 @@ impl Client {
         Ok(Client { secret: Some((header, value)), ..self })
     }
 
-    /// A client for the same agent that sends another token, and prints no notices.
+    /// A client for the same agent that sends another token, and prints no notices. It shares the kept connections.
     pub fn with_token(&self, secret: &str) -> Client {
         let client = Client {
             settings: self.settings.clone(),
@@ -174,7 +186,7 @@ impl Client {
             explain_token: Token::Anonymous,
             dialer: self.dialer.clone(),
             config: self.config.clone(),
-            idle: None,
+            idle: self.idle.clone(),
             noted: Once::new(),
             secret: None,
         };
@@ -305,10 +317,13 @@ impl Client {
             Ok(agent) => Ok(["NodeName", "Datacenter"]
                 .map(|key| output::text(&agent["Config"][key]).to_owned())),
             Err(error) if error.lacks_agent_read() => {
-                let rows = self
-                    .get("/v1/rutter/rows", &Query::new().with_flag("identity", true))
-                    .await
-                    .ok();
+                let query = Query::new().with_flag("identity", true);
+                let rows = match self.get("/v1/rutter/rows", &query).await {
+                    // The first refusal would make a passing trouble look like a missing permission.
+                    Err(trouble) if trouble.is_transient() => return Err(trouble),
+                    result => result.ok(),
+                };
+
                 let header = |name| Some(rows.as_ref()?.header(name)?.to_owned());
                 header("x-rutter-node")
                     .zip(header("x-rutter-datacenter"))
@@ -332,7 +347,7 @@ impl Client {
         self.explain_refusal(path, &response);
 
         if let Some(idle) = &self.idle {
-            idle.keep(stream.connection);
+            idle.keep(stream.connection, &response.headers);
         }
         Ok(response)
     }
@@ -366,7 +381,7 @@ impl Client {
         let sending = self.follow(method.clone(), &mut target, &mut is_sent, body);
         let result = match timeout(limit, sending).await {
             Ok(result) => result,
-            Err(_) => Err("net/http: timeout awaiting response headers".to_owned()),
+            Err(_) => Err("net/http: timeout awaiting response headers".to_owned().into()),
         };
         if let Some(notice) =
             result.as_ref().ok().and_then(|it| it.headers.get(HIDDEN)?.to_str().ok())
@@ -374,8 +389,19 @@ impl Client {
             self.noted.call_once(|| output::eprint(&format!("Note: {notice}")));
         }
         result.map_err(|error| {
-            let error = format!("{} \"{}\": {error}", go_name(&method), target.url());
-            if is_sent { ClientError::NoResponse(error) } else { ClientError::Unreachable(error) }
+            let text = format!("{} \"{}\": {error}", go_name(&method), target.url());
+
+            match error {
+                SendError::Overloaded(status) => {
+                    ClientError::ErrorStatus { code: status.as_u16(), body: error.to_string() }
+                }
+                // This caller retries, and must not conclude that no agent runs.
+                SendError::Closed(_) if self.keeps_connection() => {
+                    ClientError::NoResponse(format!("{text}; the agent is overloaded or stops"))
+                }
+                _ if is_sent => ClientError::NoResponse(text),
+                _ => ClientError::Unreachable(text),
+            }
         })
     }
 
@@ -386,7 +412,7 @@ impl Client {
         target: &mut Target,
         is_sent: &mut bool,
         mut body: Bytes,
-    ) -> Result<ResponseStream, String> {
+    ) -> Result<ResponseStream, SendError> {
         for _ in 0..=MAX_REDIRECTS {
             let response = self.exchange(method.clone(), target, is_sent, body.clone()).await?;
             let next = redirect::next(target, &method, response.status, &response.headers)?;
@@ -397,12 +423,26 @@ impl Client {
                 body = Bytes::new();
             }
         }
-        Err(format!("stopped after {MAX_REDIRECTS} redirects"))
+        Err(format!("stopped after {MAX_REDIRECTS} redirects").into())
     }
 
-    async fn connect(&self, to: &Target) -> Result<Connection, String> {
+    async fn kept_connection(&self, to: &Target) -> Option<Connection> {
+        let connection = self.idle.as_ref()?.take(&to.transport).await?;
+
+        match (&self.dialer, &connection.credentials) {
+            (Some(dialer), Some(credentials)) if !dialer.are_current(credentials) => None,
+            _ => Some(connection),
+        }
+    }
+
+    async fn connect(&self, to: &Target) -> Result<Connection, SendError> {
         let read;
         let config = match &self.config {
+            // This client outlives its certificate. While the files are being replaced, the first ones must do.
+            Some(first) if self.keeps_connection() && self.settings.tls.is_renewable() => {
+                read = tls::Config::read(&self.settings.tls).unwrap_or_else(|_| first.clone());
+                Some(&read)
+            }
             Some(config) => Some(config),
             None if to.transport.is_encrypted() => {
                 read = tls::Config::read(&self.settings.tls)?;
@@ -423,14 +463,15 @@ impl Client {
             }
         };
         let Ok(opened) = timeout(DIAL_TIMEOUT, opening).await else {
-            return Err(format!("{}: i/o timeout", to.transport.dial_text()));
+            return Err(format!("{}: i/o timeout", to.transport.dial_text()).into());
         };
         let Opened { stream, credentials, server } = opened?;
 
         let handshake = net::client::connection::handshake(stream, true).await;
         let (sender, task) = handshake.map_err(|error| connect::go_message(&error))?;
 
-        Ok(Connection { to: to.transport.clone(), credentials, server, sender, task })
+        let opened = Instant::now();
+        Ok(Connection { to: to.transport.clone(), credentials, server, opened, sender, task })
     }
 
     async fn exchange(
@@ -439,8 +480,8 @@ impl Client {
         to: &Target,
         is_sent: &mut bool,
         body: Bytes,
-    ) -> Result<ResponseStream, String> {
-        let mut connection = match self.idle.as_ref().and_then(|idle| idle.take(&to.transport)) {
+    ) -> Result<ResponseStream, SendError> {
+        let mut connection = match self.kept_connection(to).await {
             Some(connection) => connection,
             None => self.connect(to).await?,
         };
@@ -468,8 +509,8 @@ impl Client {
             }
             // The connection's error is more specific than the request's.
             Err(error) => match connection.task.await {
-                Ok(Err(cause)) => Err(connect::go_message(&cause)),
-                _ => Err(connect::go_message(&error)),
+                Ok(Err(cause)) => Err(connect::go_message(&cause).into()),
+                _ => Err(connect::go_message(&error).into()),
             },
         }
     }
@@ -490,6 +531,9 @@ impl Client {
         let mut request = builder.body(Full::new(body)).map_err(|error| error.to_string())?;
         let headers = request.headers_mut();
         headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+        if self.keeps_connection() {
+            headers.insert(net::http::WANTS_TO_STAY, HeaderValue::from_static("1"));
+        }
         if to.is_trusted
             && let Some(token) = self.token.secret(saved)
         {
@@ -579,11 +623,16 @@ impl ClientError {
         self.known_cause() == Some(KnownCause::LacksAgentRead)
     }
 
-    /// Whether a retry may succeed: the agent did not respond, or with a server error.
+    /// Whether the agent has turned the request away, because it has too many connections, requests or writes.
+    pub fn is_overload(&self) -> bool {
+        matches!(self, ClientError::ErrorStatus { code: 429 | 503, .. })
+    }
+
+    /// Whether a retry may succeed: the agent did not respond, is overloaded, or has returned a server error.
     pub fn is_transient(&self) -> bool {
         match self {
             ClientError::Unreachable(_) | ClientError::NoResponse(_) => true,
-            ClientError::ErrorStatus { code, .. } => *code >= 500,
+            ClientError::ErrorStatus { code, .. } => *code >= 500 || self.is_overload(),
             ClientError::InvalidResponse(_) => false,
         }
     }

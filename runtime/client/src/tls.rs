@@ -1,6 +1,7 @@
 //! TLS connections to an agent.
 
-use net::tls::{HandshakeError, Trust};
+use crate::connect::SendError;
+use net::tls::{HandshakeError, HttpsError, Trust};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{ClientConfig, RootCertStore};
@@ -25,6 +26,16 @@ pub struct Tls {
     pub server_name: Option<String>,
     /// Whether the agent's certificate is verified.
     pub verify: bool,
+}
+
+impl Tls {
+    /// Whether the settings name files, and all can be read again. A second read of a pipe would block.
+    pub(crate) fn is_renewable(&self) -> bool {
+        let paths = [&self.ca_file, &self.ca_path, &self.client_cert, &self.client_key];
+        let mut named = paths.into_iter().flatten().peekable();
+
+        named.peek().is_some() && named.all(|path| path.is_file() || path.is_dir())
+    }
 }
 
 /// The TLS configuration, with the files loaded.
@@ -60,12 +71,17 @@ impl Config {
         &self,
         stream: TcpStream,
         host: &str,
-    ) -> Result<TlsStream<TcpStream>, String> {
+    ) -> Result<TlsStream<TcpStream>, SendError> {
         let name = self.server_name.as_deref().unwrap_or(host);
-        let opened = net::tls::open(Arc::clone(&self.config), stream, name).await;
+        let opened = net::tls::open_https(Arc::clone(&self.config), stream, name).await;
+
         opened.map_err(|error| match error {
-            HandshakeError::NotTls => "http: server gave HTTP response to HTTPS client".to_owned(),
-            HandshakeError::Refused(error) => error,
+            HttpsError::Overloaded(status) => SendError::Overloaded(status),
+            HttpsError::Closed(cause) => SendError::Closed(cause),
+            HttpsError::Handshake(HandshakeError::NotTls) => {
+                SendError::Failed("http: server gave HTTP response to HTTPS client".to_owned())
+            }
+            HttpsError::Handshake(HandshakeError::Refused(cause)) => SendError::Failed(cause),
         })
     }
 }

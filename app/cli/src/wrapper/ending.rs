@@ -5,7 +5,7 @@
 use super::program::Exit;
 use super::trouble::within;
 use catalog::ending::{Ending, EndingKind};
-use client::{Client, Query, path};
+use client::{Client, ClientError, Query, path};
 use serde_json::json;
 use std::time::Duration;
 
@@ -34,8 +34,8 @@ pub fn of_failed_start(code: u8) -> Ending {
     Ending { kind: EndingKind::Crashed, text: format!("could not be started (status {code})") }
 }
 
-/// Adds the report to an instance. A failure costs only the cause, and the deregistration tells the user of any trouble.
-pub async fn report(client: &Client, instance: &str, ending: &Ending) {
+/// Adds the report to an instance. A failure costs only the cause.
+pub async fn report(client: &Client, instance: &str, ending: &Ending) -> Result<(), ClientError> {
     // A guess about an earlier wrapper must not replace what that wrapper has reported.
     let suffix = if ending.kind == EndingKind::Lost { "lost" } else { "end" };
     let check = json!({
@@ -47,8 +47,8 @@ pub async fn report(client: &Client, instance: &str, ending: &Ending) {
     });
 
     let query = Query::new();
-    let _ = within(REPORT_LIMIT, client.put("/v1/agent/check/register", &query, check.to_string()))
-        .await;
+    let request = client.put("/v1/agent/check/register", &query, check.to_string());
+    within(REPORT_LIMIT, request).await.map(drop)
 }
 
 /// Reports an earlier wrapper as lost if its instance is still there. A quick restart comes before its heartbeat expires.
@@ -59,6 +59,6 @@ pub async fn report_predecessor(client: &Client, instance: &str) {
         super::warn(&format!(
             "replacing the registered instance {instance}; programs that run at the same time need different ids"
         ));
-        report(client, instance, &Ending::lost()).await;
+        let _ = report(client, instance, &Ending::lost()).await;
     }
 }

@@ -1,5 +1,6 @@
 //! Prepares the program's command, so that the program starts as it would without the wrapper.
 
+use super::ports::Ports;
 use nix::unistd::getpgrp;
 use std::ffi::OsString;
 use std::fs::File;
@@ -10,8 +11,8 @@ use std::process::Command;
 /// The variable with which systemd names the process that may use its listening sockets.
 const LISTEN_PID: &str = "LISTEN_PID";
 
-/// The command for a program and its arguments, which is told to listen at this host and port.
-pub fn command(words: &[OsString], host: &str, port: Option<u16>) -> Command {
+/// The command for a program and its arguments, which is told to listen at this host and these ports.
+pub fn command(words: &[OsString], host: &str, ports: &Ports) -> Command {
     let mut command;
     if is_socket_activated() {
         // The program's id is known only after the fork, where setting a variable is not safe.
@@ -23,8 +24,8 @@ pub fn command(words: &[OsString], host: &str, port: Option<u16>) -> Command {
     }
 
     command.env("HOST", host);
-    if let Some(port) = port {
-        command.env("PORT", port.to_string()).env("PORT0", port.to_string());
+    for (variable, port) in ports.variables() {
+        command.env(variable, port.to_string());
     }
 
     // A supervisor may signal our whole group, which would stop the program before it is drained. But only one group can

@@ -4,17 +4,18 @@
 //! wrapper learns from its next heartbeat that an agent has lost it.
 //!
 //! Any request may be abandoned for a signal or a time limit. Each finished step is remembered, so that the next attempt
-//! continues there, and even a slow or rate-limited agent gets the registration in the end.
+//! continues there, and even a slow or rate-limited agent gets the registration in the end. `stop` drains and deregisters.
+
+mod stop;
+
+pub use stop::DrainStart;
 
 use super::service_port::ServicePort;
-use super::trouble::{is_refusal, within};
+use super::trouble::{cause, is_refusal, retrying, within};
 use super::{Run, ending, warn};
-use crate::drain::wait::{Waited, until_unused};
 use crate::output::text;
-use crate::progress::Wait;
 use crate::service_token;
 use crate::services::{host_and_port, warnings};
-use catalog::ending::Ending;
 use catalog::legacy::HEARTBEAT_NAME;
 use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
@@ -39,17 +40,8 @@ const REMOVAL_DELAY: &str = "1m";
 /// How long a request may take. The agent waits up to 5 seconds for the servers before it responds to a change.
 const REQUEST_LIMIT: Duration = Duration::from_secs(7);
 
-/// How long a request may delay the program's stop or the wrapper's exit.
-const STOP_LIMIT: Duration = Duration::from_secs(2);
-
-/// How long the wrapper waits for the failed check that stands in for a drain. The agent applies it at once.
-const WITHHOLD_LIMIT: Duration = Duration::from_millis(500);
-
 /// How long the agent may take to say whether a token still exists.
 const TOKEN_PROBE_LIMIT: Duration = Duration::from_millis(500);
-
-/// How long the agent may take to say whose instance has our id.
-const SUCCESSOR_LIMIT: Duration = Duration::from_millis(500);
 
 pub struct Registration<'r> {
     run: &'r Run,
@@ -65,6 +57,8 @@ pub struct Registration<'r> {
     /// The client with which the agent has last accepted the registration.
     accepted: RefCell<Option<Rc<Client>>>,
     stage: Cell<Stage>,
+    /// Whether the drain has failed, so that the exit does not wait for the same trouble again.
+    has_drain_failed: Cell<bool>,
 }
 
 /// How far the registration has come.
@@ -98,6 +92,7 @@ impl<'r> Registration<'r> {
             credentials: RefCell::default(),
             accepted: RefCell::default(),
             stage: Cell::new(Stage::Untouched),
+            has_drain_failed: Cell::new(false),
         }
     }
 
@@ -144,27 +139,12 @@ impl<'r> Registration<'r> {
 
     /// `HOST:PORT`, if the instance has a port and its address is known.
     pub fn endpoint(&self) -> Option<String> {
-        Some(host_and_port(self.host.borrow().as_deref()?, self.run.port?))
+        Some(host_and_port(self.host.borrow().as_deref()?, self.run.port()?))
     }
 
     /// Whether the agent may have the instance.
     pub fn may_exist(&self) -> bool {
         self.stage.get() != Stage::Untouched
-    }
-
-    /// Whether a later program has taken over the id. Its instance is not ours to drain or to remove.
-    pub async fn has_successor(&self) -> bool {
-        // A generated id contains the port, so the usual exit needs no further request.
-        if self.run.id.is_none() {
-            return false;
-        }
-
-        let path = path("/v1/agent/service/", &self.id);
-        let registered = within(SUCCESSOR_LIMIT, self.user.get_json(&path, &Query::new())).await;
-
-        registered.is_ok_and(|registered| {
-            registered["Port"].is_u64() && registered["Port"] != self.service["Port"]
-        })
     }
 
     /// Registers the instance. A new instance is critical until its checks have run, and a known one keeps its health.
@@ -188,25 +168,6 @@ impl<'r> Registration<'r> {
         Ok(())
     }
 
-    /// Reports how the program has ended and deregisters the instance, without waiting long for an agent in trouble.
-    pub async fn end(&self, ending: Option<Ending>) -> Result<(), ClientError> {
-        if !self.may_exist() || self.has_successor().await {
-            return Ok(());
-        }
-
-        let client = self.client().await;
-        // The agent stores the token of a check, so the report must not use an operator's token.
-        let reporter = self.accepted.borrow().clone().or_else(|| self.chosen_client());
-
-        let requests = async {
-            if let (Some(reporter), Some(ending)) = (reporter, ending) {
-                ending::report(&reporter, &self.id, &ending).await;
-            }
-            self.deregister(&client).await
-        };
-        within(STOP_LIMIT, requests).await
-    }
-
     /// Sends heartbeats, and registers the instance whenever the agent does not have it with the current token.
     pub async fn keep_alive(&self, service_port: &ServicePort<'_>) -> Infallible {
         // The start has reported why it could not register.
@@ -227,7 +188,8 @@ impl<'r> Registration<'r> {
                 }
                 Err(error) if !is_failing => {
                     warn(&format!(
-                        "the registration cannot be renewed; the program goes on: {error}"
+                        "the registration cannot be renewed; the program goes on: {}",
+                        cause(error)
                     ));
                 }
                 Ok(()) if is_failing => {
@@ -256,34 +218,6 @@ impl<'r> Registration<'r> {
         }
     }
 
-    /// Takes the instance out of use, and waits until all proxies and the clients of DNS have left it.
-    pub async fn drain(&self, deadline: Instant, wait: &Wait) -> Result<Waited, ClientError> {
-        let client = self.client().await;
-
-        // Slow servers are worth waiting for, because a stop without a drain fails requests. Absent servers are not.
-        let begun = tokio::select! {
-            begun = within(REQUEST_LIMIT, self.begin_draining(&client)) => begun,
-            error = loss_of_leader(&client) => Err(error),
-        };
-        let path = match begun {
-            Ok(path) => path,
-            // Draining needs a leader and `node:read`. A failed check withholds the instance without them.
-            Err(error) => {
-                let _ =
-                    within(WITHHOLD_LIMIT, put(&client, "/v1/agent/check/fail/", &self.heartbeat))
-                        .await;
-                return Err(error);
-            }
-        };
-
-        let query = Query::new().with_flag("by-id", true);
-        tokio::select! {
-            waited = until_unused(&client, &path, &query, deadline, wait, |_| {}) => waited,
-            // If the heartbeat expired, proxies would take the instance for dead.
-            never = self.only_send_heartbeats() => match never {},
-        }
-    }
-
     /// Prints why the registered instance will get no traffic, if the agent knows a reason.
     pub async fn print_warnings(&self, service_port: &ServicePort<'_>) {
         let port = service_port.port();
@@ -292,30 +226,6 @@ impl<'r> Registration<'r> {
         {
             warn(&warning);
         }
-    }
-
-    /// Keeps the instance alive without ever registering it, which would serve it again.
-    async fn only_send_heartbeats(&self) -> Infallible {
-        loop {
-            sleep(HEARTBEAT_PERIOD).await;
-
-            // The drain reports any trouble of the agent.
-            let _ = self.send_heartbeat().await;
-        }
-    }
-
-    /// Returns the path of the draining.
-    async fn begin_draining(&self, client: &Client) -> Result<String, ClientError> {
-        let [node, _] = client.identity().await?;
-        let path = path("/v1/rutter/drain/", &format!("{}@{node}", self.id));
-
-        let query = Query::new()
-            .with_flag("by-id", true)
-            .with_flag("stopping", true)
-            .with("reason", "its program is being stopped");
-        client.put(&path, &query, "").await?;
-
-        Ok(path)
     }
 
     async fn renew(&self, service_port: &ServicePort<'_>) -> Result<(), ClientError> {
@@ -343,7 +253,7 @@ impl<'r> Registration<'r> {
         let mut checks = self
             .run
             .checks
-            .definitions(host, self.run.port)
+            .definitions(host, self.run.port())
             .expect("the start has validated the flags");
         checks.push(json!({
             "CheckID": self.heartbeat,
@@ -424,25 +334,9 @@ impl<'r> Registration<'r> {
 
     async fn send_heartbeat(&self) -> Result<(), ClientError> {
         let client = self.client().await;
-        put(&client, "/v1/agent/check/pass/", &self.heartbeat).await
-    }
-}
+        let heartbeat = async || put(&client, "/v1/agent/check/pass/", &self.heartbeat).await;
 
-/// Resolves when the agent hangs or knows no leader, but not before [`STOP_LIMIT`], in which an election may end.
-async fn loss_of_leader(client: &Client) -> ClientError {
-    let query = Query::new();
-
-    loop {
-        let request = within(STOP_LIMIT, client.get_json("/v1/status/leader", &query));
-        let (leader, ()) = tokio::join!(request, sleep(STOP_LIMIT));
-
-        match leader {
-            Ok(leader) if leader == "" => {
-                return ClientError::NoResponse("the agent reaches no leader".to_owned());
-            }
-            Ok(_) => {}
-            Err(error) => return error,
-        }
+        retrying(REQUEST_LIMIT, heartbeat).await
     }
 }
 

@@ -1,6 +1,6 @@
 //! The reservation of `-service-port`. It needs a leader, so neither the program nor its registration waits for it.
 
-use super::trouble::{is_refusal, within};
+use super::trouble::{cause, is_refusal, within};
 use super::{Run, warn};
 use crate::services::port;
 use crate::status;
@@ -46,9 +46,10 @@ impl<'r> ServicePort<'r> {
                 let reason = status::reason(error);
                 return Err(format!("Error reserving a service port for {name}: {reason}"));
             }
-            Err(error) => {
-                warn(&format!("the service port of {name} will be reserved later: {error}"))
-            }
+            Err(error) => warn(&format!(
+                "the service port of {name} will be reserved later: {}",
+                cause(&error)
+            )),
         }
         Ok(())
     }

@@ -1,13 +1,14 @@
 //! Decides whether the program may start. The registry gets a few seconds to refuse it.
 
+use super::ports::Ports;
 use super::registration::Registration;
 use super::service_port::ServicePort;
-use super::trouble::{is_refusal, no_response};
+use super::trouble::{cause, is_refusal, retrying};
 use super::{Run, launch, warn};
 use crate::services::host_and_port;
 use client::{ClientError, KnownCause};
 use std::io::ErrorKind;
-use std::net::{Ipv4Addr, TcpListener};
+use std::net::TcpListener;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -25,25 +26,26 @@ pub async fn admit(
 ) -> Result<String, String> {
     let deadline = Instant::now() + START_LIMIT;
 
-    let host = match before(deadline, registration.host()).await {
+    let host = match retrying(START_LIMIT, async || registration.host().await).await {
         Ok(host) => host,
         Err(error) => {
             ensure_tolerable(run, &error)?;
-            ensure_port_is_free(ALL_ADDRESSES, run.port)?;
+            ensure_ports_are_free(ALL_ADDRESSES, &run.ports)?;
 
             report_delay(run, &error);
-            let port = run.port.map(|port| format!(" and PORT is {port}")).unwrap_or_default();
+            let port = run.port().map(|port| format!(" and PORT is {port}")).unwrap_or_default();
             warn(&format!("the node's address is not known yet, so HOST is {ALL_ADDRESSES}{port}"));
             return Ok(ALL_ADDRESSES.to_owned());
         }
     };
-    ensure_port_is_free(&host, run.port)?;
+    ensure_ports_are_free(&host, &run.ports)?;
 
     if let Ok(verdict) = timeout_at(deadline, service_port.reserve_if_possible()).await {
         verdict?;
     }
 
-    match before(deadline, registration.register()).await {
+    let time_left = deadline.saturating_duration_since(Instant::now());
+    match retrying(time_left, async || registration.register().await).await {
         Ok(()) => {
             let _ = timeout_at(deadline, registration.print_warnings(service_port)).await;
         }
@@ -55,27 +57,10 @@ pub async fn admit(
     Ok(host)
 }
 
-/// Picks the port for `-port=0`. A proxy will need `service_port`, even if it is free now.
-pub fn pick_port(service_port: Option<u16>) -> Result<u16, String> {
-    let failed = |error| format!("No port is free: {error}");
-    let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, 0)).map_err(failed)?;
-    let port = listener.local_addr().map_err(failed)?.port();
-
-    // The listener is still open, so a second pick differs.
-    if Some(port) == service_port { pick_port(None) } else { Ok(port) }
-}
-
-async fn before<T>(
-    deadline: Instant,
-    requests: impl Future<Output = Result<T, ClientError>>,
-) -> Result<T, ClientError> {
-    timeout_at(deadline, requests).await.unwrap_or_else(|_| Err(no_response(START_LIMIT)))
-}
-
 fn ensure_tolerable(run: &Run, error: &ClientError) -> Result<(), String> {
     let name = &run.name;
 
-    let cause = match error {
+    let reason = match error {
         ClientError::Unreachable(_) if !run.allow_missing_agent => {
             format!("{error}; start the agent, or pass -allow-missing-agent")
         }
@@ -95,7 +80,7 @@ fn ensure_tolerable(run: &Run, error: &ClientError) -> Result<(), String> {
         _ if is_refusal(error) => error.to_string(),
         _ => return Ok(()),
     };
-    Err(format!("Error registering {name}: {cause}; the program was not started"))
+    Err(format!("Error registering {name}: {reason}; the program was not started"))
 }
 
 fn token_advice(service: &str) -> String {
@@ -107,23 +92,27 @@ fn token_advice(service: &str) -> String {
 
 fn report_delay(run: &Run, error: &ClientError) {
     warn(&format!(
-        "{} is not registered yet; the program starts anyway, and is registered as soon as possible: {error}",
-        run.name
+        "{} is not registered yet; the program starts anyway, and is registered as soon as possible: {}",
+        run.name,
+        cause(error)
     ));
 }
 
-/// Checks that nothing listens at the port, because another program would pass our program's checks.
-fn ensure_port_is_free(host: &str, port: Option<u16>) -> Result<(), String> {
-    let Some(port) = port else { return Ok(()) };
+/// Checks that nothing listens at the ports, because another program would pass our program's checks.
+fn ensure_ports_are_free(host: &str, ports: &Ports) -> Result<(), String> {
+    if launch::is_socket_activated() {
+        return Ok(());
+    }
 
-    match TcpListener::bind((host, port)) {
-        Err(error) if error.kind() == ErrorKind::AddrInUse && !launch::is_socket_activated() => {
-            Err(format!(
+    for port in ports.numbers() {
+        // Other errors mean nothing: the program may have more privileges than we have, or be reached through NAT.
+        if TcpListener::bind((host, port)).is_err_and(|error| error.kind() == ErrorKind::AddrInUse)
+        {
+            return Err(format!(
                 "{} is in use, so the program was not started; -port=0 picks a free port",
                 host_and_port(host, port)
-            ))
+            ));
         }
-        // The program may have more privileges than we have, or be reached through NAT.
-        _ => Ok(()),
     }
+    Ok(())
 }

@@ -1,8 +1,13 @@
 //! Tells a definite refusal, which prevents the start of a program, from trouble of the registry, which never does.
 
+use algorithms::Backoff;
 use client::{ClientError, KnownCause};
 use http::StatusCode;
 use std::time::Duration;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+/// The pauses between retries. They are jittered, because all wrappers of a machine meet the same overload.
+const RETRY: Backoff = Backoff::new(Duration::from_millis(50), Duration::from_millis(800));
 
 /// Whether the registry has judged a request, and would judge it the same way again.
 pub fn is_refusal(error: &ClientError) -> bool {
@@ -26,15 +31,75 @@ pub async fn within<T>(
     }
 }
 
-pub fn no_response(limit: Duration) -> ClientError {
+/// Repeats idempotent requests while the agent is overloaded or closes their connection, for `limit` at most.
+pub async fn retrying<T>(
+    limit: Duration,
+    requests: impl AsyncFn() -> Result<T, ClientError>,
+) -> Result<T, ClientError> {
+    let deadline = Instant::now() + limit;
+    let mut pauses = RETRY;
+    let mut last_error = no_response(limit);
+
+    while Instant::now() < deadline {
+        match timeout_at(deadline, requests()).await {
+            Ok(Err(error)) if is_worth_retrying(&error) => last_error = error,
+            Ok(result) => return result,
+            Err(_) => break,
+        }
+
+        sleep_until(deadline.min(Instant::now() + pauses.next_wait())).await;
+    }
+    Err(last_error)
+}
+
+/// Whether the same request may succeed in a moment.
+pub fn is_worth_retrying(error: &ClientError) -> bool {
+    error.is_overload() || matches!(error, ClientError::NoResponse(_))
+}
+
+/// The text of an error for the wrapper's messages.
+pub fn cause(error: &ClientError) -> String {
+    if error.is_overload() {
+        format!("the agent is overloaded: {error}")
+    } else {
+        error.to_string()
+    }
+}
+
+fn no_response(limit: Duration) -> ClientError {
     ClientError::NoResponse(format!(
-        "no response within {limit:?}; the agent hangs or reaches no leader"
+        "no response within {limit:.1?}; the agent hangs, is overloaded or reaches no leader"
     ))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::cell::Cell;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_overload_is_retried_and_it_is_reported_when_the_time_is_up() {
+        for (code, failures, expected) in [
+            (429, 3, "done"),
+            (503, 3, "done"),
+            (429, u32::MAX, "the agent is overloaded"),
+            (500, 1, "Unexpected response code: 500"),
+            (403, 1, "Unexpected response code: 403"),
+        ] {
+            let attempts = Cell::new(0);
+            let request = async || {
+                attempts.set(attempts.get() + 1);
+                if attempts.get() > failures {
+                    return Ok("done".to_owned());
+                }
+                Err(ClientError::ErrorStatus { code, body: String::new() })
+            };
+
+            let result = retrying(Duration::from_secs(5), request).await;
+            let text = result.unwrap_or_else(|error| cause(&error));
+            assert!(text.starts_with(expected), "{code} {failures}: {text}");
+        }
+    }
 
     #[test]
     fn only_a_verdict_is_a_refusal() {

@@ -9,8 +9,9 @@ pub use refresh::SavedToken;
 
 use super::command::{Command, note};
 use super::roots::{self, Issued, Rejection};
+use super::store::Stamp;
 use super::{Credentials, CredentialsError, Store};
-use crate::connect::{self, Stream};
+use crate::connect::{self, SendError, Stream};
 use crate::{Settings, Tls, Transport, output, tls};
 use algorithms::sync::lock;
 use rustls::pki_types::CertificateDer;
@@ -72,7 +73,7 @@ enum Failure {
     #[error("{0}")]
     Unreachable(String),
     #[error("{0}")]
-    Handshake(String),
+    Handshake(SendError),
     #[error("{0}")]
     Unverified(String),
 }
@@ -89,6 +90,8 @@ struct State {
     /// Why the last connection carries no token, until that has been printed.
     withheld_because: Option<String>,
     has_explained: bool,
+    /// The version of the file that was read last.
+    stamp: Option<Stamp>,
 }
 
 /// A connection whose certificate a saved cluster has issued.
@@ -138,6 +141,7 @@ impl Dialer {
             return None;
         }
 
+        let stamp = store.stamp();
         let clusters = match store.load() {
             Ok(clusters) => clusters,
             Err(error @ CredentialsError::Damaged { .. }) => {
@@ -151,6 +155,7 @@ impl Dialer {
         let state = State {
             endpoints: endpoints(clusters.first()?, &configured, address),
             clusters: clusters.into_iter().map(Arc::new).collect(),
+            stamp,
             ..State::default()
         };
 
@@ -207,7 +212,7 @@ impl Dialer {
         self: &Arc<Self>,
         config: Option<&tls::Config>,
         token: SavedToken,
-    ) -> Result<Opened, String> {
+    ) -> Result<Opened, SendError> {
         self.reload();
 
         let endpoints = lock(&self.state).endpoints.clone();
@@ -228,7 +233,13 @@ impl Dialer {
                     self.stay_with(endpoint);
                     return Ok(opened);
                 }
-                Err(error) => errors.push(error),
+                // The agent is there, so no other address may stand in for it.
+                Err(error @ (SendError::Overloaded(_) | SendError::Closed(_)))
+                    if endpoint.role != Role::Server =>
+                {
+                    return Err(error);
+                }
+                Err(error) => errors.push(error.to_string()),
             }
         }
 
@@ -238,7 +249,15 @@ impl Dialer {
             );
         }
 
-        Err(errors.join("; "))
+        Err(errors.join("; ").into())
+    }
+
+    /// Whether the credentials of an open connection are still the saved ones. If not, the next connection reads the file.
+    pub fn are_current(&self, credentials: &Credentials) -> bool {
+        let state = lock(&self.state);
+
+        state.stamp == self.store.stamp()
+            && state.clusters.first().is_some_and(|current| **current == *credentials)
     }
 
     /// Follows the file, because joining again replaces the token while commands such as `rutter run` go on.
@@ -246,6 +265,7 @@ impl Dialer {
         let Some(known) = self.recognised_cluster() else { return };
         let cluster = known.cluster();
 
+        lock(&self.state).stamp = self.store.stamp();
         let all = self.store.load().unwrap_or_default();
         if let Some(saved) = all.into_iter().find(|saved| saved.cluster() == cluster) {
             self.add_servers(&saved);
@@ -285,15 +305,20 @@ impl Dialer {
         &self,
         endpoint: &Endpoint,
         config: Option<&tls::Config>,
-    ) -> Result<Opened, String> {
+    ) -> Result<Opened, SendError> {
         let address = endpoint.transport.host_header();
         let cause = match self.open_verified(endpoint).await {
             Ok(verified) => return Ok(self.accept(endpoint, verified).await),
-            Err(Failure::Unreachable(error)) => return Err(error),
-            // Most often the agent has just stopped, so this must not read as if an impostor had answered.
-            Err(Failure::Handshake(cause)) => {
-                format!("the TLS handshake with {address} did not complete ({cause})")
+            Err(Failure::Unreachable(error)) => return Err(error.into()),
+            // Without its token, the next attempt would turn a passing overload into a refusal.
+            Err(Failure::Handshake(error @ SendError::Overloaded(_))) => return Err(error),
+            Err(Failure::Handshake(SendError::Closed(cause)))
+                if endpoint.role == Role::LocalAgent =>
+            {
+                return Err(SendError::Closed(incomplete_handshake(address, &cause)));
             }
+            // Most often the agent has just stopped, so this must not read as if an impostor had answered.
+            Err(Failure::Handshake(cause)) => incomplete_handshake(address, &cause.to_string()),
             Err(Failure::Unverified(cause)) => {
                 format!("{address} did not prove to be a node of your cluster ({cause})")
             }
@@ -301,7 +326,7 @@ impl Dialer {
 
         // A command that has worked with a token must not go on anonymously, which would look like an empty catalog.
         if !self.handles(&endpoint.transport) || lock(&self.state).is_recognised {
-            return Err(cause);
+            return Err(cause.into());
         }
 
         lock(&self.state).withheld_because = Some(cause);
@@ -325,7 +350,7 @@ impl Dialer {
             // While the agent restarts, its socket accepts connections and answers them later.
             Role::LocalAgent => handshake.await,
             Role::Configured | Role::Server => {
-                timeout(ATTEMPT_TIMEOUT, handshake).await.unwrap_or(Err(timed_out))
+                timeout(ATTEMPT_TIMEOUT, handshake).await.unwrap_or(Err(timed_out.into()))
             }
         };
         let stream = stream.map_err(Failure::Handshake)?;
@@ -340,7 +365,7 @@ impl Dialer {
         &self,
         endpoint: &Endpoint,
         stream: TcpStream,
-    ) -> Result<TlsStream<TcpStream>, String> {
+    ) -> Result<TlsStream<TcpStream>, SendError> {
         // A CA that the user has named for HTTPS must accept the certificate too.
         let names_ca = self.tls.ca_file.is_some() || self.tls.ca_path.is_some();
         let verify = self.tls.verify && names_ca && endpoint.transport.is_encrypted();
@@ -448,6 +473,10 @@ impl Dialer {
         state.endpoints.retain(|other| other.role == reached.role && other != reached);
         state.endpoints.insert(0, reached.clone());
     }
+}
+
+fn incomplete_handshake(address: &str, cause: &str) -> String {
+    format!("the TLS handshake with {address} did not complete ({cause})")
 }
 
 fn chain_of(stream: &TlsStream<TcpStream>) -> &[CertificateDer<'static>] {

@@ -4,7 +4,9 @@ use super::{Credentials, homes};
 use serde::{Deserialize, Serialize};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
+use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
+use std::time::SystemTime;
 
 const FILE: &str = "credentials.json";
 
@@ -45,6 +47,14 @@ struct Content {
     clusters: Vec<Credentials>,
 }
 
+/// What changes with the content of the file.
+#[derive(PartialEq, Eq)]
+pub(super) struct Stamp {
+    inode: u64,
+    length: u64,
+    modified: SystemTime,
+}
+
 /// The credentials of one user.
 #[derive(Debug, Clone)]
 pub struct Store {
@@ -64,6 +74,13 @@ impl Store {
     /// The path of the file.
     pub fn file(&self) -> PathBuf {
         self.directory.join(FILE)
+    }
+
+    /// The present version of the file; `None` if it cannot be accessed.
+    pub(super) fn stamp(&self) -> Option<Stamp> {
+        let file = fs::metadata(self.file()).ok()?;
+
+        Some(Stamp { inode: file.ino(), length: file.len(), modified: file.modified().ok()? })
     }
 
     /// The credentials of all clusters, beginning with the current one.

@@ -1,5 +1,7 @@
 //! Who gets a saved token. Each server answers with the token that it has received.
 
+mod kept;
+
 use super::*;
 use crate::token::Token;
 use crate::{Client, Query, Settings, Tls, Transport};
@@ -122,6 +124,7 @@ async fn serve(acceptor: Option<TlsAcceptor>, routes: Routes) -> String {
 
 async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, routes: Routes) {
     let mut buffer = [0; 8192];
+    let mut requests = 0;
 
     while let Ok(length @ 1..) = stream.read(&mut buffer).await {
         let request = String::from_utf8_lossy(&buffer[..length]).to_lowercase();
@@ -131,7 +134,10 @@ async fn answer(mut stream: impl AsyncRead + AsyncWrite + Unpin, routes: Routes)
             None => token.unwrap_or("anonymous"),
         };
 
-        let response = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
+        requests += 1;
+        let offer = if request.contains("/crowded") { "" } else { "Keep-Alive: timeout=120\r\n" };
+        let headers = format!("{offer}Requests: {requests}\r\nContent-Length: {}", body.len());
+        let response = format!("HTTP/1.1 200 OK\r\n{headers}\r\n\r\n{body}");
         let _client_has_left = stream.write_all(response.as_bytes()).await;
     }
 }

@@ -1,6 +1,9 @@
 //! `rutter run`, and the commands with which scripts find what it has registered.
 
 mod bare;
+mod crowd;
+mod foreign_proxies;
+mod ports;
 mod trouble;
 
 use anyhow::{Context, Result, ensure};

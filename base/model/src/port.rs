@@ -1,6 +1,6 @@
 //! Named ports, for instances that have several.
 
-use crate::{Instance, Text};
+use crate::{Folded, Instance, Text};
 
 /// The maximum number of named ports of an instance.
 pub const NAMED_PORTS_MAX: usize = 1_024;
@@ -44,6 +44,11 @@ pub enum PortsError {
 }
 
 impl Instance {
+    /// The port with this name, without regard to case, as in DNS.
+    pub fn named_port(&self, name: &str) -> Option<&NamedPort> {
+        self.ports.iter().find(|port| Folded::same(&port.name, name))
+    }
+
     /// Sets the named ports, and sets `port` to the number of the default one. An empty list
     /// removes the named ports and leaves `port` as it is.
     pub fn name_ports(&mut self, ports: Vec<NamedPort>) -> Result<(), PortsError> {

@@ -95,9 +95,8 @@ impl Route {
     /// The port of an instance to which the route leads; `None` if the instance lacks the named port.
     pub fn port_of(&self, instance: &Instance) -> Option<i64> {
         let Some(name) = &self.options.target_port else { return Some(instance.port) };
-        let named = instance.ports.iter().find(|port| Folded::same(&port.name, name.as_str()))?;
 
-        Some(named.number)
+        Some(instance.named_port(name.as_str())?.number)
     }
 
     /// Checks that the route has a service, and that its options fit its name.

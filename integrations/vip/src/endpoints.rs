@@ -3,7 +3,7 @@
 use catalog::assessment::{Reason, Treatment, policy};
 use catalog::{Offer, View};
 use model::vip::{Declaration, Host, Key, MAPPED_FROM, Port};
-use model::{AddressSource, Instance, Node, Phase, PortPlace, Row, Tenant, Text};
+use model::{AddressSource, Instance, NamedPort, Node, Phase, PortPlace, Row, Tenant, Text};
 use rutter_core::Finding;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
@@ -53,7 +53,7 @@ pub struct Service {
 impl Endpoint {
     /// Where the route of `port` reaches an instance; `None` if the instance does not run, or has no address.
     pub fn behind_port(view: &View, tenant: Tenant, offer: &Offer, port: u16) -> Option<Endpoint> {
-        let Offer { node, instance } = *offer;
+        let instance = offer.instance;
 
         // Marathon says which of a task's ports belongs to a service port.
         let mut of_task = instance.task().into_iter().flat_map(|task| &task.ports);
@@ -63,7 +63,32 @@ impl Endpoint {
             None => Port::Number(u16::try_from(instance.port).ok().filter(|number| *number > 0)?),
         };
 
-        let address = *addresses(node, instance, own).first()?;
+        Endpoint::at_port(view, tenant, offer, own)
+    }
+
+    /// Like [`Endpoint::behind_port`], for a route that selects one of the instance's named ports.
+    pub fn at_named_port(
+        view: &View,
+        tenant: Tenant,
+        offer: &Offer,
+        port: &NamedPort,
+    ) -> Option<Endpoint> {
+        let number = u16::try_from(port.number).ok()?;
+
+        // A task's port may be at the task's own address.
+        let mut of_task = offer.instance.task().into_iter().flat_map(|task| &task.ports);
+        let own = match of_task.find(|it| it.number == number) {
+            Some(announced) => Port::Announced(announced),
+            None => Port::Number(number),
+        };
+
+        Endpoint::at_port(view, tenant, offer, own)
+    }
+
+    fn at_port(view: &View, tenant: Tenant, offer: &Offer, port: Port) -> Option<Endpoint> {
+        let Offer { node, instance } = *offer;
+
+        let address = *addresses(node, instance, port).first()?;
         let (standing, weight) = judge(view, tenant, instance)?;
         Some(Endpoint {
             address,

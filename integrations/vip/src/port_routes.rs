@@ -4,7 +4,7 @@
 
 use crate::endpoints::Endpoint;
 use catalog::routes::StoredRoute;
-use catalog::{NodeKey, ServiceKey, ServiceMark, View};
+use catalog::{NodeKey, Offer, ServiceKey, ServiceMark, View};
 use model::route::Route;
 use model::{Folded, Tenant};
 use sinks::ports::PortRoutes;
@@ -71,19 +71,32 @@ fn select(view: &View, route: &Route, port: u16) -> Arc<[Endpoint]> {
     let selected = offers.iter().filter(|offer| route.selects(offer.instance));
 
     let mut endpoints: Vec<Endpoint> =
-        selected.filter_map(|offer| Endpoint::behind_port(view, TENANT, offer, port)).collect();
+        selected.filter_map(|offer| endpoint(view, route, offer, port)).collect();
     endpoints.sort_by_key(|endpoint| (endpoint.address, endpoint.standing));
     endpoints.dedup_by_key(|endpoint| endpoint.address);
     endpoints.into()
+}
+
+fn endpoint(view: &View, route: &Route, offer: &Offer, port: u16) -> Option<Endpoint> {
+    let Some(name) = &route.options.target_port else {
+        return Endpoint::behind_port(view, TENANT, offer, port);
+    };
+
+    Endpoint::at_named_port(view, TENANT, offer, offer.instance.named_port(name.as_str())?)
 }
 
 /// The present state of an endpoint that a port has led to; `None` if its instance has ended or moved.
 pub fn refresh(view: &View, port: u16, old: &Endpoint) -> Option<Endpoint> {
     let key = NodeKey::new(TENANT, &old.instance.node).instance(&old.instance.id);
     let offer = view.offer(TENANT, view.instance(&key).ok()??)?;
-    let new = Endpoint::behind_port(view, TENANT, &offer, port)?;
+    if !Folded::same(offer.instance.service.as_str(), old.instance.service.as_str()) {
+        return None;
+    }
 
-    let is_same_service =
-        Folded::same(new.instance.service.as_str(), old.instance.service.as_str());
-    (is_same_service && new.address == old.address).then_some(new)
+    // The route may have selected any of the instance's ports at the time.
+    let default = Endpoint::behind_port(view, TENANT, &offer, port);
+    let named = offer.instance.ports.iter();
+    let named = named.filter_map(|own| Endpoint::at_named_port(view, TENANT, &offer, own));
+
+    default.into_iter().chain(named).find(|new| new.address == old.address)
 }

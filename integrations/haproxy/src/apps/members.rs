@@ -9,7 +9,8 @@ use crate::settings::Options;
 use catalog::assessment::Reason;
 use catalog::steering::MAX_WEIGHT;
 use catalog::{IfCached, InstanceKey, NodeKey, ServiceKey, View};
-use model::{Folded, Instance, Row, ServiceName, Tenant, Text};
+use model::route::PortName;
+use model::{Folded, Instance, NamedPort, Row, ServiceName, Tenant, Text};
 use rutter_core::Finding;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -25,10 +26,19 @@ pub struct Members {
     pub unreachable: Vec<Finding>,
 }
 
+/// Which instances a route selects, and at which port.
+#[derive(Clone, Copy)]
+pub struct Selection<'a> {
+    pub tag: Option<&'a str>,
+    /// `None` for the default port.
+    pub port: Option<&'a PortName>,
+}
+
 struct Member {
     row: Arc<Row<Instance>>,
     key: InstanceKey,
     host: Text,
+    /// The address of its default port.
     address: SocketAddr,
     standing: Standing,
 }
@@ -43,10 +53,10 @@ impl Members {
         Ok(Members { places, is_weighted, unreachable })
     }
 
-    /// The tasks with a tag, from the first datacenter in which one of them gets traffic.
-    pub fn tasks(&self, tag: Option<&str>) -> Vec<Task> {
+    /// The selected tasks, from the first datacenter in which one of them gets traffic.
+    pub fn tasks(&self, selection: Selection<'_>) -> Vec<Task> {
         let mut all: Vec<Vec<Task>> =
-            self.places.iter().map(|members| self.tasks_among(members, tag)).collect();
+            self.places.iter().map(|members| self.tasks_among(members, selection)).collect();
         if all.is_empty() {
             return Vec::new();
         }
@@ -56,20 +66,18 @@ impl Members {
         all.swap_remove(nearest.unwrap_or(0))
     }
 
-    /// The addresses of all instances with a tag, whatever their health is.
-    pub fn addresses(&self, tag: Option<&str>) -> BTreeSet<SocketAddr> {
-        let selected = self.places.iter().flatten().filter(|member| member.has(tag));
-
-        selected.map(|member| member.address).collect()
+    /// The addresses of all selected instances, whatever their health is.
+    pub fn addresses(&self, selection: Selection<'_>) -> BTreeSet<SocketAddr> {
+        self.places.iter().flatten().filter_map(|member| member.address_in(selection)).collect()
     }
 
-    /// All instances with their addresses.
-    pub fn all(&self) -> impl Iterator<Item = (&InstanceKey, SocketAddr)> {
-        self.places.iter().flatten().map(|member| (&member.key, member.address))
+    /// All instances with the addresses of all their ports.
+    pub fn all(&self) -> impl Iterator<Item = (&InstanceKey, Vec<SocketAddr>)> {
+        self.places.iter().flatten().map(|member| (&member.key, member.addresses()))
     }
 
-    fn tasks_among(&self, members: &[Member], tag: Option<&str>) -> Vec<Task> {
-        let selected = members.iter().filter(|member| member.has(tag));
+    fn tasks_among(&self, members: &[Member], selection: Selection<'_>) -> Vec<Task> {
+        let selected = members.iter().filter(|member| member.address_in(selection).is_some());
         let has_ready = selected.clone().any(|it| it.standing == Standing::In(Condition::Ready));
 
         let task = |member: &Member| {
@@ -87,7 +95,7 @@ impl Members {
                 instance: member.key.clone(),
                 since: member.row.created,
                 host: member.host.clone(),
-                endpoints: vec![Endpoint::at(Some(member.address))],
+                endpoints: vec![Endpoint::at(member.address_in(selection))],
                 condition,
                 weight: if self.is_weighted { weight.try_into().ok() } else { None },
             })
@@ -97,8 +105,25 @@ impl Members {
 }
 
 impl Member {
-    fn has(&self, tag: Option<&str>) -> bool {
-        tag.is_none_or(|tag| self.row.tags.iter().any(|own| Folded::same(own, tag)))
+    /// `None` if it lacks the tag or the port.
+    fn address_in(&self, Selection { tag, port }: Selection<'_>) -> Option<SocketAddr> {
+        if tag.is_some_and(|tag| !self.row.tags.iter().any(|own| Folded::same(own, tag))) {
+            return None;
+        }
+        let Some(name) = port else { return Some(self.address) };
+
+        self.address_of(self.row.named_port(name.as_str())?)
+    }
+
+    fn addresses(&self) -> Vec<SocketAddr> {
+        let named = self.row.ports.iter().filter_map(|port| self.address_of(port));
+
+        [self.address].into_iter().chain(named).collect()
+    }
+
+    /// All named ports of an instance are at one IP address.
+    fn address_of(&self, port: &NamedPort) -> Option<SocketAddr> {
+        Some(SocketAddr::new(self.address.ip(), port.number.try_into().ok()?))
     }
 }
 

@@ -8,14 +8,14 @@ use super::{Domains, checks, servers};
 use crate::app::{App, Definition, Kind};
 use crate::apps::MAX_UNREACHABLE;
 use crate::apps::datacenters::Place;
-use crate::apps::members::{Members, lacks_service_port};
+use crate::apps::members::{Members, Selection, lacks_service_port};
 use crate::configuration::hex;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::route::{Lane, NOWHERE, Route, cleaned, lookup_key};
 use crate::settings::Options;
 use catalog::routes::StoredRoute;
 use catalog::{IfCached, InstanceKey, View};
-use model::route::{Path, RouteName};
+use model::route::{Path, PortName, RouteName};
 use model::{Folded, Index, ServiceName, Tenant, Text};
 use sha1::{Digest, Sha1};
 use sinks::ports::Owners;
@@ -33,8 +33,8 @@ pub struct Stored {
     pub routes: Vec<Placed>,
     /// The lanes of all pools, and the backend for names that lead nowhere.
     pub backends: Vec<Route>,
-    /// The service and address of each instance of a service that has lanes, with or without the tag of a route.
-    pub instances: HashMap<InstanceKey, (Text, SocketAddr)>,
+    /// The service and addresses of each instance of a service that has lanes, with or without the tag of a route.
+    pub instances: HashMap<InstanceKey, (Text, Vec<SocketAddr>)>,
     /// The reserved domains, which bind labels.
     pub domains: Domains,
     /// The tags of the lanes.
@@ -95,6 +95,7 @@ struct Profile {
     closes_connections: bool,
     /// The only route of the pool. A port has its own frontend, and connections can be closed only by backend.
     only: Option<RouteName>,
+    target_port: Option<PortName>,
 }
 
 /// The positions of the routes of each pool, by service.
@@ -130,8 +131,8 @@ impl Stored {
         for (service, pools) in &pools {
             let name = ServiceName::from(service.as_str());
             let members = Members::read(context.places, &name, context.options)?;
-            for (instance, address) in members.all() {
-                stored.instances.insert(instance.clone(), (service.text().clone(), address));
+            for (instance, addresses) in members.all() {
+                stored.instances.insert(instance.clone(), (service.text().clone(), addresses));
             }
 
             for (profile, positions) in pools {
@@ -172,7 +173,7 @@ impl Stored {
         // A pool that closes connections has only one route, so its first selector is the only one.
         let may_stay = match demand.selectors.first() {
             Some(selector) if pool.profile.closes_connections => {
-                Some(pool.members.addresses(selector.as_deref()))
+                Some(pool.members.addresses(pool.selection(selector)))
             }
             _ => None,
         };
@@ -308,20 +309,31 @@ impl Profile {
             is_tcp: !route.carries_http(),
             closes_connections: options.closes_connections,
             only: is_alone.then(|| route.name.clone()),
+            target_port: options.target_port.clone(),
         }
     }
 
     /// A hash that is the same in every version and on every load balancer, because it names a cookie.
     fn digest(&self, service: &Folded) -> String {
-        let Profile { stripped_segments, timeout, is_sticky, is_tcp, closes_connections, only } =
-            self;
+        let Profile {
+            stripped_segments,
+            timeout,
+            is_sticky,
+            is_tcp,
+            closes_connections,
+            only,
+            target_port,
+        } = self;
         let millis = timeout.unwrap_or_default().as_millis();
         let only = only.as_ref().map(ToString::to_string).unwrap_or_default();
 
-        let text = format!(
+        let mut text = format!(
             "{stripped_segments} {millis} {is_sticky} {is_tcp} {closes_connections} {only} {}",
             service.as_str()
         );
+        if let Some(name) = target_port {
+            text = format!("{name}:{text}");
+        }
         hex(&Sha1::digest(text)[..6])
     }
 }
@@ -366,6 +378,10 @@ impl<'a> Pool<'a> {
         (self.port > 0).then(|| format!("{}_{}", self.plain_name, self.port))
     }
 
+    fn selection<'s>(&'s self, tag: &'s Selector) -> Selection<'s> {
+        Selection { tag: tag.as_deref(), port: self.profile.target_port.as_ref() }
+    }
+
     /// What all lanes have in common.
     fn lane(&self) -> Lane {
         Lane {
@@ -398,7 +414,7 @@ impl<'a> Pool<'a> {
             ..Route::default()
         };
 
-        let tasks = selector.map(|tag| self.members.tasks(tag.as_deref())).unwrap_or_default();
+        let tasks = selector.map(|tag| self.members.tasks(self.selection(tag))).unwrap_or_default();
         let app = App { tasks, ..App::default() };
         Route { servers: servers::servers(&app, &definition, &route, self.options), ..route }
     }

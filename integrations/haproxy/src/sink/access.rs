@@ -263,7 +263,9 @@ impl Snapshot {
     /// The connections to an instance in all lanes of its service, also of old workers. A lane can still have requests for
     /// an instance that it no longer lists, because the instance has lost its tag, or the lane has got another.
     async fn connections_in_lanes(&self, instance: &InstanceKey) -> Result<Option<u64>, Finding> {
-        let Some((service, address)) = self.stored.instances.get(instance) else { return Ok(None) };
+        let Some((service, addresses)) = self.stored.instances.get(instance) else {
+            return Ok(None);
+        };
         let lanes =
             Vec::from_iter(self.stored.backends.iter().filter(|it| it.app_name() == service));
 
@@ -277,7 +279,8 @@ impl Snapshot {
         let mut total = 0;
         for (lane, reply) in lanes.iter().zip(&replies) {
             let rows = old.iter().chain([reply]).flat_map(|it| statistics::rows(it, &lane.backend));
-            let own = rows.filter(|row| statistics::address(row) == Some(*address));
+            let own = rows
+                .filter(|row| statistics::address(row).is_some_and(|at| addresses.contains(&at)));
             total += own.map(|row| connections_of(&row)).sum::<u64>();
         }
 
@@ -291,7 +294,9 @@ impl Snapshot {
         let servers = self.configuration.backends().flat_map(|backend| &backend.servers);
         let own = servers.filter(|server| server.instance == *instance);
         let mut addresses = BTreeSet::from_iter(own.map(|server| server.address));
-        addresses.extend(self.stored.instances.get(instance).map(|(_, address)| *address));
+        if let Some((_, in_lanes)) = self.stored.instances.get(instance) {
+            addresses.extend(in_lanes);
+        }
         if addresses.is_empty() {
             return Ok(None);
         }

@@ -93,6 +93,28 @@ fn an_instance_that_loses_the_tag_keeps_its_connections_until_it_ends() {
 }
 
 #[test]
+fn a_route_to_a_named_port_leaves_out_instances_without_it_and_keeps_connections_at_a_switch() {
+    let mut rig = database();
+    let port = |name: &str, number| model::NamedPort {
+        name: name.into(),
+        number,
+        is_default: number == 80,
+        ..Default::default()
+    };
+    let mut pooled = tagged("n3", "pg", "primary");
+    pooled.name_ports(vec![port("sql", 80), port("Pooler", 6432)]).unwrap();
+    rig.put(pooled);
+
+    let mut to_pooler = route("pg", "primary");
+    to_pooler.options.target_port = Some("pooler".parse().unwrap());
+    rig.set(to_pooler);
+    assert_eq!(rig.shares(), ["10.0.0.3:6432=1"]);
+
+    rig.set(route("pg", "primary"));
+    assert_eq!(rig.shares(), ["10.0.0.2:80=1", "10.0.0.3:80=1", "10.0.0.3:6432=0"]);
+}
+
+#[test]
 fn a_switch_to_another_service_and_back_takes_one_step_each() {
     let mut rig = database();
     rig.put(tagged("n1", "mysql", "primary"));

@@ -9,6 +9,7 @@ use blackbox::own_machine::on_own_machine;
 use blackbox::server::Process;
 use blackbox::setup::{Machine, Site};
 use std::fs;
+use std::net::TcpStream;
 
 /// Serves the directory `http` at the first port, and the directory `metrics` at the second.
 const PROGRAM: &str = r#"serve() { python3 -m http.server -d "$1" --bind "$HOST" "$2" 2> /dev/null; }
@@ -67,7 +68,7 @@ fn start_prometheus(host: &Machine) -> Result<Process> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_route_and_prometheus_each_select_a_port() -> Result<()> {
-    on_own_machine(&["haproxy", "prometheus", "python3", "nsenter"], || {
+    on_own_machine(&["haproxy", "prometheus", "python3", "curl", "nsenter"], || {
         let site = Site::new()?;
         site.connect_this_process(9)?;
         let mut server = site.machine("s1", 1)?;
@@ -81,11 +82,36 @@ fn a_route_and_prometheus_each_select_a_port() -> Result<()> {
         host.rutter(&["services", "find", "web", "-wait=2m"])?;
         let _prometheus = start_prometheus(&host)?;
 
-        //ROUTES
+        for route in
+            ["shop.example web", "stats.example web -port=metrics", ":7000 web -port=metrics"]
+        {
+            host.rutter(
+                &[&["route", "set", "-wait=2m"], &Vec::from_iter(route.split(' '))[..]].concat(),
+            )?;
+        }
+        for (name, port, expected) in [
+            ("shop.example", 80, "http"),
+            ("stats.example", 80, "metrics"),
+            ("any", 7000, "metrics"),
+        ] {
+            eventually(name, || {
+                let page = Http::new(([10, 0, 0, 5], port).into()).host(name).get("/")?.text();
+                ensure!(page == expected, "{page}");
+                Ok(())
+            })?;
+        }
+        ensure!(host.host.curl(&["http://127.0.0.1:7000/"])?.trim() == "metrics");
 
         eventually("a sample", || {
             let mut api = Http::new(([10, 0, 0, 2], 9090).into());
             contains(&api.get("/api/v1/query?query=orders_total")?.text(), &["\"7\""])
+        })?;
+
+        // A connection to the second port holds up a drain too.
+        let _connection = TcpStream::connect(("10.0.0.5", 7000))?;
+        eventually("the wait for the connection", || {
+            let ran = host.cli().run(&["drain", "web@a1", "-force", "-wait", "-timeout=1s"])?;
+            contains(&ran.err, &["on edge has 1 connection"])
         })
     })
 }

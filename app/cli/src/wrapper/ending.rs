@@ -9,7 +9,7 @@ use client::{Client, ClientError, Query, path};
 use serde_json::json;
 use std::time::Duration;
 
-/// How long a report may delay the deregistration. An agent that cannot write it in this time writes it later.
+/// How long a request about an earlier wrapper may delay the start. An agent that cannot write it in this time writes it later.
 const REPORT_LIMIT: Duration = Duration::from_secs(1);
 
 /// Describes an exit. Whatever a program does after it was asked to stop is no crash.
@@ -46,9 +46,7 @@ pub async fn report(client: &Client, instance: &str, ending: &Ending) -> Result<
         "TTL": "24h",
     });
 
-    let query = Query::new();
-    let request = client.put("/v1/agent/check/register", &query, check.to_string());
-    within(REPORT_LIMIT, request).await.map(drop)
+    client.put("/v1/agent/check/register", &Query::new(), check.to_string()).await.map(drop)
 }
 
 /// Reports an earlier wrapper as lost if its instance is still there. A quick restart comes before its heartbeat expires.
@@ -59,6 +57,6 @@ pub async fn report_predecessor(client: &Client, instance: &str) {
         super::warn(&format!(
             "replacing the registered instance {instance}; programs that run at the same time need different ids"
         ));
-        let _ = report(client, instance, &Ending::lost()).await;
+        let _ = within(REPORT_LIMIT, report(client, instance, &Ending::lost())).await;
     }
 }

@@ -23,6 +23,7 @@ use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
+use stop::AgentState;
 use tokio::time::{Instant, sleep};
 
 const HEARTBEAT_PERIOD: Duration = Duration::from_secs(2);
@@ -57,8 +58,7 @@ pub struct Registration<'r> {
     /// The client with which the agent has last accepted the registration.
     accepted: RefCell<Option<Rc<Client>>>,
     stage: Cell<Stage>,
-    /// Whether the drain has failed, so that the exit does not wait for the same trouble again.
-    has_drain_failed: Cell<bool>,
+    agent: Cell<AgentState>,
 }
 
 /// How far the registration has come.
@@ -92,7 +92,7 @@ impl<'r> Registration<'r> {
             credentials: RefCell::default(),
             accepted: RefCell::default(),
             stage: Cell::new(Stage::Untouched),
-            has_drain_failed: Cell::new(false),
+            agent: Cell::new(AgentState::Unknown),
         }
     }
 

@@ -66,7 +66,7 @@ pub fn cause(error: &ClientError) -> String {
     }
 }
 
-fn no_response(limit: Duration) -> ClientError {
+pub fn no_response(limit: Duration) -> ClientError {
     ClientError::NoResponse(format!(
         "no response within {limit:.1?}; the agent hangs, is overloaded or reaches no leader"
     ))

@@ -92,13 +92,22 @@ pub(super) async fn with_subject(call: &Call, view: Arc<View>) -> Result<View, P
     }
 
     let name = call.name();
-    let node = NodeName::new(name.rsplit_once('@').map_or("", |(_, node)| node));
-    let key = NodeKey::new(Tenant::DEFAULT, &node);
+    let (id, node) = name.rsplit_once('@').unwrap_or_default();
+    let key = NodeKey::new(Tenant::DEFAULT, &NodeName::new(node));
     let holds = |view: &View| {
         if view.node(&key)?.value.is_none() {
             // For the most similar name.
             view.nodes(key.tenant)?;
         }
+
+        // All wrappers of a node may drain at once, so a request for one id must not read all instances.
+        if call.query.has("by-id")
+            && let Some(row) = view.instance_for(&key.instance(&id.into()))?
+        {
+            view.service_mark(&ServiceKey::new(key.tenant, &row.service))?;
+            return Ok(view.clone());
+        }
+
         for row in view.instances_on(&key)? {
             view.service_mark(&ServiceKey::new(key.tenant, &row.service))?;
         }
@@ -136,18 +145,20 @@ fn on_node<'v>(call: &Call, view: &'v View) -> Result<Subject<'v>, Problem> {
         return Err(absent(format!("there is no node {node:?}"), similar));
     }
 
-    let mut on_node = view.instances_on(&key).unwrap_or_default();
-    on_node.retain(|row| authorizer.service_read(row.service.as_str()));
-    let requested = Folded::new(service);
-    let of_service = on_node.iter().filter(|row| row.service.fold() == requested);
-    let mut rows: Vec<_> = of_service.copied().collect();
-    if rows.is_empty() || call.query.has("by-id") {
+    let is_readable = |row: &&Arc<Row<Instance>>| authorizer.service_read(row.service.as_str());
+    let readable_on_node = || view.instances_on(&key).into_iter().flatten().filter(is_readable);
+
+    let mut rows = Vec::new();
+    if !call.query.has("by-id") {
+        rows.extend(readable_on_node().filter(|row| Folded::same(row.service.as_str(), service)));
+    }
+    if rows.is_empty() {
         let row = view.instance_for(&key.instance(&service.into())).ok().flatten();
-        rows = Vec::from_iter(row.filter(|row| authorizer.service_read(row.service.as_str())));
+        rows.extend(row.filter(is_readable));
     }
 
     if rows.is_empty() {
-        let names = on_node.iter().flat_map(|row| [row.service.as_str(), row.id.as_str()]);
+        let names = readable_on_node().flat_map(|row| [row.service.as_str(), row.id.as_str()]);
         let readable = if authorizer.reads_registry() { "" } else { " that the token may read" };
         let what = format!("node {node:?} has no service or instance {service:?}{readable}");
         return Err(absent(what, nearest(service, names)));

@@ -3,16 +3,17 @@
 //! All wrappers of a machine may stop at once, so a slow agent is worth waiting for: a stop without a drain fails requests.
 //! An agent that hangs or has no leader is not, and `unless_agent_is_down` tells the two apart.
 
-use super::{HEARTBEAT_PERIOD, Registration, put};
+use super::{HEARTBEAT_PERIOD, REQUEST_LIMIT, Registration, put};
 use crate::drain::wait::{Waited, until_unused};
 use crate::progress::Wait;
 use crate::wrapper::ending;
-use crate::wrapper::trouble::{is_worth_retrying, retrying, within};
+use crate::wrapper::trouble::{is_worth_retrying, no_response, retrying, within};
 use catalog::ending::Ending;
 use client::{Client, ClientError, Query, path};
 use std::convert::Infallible;
+use std::pin::pin;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long a request is waited for in any case. An election ends within this time.
 const GRACE: Duration = Duration::from_secs(2);
@@ -20,20 +21,21 @@ const GRACE: Duration = Duration::from_secs(2);
 /// How long the agent may take to name its leader, before it counts as hanging.
 const HANG_LIMIT: Duration = Duration::from_secs(3);
 
-/// How long the wrapper waits for the failed check that stands in for a drain. The agent applies it at once.
-const WITHHOLD_LIMIT: Duration = Duration::from_millis(500);
+/// How long the deregistration is retried while the agent is overloaded.
+const DEREGISTRATION_LIMIT: Duration = Duration::from_secs(20);
 
-/// How long the wrapper waits for its agent.
-#[derive(Clone, Copy)]
-struct Patience {
-    /// For the answer whose instance has our id.
-    successor: Duration,
-    /// For the deregistration, with all its retries.
-    deregistration: Duration,
+/// How long the wrapper waits for a request to an agent that is down. Without a leader, the agent still applies it at once.
+const PARTING_LIMIT: Duration = Duration::from_millis(500);
+
+/// What the wrapper has learnt of its agent during the stop.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum AgentState {
+    Unknown,
+    /// It has responded, so a slow response means overload.
+    Responsive,
+    /// It hangs, has no leader or does not run. The exit does not wait for the same trouble again.
+    Down,
 }
-
-const PATIENT: Patience = Patience { successor: GRACE, deregistration: Duration::from_secs(20) };
-const HASTY: Patience = Patience { successor: Duration::from_millis(500), deregistration: GRACE };
 
 /// How a drain has begun.
 pub enum DrainStart {
@@ -48,19 +50,17 @@ impl Registration<'_> {
     pub async fn begin_drain(&self, limit: Duration) -> Result<DrainStart, ClientError> {
         let client = self.client().await;
         let requests = async || {
-            if self.has_successor(PATIENT).await? {
+            if self.has_successor().await? {
                 return Ok(DrainStart::Superseded);
             }
             self.request_drain(&client).await.map(DrainStart::Draining)
         };
 
-        let result = unless_agent_is_down(&client, retrying(limit.max(GRACE), requests)).await;
-        if let Err(error) = &result {
-            self.has_drain_failed.set(!error.is_overload());
-
+        let result = self.unless_agent_is_down(&client, retrying(limit.max(GRACE), requests)).await;
+        if result.is_err() {
             // Draining needs a leader and `node:read`. A failed check withholds the instance without them.
             let withhold = async || put(&client, "/v1/agent/check/fail/", &self.heartbeat).await;
-            let _ = retrying(WITHHOLD_LIMIT, withhold).await;
+            let _ = retrying(PARTING_LIMIT, withhold).await;
         }
         result
     }
@@ -94,52 +94,78 @@ impl Registration<'_> {
             return Ok(());
         }
 
-        let patience = if self.has_drain_failed.get() { HASTY } else { PATIENT };
         let client = self.client().await;
         let requests = async || {
-            if self.has_successor(patience).await? {
+            if self.has_successor().await? {
                 return Ok(());
             }
             if let Some(ending) = &ending {
                 self.report(ending).await?;
             }
-            self.deregister(&client).await
+            within(self.request_limit().max(GRACE), self.deregister(&client)).await
         };
 
-        unless_agent_is_down(&client, retrying(patience.deregistration, requests)).await
+        if self.agent.get() != AgentState::Down {
+            let patiently = retrying(DEREGISTRATION_LIMIT, &requests);
+            let result = self.unless_agent_is_down(&client, patiently).await;
+            if self.agent.get() != AgentState::Down {
+                return result;
+            }
+        }
+
+        // The agent writes both changes when it has recovered.
+        requests().await
     }
 
-    /// Only overload is an error. The deregistration tells the user of any other trouble.
+    fn request_limit(&self) -> Duration {
+        if self.agent.get() == AgentState::Down { PARTING_LIMIT } else { REQUEST_LIMIT }
+    }
+
+    /// An error means that the report should be repeated. The deregistration tells the user of any other trouble.
     async fn report(&self, ending: &Ending) -> Result<(), ClientError> {
         // The agent stores the token of a check, so the report must not use an operator's token.
         let reporter = self.accepted.borrow().clone().or_else(|| self.chosen_client());
         let Some(reporter) = reporter else { return Ok(()) };
 
-        match ending::report(&reporter, &self.id, ending).await {
-            Err(error) if error.is_overload() => Err(error),
+        match within(self.request_limit(), ending::report(&reporter, &self.id, ending)).await {
+            Err(error) if self.should_repeat(&error) => Err(error),
             _ => Ok(()),
         }
     }
 
     /// Whether a later program has taken over the id. An error means that the question should be repeated.
-    async fn has_successor(&self, patience: Patience) -> Result<bool, ClientError> {
+    async fn has_successor(&self) -> Result<bool, ClientError> {
         // A generated id contains the port, so the usual exit needs no further request.
         if self.run.id.is_none() {
             return Ok(false);
         }
 
         let path = path("/v1/agent/service/", &self.id);
-        let query = Query::new();
-        match tokio::time::timeout(patience.successor, self.user.get_json(&path, &query)).await {
-            Ok(Ok(found)) => Ok(found["Port"].is_u64() && found["Port"] != self.service["Port"]),
-            Ok(Err(error)) if is_worth_retrying(&error) => Err(error),
-            Ok(Err(_)) | Err(_) => Ok(false),
+        match within(self.request_limit(), self.user.get_json(&path, &Query::new())).await {
+            Ok(found) => {
+                self.note_response();
+                Ok(found["Port"].is_u64() && found["Port"] != self.service["Port"])
+            }
+            Err(error) if self.should_repeat(&error) => Err(error),
+            Err(_) => Ok(false),
+        }
+    }
+
+    fn should_repeat(&self, error: &ClientError) -> bool {
+        is_worth_retrying(error) && self.agent.get() != AgentState::Down
+    }
+
+    fn note_response(&self) {
+        if self.agent.get() == AgentState::Unknown {
+            self.agent.set(AgentState::Responsive);
         }
     }
 
     /// Returns the path of the drain.
     async fn request_drain(&self, client: &Client) -> Result<String, ClientError> {
         let [node, _] = client.identity().await?;
+        self.note_response();
+
         let path = path("/v1/rutter/drain/", &format!("{}@{node}", self.id));
 
         let query = Query::new()
@@ -150,34 +176,43 @@ impl Registration<'_> {
 
         Ok(path)
     }
-}
 
-/// Abandons requests when the agent hangs or knows no leader.
-async fn unless_agent_is_down<T>(
-    client: &Client,
-    requests: impl Future<Output = Result<T, ClientError>>,
-) -> Result<T, ClientError> {
-    tokio::select! {
-        result = requests => result,
-        error = agent_down(client) => Err(error),
-    }
-}
-
-async fn agent_down(client: &Client) -> ClientError {
-    let query = Query::new();
-
-    loop {
-        // The probe needs a second connection, which the usual stop should not cost.
-        sleep(GRACE).await;
-
-        let probe = async { Ok(client.get_json("/v1/status/leader", &query).await) };
-        match within(HANG_LIMIT, probe).await {
-            Ok(Ok(leader)) if leader == "" => {
-                return ClientError::NoResponse("the agent reaches no leader".to_owned());
+    /// Abandons requests when the agent hangs, knows no leader or has ended.
+    async fn unless_agent_is_down<T>(
+        &self,
+        client: &Client,
+        requests: impl Future<Output = Result<T, ClientError>>,
+    ) -> Result<T, ClientError> {
+        tokio::select! {
+            result = requests => result,
+            error = self.agent_down(client) => {
+                self.agent.set(AgentState::Down);
+                Err(error)
             }
-            Ok(Ok(_)) => {}
-            Ok(Err(error)) if is_worth_retrying(&error) => {}
-            Ok(Err(error)) | Err(error) => return error,
+        }
+    }
+
+    async fn agent_down(&self, client: &Client) -> ClientError {
+        let query = Query::new();
+
+        loop {
+            // The probe needs a second connection, which the usual stop should not cost.
+            sleep(GRACE).await;
+
+            let mut probe = pin!(client.get_json("/v1/status/leader", &query));
+            let leader = match timeout(HANG_LIMIT, &mut probe).await {
+                Ok(leader) => leader,
+                Err(_) if self.agent.get() == AgentState::Responsive => probe.await,
+                Err(_) => return no_response(GRACE + HANG_LIMIT),
+            };
+
+            match leader {
+                Ok(leader) if leader == "" => {
+                    return ClientError::NoResponse("the agent reaches no leader".to_owned());
+                }
+                Err(error) if !is_worth_retrying(&error) => return error,
+                _ => self.note_response(),
+            }
         }
     }
 }

@@ -9,7 +9,7 @@ use client::{Client, ClientError, Query, path};
 use serde_json::json;
 use std::time::Duration;
 
-/// How long a request about an earlier wrapper may delay the start. An agent that cannot write it in this time writes it later.
+/// How long a request about an earlier wrapper may delay the start. A slow agent writes the report later.
 const REPORT_LIMIT: Duration = Duration::from_secs(1);
 
 /// Describes an exit. Whatever a program does after it was asked to stop is no crash.

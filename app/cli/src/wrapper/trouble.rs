@@ -68,7 +68,8 @@ pub fn cause(error: &ClientError) -> String {
 
 pub fn no_response(limit: Duration) -> ClientError {
     ClientError::NoResponse(format!(
-        "no response within {limit:.1?}; the agent hangs, is overloaded or reaches no leader"
+        "no response within {:.1}s; the agent hangs, is overloaded or reaches no leader",
+        limit.as_secs_f64()
     ))
 }
 

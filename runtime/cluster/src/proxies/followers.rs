@@ -14,6 +14,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::time::timeout;
 
+const UNACKNOWLEDGED: &str =
+    "some clients have not acknowledged the change (`rutter why` there lists them)";
+
 /// What passes instances on to clients at this node, besides its proxies.
 pub(super) struct Followers {
     pub reader: Arc<dyn CatalogReader>,
@@ -113,13 +116,12 @@ fn why_not_served(clients: &[Subscriber], index: Index, newest: Index) -> Option
         return Some(DelayCause::Unapplied);
     }
 
-    // Anybody may subscribe, so one frozen client must only delay a deployment, and not fail it.
-    match served.filter(|client| !client.is_current && client.version < Some(index)).count() {
-        0 => None,
-        count => Some(DelayCause::Unknown(format!(
-            "{count} of its clients have not acknowledged the change"
-        ))),
+    if served.all(|client| client.is_current || client.version >= Some(index)) {
+        return None;
     }
+
+    // Anybody may subscribe, so one frozen client must only delay a deployment, and not fail it.
+    Some(DelayCause::Unknown(UNACKNOWLEDGED.to_owned()))
 }
 
 #[cfg(test)]
@@ -128,8 +130,7 @@ mod tests {
 
     #[test]
     fn only_a_client_that_can_get_the_change_and_lacks_it_delays_a_new_instance() {
-        let silent =
-            DelayCause::Unknown("1 of its clients have not acknowledged the change".into());
+        let silent = DelayCause::Unknown(UNACKNOWLEDGED.to_owned());
 
         for (is_current, version, is_refused, newest, expected) in [
             (true, 3, false, 7, None),

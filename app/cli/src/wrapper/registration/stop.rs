@@ -107,9 +107,10 @@ impl Registration<'_> {
 
         if self.agent.get() != AgentState::Down {
             let patiently = retrying(DEREGISTRATION_LIMIT, &requests);
-            let result = self.unless_agent_is_down(&client, patiently).await;
-            if self.agent.get() != AgentState::Down {
-                return result;
+            match self.unless_agent_is_down(&client, patiently).await {
+                // The report may have used up the time, so that the deregistration was never sent.
+                Err(error) if is_worth_retrying(&error) => self.agent.set(AgentState::Down),
+                result => return result,
             }
         }
 

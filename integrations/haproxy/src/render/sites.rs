@@ -12,6 +12,9 @@ use model::site::Challenge;
 /// The port that a URL with `https` need not name.
 const DEFAULT_HTTPS_PORT: &str = "443";
 
+/// The most entries of `ssl_certs` that leave room for the list among the 64 words of a line.
+const MAX_BESIDE_LIST: usize = 29;
+
 /// The host of a request, as routes write it.
 pub const HOST: &str = "req.hdr(host),field(1,:/),lower,rtrim(.)";
 
@@ -62,19 +65,25 @@ impl SharedPort {
 /// The value of `{sslCerts}` for the hosts of routes. The operator's certificates come first, so one stays the default.
 pub fn all_certificates(options: &Options) -> String {
     let own = certificates(&options.ssl_certs);
-    if !options.traffic.is_hardened() {
+    if !options.traffic.is_hardened() || options.ssl_certs.len() > MAX_BESIDE_LIST {
         return own;
     }
 
     format!("{own} crt-list {}", quote::join([path(store::LIST, options).as_str()]))
 }
 
-/// Whether the template for those hosts writes [`all_certificates`].
-pub fn takes_delivered(options: &Options) -> bool {
+/// Why the HTTPS port has no place for delivered certificates, as the rest of a sentence about the load balancer.
+pub fn lack_of_place(options: &Options) -> Option<&'static str> {
     let is_grouped = options.group_https_by_vhost;
     let head = if is_grouped { "HTTPS_GROUPED_VHOST_FRONTEND_HEAD" } else { "HTTPS_FRONTEND_HEAD" };
 
-    options.templates.get(head).is_none_or(|text| text.contains("{sslCerts}"))
+    if options.templates.get(head).is_some_and(|text| !text.contains("{sslCerts}")) {
+        Some("has a template for its HTTPS port without `{sslCerts}`; add that to the `bind` line")
+    } else if options.ssl_certs.len() > MAX_BESIDE_LIST {
+        Some("has too many entries in `ssl_certs`; put the files into a directory, and name that")
+    } else {
+        None
+    }
 }
 
 /// The frontend of port 80 with the rules that answer challenges. They precede even the rules of the operator's template.

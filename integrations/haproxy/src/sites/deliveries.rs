@@ -141,9 +141,9 @@ impl Follower {
             received.challenges = Some(challenges);
             received.grant = Some(granted);
             received.outage = None;
-            received.is_whole = !has_asked_for_keys;
         });
         if !has_asked_for_keys {
+            self.note_saved(Saved::default());
             return Progress::Whole(version);
         }
 
@@ -154,12 +154,9 @@ impl Follower {
         let save = move || intake::save(&certificates, &before.rejected, &custody, &process);
 
         match spawn_blocking(save).await {
-            Ok(Ok(Saved { rejected, lacks_keys })) => {
-                self.publish(|received| {
-                    received.rejected = rejected;
-                    received.is_whole = !lacks_keys;
-                    received.unsaved = None;
-                });
+            Ok(Ok(saved)) => {
+                let lacks_keys = saved.lacks_keys;
+                self.note_saved(saved);
 
                 if !lacks_keys {
                     Progress::Whole(version)
@@ -175,6 +172,14 @@ impl Follower {
                 Progress::Failed
             }
         }
+    }
+
+    fn note_saved(&self, saved: Saved) {
+        self.publish(|received| {
+            received.rejected = saved.rejected;
+            received.is_whole = !saved.lacks_keys;
+            received.unsaved = None;
+        });
     }
 
     fn note_failure(&self, error: DeliveryError, since: Instant) {

@@ -191,8 +191,7 @@ impl Effect {
                     "cannot open its HTTPS port {obstacle}; free the port, or set another `https_bind`"
                 ));
             }
-            if !ports.takes_delivered {
-                let reason = "has a template for its HTTPS port without `{sslCerts}`; add that to the `bind` line";
+            if let Some(reason) = ports.lack_of_place {
                 return Some(reason.to_owned());
             }
         }

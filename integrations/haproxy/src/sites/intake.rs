@@ -80,7 +80,9 @@ pub fn save(
         let names = certificate.names.clone();
         failed_names.extend_from_slice(&names);
         match reason {
-            Some(reason) => drop(saved.rejected.insert(fingerprint, Rejected { names, reason })),
+            Some(reason) => {
+                saved.rejected.insert(fingerprint, Rejected { names, reason });
+            }
             None => saved.lacks_keys = true,
         }
     }

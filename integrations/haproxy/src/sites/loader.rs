@@ -143,8 +143,10 @@ impl Loader {
 
         if is_done && step.effect.received.is_whole && step.effect.wishes.ports.is_some() {
             save_map(store, store::WAITING, &Entries::new(), &mut step.effect);
-            worker.follow_map(&store.path(store::WAITING), &Entries::new())?;
             step.effect.is_waiting = false;
+        }
+        if !step.effect.is_waiting {
+            worker.follow_map(&store.path(store::WAITING), &Entries::new())?;
         }
 
         if worker.pid()? != pid {
@@ -186,7 +188,7 @@ impl Loader {
             step.effect.reload = Some("a delivered certificate has the name of one in `ssl_certs`");
         }
 
-        let Some(mut listed) = worker.certificates(store)? else {
+        let Some(listed) = worker.certificates(store)? else {
             if !desired.is_empty() && loaded.is_some_and(|loaded| loaded.names.is_empty()) {
                 step.effect.reload = Some("the first certificate opens the HTTPS port");
             }
@@ -196,10 +198,7 @@ impl Loader {
         };
 
         // A certificate goes only after its successor has come, and after the redirects that need it have gone.
-        if self.add_portion(worker, Difference::new(&desired, &listed).missing)? {
-            listed = worker.certificates(store)?.unwrap_or_default();
-        }
-
+        let listed = self.add_portion(worker, &desired, listed)?;
         let Difference { missing, mut surplus } = Difference::new(&desired, &listed);
         let mut awaited: Vec<Host> = missing.iter().flat_map(|it| it.names.clone()).collect();
         if step.effect.yielded.is_some() {
@@ -211,16 +210,7 @@ impl Loader {
         let staying = listed.iter().filter(|it| !leaving.contains(&it.entry));
         follow_redirects(worker, store, &self.presented(staying), &mut step.effect)?;
 
-        for old in surplus.iter().take(PORTION) {
-            if !worker.remove(old, store)? {
-                step.effect.reload = Some("HAProxy does not remove a certificate at run time");
-            } else {
-                step.sooner(Duration::ZERO);
-            }
-        }
-        if !surplus.is_empty() {
-            listed = worker.certificates(store)?.unwrap_or_default();
-        }
+        let listed = remove_portion(worker, store, &surplus, step)?.unwrap_or(listed);
         step.effect.delivered = self.presented(listed.iter());
 
         if missing.iter().any(|entry| !self.refused.contains(entry)) {
@@ -231,23 +221,30 @@ impl Loader {
         Ok(missing.is_empty() && step.effect.reload.is_none())
     }
 
-    /// Adds some of the missing entries. Returns whether it has tried any.
-    fn add_portion(&mut self, worker: &Worker<'_>, mut missing: Vec<Entry>) -> io::Result<bool> {
+    /// Adds some of the missing entries, and returns the list that HAProxy has then.
+    fn add_portion(
+        &mut self,
+        worker: &Worker<'_>,
+        desired: &[Entry],
+        listed: Vec<Listed>,
+    ) -> io::Result<Vec<Listed>> {
         let store = &self.custody.store;
-        missing.retain(|entry| !self.refused.contains(entry));
-        missing.truncate(PORTION);
-        if missing.is_empty() {
-            return Ok(false);
+        let mut portion = Difference::new(desired, &listed).missing;
+        portion.retain(|entry| !self.refused.contains(entry));
+        portion.truncate(PORTION);
+        if portion.is_empty() {
+            return Ok(listed);
         }
 
         worker.abort_leftover(store)?;
-        for entry in missing {
+        for entry in &portion {
             debug!(fingerprint = %entry.fingerprint, "HAProxy gets a certificate");
-            if !worker.add(&entry, store)? {
-                self.refused.insert(entry);
-            }
+            worker.add(entry, store)?;
         }
-        Ok(true)
+
+        let listed = worker.certificates(store)?.unwrap_or_default();
+        self.refused.extend(Difference::new(&portion, &listed).missing);
+        Ok(listed)
     }
 
     /// What clients get from these entries.
@@ -319,6 +316,28 @@ impl Difference {
             surplus: listed.iter().filter(|it| !wanted.contains(&it.entry)).cloned().collect(),
         }
     }
+}
+
+/// Removes some of the `surplus`, and returns the list that HAProxy has then; `None` if there was nothing to do.
+fn remove_portion(
+    worker: &Worker<'_>,
+    store: &Store,
+    surplus: &[Listed],
+    step: &mut Step,
+) -> io::Result<Option<Vec<Listed>>> {
+    if surplus.is_empty() {
+        return Ok(None);
+    }
+
+    for old in surplus.iter().take(PORTION) {
+        debug!(fingerprint = %old.entry.fingerprint, "HAProxy loses a certificate");
+        if worker.remove(old, store)? {
+            step.sooner(Duration::ZERO);
+        } else {
+            step.effect.reload = Some("HAProxy does not remove a certificate at run time");
+        }
+    }
+    worker.certificates(store)
 }
 
 /// Redirects the hosts that have a valid certificate, among the operator's or the `delivered` ones.

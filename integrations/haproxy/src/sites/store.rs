@@ -188,19 +188,35 @@ impl Store {
     /// Deletes all keys, and leaves a directory with which HAProxy still starts. Returns whether there were any.
     pub fn delete_keys(&self) -> io::Result<bool> {
         let names = self.names()?;
+        if names.is_empty() {
+            return Ok(false);
+        }
+
         let has_keys = names.iter().any(|name| fingerprint_of(name).is_some());
 
-        // Truncating needs no space on the disk, and keeps the owner when root runs `reset`.
-        let emptied: &[&str] =
-            if has_keys { &[REDIRECTS, LIST, WAITING] } else { &[LIST, WAITING] };
-        for name in emptied.iter().filter(|name| names.iter().any(|found| found == *name)) {
-            let mut options = OpenOptions::new();
-            options.write(true).truncate(true).custom_flags(nix::libc::O_NOFOLLOW);
-            options.open(self.path(name))?.sync_all()?;
+        // A sink that never had keys writes nothing here. Its redirects lead to the operator's certificates.
+        if has_keys || !self.entries()?.is_empty() {
+            self.truncate(REDIRECTS)?;
+            self.truncate(LIST)?;
+        }
+        if self.is_waiting() {
+            self.truncate(WAITING)?;
         }
 
         self.keep_only(&BTreeSet::new())?;
         Ok(has_keys)
+    }
+
+    /// Unlike a replacement, this needs no space on the disk, and keeps the owner when root runs `reset`.
+    fn truncate(&self, name: &str) -> io::Result<()> {
+        let mut options = OpenOptions::new();
+        options.write(true).truncate(true).custom_flags(nix::libc::O_NOFOLLOW);
+
+        match options.open(self.path(name)) {
+            Ok(file) => file.sync_all(),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            Err(error) => Err(error),
+        }
     }
 
     fn names(&self) -> io::Result<Vec<String>> {

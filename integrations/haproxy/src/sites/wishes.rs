@@ -32,8 +32,8 @@ pub struct Ports {
     pub is_https_open: bool,
     /// Why the HTTPS port cannot be opened, even with a certificate.
     pub https_obstacle: Option<String>,
-    /// Whether the template of the HTTPS port has a place for delivered certificates.
-    pub takes_delivered: bool,
+    /// See [`sites::lack_of_place`].
+    pub lack_of_place: Option<&'static str>,
     /// The operator's files and directories for that port.
     pub own_certificates: Vec<String>,
 }
@@ -91,7 +91,7 @@ impl Ports {
             is_http_open: !omissions.closed.contains(&http.address),
             is_https_open: !omissions.closed.contains(&https.address) && !options.passes_tls_on(),
             https_obstacle: obstacle.map(|reason| format!("{}: {reason}", https.address)),
-            takes_delivered: sites::takes_delivered(options),
+            lack_of_place: sites::lack_of_place(options),
             own_certificates: [https.certificates, options.ssl_certs.clone()].concat(),
         }
     }

@@ -45,13 +45,13 @@ impl Worker<'_> {
         Ok(Some(reply.lines().filter_map(read).collect()))
     }
 
-    /// Adds an entry. Returns false if that needs a reload.
-    pub fn add(&self, entry: &Entry, store: &Store) -> io::Result<bool> {
+    /// Tries to add an entry. [`Worker::certificates`] tells whether HAProxy has taken it.
+    pub fn add(&self, entry: &Entry, store: &Store) -> io::Result<()> {
         let path = list::file(store.directory(), entry.fingerprint);
         let file = path.display();
 
         // An empty line would end the text, and HAProxy would take the rest for commands.
-        let Ok(text) = std::fs::read_to_string(&path) else { return Ok(false) };
+        let Ok(text) = std::fs::read_to_string(&path) else { return Ok(()) };
         let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
         let set = format!("set ssl cert {file} <<\n{}\n", lines.join("\n"));
 
@@ -60,7 +60,7 @@ impl Worker<'_> {
             format!("add ssl crt-list {} <<\n{}", list.display(), entry.line(store.directory()));
         if set.len().max(add.len()) > MAX_COMMAND {
             debug!(%file, "a certificate is too long for HAProxy's socket");
-            return Ok(false);
+            return Ok(());
         }
 
         // It exists already if another entry has it, or if an earlier attempt was interrupted.
@@ -72,10 +72,10 @@ impl Worker<'_> {
         {
             debug!(%file, "HAProxy does not take a certificate at run time");
             self.0(&format!("abort ssl cert {file}"))?;
-            return Ok(false);
+            return Ok(());
         }
 
-        Ok(self.0(&add)?.contains("Success!"))
+        self.0(&add).map(drop)
     }
 
     /// Ends the transaction of an interrupted [`Worker::add`]. HAProxy allows only one at a time.

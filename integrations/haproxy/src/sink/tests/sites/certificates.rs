@@ -170,6 +170,30 @@ async fn a_new_load_balancer_waits_for_its_certificates_and_a_restarted_one_does
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
+async fn a_full_bind_line_keeps_the_operators_certificates_working() {
+    let own = issue("own.test");
+    let delivered = issue("shop.test");
+
+    for count in [29, 30] {
+        let files = Vec::from_iter((0..count).map(|number| format!("PLACE/files/{number}.pem")));
+        let keys =
+            format!("{HARDENED} group_https_by_vhost = {} ssl_certs = {files:?}", count == 29);
+        let mut shop = Shop::new(&keys, &["shop.test", "own.test"]).await;
+        for number in 0..count {
+            std::fs::write(shop.site.router.file(&format!("{number}.pem")), pem(&own)).unwrap();
+        }
+
+        shop.servers.deliver(&[&delivered]);
+        shop.serves("own.test", &own).await;
+        match count {
+            29 => shop.serves("shop.test", &delivered).await,
+            _ => shop.is_barred("shop.test", "too many entries in `ssl_certs`").await,
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
 async fn servers_that_are_too_old_hold_up_no_load_balancer() {
     let mut shop = Shop::new(HARDENED, &[]).await;
     shop.servers.fail(Some(DeliveryError::Unsupported));

@@ -37,6 +37,8 @@ struct Control {
     permits: Semaphore,
     again: Notify,
     result: Mutex<Applied>,
+    /// For each call of `note_sinks`: whether the called sink was among those running.
+    noted: Mutex<Vec<bool>>,
 }
 
 struct Fake(Arc<Control>);
@@ -65,13 +67,19 @@ impl Sink for Fake {
     }
 
     fn access(&self) -> Arc<dyn SinkAccess> {
-        Arc::new(NoAccess)
+        Arc::new(FakeAccess(Arc::clone(&self.0)))
     }
 }
 
-struct NoAccess;
+struct FakeAccess(Arc<Control>);
 
-impl SinkAccess for NoAccess {
+impl SinkAccess for FakeAccess {
+    fn note_sinks(&self, running: &[Arc<dyn SinkAccess>]) {
+        let is_running = running.iter().any(|other| std::ptr::addr_eq(&**other, self));
+
+        self.0.noted.lock().expect("no panic").push(is_running);
+    }
+
     fn connections(&self, _: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {
         Box::pin(async { Ok(None) })
     }
@@ -133,6 +141,7 @@ fn control(name: &str, permits: usize) -> Arc<Control> {
         permits: Semaphore::new(permits),
         again: Notify::new(),
         result: Mutex::new(Applied { is_complete: true, diagnostics: Vec::new() }),
+        noted: Mutex::default(),
     });
     CONTROLS.lock().expect("no panic").insert(name.to_owned(), Arc::clone(&control));
     control
@@ -273,4 +282,22 @@ async fn only_sinks_whose_block_has_changed_start_again() {
     assert_eq!(opened, [1, 2, 1]);
     assert!(rig.running.find("fake", "kept").is_some());
     assert!(rig.running.find("fake", "removed").is_none());
+}
+
+#[tokio::test]
+async fn a_sink_learns_that_it_was_replaced_or_removed_but_not_that_the_node_stops() {
+    let rig = Rig::new();
+    let control = control("noted", 0);
+    let noted = || std::mem::take(&mut *control.noted.lock().expect("no panic"));
+
+    rig.running.follow(&[configured("noted", 1)]);
+    assert_eq!(noted(), [true]);
+    rig.running.follow(&[configured("noted", 2)]);
+    assert_eq!(noted(), [false, true]);
+    rig.running.follow(&[]);
+    assert_eq!(noted(), [false]);
+
+    rig.running.follow(&[configured("noted", 1)]);
+    rig.running.stop().await;
+    assert_eq!(noted(), [true]);
 }

@@ -55,7 +55,7 @@ async fn only_a_hardened_sink_has_keys() {
     shop.is_barred("shop.test", "another HAProxy sink").await;
     loses_its_keys(&shop).await;
 
-    own.note_sinks(&[Arc::clone(&own)]);
+    own.note_sinks(std::slice::from_ref(&own));
     shop.serves("shop.test", &certificate).await;
 }
 

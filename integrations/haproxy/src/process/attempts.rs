@@ -16,6 +16,8 @@ use algorithms::sync::lock;
 use rutter_core::Finding;
 use std::collections::BTreeMap;
 
+const NOT_WRITTEN: &str = "configuration file not written";
+
 /// The attempts before one reload.
 pub(super) struct Attempts<'a> {
     inner: &'a Inner,
@@ -141,10 +143,13 @@ impl<'a> Attempts<'a> {
                 last.files.text = last.files.text.replacen(old, new, 1);
             }
             last.versions = Loaded::present(&last.certificates, copies);
-            let path = (self.inner.prepare_sites(&last.files.text, &last.unusable))
-                .map_err(|error| format!("{}: {error}", self.inner.sites.directory().display()))
-                .and_then(|()| self.target.prepare(&last.files))
-                .inspect_err(|_| self.cause = "configuration file not written")?;
+            if let Err(error) = self.inner.prepare_sites(&last.files.text, &last.unusable) {
+                self.cause = NOT_WRITTEN;
+                return Err(format!("{}: {error}", self.inner.sites.directory().display()));
+            }
+
+            let path =
+                self.target.prepare(&last.files).inspect_err(|_| self.cause = NOT_WRITTEN)?;
             let Err(rejection) = validate(program, directory, &path)? else {
                 let started = self.trials.run(
                     program,

@@ -201,13 +201,9 @@ impl Edge {
     /// Tells the tasks for certificates what the routes ask for, and what has become of HAProxy.
     fn pass_wishes(&self, built: &Built) {
         let Inputs { stored, options, .. } = &built.inputs;
+        let wishes = Wishes::new(&stored.routes, options, self.omissions.as_ref(), self.worker());
 
-        self.sites.wish(Wishes::new(
-            &stored.routes,
-            options,
-            self.omissions.as_ref(),
-            self.worker(),
-        ));
+        self.sites.wish(wishes);
     }
 
     fn worker(&self) -> Option<u32> {

@@ -103,8 +103,8 @@ impl Loader {
             debug!(%error, "HAProxy's certificates and challenges are unknown");
             step.effect.forget_worker();
 
-            // The sink tells when a HAProxy runs again.
-            step.next = step.effect.wishes.worker.and(Some(RETRY));
+            // If the sink knows that no HAProxy runs, it also tells when one runs again.
+            step.next = if step.effect.wishes.worker.is_some() { Some(RETRY) } else { None };
         }
 
         step.effect.findings = step.effect.find_problems(custody.store.directory(), now());
@@ -286,7 +286,9 @@ impl Loader {
             let has_all =
                 Worker(&ask).follow_map(&map, desired).is_ok_and(|it| it.as_ref() == Some(desired));
 
-            is_held_up |= !has_all && old_workers::awaits_requests(query);
+            if !has_all && old_workers::awaits_requests(query) {
+                is_held_up = true;
+            }
         });
 
         answered.retain(|key, response| desired.get(key) == Some(response));

@@ -98,6 +98,7 @@ async fn a_rejected_certificate_costs_only_its_own_names() {
     std::fs::write(&file, "damaged").unwrap();
     shop.servers.go_down();
     shop.reload().await;
+    shop.until("blog.test", |it| !matches!(it.https, HttpsState::Serving { .. })).await;
     shop.serves("shop.test", &working).await;
 
     shop.servers.fail(None);

@@ -60,23 +60,25 @@ async fn exactly_the_pending_challenges_are_answered_also_by_an_old_worker() {
     assert_eq!(shop.reloads().await, reloads);
 
     // This connection stays with the old worker, as that of a CDN would.
-    let request =
-        |token: &str| format!("GET {}{token} HTTP/1.1\r\nHost: shop.test\r\n\r\n", Challenge::PATH);
     let mut kept = TcpStream::connect(("127.0.0.1", shop.site.http)).await.unwrap();
-    kept.write_all(request("b_2").as_bytes()).await.unwrap();
-    let mut response = Vec::new();
-    while !response.ends_with(b"b_2.thumb") {
-        response.push(kept.read_u8().await.unwrap());
-    }
+    expect_response(&mut kept, "b_2").await;
 
     shop.reload().await;
     assert_eq!(shop.token("shop.test", "b_2").await, "b_2.thumb");
 
     shop.answers(&["c"]).await;
-    kept.write_all(request("c").as_bytes()).await.unwrap();
+    expect_response(&mut kept, "c").await;
+}
+
+async fn expect_response(connection: &mut TcpStream, token: &str) {
+    let request = format!("GET {}{token} HTTP/1.1\r\nHost: shop.test\r\n\r\n", Challenge::PATH);
+    connection.write_all(request.as_bytes()).await.unwrap();
+
+    // An old worker closes the connection after any other response.
     let mut response = String::new();
-    kept.read_to_string(&mut response).await.unwrap();
-    assert!(response.ends_with("c.thumb"), "{response}");
+    while !response.ends_with(&format!("{token}.thumb")) {
+        response.push(connection.read_u8().await.expect(&response).into());
+    }
 }
 
 #[tokio::test(flavor = "multi_thread")]

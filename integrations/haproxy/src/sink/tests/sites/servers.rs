@@ -122,7 +122,11 @@ impl Servers {
     }
 
     pub fn fail(&self, error: Option<DeliveryError>) {
-        self.state.send_modify(|state| state.error = error);
+        self.state.send_modify(|state| {
+            state.error = error;
+            // Real servers respond after a minute in any case.
+            state.delivery.version += 1;
+        });
     }
 
     pub fn go_down(&self) {

@@ -7,11 +7,13 @@ use super::callgrind::{Counter, Span};
 use super::catalog::{MANAGER, crowded_node, others, subjects, unrelated_changes};
 use super::{SIZES, names, routes};
 use crate::support::start_with;
+use catalog::acl::Change;
 use catalog::format::{decode_interest, encode_interest};
-use catalog::{Acl, Interest, Token, Touched};
+use catalog::{Acl, Command, Interest, Token, Touched};
 use cluster::{BareFeed, BareFeeds};
 use doubles::FakeCatalog;
 use harness::dns::server::{own, serve};
+use model::acl::{Enabled, Object};
 use model::{Owner, Tenant};
 use rutter_core::{CatalogReader, Projection};
 use serde_json::{Value, json};
@@ -37,6 +39,14 @@ fn fill(catalog: &FakeCatalog, size: usize) {
     catalog.write(crowded_node(size));
 }
 
+/// What a leader writes. Without it, the agent's settings count as stricter than its server's, and it passes nothing on.
+fn enable_acls(catalog: &FakeCatalog) {
+    let settings = catalog.view().acl_settings().unwrap();
+    let enabled = Object::Enabled(Enabled { settings, datacenter: "dc1".into() });
+
+    catalog.write(vec![Command::Acl(Change::Create(enabled, None).into())]);
+}
+
 /// All requests with the interests that they need, as JSON for the run under callgrind.
 pub fn list_requests() -> String {
     let mut requests = Vec::new();
@@ -50,14 +60,21 @@ pub fn list_requests() -> String {
         };
 
         harness::dns::server::runtime().block_on(async {
-            let server = start_with(Acl::DENY, |context| context.settings.cache_bytes = 0);
-            fill(&server.catalog, size);
+            let server = start_with(Acl::DENY, |_| {});
+            let agent = start_with(Acl::DENY, |context| {
+                context.settings.cache_bytes = 0;
+                context.settings.access.server = Some(server.server.for_agents());
+            });
+            for node in [&server, &agent] {
+                fill(&node.catalog, size);
+                enable_acls(&node.catalog);
+            }
 
             for path in routes::paths() {
-                server.catalog.hold_nothing();
+                agent.catalog.hold_nothing();
                 let reply =
-                    server.ask("GET", &path, &format!("X-Consul-Token: {MANAGER}\r\n"), "").await;
-                list(&path, reply.body.len(), server.catalog.held());
+                    agent.ask("GET", &path, &format!("X-Consul-Token: {MANAGER}\r\n"), "").await;
+                list(&path, reply.body.len(), agent.catalog.held());
             }
         });
 

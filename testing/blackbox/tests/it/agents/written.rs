@@ -3,6 +3,7 @@
 //! The kernel counts whole blocks when a process makes them dirty, so the figures include the cost of small writes.
 
 use std::fs;
+use std::net::TcpListener;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -34,12 +35,10 @@ fn written(process: &Process) -> Result<u64> {
 }
 
 /// Calls `change` once a second, and returns the megabytes that the agent would write in a day.
-fn mb_a_day(agent: &Server, mut change: impl FnMut(u32) -> Result<()>) -> Result<u64> {
-    let mut count = 0;
+fn mb_a_day(agent: &Server, mut change: impl FnMut() -> Result<()>) -> Result<u64> {
     let mut change_for = |time: Duration| {
         for _ in 0..time.as_secs() {
-            count += 1;
-            change(count)?;
+            change()?;
             // The rate of the changes is the subject of the test.
             std::thread::sleep(Duration::from_secs(1));
         }
@@ -59,8 +58,8 @@ fn mb_a_day(agent: &Server, mut change: impl FnMut(u32) -> Result<()>) -> Result
     Ok(megabytes)
 }
 
-/// An instance that HAProxy publishes. Nothing listens at its address.
-fn put_instance(number: u32, port: u32) -> Value {
+/// An instance that HAProxy publishes.
+fn put_instance(number: u32, port: u16) -> Value {
     let service = json!({
         "ID": format!("app-{number}"),
         "Service": format!("app-{}", number % 100),
@@ -90,8 +89,14 @@ fn a_load_balancer_writes_within_its_budget_at_one_change_a_second() -> Result<(
         let edge = Edge { agent: started(&launch)?, launch, haproxy };
         until("HAProxy with all instances", MEASURED * 3, || edge.is_current())?;
 
-        let megabytes =
-            mb_a_day(&edge.agent, |count| http.transact([put_instance(0, 10_000 + count)]))?;
+        // A moved instance must accept connections, or the sink would wait for it.
+        let mut listeners = Vec::new();
+        let megabytes = mb_a_day(&edge.agent, || {
+            let listener = TcpListener::bind("127.1.0.1:0")?;
+            http.transact([put_instance(0, listener.local_addr()?.port())])?;
+            listeners.push(listener);
+            Ok(())
+        })?;
         ensure!(megabytes <= LOAD_BALANCER_MB_A_DAY, "{megabytes} MB a day");
         edge.is_current()
     })
@@ -106,7 +111,7 @@ fn an_agent_with_an_idle_wrapper_writes_within_its_budget() -> Result<()> {
     let _wrapper = Process::capture(&mut run)?;
     is_on(&server, "web", &["c1"])?;
 
-    let megabytes = mb_a_day(&agent, |_| Ok(()))?;
+    let megabytes = mb_a_day(&agent, || Ok(()))?;
     ensure!(megabytes <= IDLE_MB_A_DAY, "{megabytes} MB a day");
 
     eventually("a passing heartbeat", || {

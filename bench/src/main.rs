@@ -6,6 +6,7 @@
 //! Run by `cargo xtask bench [NAME]`; `bench/RESULTS.md` has the current figures.
 
 mod acl;
+mod agent_costs;
 mod agents;
 mod checks;
 mod churn;
@@ -130,6 +131,7 @@ const BENCHES: &[Bench] = &[
     Bench { name: "failover", run: cluster::failover::run, seconds: 330, needs: &[] },
     Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
     Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
+    Bench { name: "agent-costs", run: agent_costs::run, seconds: 330, needs: &[HAPROXY] },
     Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
     Bench { name: "quiet-servers", run: fleet::quiet::run, seconds: 150, needs: &[] },
     Bench { name: "day", run: fleet::day::run, seconds: 300, needs: &[] },

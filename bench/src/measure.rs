@@ -95,6 +95,14 @@ pub fn forget_peak(pid: u32) -> Result<()> {
     std::fs::write(&path, "5").with_context(|| format!("write {path}"))
 }
 
+/// The bytes that a process has caused to be written to a disk, in whole blocks.
+pub fn written_bytes(pid: u32) -> Result<f64> {
+    let path = format!("/proc/{pid}/io");
+    let counters = std::fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
+    let bytes = counters.lines().find_map(|line| line.strip_prefix("write_bytes: "));
+    Ok(bytes.context("the kernel counts no writes")?.parse()?)
+}
+
 fn status_bytes(pid: u32, field: &str) -> Result<f64> {
     let path = format!("/proc/{pid}/status");
     let status = std::fs::read_to_string(&path).with_context(|| format!("read {path}"))?;

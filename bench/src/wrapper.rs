@@ -95,7 +95,8 @@ fn exits() -> Result<()> {
     Ok(())
 }
 
-fn wait_for_addresses(resolver: &Resolver, name: &str, count: u32) -> Result<()> {
+/// Waits until DNS has so many addresses for a service.
+pub fn wait_for_addresses(resolver: &Resolver, name: &str, count: u32) -> Result<()> {
     poll("the addresses", LIMIT, Duration::from_micros(500), || {
         Ok(resolver.addresses(name)? == count)
     })
@@ -108,7 +109,8 @@ fn own_bytes(wrapper: &Server) -> Result<f64> {
     witness.into_iter().chain([wrapper.pid()]).map(measure::anonymous_bytes).sum()
 }
 
-fn child_named(parent: &Server, name: &str) -> Result<Option<u32>> {
+/// The process id of a child with this name.
+pub fn child_named(parent: &Server, name: &str) -> Result<Option<u32>> {
     let found =
         Command::new("pgrep").args(["-P", &parent.pid().to_string(), "-x", name]).output()?;
     Ok(String::from_utf8_lossy(&found.stdout).trim().parse().ok())

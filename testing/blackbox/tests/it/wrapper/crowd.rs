@@ -6,7 +6,6 @@ use blackbox::server::Process;
 use blackbox::setup::{Machine, Site};
 use nix::sys::signal::Signal;
 use std::time::Duration;
-use testkit::scheduled;
 
 const LIMIT: Duration = Duration::from_secs(120);
 
@@ -67,17 +66,27 @@ impl Crowd {
     }
 }
 
-#[test]
-#[ignore = "full tier: root"]
-fn each_wrapper_keeps_one_connection_and_all_are_drained_and_deregistered() -> Result<()> {
+fn start_outlive_a_restart_and_stop(count: usize) -> Result<()> {
     blackbox::tools::require(&["ss"]);
-    let crowd = Crowd::start(scheduled::size(20, 500), &[])?;
+    let crowd = Crowd::start(count, &[])?;
     crowd.each_keeps_a_connection()?;
 
     crowd.host.rutter(&["restart"])?;
     crowd.each_keeps_a_connection()?;
 
     crowd.stop_together()
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn each_wrapper_keeps_one_connection_and_all_are_drained_and_deregistered() -> Result<()> {
+    start_outlive_a_restart_and_stop(20)
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn five_hundred_wrappers_start_and_stop_together() -> Result<()> {
+    start_outlive_a_restart_and_stop(500)
 }
 
 #[test]

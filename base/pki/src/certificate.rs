@@ -9,7 +9,7 @@ use x509_parser::extensions::{GeneralName, ParsedExtension};
 /// A certificate.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Certificate {
-    der: Vec<u8>,
+    pub(crate) der: Vec<u8>,
     pub(crate) subject: Vec<u8>,
     pub(crate) public_key: Vec<u8>,
     pub(crate) is_authority: bool,
@@ -94,8 +94,13 @@ impl Certificate {
     ///
     /// Times are ignored: the link between two roots expires within days, but still proves the succession.
     pub fn succeeds(&self, predecessor: &Certificate) -> bool {
+        self.is_authority && self.is_signed_by(predecessor)
+    }
+
+    /// Whether the key of `issuer` has made its signature.
+    pub(crate) fn is_signed_by(&self, issuer: &Certificate) -> bool {
         let Ok((_, own)) = x509_parser::parse_x509_certificate(&self.der) else { return false };
-        let Ok((_, signer)) = x509_parser::parse_x509_certificate(&predecessor.der) else {
+        let Ok((_, signer)) = x509_parser::parse_x509_certificate(&issuer.der) else {
             return false;
         };
 
@@ -105,8 +110,7 @@ impl Certificate {
         let provider = rustls::crypto::aws_lc_rs::default_provider();
         let mut algorithms = provider.signature_verification_algorithms.all.iter();
 
-        self.is_authority
-            && algorithms.any(|it| it.verify_signature(key, signed, signature).is_ok())
+        algorithms.any(|it| it.verify_signature(key, signed, signature).is_ok())
     }
 
     /// Checks that a TLS client which trusts only `root` accepts this certificate from a server at `now`.

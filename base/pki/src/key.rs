@@ -3,7 +3,9 @@
 use crate::{Error, pem};
 use aws_lc_rs::encoding::{AsDer, EcPrivateKeyRfc5915Der};
 use aws_lc_rs::signature::{self, EcdsaKeyPair};
-use rcgen::{KeyPair, PublicKeyData, RsaKeySize, SignatureAlgorithm};
+use rcgen::{
+    CertificateParams, DistinguishedName, KeyPair, PublicKeyData, RsaKeySize, SignatureAlgorithm,
+};
 use rustls::pki_types::PrivateKeyDer;
 use rustls::pki_types::pem::PemObject;
 use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
@@ -67,6 +69,18 @@ impl Key {
             (None, Ok(PrivateKeyDer::Pkcs1(_))) => pem("RSA PRIVATE KEY", stored),
             (None, _) => pem("PRIVATE KEY", stored),
         }
+    }
+
+    /// A request for a certificate of this key and host name, as DER (RFC 2986).
+    pub fn signing_request(&self, host: &str) -> Result<Vec<u8>, Error> {
+        let mut params =
+            CertificateParams::new([host.to_owned()]).map_err(|_| Error::Name(host.to_owned()))?;
+
+        // A common name has at most 64 characters, and clients do not read it.
+        params.distinguished_name = DistinguishedName::new();
+
+        let request = params.serialize_request(&self.0);
+        request.map(|it| it.der().to_vec()).map_err(|error| Error::Signing(error.to_string()))
     }
 
     /// The public half.

@@ -9,6 +9,7 @@ mod certificate;
 mod issue;
 mod key;
 mod sealed;
+pub mod site;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;

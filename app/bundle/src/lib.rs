@@ -23,6 +23,7 @@ integrations! {
     ecs
     external_checks
     haproxy
+    https
     kubernetes
     mesos
     aws

@@ -1,8 +1,12 @@
 //! `rutter route`: leads a host name or a port to a service.
 //!
-//! This file sets and removes a route. `list` shows the routes, `domains` has the operator's rules, and `wait` asks the
-//! load balancers. The servers parse every name, tag and timeout, so that the command and the HTTP API accept the same.
+//! This file sets and removes a route. `list` shows the routes, `domains` has the operator's rules, `acme` and
+//! `certificate` provide HTTPS, and `wait` asks the load balancers.
+//!
+//! The servers parse every name, tag and timeout, so that the command and the HTTP API accept the same.
 
+mod acme;
+mod certificate;
 mod domains;
 mod list;
 mod wait;
@@ -10,15 +14,21 @@ mod wait;
 use super::failure::{CommandFailure, Outcome};
 use super::flags::{ClientFlags, go_bool};
 use super::output::{Format, escaped};
-use super::{progress, status};
+use super::{local_time, progress, status};
 use api::{PortProtocol, RouteChange, RouteOutcome};
 use clap::{Args, Subcommand};
 use client::{Client, ClientError, Query, Typed};
 use http::Method;
 use serde::de::DeserializeOwned;
+use std::path::Path;
+use std::time::Duration;
+use tokio::time::timeout;
 use wait::WaitFlag;
 
 const ROUTES: &str = "/v1/rutter/routes";
+
+/// How long a command waits for the state of an order.
+const ORDER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Manages routes, and the rules for their domains.
 #[derive(Subcommand)]
@@ -29,6 +39,10 @@ pub enum Route {
     List(list::List),
     /// Remove a route
     Remove(Remove),
+    /// Set up the CA that issues the certificates for routes with -https
+    Acme(Box<acme::Acme>),
+    /// Store your own certificate, or list or remove certificates
+    Certificate(certificate::Certificate),
     /// Reserve a domain for certain services
     Allow(domains::Allow),
     /// Stop services from claiming further hosts in a domain
@@ -41,7 +55,8 @@ pub enum Route {
 #[command(
     long_about = "Leads a host name or a port to a service. If the route exists, what you omit keeps its value, but a route \
                   that gets another service loses its tag and its named port.",
-    after_help = "Examples:\n  $ rutter route set shop.example web -tag=blue -wait\n  \
+    after_help = "Examples:\n  $ rutter route set shop.example web -https -wait\n  \
+                  $ rutter route set shop.example web -tag=blue -wait\n  \
                   $ rutter route set shop.example/api api -strip-prefix\n  $ rutter route set :5432 pg -tag=primary"
 )]
 pub struct Set {
@@ -112,6 +127,8 @@ impl Route {
             Route::Set(command) => command.run().await,
             Route::List(command) => command.run().await,
             Route::Remove(command) => command.run().await,
+            Route::Acme(command) => command.run().await,
+            Route::Certificate(command) => command.run().await,
             Route::Allow(command) => command.run().await,
             Route::Disallow(command) => command.run().await,
             Route::Domains(command) => command.run().await,
@@ -183,8 +200,46 @@ async fn send<T: DeserializeOwned>(
 fn report(format: Format, given: &str, outcome: &Typed<RouteOutcome>) -> Outcome {
     format.print(&outcome.json, || escaped(&summary(given, &outcome.body)).into_owned())?;
 
-    progress::warn(&outcome.body.notes);
+    warn(&outcome.body.notes);
     Ok(())
+}
+
+/// Why the host of a route waits for its first or its next certificate, with the remedy.
+///
+/// This only adds to what the load balancers say, so it is `None` also if no server responds in time.
+pub(crate) async fn order_of(client: &Client, route: &str) -> Option<String> {
+    let query = Query::new().with("route", route);
+    let listed = timeout(ORDER_LIMIT, client.get_typed::<Vec<api::Route>>(ROUTES, &query)).await;
+
+    let order = listed.ok()?.ok()?.body.into_iter().next()?.order?;
+    if order.remedy.is_empty() {
+        return Some(order.text);
+    }
+    Some(format!("{}; {}", order.text, order.remedy))
+}
+
+/// Prints the notes of a response, with their times in the zone of this machine.
+fn warn(notes: &[String]) {
+    progress::warn(&Vec::from_iter(notes.iter().map(|note| local_time::sentence(&escaped(note)))));
+}
+
+/// Reads a file with PEM, in whichever encoding an editor has saved it.
+fn read_pem(file: &Path) -> Result<String, CommandFailure> {
+    let shown = file.display();
+    let bytes = std::fs::read(file).map_err(|error| format!("Cannot read {shown}: {error}"))?;
+
+    // OpenSSL copies the attributes of a PKCS #12 file between the blocks, in any encoding.
+    let text = gocompat::text::decode(bytes.clone())
+        .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+    if text.contains("-----BEGIN ") {
+        return Ok(text);
+    }
+
+    Err(format!(
+        "{shown} is not in PEM; nothing changed. Convert a .pfx or .p12 file with `openssl pkcs12 -in FILE -nodes -out NEW`, \
+         and a certificate in DER with `openssl x509 -inform der -in FILE -out NEW`"
+    )
+    .into())
 }
 
 fn summary(given: &str, outcome: &RouteOutcome) -> String {

@@ -32,6 +32,7 @@ mod routes;
 #[cfg(test)]
 mod schemas;
 mod sink_pages;
+mod sites;
 mod status;
 mod stream;
 #[cfg(test)]
@@ -55,6 +56,7 @@ pub use overview::*;
 pub use route_states::*;
 pub use routes::*;
 pub use sink_pages::*;
+pub use sites::*;
 pub use status::*;
 pub use stream::*;
 pub use vips::*;

@@ -31,6 +31,11 @@ pub struct RouteAtProxies {
     pub tag: String,
     /// Only the load balancers of this group serve the route; empty for all.
     pub group: String,
+    /// The name of the instances' port that gets the traffic; empty for their default port.
+    pub target_port: String,
+    /// Whether the route needs a certificate.
+    #[serde(rename = "HTTPS")]
+    pub https: bool,
     /// The proxies. For a route that does not exist, they are those that may still serve it.
     pub proxies: Vec<RouteAtProxy>,
 }
@@ -48,17 +53,23 @@ pub struct RouteAtProxy {
     pub state: RouteCondition,
     /// The number of instances that get new connections.
     pub instances: usize,
+    /// The SHA-256 of the certificate that it presents for the host; empty if it has none.
+    pub certificate: String,
+    /// When that certificate expires, in RFC 3339; empty if it has none.
+    pub certificate_expires: String,
     /// The state as a sentence that names the proxy.
     pub text: String,
 }
 
 words! {
     /// Where the traffic of a route ends at one proxy. `empty` means that the route is in effect without an instance,
-    /// `pending` that the proxy has not applied its last change, and `left` that its agent has left the cluster.
+    /// `pending` that the proxy has not applied its last change, `no-certificate` that it cannot serve a route's HTTPS,
+    /// and `left` that its agent has left the cluster.
     pub enum RouteCondition {
         Serving = "serving",
         Empty = "empty",
         Pending = "pending",
+        NoCertificate = "no-certificate",
         Unreadable = "unreadable",
         Refused = "refused",
         Outdated = "outdated",

@@ -1,6 +1,6 @@
 //! `/v1/rutter/routes` and `route-domains`: which service a host name or a port leads to, and who may claim a domain.
 
-use crate::PortProtocol;
+use crate::{CertificateOrder, PortProtocol, SiteCertificate};
 use serde::{Deserialize, Serialize};
 
 /// What a request writes to remove the tag, the named port or the group of a route.
@@ -17,10 +17,11 @@ pub struct Route {
     pub service: String,
     /// Only instances with this tag get traffic; empty for all instances.
     pub tag: String,
-    /// The name of the instances' port that gets the traffic; empty for their default port.
+    /// The name of the instances' port that gets the traffic; absent for their default port.
+    #[serde(skip_serializing_if = "String::is_empty")]
     pub target_port: String,
     /// Whether the host gets a certificate, and port 80 redirects to HTTPS.
-    #[serde(rename = "HTTPS")]
+    #[serde(rename = "HTTPS", skip_serializing_if = "std::ops::Not::not")]
     pub https: bool,
     /// Whether the path is removed from requests.
     pub strip_prefix: bool,
@@ -40,6 +41,12 @@ pub struct Route {
     pub instances: usize,
     /// How many of them can get traffic.
     pub healthy_instances: usize,
+    /// The certificate that the servers have for the host.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certificate: Option<SiteCertificate>,
+    /// With HTTPS: why the host waits for its first or its next certificate.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub order: Option<CertificateOrder>,
     /// The index of the last change.
     pub modify_index: u64,
 }

@@ -12,7 +12,9 @@ const FILE: &str = "../../integrations/openapi/document/generated.json";
 
 /// Adds the bodies of responses. The types of their fields follow by themselves.
 fn add_responses(generator: &mut SchemaGenerator) {
+    generator.subschema_for::<AcmeAccount>();
     generator.subschema_for::<AgentRules>();
+    generator.subschema_for::<CertificateOutcome>();
     generator.subschema_for::<AuditEntry>();
     generator.subschema_for::<ClusterStatus>();
     generator.subschema_for::<ClusterTime>();
@@ -62,7 +64,9 @@ fn add_responses(generator: &mut SchemaGenerator) {
 }
 
 fn add_requests(generator: &mut SchemaGenerator) {
+    generator.subschema_for::<AcmeChange>();
     generator.subschema_for::<AgentRulesChange>();
+    generator.subschema_for::<CertificateUpload>();
     generator.subschema_for::<ImportUpdate>();
     generator.subschema_for::<InvitationRequest>();
     generator.subschema_for::<RecoverySecretChange>();

@@ -148,6 +148,11 @@ pub trait SinkAccess: Any + Send + Sync {
     /// A sink that has ended deletes the secrets on its disk, unless one of those `running` takes them over. Does not block.
     fn note_sinks(&self, _running: &[Arc<dyn SinkAccess>]) {}
 
+    /// Whether this is a new load balancer that does not present all its certificates yet.
+    fn awaits_certificates(&self) -> bool {
+        false
+    }
+
     /// Answers a request to `/v1/rutter/sinks/KIND/NAME/PAGE`; `None` if there is no such page.
     fn page<'a>(&'a self, page: &'a str) -> BoxFuture<'a, Option<Result<Page, Finding>>>;
 

@@ -211,6 +211,14 @@ kinds! {
     RouteUnserved = "route-unserved", Problem,
         "add a load balancer with `rutter invite -load-balancer`, or remove the route";
 
+    /// A host with HTTPS does not get its first or its next certificate.
+    OrderFailing = "order-failing", Problem,
+        "remove the cause, and retry with `rutter route set HOST SERVICE -https`";
+
+    /// An uploaded certificate of a site expires soon, or has expired.
+    SiteCertificateExpires = "site-certificate-expires", Problem,
+        "store its successor with `rutter route certificate`";
+
     /// No DNS client can see the zone of a Cloud Map namespace.
     ZoneHidden = "zone-hidden", Problem,
         "give the namespaces different names, or list the networks of their VPCs in cloud_map.vpcs";

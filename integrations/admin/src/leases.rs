@@ -22,7 +22,10 @@ pub(super) async fn reports_for(viewer: &Viewer<'_>) -> Vec<LeaseReport> {
     let has_leader = access.reader.contact().has_leader;
     let reports =
         if has_leader { access.leases.reports(viewer.credential.clone()).await.ok() } else { None };
-    let reports = reports.unwrap_or_else(|| without_leader(&access.reader.view()));
+    let mut reports = reports.unwrap_or_else(|| without_leader(&access.reader.view()));
+
+    // The orders of certificates have a lease too, and report through their own findings.
+    reports.retain(|report| report.owner.is_source());
 
     let permissions = &viewer.permissions;
     let may_read_agent = |node: &str| permissions.agent_read(node) || permissions.operator_read();

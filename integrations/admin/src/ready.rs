@@ -23,7 +23,8 @@ const FETCH_LIMIT: Duration = Duration::from_millis(500);
 
 const INCOMPLETE: &str = "this node has not received the catalog yet";
 
-/// 200 if this node has the catalog and a leader, and, as a server, a vote; otherwise 503 with the cause.
+/// 200 if this node has the catalog and a leader, as a server a vote, and as a new load balancer its certificates;
+/// otherwise 503 with the cause.
 pub async fn api(call: Call) -> Result<Answer, Problem> {
     let reader = &call.here().reader;
     if reader.leadership().leader.is_none() {
@@ -38,7 +39,18 @@ pub async fn api(call: Call) -> Result<Answer, Problem> {
         return Ok(not_ready("this server has no vote yet"));
     }
 
+    if awaits_certificates(&call) {
+        return Ok(not_ready("this new load balancer does not have its certificates yet"));
+    }
+
     Ok(ready())
+}
+
+fn awaits_certificates(call: &Call) -> bool {
+    let Some(sinks) = &call.context.sinks else { return false };
+    let mut running = sinks.reports().into_iter().filter_map(|it| sinks.find(it.kind, &it.name));
+
+    running.any(|sink| sink.awaits_certificates())
 }
 
 fn has_vote(call: &Call) -> bool {

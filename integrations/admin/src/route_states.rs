@@ -13,8 +13,8 @@ use crate::routes::parse;
 use api::{RouteAtProxies, RouteStates};
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, View};
-use model::Index;
 use model::route::{Group, RouteName};
+use model::{Index, Timestamp};
 use request::Request;
 use rutter_core::{ProxyAnswer, ProxyHost, ProxyQuestion, ProxyReach, RouteSupport};
 use rutter_http::Context;
@@ -167,7 +167,8 @@ pub(crate) async fn survey(
     hosts.truncate(MAX_NODES);
     let replies = ask(context, hosts, wanted).await;
 
-    let routes = wanted.iter().map(|route| describe(route, &replies, permissions)).collect();
+    let now = context.datacenters.here().reader.now();
+    let routes = wanted.iter().map(|route| describe(route, &replies, permissions, now)).collect();
     RouteStates { routes, unasked_nodes, ..RouteStates::default() }
 }
 
@@ -208,17 +209,25 @@ fn can_be_asked(host: &ProxyHost) -> bool {
         && host.route_support != RouteSupport::Outdated
 }
 
-fn describe(wanted: &Wanted, replies: &[Reply], permissions: &Authorizer) -> RouteAtProxies {
+fn describe(
+    wanted: &Wanted,
+    replies: &[Reply],
+    permissions: &Authorizer,
+    now: Timestamp,
+) -> RouteAtProxies {
     let mut described = RouteAtProxies { route: wanted.name.to_string(), ..Default::default() };
     if let Some(StoredRoute { route, .. }) = &wanted.stored {
         described.service = route.service.to_string();
         described.tag = route.tag.as_ref().map(ToString::to_string).unwrap_or_default();
+        described.target_port =
+            route.options.target_port.as_ref().map(ToString::to_string).unwrap_or_default();
+        described.https = route.options.is_https;
         described.group = route.options.group.as_ref().map(ToString::to_string).unwrap_or_default();
     }
 
     for Reply { host, answer } in replies {
         let node = shown_node(permissions, host);
-        described.proxies.extend(verdict::of_host(wanted, host, node, answer.as_ref()));
+        described.proxies.extend(verdict::of_host(wanted, host, node, answer.as_ref(), now));
     }
     described
 }

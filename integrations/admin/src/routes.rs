@@ -14,7 +14,7 @@ use catalog::assessment::policy::{HAPROXY, Treatment};
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, ServiceKey, View, Watch};
 use model::route::{InvalidRoute, PortName, Route, RouteName, Tag};
-use model::{Folded, Index};
+use model::{Folded, Index, Timestamp};
 use rutter_http::answer::json;
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{Body, ReadInput, ReadOutput};
@@ -39,19 +39,19 @@ pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let count = routes.len();
     routes.retain(|stored| auth.service_read(stored.route.service.as_str()));
 
-    let mut describer = Describer::new(view, auth);
+    let mut describer = Describer::new(view, auth).with_certificates(call.here().reader.now());
     let rows =
         routes.iter().map(|stored| describer.describe(stored)).collect::<IfCached<Vec<_>>>()?;
 
     // The numbers of instances are part of the response. A plain service port has no index besides that of its row.
     let tables = view.tables();
-    let of_tables = [tables.routes, tables.services, tables.checks, Index(1)];
+    let of_tables = [tables.routes, tables.sites, tables.services, tables.checks, Index(1)];
     let index = routes.iter().map(|stored| stored.modified).chain(of_tables).max();
 
     Ok(ReadOutput {
         body: Body::Json(json(&rows)),
         index: index.unwrap_or_default(),
-        watches: vec![Watch::Services(tenant), Watch::Checks(tenant)],
+        watches: vec![Watch::Services(tenant), Watch::Checks(tenant), Watch::Sites(tenant)],
         filtered: rows.len() < count,
     })
 }
@@ -104,11 +104,17 @@ pub(crate) struct Describer<'d> {
     view: &'d View,
     permissions: &'d Authorizer,
     tallies: BTreeMap<Target, Tally>,
+    certificates: Option<https::Explainer<'d>>,
 }
 
 impl<'d> Describer<'d> {
     pub fn new(view: &'d View, permissions: &'d Authorizer) -> Self {
-        Describer { view, permissions, tallies: BTreeMap::new() }
+        Describer { view, permissions, tallies: BTreeMap::new(), certificates: None }
+    }
+
+    /// Also describes the certificates of hosts, as they are at the time `now`.
+    pub fn with_certificates(self, now: Timestamp) -> Self {
+        Describer { certificates: Some(https::Explainer::new(self.view, now)), ..self }
     }
 
     fn describe(&mut self, stored: &StoredRoute) -> IfCached<api::Route> {
@@ -116,7 +122,18 @@ impl<'d> Describer<'d> {
         let options = &route.options;
         let tally = self.tally(route)?;
 
+        let mut certificate = None;
+        let mut order = None;
+        if let (Some(explainer), Some(host)) = (&self.certificates, route.name.host()) {
+            certificate = explainer.certificate_for(host);
+            if options.is_https {
+                order = explainer.order_of(host);
+            }
+        }
+
         Ok(api::Route {
+            certificate,
+            order,
             route: route.name.to_string(),
             service: route.service.to_string(),
             tag: route.tag.as_ref().map(ToString::to_string).unwrap_or_default(),

@@ -81,7 +81,7 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         outside: Outside::new(tools, settings),
         ports: PortWatch::new(tools, settings),
     };
-    let access = Arc::new(Access::new(Custody::new(settings)));
+    let access = Arc::new(Access::new(Custody::new(settings, tools.node.clone())));
     let site_certificates = tools.site_certificates.clone();
 
     Box::new(HaproxySink { block, site_certificates, access, edge: None })

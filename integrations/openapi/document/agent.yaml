@@ -12,7 +12,7 @@ paths:
       x-permissions: None.
       responses:
         "200":
-          description: The node has the catalog and a leader. A server also has a vote.
+          description: The node has the catalog and a leader. A server also has a vote, and a new load balancer its certificates.
           content: { text/plain: {} }
         "503":
           description: The node is not ready, and the text says why.

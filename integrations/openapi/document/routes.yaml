@@ -57,6 +57,83 @@ paths:
           description: Others keep changing the route.
           content: { text/plain: {} }
 
+  /v1/rutter/route-acme:
+    get:
+      operationId: readAcmeAccount
+      tags: [routes]
+      summary: Read the account at the CA
+      x-permissions: "`operator:read`."
+      responses:
+        "200":
+          description: The account, without its keys.
+          content: { application/json: { schema: { $ref: "#/components/schemas/AcmeAccount" } } }
+
+    put:
+      operationId: setAcmeAccount
+      tags: [routes]
+      summary: Set up the CA for routes with HTTPS
+      description: A server tries the settings at the CA before it stores them.
+      x-permissions: "`operator:write`."
+      x-traits: [body]
+      requestBody:
+        description: The settings to change.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/AcmeChange" } } }
+      responses:
+        "200":
+          description: The account works, and is stored.
+          content: { application/json: { schema: { $ref: "#/components/schemas/AcmeAccount" } } }
+
+    delete:
+      operationId: removeAcmeAccount
+      tags: [routes]
+      summary: Forget the account at the CA
+      description: The certificates stay in use, and are not renewed.
+      x-permissions: "`operator:write`."
+      responses:
+        "200":
+          description: There is no account any more.
+          content: { application/json: { schema: { $ref: "#/components/schemas/AcmeAccount" } } }
+
+  /v1/rutter/route-certificates:
+    get:
+      operationId: listSiteCertificates
+      tags: [routes]
+      summary: List the certificates of sites
+      x-permissions: Shows only the names whose owners have `service:read`, or all with `operator:read`.
+      responses:
+        "200":
+          description: The certificates by name, without their keys.
+          content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/SiteCertificate" } } } }
+
+    put:
+      operationId: storeSiteCertificate
+      tags: [routes]
+      summary: Store your own certificate
+      description: It replaces the certificates of all its names, unless clients would reject it.
+      x-permissions: "`service:write` on the owner of each name. A wildcard or a name without a route needs `operator:write`."
+      x-traits: [body]
+      requestBody:
+        description: The certificate with its chain and key.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/CertificateUpload" } } }
+      responses:
+        "200":
+          description: The certificate is stored. Load balancers may not present it yet.
+          content: { application/json: { schema: { $ref: "#/components/schemas/CertificateOutcome" } } }
+
+    delete:
+      operationId: removeSiteCertificate
+      tags: [routes]
+      summary: Remove a certificate, for all its names
+      x-permissions: "`service:write` on the owners of its names, or `operator:write`."
+      parameters:
+        - { name: name, in: query, required: true, schema: { type: string }, description: One of its host names or wildcards. }
+      responses:
+        "200":
+          description: The name has no certificate any more.
+          content: { application/json: { schema: { $ref: "#/components/schemas/CertificateOutcome" } } }
+
   /v1/rutter/route-domains/:
     get:
       operationId: listDomainRules

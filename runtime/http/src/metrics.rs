@@ -29,6 +29,7 @@ pub struct Metrics {
     denied: Family<DenialLabels, Counter>,
     over_quota: Family<QuotaLabels, Counter>,
     findings: Family<FindingLabels, Gauge>,
+    site_expiries: Family<SiteLabels, Gauge>,
 }
 
 /// The counters for responses with status 200, by endpoint and method. They are looked up once, because a
@@ -64,6 +65,7 @@ impl Default for Metrics {
             denied: Family::default(),
             over_quota: Family::default(),
             findings: Family::default(),
+            site_expiries: Family::default(),
         }
     }
 }
@@ -84,6 +86,11 @@ struct RequestLabels {
     route: &'static str,
     method: &'static str,
     status: u16,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct SiteLabels {
+    host: String,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -154,6 +161,12 @@ impl Metrics {
             "On a server: what needs attention in the cluster, by kind",
             self.findings.clone(),
         );
+        registry.register_with_unit(
+            "site_certificate_expiry_timestamp",
+            "On a server: when the certificate of a host or wildcard expires",
+            Unit::Seconds,
+            self.site_expiries.clone(),
+        );
         self.cache.register(registry);
         let traffic = self.traffic.clone();
         let rejected = self.rejected.clone();
@@ -177,6 +190,16 @@ impl Metrics {
                     self.findings.remove(&labels);
                 }
             }
+        }
+    }
+
+    /// Sets when the certificate of a site expires; `None` removes its series.
+    pub fn set_site_expiry(&self, host: &model::route::Host, expires: Option<model::Timestamp>) {
+        let labels = SiteLabels { host: host.to_string() };
+
+        match expires {
+            Some(time) => _ = self.site_expiries.get_or_create(&labels).set((time.0 / 1000) as i64),
+            None => _ = self.site_expiries.remove(&labels),
         }
     }
 

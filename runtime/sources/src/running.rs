@@ -95,7 +95,7 @@ impl Running {
         };
         let mut followed = self.lock();
         let leases = view.leases(Tenant::DEFAULT).map(|(owner, _)| owner);
-        let leases = leases.filter(|owner| sink_of(owner).is_none());
+        let leases = leases.filter(|owner| owner.is_source() && sink_of(owner).is_none());
         let owners = view.sources(Tenant::DEFAULT).chain(followed_owners(&view)).chain(leases);
 
         let freed =

@@ -1,12 +1,16 @@
 //! `rutter route list`: the routes whose services the token may read.
 
-use super::{Common, ROUTES, send};
+use super::{Common, ROUTES, send, warn};
 use crate::failure::Outcome;
-use crate::output;
-use api::{ANY, PortProtocol, Route};
+use crate::{local_time, output};
+use api::{ANY, OrderState, PortProtocol, Route};
 use clap::Args;
 use client::Query;
 use http::Method;
+use jiff::tz::TimeZone;
+
+/// The most orders whose trouble is printed below the list. `route list HOST` shows that of any host.
+const MAX_TROUBLES: usize = 5;
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter route list\n  $ rutter route list -service=web")]
@@ -29,7 +33,10 @@ impl List {
 
         let routes =
             send::<Vec<Route>>(&client, Method::GET, ROUTES, &query, String::new()).await?;
-        self.common.format.print(&routes.json, || table(&routes.body))
+        self.common.format.print(&routes.json, || table(&routes.body))?;
+
+        warn(&troubles(&routes.body));
+        Ok(())
     }
 }
 
@@ -39,19 +46,51 @@ fn table(routes: &[Route]) -> String {
         return "No route found".to_owned();
     }
 
+    let has_https = routes.iter().any(|route| route.https || route.certificate.is_some());
     let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
+    if has_https {
+        rows[0].push("Certificate".to_owned());
+    }
+
     for route in routes {
-        rows.push(vec![
+        let mut row = vec![
             route.route.clone(),
             route.service.clone(),
             or_else(&route.tag, ANY),
             format!("{}/{}", route.healthy_instances, route.instances),
             or_else(&route.owner, "(hidden)"),
             or_else(&options(route), "-"),
-        ]);
+        ];
+        if has_https {
+            row.push(certificate(route));
+        }
+        rows.push(row);
     }
 
     output::columns(&rows)
+}
+
+fn certificate(route: &Route) -> String {
+    let zone = TimeZone::system();
+    let expiry = route.certificate.as_ref().map(|it| local_time::time(&it.expires, &zone));
+
+    match (expiry, &route.order) {
+        (Some(expiry), None) => format!("until {expiry}"),
+        (Some(expiry), Some(order)) => format!("until {expiry} (order {})", order.state),
+        (None, Some(order)) => format!("none (order {})", order.state),
+        (None, None) => "-".to_owned(),
+    }
+}
+
+/// The reasons for the orders that do not run as they should.
+fn troubles(routes: &[Route]) -> Vec<String> {
+    let orders = routes.iter().filter_map(|route| route.order.as_ref());
+    let stuck = orders.filter(|order| order.state != OrderState::Running);
+
+    let mut texts = Vec::from_iter(stuck.map(|order| format!("{}; {}", order.text, order.remedy)));
+    texts.dedup();
+    texts.truncate(MAX_TROUBLES);
+    texts
 }
 
 fn or_else(text: &str, fallback: &str) -> String {

@@ -1,10 +1,11 @@
-//! `-wait` of `route set` and `route remove`: waits until every proxy has applied the change.
+//! `-wait` of `route set`, `route remove` and `route certificate`: waits until every proxy has applied the change.
 
+use super::order_of;
 use crate::failure::{CommandFailure, Outcome};
-use crate::output;
 use crate::progress::{self, Observation};
 use crate::status::{self, HAS_DIAGNOSTICS};
-use api::{RouteAtProxy, RouteCondition, RouteOutcome, RouteStates};
+use crate::{local_time, output};
+use api::{RouteAtProxies, RouteAtProxy, RouteCondition, RouteOutcome, RouteStates};
 use clap::Args;
 use client::{Client, Query};
 use std::time::Duration;
@@ -33,19 +34,7 @@ impl WaitFlag {
         }
 
         let query = Query::new().with("route", name).with("index", outcome.index);
-        let found = progress::poll("the load balancers", self.wait, async || {
-            let states = client.get_typed::<RouteStates>("/v1/rutter/route-states", &query).await?;
-            Ok(Observation { obstacle: obstacle(outcome, &states.body), value: states.body })
-        });
-        let Observation { value: states, obstacle } = found.await.map_err(|error| {
-            format!("The change is stored, but the load balancers cannot be asked: {error}")
-        })?;
-
-        if let Some(obstacle) = obstacle {
-            let obstacle = output::escaped(&obstacle);
-            let text = format!("The change is stored, but not in effect everywhere: {obstacle}");
-            return Err(CommandFailure { text, code: HAS_DIAGNOSTICS });
-        }
+        let states = self.poll(client, &query, |states| obstacle(outcome, states)).await?;
 
         let proxies = states.routes.iter().flat_map(|route| &route.proxies);
         let departed = proxies.filter(|proxy| proxy.state == RouteCondition::Left).take(MAX_NAMED);
@@ -57,6 +46,78 @@ impl WaitFlag {
         }
         Ok(())
     }
+
+    /// Waits until the load balancers of these routes present a certificate. Returns at once without the flag.
+    pub async fn until_presented(
+        &self,
+        client: &Client,
+        routes: &[String],
+        fingerprint: &str,
+    ) -> Outcome {
+        if self.wait.is_none() || routes.is_empty() {
+            return Ok(());
+        }
+
+        let query = routes.iter().fold(Query::new(), |query, route| query.with("route", route));
+        self.poll(client, &query, |states| without_certificate(states, fingerprint)).await.map(drop)
+    }
+
+    /// Reads the states of routes until `find_obstacle` finds none.
+    async fn poll(
+        &self,
+        client: &Client,
+        query: &Query,
+        find_obstacle: impl Fn(&RouteStates) -> Option<String>,
+    ) -> Result<RouteStates, CommandFailure> {
+        let found = progress::poll("the load balancers", self.wait, async || {
+            let states =
+                client.get_typed::<RouteStates>("/v1/rutter/route-states", query).await?.body;
+            let mut obstacle = find_obstacle(&states);
+
+            // The load balancers know only that a certificate is missing, and the servers know why.
+            if let Some(obstacle) = &mut obstacle
+                && let Some(route) = states.routes.first().filter(|it| lacks_certificate(it))
+                && let Some(order) = order_of(client, &route.route).await
+            {
+                *obstacle += &format!("; {order}");
+            }
+            Ok(Observation {
+                obstacle: obstacle.map(|it| local_time::sentence(&it)),
+                value: states,
+            })
+        });
+
+        let Observation { value: states, obstacle } = found.await.map_err(|error| {
+            format!("The change is stored, but the load balancers cannot be asked: {error}")
+        })?;
+        let Some(obstacle) = obstacle else { return Ok(states) };
+
+        let obstacle = output::escaped(&obstacle);
+        let text = format!("The change is stored, but not in effect everywhere: {obstacle}");
+        Err(CommandFailure { text, code: HAS_DIAGNOSTICS })
+    }
+}
+
+fn lacks_certificate(route: &RouteAtProxies) -> bool {
+    route.proxies.iter().any(|proxy| proxy.state == RouteCondition::NoCertificate)
+}
+
+/// The load balancers that do not present the certificate yet.
+fn without_certificate(states: &RouteStates, fingerprint: &str) -> Option<String> {
+    let proxies = states.routes.iter().flat_map(|route| &route.proxies);
+    let behind =
+        proxies.filter(|it| it.state != RouteCondition::Left && it.certificate != fingerprint);
+
+    let text = |proxy: &RouteAtProxy| match proxy.state {
+        RouteCondition::Serving | RouteCondition::Empty => {
+            format!(
+                "{} on {} does not present the certificate; see `rutter sinks` there",
+                proxy.sink, proxy.node
+            )
+        }
+        _ => proxy.text.clone(),
+    };
+    listed(behind.map(text).collect())
 }
 
 /// Why the wait is not over.
@@ -67,7 +128,11 @@ fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
 
     // The states are about the present route. Success must not tell a script to stop the instances that serve it.
     let is_replaced = match &outcome.after {
-        Some(own) => own.service != route.service || own.tag != route.tag,
+        Some(own) => {
+            own.service != route.service
+                || own.tag != route.tag
+                || own.target_port != route.target_port
+        }
         None => !route.service.is_empty(),
     };
     if is_replaced {
@@ -83,7 +148,10 @@ fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
 
     let has_instances = outcome.after.as_ref().is_some_and(|own| own.healthy_instances > 0);
     let behind = members.iter().filter(|proxy| !is_ready(proxy, has_instances));
-    let mut texts = Vec::from_iter(behind.map(|proxy| proxy.text.clone()));
+    listed(behind.map(|proxy| proxy.text.clone()).collect())
+}
+
+fn listed(mut texts: Vec<String>) -> Option<String> {
     if texts.is_empty() {
         return None;
     }

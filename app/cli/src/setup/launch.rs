@@ -1,6 +1,6 @@
 //! Starts a node that is set up, waits until it is a member of its cluster, and tells the user what to do next.
 
-use super::configuration::FLAGS;
+use super::configuration::{FLAGS, LOAD_BALANCER};
 use super::docker;
 use super::init::SECRET_VARIABLE;
 use super::place::Place;
@@ -136,6 +136,9 @@ pub fn finish(
                 "the running agent has not applied its new configuration; run `rutter reload`",
             )?;
         }
+        if place.config().join(LOAD_BALANCER).exists() {
+            wait_for_certificates(&client).await;
+        }
         anyhow::Ok(client)
     })?;
     server::banner::say(&next_steps(place, state, config));
@@ -155,6 +158,21 @@ pub fn finish(
         server::banner::say(&docker::next_steps(state, config, has_resolver));
     }
     Ok(())
+}
+
+/// A boot script may send clients to a load balancer as soon as `join` returns. The node is set up in any case.
+async fn wait_for_certificates(client: &Client) {
+    let began = Instant::now();
+    let query = Query::new().with_timeout(READY_TIMEOUT);
+
+    while let Err(cause) = client.get("/v1/rutter/ready", &query).await {
+        if began.elapsed() >= READY_TIMEOUT {
+            return output::eprint(&format!(
+                "Warning: the node is not ready: {cause}. See `rutter sinks`."
+            ));
+        }
+        tokio::time::sleep((began.elapsed() / 5).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)).await;
+    }
 }
 
 /// Returns a client with a token that works.

@@ -2,21 +2,20 @@
 
 use super::Colours;
 use crate::output::escaped;
+use crate::{local_time, route};
 use api::{RouteAtProxies, RouteCondition, RouteStates};
 use client::{Client, ClientError, Query, Typed};
 
 /// The most proxies that are printed; JSON has all.
 const MAX_PROXIES: usize = 20;
 
-/// The load balancers report their routes, and nothing about their certificates.
-const ONLY_HTTP: &str =
-    "\n  HTTPS was not examined; it also needs a certificate in `ssl_certs` on each load balancer";
-
 /// What the agent knows about a request.
 pub struct Way {
     /// The name as the user has given it.
     request: String,
     pub states: Typed<RouteStates>,
+    /// Why the host waits for its first or its next certificate.
+    order: Option<String>,
 }
 
 /// The instances at which a way ends.
@@ -35,9 +34,14 @@ pub fn is_plainly_a_request(name: &str) -> bool {
 impl Way {
     pub async fn find(client: &Client, request: &str) -> Result<Way, ClientError> {
         let query = Query::new().with("request", request);
-        let states = client.get_typed("/v1/rutter/route-states", &query).await?;
+        let states: Typed<RouteStates> =
+            client.get_typed("/v1/rutter/route-states", &query).await?;
 
-        Ok(Way { request: request.to_owned(), states })
+        let order = match states.body.routes.first() {
+            Some(route) if route.https => route::order_of(client, &route.route).await,
+            _ => None,
+        };
+        Ok(Way { request: request.to_owned(), states, order })
     }
 
     /// Whether a route or a label is known for the host or port.
@@ -70,8 +74,8 @@ impl Way {
         let request = colours.strong(escaped(&self.request));
 
         if let Some(route) = routes.first() {
-            let note = if self.request.starts_with("https://") { ONLY_HTTP } else { "" };
-            return format!("{request} {}{note}", of_route(route, colours));
+            let note = self.note_on_https(route).map(|it| format!("\n  {}", colours.bad(it)));
+            return format!("{request} {}{}", of_route(route, colours), note.unwrap_or_default());
         }
         if !labelled_services.is_empty() {
             let services = labelled_services.join(", ");
@@ -91,6 +95,21 @@ impl Way {
             "{request} takes no route that the token may read\n  to add one, run `rutter route set`"
         )
     }
+
+    fn note_on_https(&self, route: &RouteAtProxies) -> Option<String> {
+        if let Some(order) = &self.order {
+            return Some(local_time::sentence(&escaped(order)));
+        }
+
+        let lacks_certificate = route.proxies.iter().any(|proxy| proxy.certificate.is_empty());
+        if self.request.starts_with("https://") && !route.https && lacks_certificate {
+            return Some(
+                "not every load balancer has a certificate for it; set the route with -https"
+                    .to_owned(),
+            );
+        }
+        None
+    }
 }
 
 fn of_route(route: &RouteAtProxies, colours: Colours) -> String {
@@ -98,6 +117,10 @@ fn of_route(route: &RouteAtProxies, colours: Colours) -> String {
         format!("takes the route {} to {}", escaped(&route.route), escaped(&route.service));
     if !route.tag.is_empty() {
         text += &format!(" with the tag {}", escaped(&route.tag));
+    }
+
+    if !route.target_port.is_empty() {
+        text += &format!(", at the port {}", escaped(&route.target_port));
     }
 
     if route.proxies.is_empty() {
@@ -116,7 +139,7 @@ fn of_route(route: &RouteAtProxies, colours: Colours) -> String {
     proxies.sort_by_key(|proxy| proxy.state == RouteCondition::Serving);
 
     for proxy in proxies.iter().take(MAX_PROXIES) {
-        let sentence = escaped(&proxy.text);
+        let sentence = local_time::sentence(&escaped(&proxy.text));
         let line = match proxy.state {
             RouteCondition::Serving => colours.good(sentence),
             _ => colours.bad(sentence),

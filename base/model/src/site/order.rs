@@ -98,7 +98,7 @@ pub struct Failure {
 }
 
 /// The classes of [`Failure`].
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum FailureKind {
     /// The CA cannot be reached, or has trouble of its own.
     CaUnavailable,

@@ -2,8 +2,12 @@
 
 use super::Wanted;
 use api::{RouteAtProxy, RouteCondition};
+use model::Timestamp;
 use model::route::RouteName;
-use rutter_core::{ProxyAnswer, ProxyHost, ProxyReach, ProxyRoutes, RouteState, RouteSupport};
+use rutter_core::{
+    HttpsState, ProxyAnswer, ProxyHost, ProxyReach, ProxyRoutes, RouteState, RouteSupport,
+};
+use rutter_http::read::time_text;
 
 /// Whether a node may be meant to serve a route of this name.
 pub(super) fn concerns(host: &ProxyHost, name: &RouteName) -> bool {
@@ -27,12 +31,17 @@ pub(super) fn of_host(
     host: &ProxyHost,
     node: &str,
     answer: Option<&ProxyAnswer>,
+    now: Timestamp,
 ) -> Vec<RouteAtProxy> {
     if !concerns(host, &wanted.name) {
         return Vec::new();
     }
     if let Some(answer) = answer {
-        return answer.routes.iter().filter_map(|proxy| of_proxy(wanted, proxy, node)).collect();
+        return answer
+            .routes
+            .iter()
+            .filter_map(|proxy| of_proxy(wanted, proxy, node, now))
+            .collect();
     }
 
     let mut state = RouteCondition::Unknown;
@@ -58,7 +67,12 @@ pub(super) fn of_host(
 }
 
 /// Returns `None` if the route is not meant for the proxy.
-fn of_proxy(wanted: &Wanted, proxy: &ProxyRoutes, node: &str) -> Option<RouteAtProxy> {
+fn of_proxy(
+    wanted: &Wanted,
+    proxy: &ProxyRoutes,
+    node: &str,
+    now: Timestamp,
+) -> Option<RouteAtProxy> {
     let is_host = wanted.name.host().is_some();
     if is_host && !proxy.is_load_balancer {
         return None;
@@ -94,13 +108,52 @@ fn of_proxy(wanted: &Wanted, proxy: &ProxyRoutes, node: &str) -> Option<RouteAtP
         }
     };
 
-    Some(RouteAtProxy {
+    let mut at_proxy = RouteAtProxy {
         node: node.to_owned(),
         sink: proxy.sink.clone(),
         state,
         instances: if let Some(RouteState::Serving(count)) = current { *count } else { 0 },
         text: format!("{} on {node} {clause}", proxy.sink),
-    })
+        ..RouteAtProxy::default()
+    };
+
+    if let Some(stored) = &wanted.stored
+        && let Some(host) = wanted.name.host()
+        && matches!(current, Some(RouteState::Serving(_)))
+    {
+        let https = proxy.hosts.iter().find(|it| it.host == *host).map(|it| &it.https);
+        add_https(&mut at_proxy, https, stored.route.options.is_https, now);
+    }
+    Some(at_proxy)
+}
+
+/// Adds the certificate to the state of a route that is in effect. Only a route that asks for HTTPS can lack it.
+fn add_https(
+    at_proxy: &mut RouteAtProxy,
+    https: Option<&HttpsState>,
+    is_needed: bool,
+    now: Timestamp,
+) {
+    let lack = match https {
+        Some(HttpsState::Serving { fingerprint, expires }) => {
+            at_proxy.certificate = fingerprint.to_string();
+            at_proxy.certificate_expires = time_text(*expires);
+
+            if *expires > now {
+                at_proxy.text += &format!(", with a certificate until {}", time_text(*expires));
+                return;
+            }
+            format!("its certificate has expired at {}", time_text(*expires))
+        }
+        Some(HttpsState::Missing) => "has no certificate for HTTPS yet".to_owned(),
+        Some(HttpsState::Barred(reason)) => reason.clone(),
+        None => "its agent is too old for HTTPS; upgrade it".to_owned(),
+    };
+
+    if is_needed {
+        at_proxy.state = RouteCondition::NoCertificate;
+        at_proxy.text += &format!(", but {lack}");
+    }
 }
 
 #[cfg(test)]
@@ -146,9 +199,31 @@ mod tests {
                 hosts: Vec::new(),
             };
 
-            let state = of_proxy(&wanted, &proxy, "lb1").map(|found| found.state);
+            let state = of_proxy(&wanted, &proxy, "lb1", Timestamp(0)).map(|found| found.state);
 
             assert_eq!(state, expected, "{exists} {proxy:?}");
+        }
+    }
+
+    #[test]
+    fn a_route_with_https_is_served_only_with_a_valid_certificate() {
+        use RouteCondition::{NoCertificate, Serving};
+        let fingerprint = model::site::Fingerprint([1; 32]);
+        let until = |time| Some(HttpsState::Serving { fingerprint, expires: Timestamp(time) });
+
+        for (https, is_needed, expected) in [
+            (until(11), true, Serving),
+            (until(10), true, NoCertificate),
+            (Some(HttpsState::Missing), true, NoCertificate),
+            (Some(HttpsState::Barred("is not hardened".into())), true, NoCertificate),
+            (None, true, NoCertificate),
+            (Some(HttpsState::Missing), false, Serving),
+        ] {
+            let mut at_proxy = RouteAtProxy { state: Serving, ..RouteAtProxy::default() };
+
+            add_https(&mut at_proxy, https.as_ref(), is_needed, Timestamp(10));
+
+            assert_eq!(at_proxy.state, expected, "{https:?}");
         }
     }
 
@@ -169,7 +244,9 @@ mod tests {
             let host =
                 ProxyHost { node: "n1".into(), reach, serves_service_ports: true, route_support };
 
-            let state = of_host(&wanted(name, true), &host, "n1", None).pop().map(|it| it.state);
+            let state = of_host(&wanted(name, true), &host, "n1", None, Timestamp(0))
+                .pop()
+                .map(|it| it.state);
 
             assert_eq!(state, expected, "{name} {host:?}");
         }

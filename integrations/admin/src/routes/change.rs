@@ -7,13 +7,13 @@ use super::guards::{self, without_healthy};
 use super::{Describer, parse, request, rights};
 use crate::service_ports::{self, ATTEMPTS};
 use crate::weights::require_writable;
-use api::{RouteChange, RouteOutcome};
+use api::{OrderState, RouteChange, RouteOutcome};
 use catalog::acl::{Access, Resource};
 use catalog::routes::{Change, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, StoredRoute};
 use catalog::{Authorizer, IfCached, View};
 use http::StatusCode;
 use model::route::{Host, RouteName};
-use model::{Index, Tenant};
+use model::{Index, Tenant, Timestamp};
 use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -41,6 +41,9 @@ pub async fn set(mut call: Call) -> Result<Answer, Problem> {
         let before = view.route(permissions.tenant(), &name)?;
         let route = request::merged(&request, &name, before.as_ref().map(|it| &it.route))?;
         if before.as_ref().is_some_and(|before| before.route == route) {
+            if let (Some(true), Some(host)) = (request.https, name.host()) {
+                https::retry_order(&call, host).await?;
+            }
             return outcome(&call, &view, &name, before);
         }
 
@@ -107,12 +110,13 @@ fn outcome(
     before: Option<StoredRoute>,
 ) -> Result<Answer, Problem> {
     let permissions = call.authorizer();
+    let time = call.here().reader.now();
     let now = call.here().reader.view();
     let after = now.route(permissions.tenant(), name)?;
 
     let mut outcome = RouteOutcome {
-        before: describe(then, &permissions, before.as_ref())?,
-        after: describe(&now, &permissions, after.as_ref())?,
+        before: describe(then, &permissions, before.as_ref(), time)?,
+        after: describe(&now, &permissions, after.as_ref(), time)?,
         index: now.index().0,
         notes: Vec::new(),
     };
@@ -122,6 +126,11 @@ fn outcome(
     {
         let cause = without_healthy(&stored.route, shown.instances);
         outcome.notes.push(format!("{cause}, so {name} cannot be reached yet"));
+    }
+    if let Some(order) = outcome.after.as_ref().and_then(|shown| shown.order.as_ref())
+        && order.state != OrderState::Running
+    {
+        outcome.notes.push(format!("{}; {}", order.text, order.remedy));
     }
     if let RouteName::Host(host, path) = name
         && path.is_root()
@@ -153,13 +162,14 @@ fn describe(
     view: &View,
     permissions: &Authorizer,
     stored: Option<&StoredRoute>,
+    time: Timestamp,
 ) -> IfCached<Option<api::Route>> {
     let Some(stored) = stored else { return Ok(None) };
 
     if !permissions.service_read(stored.route.service.as_str()) {
         return Ok(Some(api::Route { route: stored.route.name.to_string(), ..Default::default() }));
     }
-    Describer::new(view, permissions).describe(stored).map(Some)
+    Describer::new(view, permissions).with_certificates(time).describe(stored).map(Some)
 }
 
 fn contended(name: &RouteName) -> Problem {

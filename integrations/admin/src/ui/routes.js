@@ -31,6 +31,7 @@ function instances({ Instances, HealthyInstances }) {
 function options(route) {
   const words = [
     route.Route.startsWith(":") && route.Protocol,
+    route.TargetPort && `port ${route.TargetPort}`,
     route.StripPrefix && "strips its prefix",
     route.Sticky && "sticky",
     route.Timeout && `timeout ${route.Timeout}`,
@@ -38,6 +39,22 @@ function options(route) {
     route.Group && `group ${route.Group}`,
   ];
   return short(words.filter(Boolean).join(", "));
+}
+
+/** The expiry of the host's certificate, and what keeps it from the next one. @type {(route: Api.Route) => Child} */
+function certificate({ Certificate, Order }) {
+  if (!Certificate && !Order) return muted("none");
+
+  const isValid = Boolean(Certificate && new Date(Certificate.Expires) > new Date());
+  const isStuck = Boolean(Order && Order.State !== "running");
+
+  let colour = "passing";
+  if (!isValid) colour = isStuck || Certificate ? "critical" : "warning";
+  else if (isStuck) colour = "warning";
+
+  const label = Certificate ? `until ${new Date(Certificate.Expires).toLocaleString()}` : "none yet";
+  const trouble = Order && h("div", {}, muted([Order.Text, Order.Remedy].filter(Boolean).join("; ")));
+  return [badge(colour, label), trouble];
 }
 
 /** The proxies that serve a route are named in a badge. A problem gets its whole sentence. @type {(proxies: Api.RouteAtProxy[]) => Child} */
@@ -92,6 +109,7 @@ export function routes(parameters) {
       service,
       route.Tag ? chips([route.Tag]) : muted("any"),
       instances(route),
+      certificate(route),
       proxies ? states(proxies) : muted("unknown"),
     ];
   };
@@ -106,7 +124,7 @@ export function routes(parameters) {
       render: (rows, typed) => {
         shown = rows.map((it) => it.Route);
         if (rows.length)
-          return table(["Route", "Service", "Tag", "Instances", "Load balancers"], rows.map(cells), "routes");
+          return table(["Route", "Service", "Tag", "Instances", "Certificate", "Load balancers"], rows.map(cells), "routes");
 
         return !typed && h("p", {}, "To add a route, run ", h("code", {}, "rutter route set HOST SERVICE"), ".");
       },

@@ -206,6 +206,13 @@ impl SinkAccess for Access {
         hosts.iter().map(|host| effect.host(host)).collect()
     }
 
+    fn awaits_certificates(&self) -> bool {
+        match self.sites.get() {
+            Some(effect) => effect.borrow().is_waiting,
+            None => self.custody.may_have_keys(),
+        }
+    }
+
     fn note_sinks(&self, running: &[Arc<dyn SinkAccess>]) {
         let of_haproxy =
             running.iter().filter_map(|it| (&**it as &dyn Any).downcast_ref::<Access>());

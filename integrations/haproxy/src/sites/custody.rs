@@ -5,6 +5,7 @@ use crate::process::file::is_ours;
 use crate::render::head;
 use crate::settings::{self, Traffic};
 use gocompat::settings::Settings;
+use model::NodeName;
 use rutter_core::Finding;
 use std::io;
 use std::path::PathBuf;
@@ -24,6 +25,8 @@ pub struct Custody {
     pub opens_ports: bool,
     /// The groups whose keys it asks for.
     pub groups: Vec<String>,
+    /// The name of this node, for remedies.
+    pub node: NodeName,
     /// Whether another sink is not hardened. Its HAProxy has the same user, so its labels could read this sink's files.
     exposure: watch::Sender<bool>,
     has_ended: AtomicBool,
@@ -31,7 +34,7 @@ pub struct Custody {
 
 impl Custody {
     /// Touches no file.
-    pub fn new(settings: &Settings) -> Custody {
+    pub fn new(settings: &Settings, node: NodeName) -> Custody {
         let config = PathBuf::from(settings.text(&settings::CONFIG));
 
         Custody {
@@ -40,6 +43,7 @@ impl Custody {
             is_hardened: Traffic::new(settings, false).is_hardened(),
             opens_ports: settings.truth(&settings::BIND_HTTP_HTTPS),
             groups: settings.texts(&settings::GROUPS).to_vec(),
+            node,
             exposure: watch::Sender::new(false),
             has_ended: AtomicBool::new(false),
         }

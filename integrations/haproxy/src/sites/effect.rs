@@ -6,9 +6,9 @@ use super::leaf::Leaf;
 use super::list::covers;
 use super::wishes::Wishes;
 use super::worker::Entries;
-use model::Timestamp;
 use model::route::{Group, Host, RouteName};
 use model::site::{Challenge, Fingerprint};
+use model::{NodeName, Timestamp};
 use rutter_core::{Finding, FindingKind, HostAtEdge, HttpsState, KeyGrant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -30,6 +30,7 @@ pub struct Effect {
     pub(super) wishes: Arc<Wishes>,
     pub(super) received: Arc<Received>,
     pub(super) obstacle: Option<Obstacle>,
+    pub(super) node: NodeName,
     /// The worker that was read; `None` if HAProxy does not respond.
     pub worker: Option<u32>,
     pub(super) delivered: Certificates,
@@ -232,12 +233,15 @@ impl Effect {
             return None;
         }
 
+        let node = &self.node;
         Some(match first {
             Some(group) => format!(
-                "is not granted the keys of the group {group}; run `rutter nodes grant NODE -group={group}`"
+                "is not granted the keys of the group {group}; run `rutter nodes grant {node} -group={group}`"
             ),
-            None => "is granted no group, so it gets no private keys; run `rutter nodes grant NODE -group=NAME`"
-                .to_owned(),
+            None => format!(
+                "is granted no group, so it gets no private keys; run `rutter nodes grant {node} -group={}`",
+                api::INVITED_GROUP
+            ),
         })
     }
 

@@ -97,6 +97,7 @@ impl Loader {
 
         let mut step = Step { effect, next: None };
         step.effect.obstacle = Obstacle::of(&custody);
+        step.effect.node = custody.node.clone();
         step.effect.is_waiting = custody.store.is_waiting();
 
         if let Err(error) = self.follow(&mut step) {

@@ -49,6 +49,7 @@ fn when(call: &Call) -> Option<When> {
             When::Always
         }
         "/v1/rutter/routes" | "/v1/rutter/route-domains/" => When::Always,
+        "/v1/rutter/route-acme" | "/v1/rutter/route-certificates" => When::Always,
         "/v1/rutter/drains/" => When::Always,
         "/v1/rutter/drain-tag/" if call.request.head.method != Method::GET => When::Always,
         "/v1/query/" if call.rest.ends_with(b"/execute") => When::Distant,

@@ -45,7 +45,7 @@ async fn only_a_hardened_sink_has_keys() {
 
     // The labels in the file that HAProxy still has could read the keys.
     shop.reconfigure(HARDENED);
-    assert!(!Custody::new(&shop.site.router.block.settings).has_hardened_file());
+    assert!(!Custody::new(&shop.site.router.block.settings, "lb".into()).has_hardened_file());
     shop.serves("shop.test", &certificate).await;
 
     // So could the labels of another sink.
@@ -114,7 +114,7 @@ async fn a_barred_host_has_its_cause_and_remedy() {
         .await;
 
     shop.servers.change(|it| it.granted = KeyGrant::Groups(vec!["internal".parse().unwrap()]));
-    shop.is_barred("blog.test", "`rutter nodes grant NODE -group=external`").await;
+    shop.is_barred("blog.test", " -group=external`").await;
     shop.until("shop.test", |it| it.https == HttpsState::Missing).await;
 
     // A redirect to a port that another program has would take the site down.

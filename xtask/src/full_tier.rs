@@ -17,7 +17,7 @@ const PROGRAMS: &str = "
     javac=default-jdk-headless mvn=maven dh=debhelper strip=binutils
     ip=iproute2 nft=nftables setcap=libcap2-bin sysctl=procps dbus-daemon=dbus-daemon systemd-analyze=systemd
     haproxy=haproxy nginx=nginx dnsmasq=dnsmasq-base named=bind9 unbound=unbound prometheus=prometheus etcd=etcd-server
-    gunicorn=gunicorn supervisord=supervisor
+    gunicorn=gunicorn supervisord=supervisor pebble=pebble
     prometheus-alertmanager=prometheus-alertmanager tinyproxy=tinyproxy-bin
     uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3 redis-server=redis-server pg_ctlcluster=postgresql";
 

@@ -28,6 +28,7 @@ pub mod netns;
 pub mod nginx;
 pub mod own_machine;
 pub mod packet;
+pub mod pebble;
 mod registration;
 pub mod relay;
 pub mod server;

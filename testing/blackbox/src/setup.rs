@@ -13,6 +13,7 @@ use crate::binary::rutter;
 use crate::cluster::eventually;
 use crate::commands::Cli;
 use crate::netns::{Host, Network};
+use crate::pebble::{self, Pebble};
 use crate::server::Process;
 use crate::several_servers;
 use crate::tools::{printed, require};
@@ -38,6 +39,13 @@ impl Site {
         let address = Ipv4Addr::new(10, 0, 0, number);
         self.network.connect_this_process(address)?;
         Ok(address)
+    }
+
+    /// Starts a CA at 10.0.0.`number`.
+    pub fn pebble(&self, number: u8, settings: pebble::Settings) -> Result<Pebble> {
+        let address = Ipv4Addr::new(10, 0, 0, number);
+
+        Pebble::start(self.network.host("ca", address)?, address, settings)
     }
 
     /// An empty machine at 10.0.0.`number`.

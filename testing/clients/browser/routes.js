@@ -32,9 +32,9 @@ module.exports = {
     for (const tag of ["blue", "green"]) await deploy(tag, "passing");
     await api("PUT", "rutter/routes", { Route: "shop.example", Service: "web", Tag: "blue" });
     await api("PUT", "rutter/routes", { Route: "preview.example", Service: "web", Tag: "green" });
-    await api("PUT", "rutter/routes", { Route: "office.example", Service: "web", Group: "internal" });
+    await api("PUT", "rutter/routes", { Route: "office.example", Service: "web", Group: "internal", HTTPS: true });
     await sees(row(page, "shop.example"), ": serving");
-    await sees(row(page, "office.example"), "no load balancer");
+    for (const text of ["no load balancer", "none yet", "no CA is set up"]) await sees(row(page, "office.example"), text);
 
     // The service still has a healthy instance, but the shop is down.
     await deploy("blue", "critical");

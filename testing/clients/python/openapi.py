@@ -189,6 +189,13 @@ def routes(call: Client) -> None:
     assert call("readRouteStates", request="shop.example/api/users")["Routes"]
     assert call("removeRoute", route="shop.example/api")["Before"]
 
+    # Without the agreement to its terms, no CA is contacted.
+    call("setAcmeAccount", body={"Email": "ops@shop.example"}, status=400)
+    assert call("readAcmeAccount") == call("removeAcmeAccount")
+    call("storeSiteCertificate", body={"PEM": "no certificate"}, status=400)
+    assert not call("listSiteCertificates")
+    assert not call("removeSiteCertificate", name="shop.example")["Changed"]
+
     call("allowDomain", "shop.example", service=["web", "api"])
     call("disallowDomain", "shop.example", service=["api"])
     assert call("listDomainRules") == call("readDomainRule", "shop.example")

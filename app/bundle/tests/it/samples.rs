@@ -51,6 +51,8 @@ pub fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/config/" => return (format!("{pattern}service-intentions/web"), ""),
         "/v1/config" => r#"{"Kind":"mesh"}"#,
         "/v1/query" => r#"{"Name":"new","Service":{"Service":"web"}}"#,
+        "/v1/rutter/route-acme" => "{}",
+        "/v1/rutter/route-certificates" => return (format!("{pattern}?name=a.example"), "{}"),
         "/v1/rutter/route-states" => return (format!("{pattern}?request=a.example"), ""),
         "/v1/rutter/routes" => {
             return (

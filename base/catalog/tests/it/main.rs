@@ -30,6 +30,7 @@ mod routes;
 mod samples;
 mod shared_apps;
 mod shared_changes;
+mod sites;
 mod sources;
 mod steering;
 mod tenures;

@@ -46,6 +46,8 @@ fn the_words_and_fields_of_a_newer_agent_are_printed() -> Result<()> {
         ("route list", r#"[{"Service": "novel", "New": 1}]"#),
         ("route set a.example web", r#"{"After": {"Service": "novel", "New": 1}, "New": 1}"#),
         ("route remove a.example", r#"{"Before": {"Route": "novel", "New": 1}, "New": 1}"#),
+        ("route acme", r#"{"Directory": "novel", "New": 1}"#),
+        ("route certificate", r#"[{"Issuer": "novel", "New": 1}]"#),
         ("route domains", r#"[{"Domain": "novel", "New": 1}]"#),
         ("operator agents", r#"{"ShutOut": ["novel"], "New": 1}"#),
         ("operator history", r#"{"Age": "novel", "New": 1}"#),

@@ -252,6 +252,11 @@ fn data_of_format_20_is_served_unchanged_with_its_routes_and_domains() -> Result
     check(20).map(drop)
 }
 
+#[test]
+fn data_of_format_21_is_served_unchanged_with_its_certificate() -> Result<()> {
+    check(21).map(drop)
+}
+
 /// The release e4f95ea3 has written it, in the old encodings of what format 18 stores as types.
 #[test]
 fn data_of_format_16_keeps_drains_minimums_and_silences() -> Result<()> {

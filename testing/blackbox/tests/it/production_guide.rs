@@ -16,6 +16,7 @@ use blackbox::cluster::eventually;
 use blackbox::expect::contains;
 use blackbox::manual::Page;
 use blackbox::netns::{Host, Network};
+use blackbox::pebble::{Pebble, Settings};
 use blackbox::setup::recovery_secret;
 use blackbox::tools::{require, run};
 use nix::unistd::geteuid;
@@ -143,6 +144,15 @@ fn with_machines(
     download: fn(&Path) -> Result<PathBuf>,
     scenario: impl FnOnce(&mut Machines) -> Result<()>,
 ) -> Result<()> {
+    in_network(logins, download, |_, machines| scenario(machines))
+}
+
+/// Like [`with_machines`], for a scenario that adds hosts of its own.
+fn in_network(
+    logins: &[(&'static str, Login)],
+    download: fn(&Path) -> Result<PathBuf>,
+    scenario: impl FnOnce(&Network, &mut Machines) -> Result<()>,
+) -> Result<()> {
     require(&["haproxy", "/usr/bin/python3"]);
     require(&["curl", "dig", "ip", "make", "nsenter", "setpriv", "tar", "timeout", "unshare"]);
     if !geteuid().is_root() && logins.iter().any(|(_, login)| matches!(login, Login::Root)) {
@@ -171,7 +181,7 @@ fn with_machines(
         machines.insert(name, Machine::log_in(host, home, &tools, login)?);
     }
 
-    scenario(&mut machines)
+    scenario(&network, &mut machines)
         .with_context(|| machines.values().map(Machine::logs).collect::<String>())
 }
 
@@ -187,6 +197,10 @@ fn program(directory: &Path) -> Result<PathBuf> {
 struct Clipboard {
     invitation: String,
     recovery_secret: String,
+    /// The flags that put Pebble in the place of Let's Encrypt, for `rutter route acme`.
+    ca_flags: String,
+    /// The flags that stand for the site's public DNS record and the system's roots, for curl.
+    curl_flags: String,
 }
 
 impl Clipboard {
@@ -205,6 +219,12 @@ impl Clipboard {
         if command.starts_with("rutter init -restore") {
             return format!("echo {} | {command}", self.recovery_secret);
         }
+        if command.starts_with("rutter route acme") {
+            return format!("{command} {}", self.ca_flags);
+        }
+        if command.starts_with("curl") && command.contains("shop.example") {
+            return format!("{command} {}", self.curl_flags);
+        }
         command.replace("INVITATION", &self.invitation)
     }
 }
@@ -213,9 +233,8 @@ fn on<'m>(machines: &'m mut Machines, name: &str) -> Result<&'m mut Machine> {
     machines.get_mut(name).with_context(|| format!("there is no machine {name}"))
 }
 
-fn follow_the_guide(machines: &mut Machines, page: &str) -> Result<()> {
+fn follow_the_guide(machines: &mut Machines, page: &str, mut clipboard: Clipboard) -> Result<()> {
     let guide = std::fs::read_to_string(workspace().join("docs/manual").join(page))?;
-    let mut clipboard = Clipboard::default();
 
     let mut parts = guide.split("<!-- on: ");
     let introduction = Page::read(parts.next().unwrap_or_default());
@@ -272,7 +291,7 @@ fn the_guide_for_an_own_ca_leads_to_a_secured_cluster_and_restores_it() -> Resul
     let logins = ["s1", "s2", "s3", "a1"].map(|name| (name, Login::User));
 
     with_machines(&logins, archive, |machines| {
-        follow_the_guide(machines, "own-ca.md")?;
+        follow_the_guide(machines, "own-ca.md", Clipboard::default())?;
         check_the_result(machines)
     })
 }
@@ -282,8 +301,13 @@ fn the_guide_for_an_own_ca_leads_to_a_secured_cluster_and_restores_it() -> Resul
 fn the_production_guide_leads_to_a_protected_cluster_and_restores_it() -> Result<()> {
     let logins = ["s1", "s2", "s3", "a1", "lb"].map(|name| (name, Login::Root));
 
-    with_machines(&logins, archive, |machines| {
-        follow_the_guide(machines, "production.md")?;
+    in_network(&logins, archive, |network, machines| {
+        let [balancer, ca] = [5, 8].map(|number| Ipv4Addr::new(10, 0, 0, number));
+        let pebble = Pebble::start(network.host("ca", ca)?, ca, Settings::for_sites_at(balancer))?;
+        let curl_flags = format!("--connect-to ::{balancer}: --cacert {}", pebble.root().display());
+        let clipboard = Clipboard { ca_flags: pebble.flags(), curl_flags, ..Clipboard::default() };
+
+        follow_the_guide(machines, "production.md", clipboard)?;
 
         for machine in machines.values_mut() {
             let exposed =
@@ -296,7 +320,11 @@ fn the_production_guide_leads_to_a_protected_cluster_and_restores_it() -> Result
         contains(&server.run("curl -sS http://10.0.0.2:8500/")?, &["(status 7)"])?;
         eventually("a healthy cluster after the restore", || {
             contains(&server.run("rutter status")?, &["5 alive", "Nothing needs attention"])
-        })
+        })?;
+
+        let orders = pebble.orders_for("shop.example");
+        ensure!(orders.len() == 1, "the restore has ordered again: {orders:?}");
+        Ok(())
     })
 }
 

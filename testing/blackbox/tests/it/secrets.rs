@@ -3,6 +3,7 @@
 //! A secret that begins with `PLANTED` may appear nowhere. One that begins with `PRINTED` is the output of a failing
 //! command, which only the agent's own log and the complaints of its sinks may quote.
 
+mod certificates;
 mod peers;
 mod requests;
 
@@ -54,6 +55,7 @@ fn no_planted_secret_is_reported_when_everything_fails() -> Result<()> {
         server.client().put_ok("/v1/kv/printed", "PRINTED_stored_value")?;
         requests::write_auth_methods(&server, &peers, &mut outputs)?;
         requests::send_wrong_credentials(&server, &mut outputs)?;
+        certificates::store_key(&server, &peers, &mut outputs)?;
 
         // The webhook starts later, so that each alert has the output of a check.
         let services =
@@ -112,6 +114,11 @@ impl Default for Outputs {
 }
 
 impl Outputs {
+    /// Searches all later texts for a secret that cannot begin with `PLANTED`.
+    fn plant(&mut self, secret: &str) {
+        self.planted = Regex::new(&format!("{}|{}", self.planted, regex::escape(secret))).unwrap();
+    }
+
     /// Adds a text that may quote the output of a failing command.
     fn add_own(&mut self, place: &str, text: &str) {
         self.search(&self.planted.clone(), place, text);

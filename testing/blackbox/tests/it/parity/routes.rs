@@ -38,6 +38,7 @@ const GROUPS: &[&str] = &[
      rutter/weights/ rutter/weights/web rutter/drains/ rutter/drains/web \
      rutter/service-ports/ rutter/service-ports/web rutter/session-keys/SESSION \
      rutter/routes rutter/routes?service=web rutter/route-domains/ rutter/route-domains/routed.example \
+     rutter/route-acme rutter/route-certificates \
      connect/intentions connect/intentions/ABSENT connect/intentions/exact?source=cache&destination=web \
      connect/intentions/match?by=destination&name=web connect/intentions/check?source=cache&destination=web \
      connect/ca/roots connect/ca/configuration agent/connect/ca/roots \

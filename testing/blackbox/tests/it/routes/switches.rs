@@ -1,84 +1,17 @@
-//! A secured cluster with two load balancers, in which a CI job holds only the token of the service `web`.
-//!
-//! The judges are clients that count their failed requests at each load balancer.
+//! Switches of a route at two load balancers. The judges are clients that count their failed requests at each.
 
+use super::cluster::{Cluster, TOOLS, WAIT};
 use anyhow::{Result, ensure};
-use blackbox::cluster::eventually;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
-use blackbox::setup::{Machine, Site};
-use blackbox::tools::run;
-use blackbox::traffic::{Backend, Traffic};
-use std::net::{Ipv4Addr, SocketAddr};
-
-const TOOLS: &[&str] = &["haproxy", "ip", "nsenter", "unshare"];
+use blackbox::traffic::Traffic;
+use std::net::SocketAddr;
 
 /// The last numbers of the load balancers' addresses.
 const BALANCERS: [u8; 2] = [5, 6];
 
-/// A starved machine must not end a wait.
-const WAIT: &str = "-wait=2m";
-
-struct Cluster {
-    job: Machine,
-    balancers: Vec<Machine>,
-    server: Machine,
-    /// The address of the test itself, where the instances run.
-    own_address: Ipv4Addr,
-    site: Site,
-}
-
 impl Cluster {
-    /// Starts it without load balancers.
-    fn start() -> Result<Cluster> {
-        let site = Site::new()?;
-        let own_address = site.connect_this_process(9)?;
-
-        let mut server = site.machine("s1", 1)?;
-        server.init(&[])?;
-        let mut job = site.machine("ci", 2)?;
-        job.join(&server.rutter(&["invite", "-service=web"])?, &[])?;
-
-        Ok(Cluster { job, balancers: Vec::new(), server, own_address, site })
-    }
-
-    fn add_balancer(&mut self, number: u8) -> Result<()> {
-        let invitation = self.server.rutter(&["invite", "-load-balancer", "-hardened"])?;
-        let mut balancer = self.site.machine(&format!("lb{number}"), number)?;
-
-        let joined = balancer.join(&invitation, &[]);
-        self.balancers.push(balancer);
-        joined
-    }
-
-    /// Starts and registers an instance that has this tag, and responds with it.
-    fn deploy(&self, tag: &str) -> Result<Backend> {
-        let backend = Backend::start_at(tag, SocketAddr::from((self.own_address, 0)))?;
-        let place = format!("-address={} -port={}", self.own_address, backend.addr.port());
-
-        self.succeeds(&format!("services register -name=web -id=web-{tag} -tag={tag} {place}"))?;
-        self.comes_to(&format!("services find web -tag={tag}"), &["status: 0"])?;
-        Ok(backend)
-    }
-
-    /// Runs a command of the job, and returns its exit code with all that it has printed.
-    fn outcome(&self, line: &str) -> Result<String> {
-        let output = self.job.command(&Vec::from_iter(line.split(' '))).output()?;
-        let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
-
-        Ok(format!("{}\n{printed}", output.status))
-    }
-
-    fn succeeds(&self, line: &str) -> Result<()> {
-        contains(&self.outcome(line)?, &["status: 0"])
-    }
-
-    /// Repeats a command until its outcome has all these parts.
-    fn comes_to(&self, line: &str, parts: &[&str]) -> Result<()> {
-        eventually(line, || contains(&self.outcome(line)?, parts))
-    }
-
     /// Routes the shop to blue, and waits until the job has heard of both load balancers.
     fn publish_with_two_balancers(&mut self) -> Result<()> {
         for number in BALANCERS {
@@ -90,19 +23,6 @@ impl Cluster {
             "why shop.example/cart",
             &["status: 0", "on lb5 leads to 1 instance", "on lb6 leads to 1 instance"],
         )
-    }
-}
-
-impl Drop for Cluster {
-    /// HAProxy outlives its agent.
-    fn drop(&mut self) {
-        for balancer in &mut self.balancers {
-            balancer.kill();
-
-            if let Ok(pid) = std::fs::read_to_string(balancer.dir().join("run/haproxy.pid")) {
-                let _has_ended = run(&["kill", pid.trim()]);
-            }
-        }
     }
 }
 

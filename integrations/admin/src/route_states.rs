@@ -1,7 +1,7 @@
 //! `GET /v1/rutter/route-states`: what each proxy does for some routes, for `route set -wait`, `why` and the web UI.
 //!
-//! The agent that gets the request asks the proxies directly, so the caller needs only `service:read` for the route's
-//! service, and the states are known while the servers are down.
+//! A node that has the routes asks the proxies directly, so the caller needs only `service:read` for the route's service,
+//! and a load balancer knows the states while the servers are down. Any other agent passes the request to its server.
 //!
 //! `request` reads a URL, and `verdict` puts the responses into words.
 
@@ -14,7 +14,7 @@ use api::{RouteAtProxies, RouteStates};
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, View};
 use model::route::{Group, RouteName};
-use model::{Index, Timestamp};
+use model::{Index, Tenant, Timestamp};
 use request::Request;
 use rutter_core::{ProxyAnswer, ProxyHost, ProxyQuestion, ProxyReach, RouteSupport};
 use rutter_http::Context;
@@ -47,7 +47,11 @@ struct Reply {
 }
 
 /// Reports on each `route`, or on the route that a `request` takes. With `index`, this agent first catches up to it.
-pub async fn states(call: Call) -> Result<Answer, Problem> {
+pub async fn states(mut call: Call) -> Result<Answer, Problem> {
+    if let Some(answer) = from_server(&mut call).await {
+        return Ok(answer);
+    }
+
     let names = call.query.all("route").map(parse::<RouteName>).collect::<Result<Vec<_>, _>>()?;
     let request = call.query.given("request").map(parse::<Request>).transpose()?;
     let is_valid = match request {
@@ -87,6 +91,20 @@ pub async fn states(call: Call) -> Result<Answer, Problem> {
         other_routes: found.other_routes,
         ..survey(&call.context, &permissions, &found.wanted).await
     }))
+}
+
+/// Routes come only with all instances, which an agent should not fetch for one question.
+///
+/// After any error, such as the refusal of an older server, the agent fetches them after all.
+async fn from_server(call: &mut Call) -> Option<Answer> {
+    let reader = &call.here().reader;
+    let has_routes = reader.view().domain_rules(Tenant::DEFAULT).is_ok();
+    if has_routes || !call.may_forward() || !reader.contact().has_leader {
+        return None;
+    }
+
+    let answer = call.forward(true).await.ok()??;
+    answer.status.is_success().then_some(answer)
 }
 
 /// What the catalog says about the names of a request, as far as the caller may read it.

@@ -64,7 +64,7 @@ fn when(call: &Call) -> Option<When> {
         "/v1/rutter/diff" | "/v1/rutter/diff/" => When::Requested,
         "/v1/rutter/blame" | "/v1/rutter/blame/" => When::Requested,
         "/v1/rutter/import/acl/" => When::Filtered,
-        "/v1/txn" | "/v1/rutter/status" => When::Requested,
+        "/v1/txn" | "/v1/rutter/status" | "/v1/rutter/route-states" => When::Requested,
         "/v1/query" | "/v1/query/" | "/v1/rutter/audit" | "/v1/rutter/quotas" => When::Filtered,
         other if other.starts_with("/v1/acl/") || other.starts_with("/v1/connect/intentions") => {
             When::Filtered

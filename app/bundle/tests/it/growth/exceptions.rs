@@ -81,7 +81,6 @@ pub const AT_AGENTS: &[Exception] = &[
             "/v1/rutter/labels/services?word=web",
             "/v1/rutter/min-healthy/web?count=2",
             "/v1/rutter/overview/services",
-            "/v1/rutter/route-states?request=a.example",
             "/v1/rutter/service-metrics",
             "/v1/rutter/status",
             "/v1/rutter/vips",

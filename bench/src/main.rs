@@ -125,6 +125,12 @@ const BENCHES: &[Bench] = &[
         seconds: 120,
         needs: &[HAPROXY, NGINX],
     },
+    Bench {
+        name: "haproxy-certificates",
+        run: haproxy::requests::certificates::run,
+        seconds: 60,
+        needs: &[HAPROXY, IP, NGINX],
+    },
     Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
     Bench { name: "templates", run: templates::run, seconds: 20, needs: &[] },
     Bench { name: "cluster", run: cluster::run, seconds: 190, needs: &[ETCD] },

@@ -3,6 +3,7 @@
 //! Each HAProxy has a network namespace and an nginx of its own, so that it listens at the default addresses and ports.
 //! Only HAProxy's CPU time counts, so a debug build of rutter gives the same figures as an optimised one.
 
+pub mod certificates;
 pub mod routes;
 
 use std::process::Command;

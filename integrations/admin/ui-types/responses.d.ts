@@ -423,6 +423,7 @@ declare namespace Api {
     Status: string;
     Services: string[];
     Policies: string[];
+    Groups?: string[];
     LoadBalancer: boolean;
     Version: string;
     LastContact?: string;
@@ -448,6 +449,8 @@ declare namespace Api {
     Service: string;
     Tag: string;
     Group: string;
+    TargetPort: string;
+    HTTPS: boolean;
     Proxies: RouteAtProxy[];
   }
   export interface RouteAtProxy {
@@ -455,12 +458,16 @@ declare namespace Api {
     Sink: string;
     State: string;
     Instances: number;
+    Certificate: string;
+    CertificateExpires: string;
     Text: string;
   }
   export interface Route {
     Route: string;
     Service: string;
     Tag: string;
+    TargetPort?: string;
+    HTTPS?: boolean;
     StripPrefix: boolean;
     Timeout: string;
     Sticky: boolean;
@@ -470,7 +477,22 @@ declare namespace Api {
     Owner: string;
     Instances: number;
     HealthyInstances: number;
+    Certificate?: SiteCertificate;
+    Order?: CertificateOrder;
     ModifyIndex: number;
+  }
+  export interface SiteCertificate {
+    Names: string[];
+    Fingerprint: string;
+    Issuer: string;
+    Expires: string;
+    Uploaded: boolean;
+    Renewal?: string;
+  }
+  export interface CertificateOrder {
+    State: string;
+    Text: string;
+    Remedy: string;
   }
   export interface Sink {
     Kind: string;

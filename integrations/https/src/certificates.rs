@@ -62,12 +62,7 @@ pub async fn upload(mut call: Call) -> Result<Answer, Problem> {
     unrouted.retain(|name| !has_route(&view, name));
     certificate.source = CertificateSource::Uploaded { unrouted };
 
-    let is_stored = |name| {
-        view.certificate_for(TENANT, name).is_some_and(|it| {
-            it.fingerprint == certificate.fingerprint && it.chain == certificate.chain
-        })
-    };
-    let changed = !certificate.names.iter().all(is_stored);
+    let changed = !is_stored(&view, &certificate);
     if changed && !store::write_for(&call, [Change::Upload(certificate.clone(), rights)]).await? {
         return Err(Problem::Bad(format!(
             "a name has just got another owner, or the datacenter has {MAX_CERTIFICATES} certificates; nothing changed"
@@ -226,6 +221,14 @@ fn may_read(view: &View, permissions: &Authorizer, name: &Host) -> bool {
     let owner = view.host_owner(TENANT, name).ok().flatten();
 
     permissions.operator_read() || owner.is_some_and(|it| permissions.service_read(it.0.as_str()))
+}
+
+fn is_stored(view: &View, upload: &SiteCertificate) -> bool {
+    let Some(stored) = view.certificate_for(TENANT, &upload.names[0]) else { return false };
+
+    stored.chain == upload.chain
+        && stored.source == upload.source
+        && view.chosen_names(TENANT, stored) == upload.names
 }
 
 fn has_route(view: &View, name: &Host) -> bool {

@@ -168,8 +168,8 @@ impl Orderer {
                     self.replace_account().await;
                 }
             }
-            Err(Stop::Unstored(_)) => sleep(WRITE_PAUSE).await,
-            Err(Stop::Superseded) => {}
+            // Whatever has refused the write may do so again.
+            Err(Stop::Unstored(_) | Stop::Superseded) => sleep(WRITE_PAUSE).await,
         }
     }
 
@@ -217,9 +217,12 @@ impl Running {
 
     /// Waits for the end of an order; `None` if none runs.
     async fn next(&mut self) -> Option<Result<(), Stop>> {
-        let (id, result) = match self.tasks.join_next_with_id().await? {
-            Ok(ended) => ended,
-            Err(error) => (error.id(), Err(Stop::Superseded)),
+        let (id, result) = loop {
+            match self.tasks.join_next_with_id().await? {
+                Ok(ended) => break ended,
+                Err(error) if error.is_cancelled() => {}
+                Err(panic) => break (panic.id(), Err(Stop::Superseded)),
+            }
         };
 
         let ended = self.handles.iter().find(|(_, handle)| handle.id() == id);

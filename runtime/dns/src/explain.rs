@@ -237,19 +237,15 @@ impl Names for Live {
             }
             _ => Vec::new(),
         };
-        let preference = (scheme == CONSUL && !instances.is_empty())
-            .then(|| near::preference(encoder, &encoded, &lookup, asked.qtype))
-            .flatten();
-        if let Some(preference) = preference.as_ref().filter(|it| it.omits_far()) {
-            near::omit_far(view, preference, &mut instances);
+
+        let mut preference = None;
+        if scheme == CONSUL && !instances.is_empty() {
+            preference = near::preference(encoder, &encoded, &lookup, asked.qtype);
+            near::omit_far(view, preference.as_ref(), &mut instances);
         }
-        let not_cached = rows.not_cached.take();
-        Some(NameAnswer {
-            instances,
-            preference,
-            not_cached,
-            ..summary(reply, &out, encoded.may_hide)
-        })
+
+        let answer = summary(reply, &out, encoded.may_hide);
+        Some(NameAnswer { instances, preference, not_cached: rows.not_cached.take(), ..answer })
     }
 
     fn records(&self, view: &View, zone: &str) -> Option<Vec<ZoneRecord>> {

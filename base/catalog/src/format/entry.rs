@@ -337,10 +337,7 @@ impl TryFrom<wire::Command> for Command {
             CommandKind::SetMinimum(set) => Command::SetMinimum(Box::new(set.into())),
             CommandKind::PutSilence(it) => Command::PutSilence(Box::new((*it).into())),
             CommandKind::RemoveSilence(it) => Command::RemoveSilence(Box::new((*it).into())),
-            CommandKind::PutCoordinates(rows) => {
-                let rows = rows.items.into_iter().map(TryInto::try_into);
-                Command::PutCoordinates(rows.collect::<Result<_, _>>()?)
-            }
+            CommandKind::PutCoordinates(rows) => Command::PutCoordinates(each(rows.items)?),
             CommandKind::PutVipRange(it) => {
                 Command::PutVipRange(wire::vips::parse(&it.range)?, model::Nanos(it.hold_ns))
             }
@@ -351,6 +348,10 @@ impl TryFrom<wire::Command> for Command {
             CommandKind::Restore(restore) => Command::Restore(Box::new((*restore).try_into()?)),
         })
     }
+}
+
+fn each<M, T: TryFrom<M, Error = Fault>, C: FromIterator<T>>(messages: Vec<M>) -> Result<C, Fault> {
+    messages.into_iter().map(T::try_from).collect()
 }
 
 impl From<wire::TakeLease> for TakeLease {

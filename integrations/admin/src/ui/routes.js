@@ -124,7 +124,11 @@ export function routes(parameters) {
       render: (rows, typed) => {
         shown = rows.map((it) => it.Route);
         if (rows.length)
-          return table(["Route", "Service", "Tag", "Instances", "Certificate", "Load balancers"], rows.map(cells), "routes");
+          return table(
+            ["Route", "Service", "Tag", "Instances", "Certificate", "Load balancers"],
+            rows.map(cells),
+            "routes",
+          );
 
         return !typed && h("p", {}, "To add a route, run ", h("code", {}, "rutter route set HOST SERVICE"), ".");
       },

@@ -40,9 +40,11 @@ pub(super) fn preference(
 /// Adds the cause to the instances that would be served if they were near.
 pub(super) fn omit_far(
     view: &View,
-    preference: &Preference,
+    preference: Option<&Preference>,
     instances: &mut [(NodeName, InstanceId, Causes)],
 ) {
+    let Some(preference) = preference.filter(|it| it.omits_far()) else { return };
+
     let zone = &preference.availability_zone;
     let is_far = |node: &NodeName, id: &InstanceId| {
         let offer = view.listed(&NodeKey::new(Tenant::DEFAULT, node).instance(id))?;

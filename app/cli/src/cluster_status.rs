@@ -39,6 +39,9 @@ pub struct Status {
     /// Wait until nothing needs attention, or with -ready until the agent is ready; by default for 2m
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "2m", value_parser = crate::status::duration)]
     wait: Option<Duration>,
+    /// Also exit with 2 if a part of the cluster cannot be seen, as with a token that may not read it
+    #[arg(long)]
+    strict: bool,
     #[command(flatten)]
     size: ExpectedSize,
     /// Output format
@@ -102,6 +105,12 @@ impl Status {
         client: &Client,
         status: &ClusterStatus,
     ) -> Result<Option<String>, ClientError> {
+        if self.strict
+            && let Some(unseen) = status.unseen.first()
+        {
+            return Ok(Some(format!("could not see everything: {}", unseen.text)));
+        }
+
         let must_be_ready = self.ready || self.wait.is_some();
         if status.leader.is_none() {
             return Ok(must_be_ready.then(|| "the agent knows no leader".to_owned()));

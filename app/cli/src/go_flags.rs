@@ -2,7 +2,7 @@
 //!
 //! A long flag has one dash or two. Its value is the next argument, even if that begins with a dash. A
 //! boolean accepts a value only after `=`. Where a command ends with arbitrary arguments (a value to
-//! store, a program to run), the first positional argument ends the flags.
+//! store, a program to run), the first positional argument ends the flags. Only `lock` reads on until its program.
 
 use clap::{Arg, ArgAction, Command};
 use client::flags::go_bool;
@@ -14,13 +14,14 @@ pub fn translate(tree: &Command, arguments: Vec<OsString>) -> Vec<OsString> {
     let mut translated: Vec<OsString> = arguments.next().into_iter().collect();
     let mut command = tree;
     let mut has_positional = false;
+    // The argument before a program. It is held back, because clap takes no flag after it.
+    let mut held = None;
     while let Some(argument) = arguments.next() {
-        let Some(text) = argument.to_str() else {
-            translated.push(argument);
-            continue;
-        };
+        // A word that is no text is neither a flag nor a subcommand.
+        let text = argument.to_str().unwrap_or_default();
         if text == "--" {
             translated.push(argument);
+            translated.extend(held.take());
             break;
         }
         if translated.len() == 1 && matches!(text, "-v" | "-version" | "--version") {
@@ -42,8 +43,11 @@ pub fn translate(tree: &Command, arguments: Vec<OsString>) -> Vec<OsString> {
         } else if !has_positional && let Some(below) = command.find_subcommand(text) {
             command = below;
             translated.push(argument);
+        } else if held.is_none() && has_argument_before_program(command) {
+            held = Some(argument);
         } else if command.get_positionals().any(Arg::is_allow_hyphen_values_set) {
             translated.push("--".into());
+            translated.extend(held.take());
             translated.push(argument);
             break;
         } else {
@@ -51,8 +55,16 @@ pub fn translate(tree: &Command, arguments: Vec<OsString>) -> Vec<OsString> {
             translated.push(argument);
         }
     }
+    translated.extend(held);
     translated.extend(arguments);
     translated
+}
+
+/// Whether the command is like `lock PREFIX PROGRAM`. No program begins with a dash, so flags may come between the two.
+fn has_argument_before_program(command: &Command) -> bool {
+    let mut names = command.get_positionals().filter_map(Arg::get_value_names);
+
+    names.any(|names| matches!(names, [_, second] if second == "PROGRAM"))
 }
 
 /// The long flag without its dashes. `-h` and `-1` are not long flags; `-n` is if the command defines it.
@@ -150,6 +162,8 @@ mod tests {
     #[test]
     fn arguments_of_a_program_and_values_are_not_parsed_as_flags() {
         check("rutter lock p sh -ec x", "rutter lock -- p sh -ec x");
+        check("rutter lock p -timeout 5s sh -ec x", "rutter lock --timeout=5s -- p sh -ec x");
+        check("rutter lock p -- sh", "rutter lock -- p sh");
         check("rutter lock -- p -x", "rutter lock -- p -x");
         check("rutter kv put a -cas", "rutter kv put -- a -cas");
         check("rutter watch -type key -key a cat -n", "rutter watch --type=key --key=a -- cat -n");

@@ -35,6 +35,7 @@ mod keygen;
 mod keyring;
 mod kv;
 mod leave;
+mod line;
 mod local_agent;
 mod local_time;
 mod lock;
@@ -54,6 +55,7 @@ mod service_token;
 mod services;
 mod setup;
 mod sinks;
+mod slips;
 mod snapshot;
 mod sources;
 mod stateful_set;
@@ -69,6 +71,7 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use client::{child, failure, flags, output, status};
 use failure::Outcome;
+use line::Line;
 use std::ffi::OsString;
 use std::process::ExitCode;
 
@@ -76,6 +79,13 @@ use flags::go_bool;
 
 /// The exit code for an unknown command, as Consul's.
 const UNKNOWN_COMMAND: u8 = 127;
+
+/// Follows the error of a command that has found no agent on this machine.
+const HOW_TO_START: &str = "\
+No agent is running there. Pass -http-addr to use another, or start one:
+  rutter dev                  to try things
+  rutter init, rutter join    to set this machine up
+  systemctl start rutter      if it is set up";
 
 #[derive(Parser)]
 #[command(
@@ -207,6 +217,11 @@ enum Command {
 }
 
 impl Command {
+    /// Whether the command starts or removes an agent, or has its own advice about a missing one.
+    fn expects_absent_agent(&self) -> bool {
+        matches!(self, Command::Init(_) | Command::Join(_) | Command::Reset(_) | Command::Run(_))
+    }
+
     fn run(self, invoked_as: &str, commit: &str) -> Outcome {
         match self {
             Command::Agent(flags) => agent::run(*flags, invoked_as, commit).map_err(Into::into),
@@ -295,15 +310,21 @@ pub fn run(
         return end(completion::change_startup_files(change, &invoked_as));
     }
     let tree = tree(&invoked_as);
-    let arguments = go_flags::translate(&tree, arguments);
-    let first = arguments.get(1).and_then(|argument| argument.to_str());
-    let is_known_command = first.is_some_and(|name| tree.find_subcommand(name).is_some());
-    let matches = tree.try_get_matches_from(arguments);
-    if let Some(outcome) = matches.as_ref().ok().and_then(run_added) {
-        return end(outcome);
+    let translated = go_flags::translate(&tree, arguments.clone());
+    let line = Line::parse(&tree, &translated);
+    let is_known_command = !line.path.is_empty();
+    let warnings = slips::warnings(&line, &arguments);
+
+    let matches = match tree.try_get_matches_from(translated) {
+        Ok(matches) => matches,
+        Err(error) => return end_unparsed(&error, is_known_command),
+    };
+    progress::warn(&warnings);
+
+    if let Some(outcome) = run_added(&matches) {
+        return end(with_advice(outcome));
     }
-    let parsed = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
-    match parsed {
+    match Arguments::from_arg_matches(&matches) {
         Ok(Arguments { mut command }) => {
             // `docker exec` bypasses the entry point, but must find the same node.
             let has_image = is_in_image || entrypoint::has_marker();
@@ -314,7 +335,10 @@ pub fn run(
                 Command::Reset(reset) => reset.is_in_image = has_image,
                 _ => {}
             }
-            end(command.run(&invoked_as, commit))
+
+            let needs_advice = !command.expects_absent_agent();
+            let outcome = command.run(&invoked_as, commit);
+            end(if needs_advice { with_advice(outcome) } else { outcome })
         }
         Err(error) => end_unparsed(&error, is_known_command),
     }
@@ -362,6 +386,17 @@ fn run_program(invoked_as: &str, arguments: &[OsString]) -> Option<Outcome> {
     };
     let program = integration::each(|it| it.programs).find(|it| command == it.command)?;
     Some((program.run)(format!("rutter {}", program.command), arguments))
+}
+
+/// Adds how to start an agent to the error of a command that has found none.
+fn with_advice(mut outcome: Outcome) -> Outcome {
+    if let Err(failure) = &mut outcome
+        && !failure.text.is_empty()
+        && client::absence::is_agent_absent()
+    {
+        failure.text = format!("{}\n{HOW_TO_START}", failure.text);
+    }
+    outcome
 }
 
 fn end(outcome: Outcome) -> ExitCode {

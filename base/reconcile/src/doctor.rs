@@ -138,11 +138,9 @@ fn port(row: &Row<Instance>) -> Option<Finding> {
     match row.port {
         1..=65535 => None,
         0 if !row.socket_path.is_empty() => None,
-        // Tasks without ports and instances of Cloud Map without SRV records are usual.
+        // Workers, tasks without ports and instances of Cloud Map without SRV records are usual.
         0 => Some(
-            FindingKind::Port
-                .finding("it has port 0, to which no client can connect")
-                .note_if(row.mesos.is_some() || row.cloud_map.is_some()),
+            FindingKind::Port.finding("it has port 0, to which no client can connect").into_note(),
         ),
         port => Some(FindingKind::Port.finding(format!("port {port} is not between 1 and 65535"))),
     }

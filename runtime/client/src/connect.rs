@@ -29,6 +29,9 @@ pub enum SendError {
     /// The agent has accepted the connection, and closed it before the handshake.
     #[error("{0}")]
     Closed(String),
+    /// Nothing has accepted the connection.
+    #[error("{0}")]
+    NotConnected(String),
     /// Any other cause, worded as in Go.
     #[error("{0}")]
     Failed(String),
@@ -44,12 +47,12 @@ impl From<String> for SendError {
 pub async fn open(transport: &Transport, tls: Option<&tls::Config>) -> Result<Stream, SendError> {
     if let Transport::Unix(path) = transport {
         let stream = UnixStream::connect(path).await;
-        let stream = stream.map_err(|error| failed(transport, &error))?;
+        let stream = stream.map_err(|error| SendError::NotConnected(failed(transport, &error)))?;
         return Ok(Box::new(stream));
     }
 
     let (host, _) = transport.host_and_port();
-    let stream = open_tcp(transport).await?;
+    let stream = open_tcp(transport).await.map_err(SendError::NotConnected)?;
 
     Ok(match tls {
         Some(tls) => Box::new(tls.open(stream, host).await?),

@@ -109,9 +109,10 @@ impl ClientFlags {
             None => Address::Default,
         };
         let dialer = Dialer::for_user(&settings, address).map(Arc::new);
+        let is_for_local_agent = crate::absence::is_local(&settings.transport);
         let client = Client::new(settings).map_err(cannot_connect)?;
 
-        Ok(Client { token, dialer, ..client })
+        Ok(Client { token, dialer, is_for_local_agent, ..client })
     }
 
     fn address(&self, env: &dyn Fn(&str) -> Option<String>) -> Option<String> {

@@ -5,6 +5,7 @@
 //! Scripts match on its error messages, so they are those of Go's HTTP client: `Get "URL": dial tcp
 //! 127.0.0.1:8500: connect: connection refused`, `Unexpected response code: 500 (BODY)`.
 
+pub mod absence;
 pub mod child;
 mod connect;
 pub mod credentials;
@@ -88,6 +89,8 @@ pub struct Client {
     noted: Once,
     /// A further header with a secret, which is sent wherever the token is.
     secret: Option<(&'static str, HeaderValue)>,
+    /// Whether a command's flags have made this client, and name an address on this machine.
+    is_for_local_agent: bool,
 }
 
 /// Why a request failed; the messages are those of Consul's client.
@@ -153,6 +156,7 @@ impl Client {
             idle: None,
             noted: Once::new(),
             secret: None,
+            is_for_local_agent: false,
         })
     }
 
@@ -189,6 +193,7 @@ impl Client {
             idle: self.idle.clone(),
             noted: Once::new(),
             secret: None,
+            is_for_local_agent: self.is_for_local_agent,
         };
 
         client.without_notice()
@@ -383,6 +388,9 @@ impl Client {
             Ok(result) => result,
             Err(_) => Err("net/http: timeout awaiting response headers".to_owned().into()),
         };
+        if self.is_for_local_agent {
+            absence::record(!is_sent && matches!(result, Err(SendError::NotConnected(_))));
+        }
         if let Some(notice) =
             result.as_ref().ok().and_then(|it| it.headers.get(HIDDEN)?.to_str().ok())
         {

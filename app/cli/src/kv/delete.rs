@@ -3,7 +3,7 @@
 use super::one_argument;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
-use crate::output;
+use crate::{output, progress};
 use clap::Args;
 use client::path;
 use http::Method;
@@ -36,6 +36,10 @@ impl Delete {
     pub async fn run(self) -> Outcome {
         let key = one_argument(&self.arguments)?;
         self.check(&key)?;
+        if key.is_empty() {
+            progress::warn(&["the prefix is empty, so this deletes all keys".to_owned()]);
+        }
+
         let query = self.connection.write().with_flag("recurse", self.recurse);
         let query = if self.cas { query.with("cas", self.modify_index) } else { query };
         let client = self.connection.client()?;

@@ -22,7 +22,7 @@ pub struct Get {
     /// Print the key's indexes, flags and session too
     #[arg(long)]
     detailed: bool,
-    /// List the names of keys with this prefix, up to the next separator
+    /// List the names of keys with this prefix, up to the next separator; with -recurse, all of them
     #[arg(long)]
     keys: bool,
     /// Print all keys with this prefix and their values
@@ -90,8 +90,11 @@ impl Get {
     }
 
     async fn print_names(&self, client: &Client, prefix: &str) -> Outcome {
-        let query: Query = self.connection.query().with("keys", "");
-        let query = query.with_some("separator", Some(&self.separator));
+        let mut query: Query = self.connection.query().with("keys", "");
+        if !self.recurse {
+            query.add_some("separator", Some(&self.separator));
+        }
+
         let found = client.find(&path("/v1/kv/", prefix), &query).await;
         let found = found.and_then(|response| response.map(|response| response.json()).transpose());
         let found = found.map_err(|error| format!("Error querying Consul agent: {error}"))?;

@@ -115,14 +115,20 @@ impl Lock {
             return Err("Lock holder limit must be positive".into());
         }
 
-        // The prefix has ended the flags, so a `--` after it would be taken for the program.
+        // Clap passes an unknown flag on as the first argument, together with the `--` that ends the flags.
         let mut arguments = self.arguments.clone();
         if arguments.get(1).is_some_and(|argument| argument == "--") {
+            if arguments[0].starts_with('-') {
+                return Err(format!("Unknown flag {}; nothing was run", arguments[0]).into());
+            }
             arguments.remove(1);
         }
-        let Some((prefix, program @ [_, ..])) = arguments.split_first() else {
+        let Some((prefix, program @ [name, ..])) = arguments.split_first() else {
             return Err("Key prefix and child command must be specified".into());
         };
+        if name.starts_with('-') {
+            return Err(format!("{name} is neither a flag nor a program; nothing was run").into());
+        }
         if self.timeout < 0 {
             return Err("Timeout must be positive".into());
         }

@@ -95,7 +95,10 @@ impl Register {
         let id = files::id(&service);
         let reservation = self.service_port.reserve(client, &name).await?;
 
-        if let Err(error) = send(client, &Value::Object(service)).await {
+        let service = Value::Object(service);
+        let replacement = warnings::of_replacement(client, &id, &service).await;
+
+        if let Err(error) = send(client, &service).await {
             port::cancel(client, &name, reservation).await;
             return Err(
                 format!("Error registering service {}: {error}", gocompat::quote(&name)).into()
@@ -108,6 +111,7 @@ impl Register {
             output::print(&format!("Service port: {port}"));
         }
 
+        progress::warn(replacement.as_slice());
         progress::warn(&warnings::after_registration(client, &name, &id, port).await);
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Warnings about registrations that the agent accepts, as Consul's does, but that will get no traffic.
+//! Warnings about registrations that the agent accepts, as Consul's does, but that will get no traffic or replace another.
 
 use crate::output::{escaped, items, text};
 use api::{DrainRule, DrainedInstance, Serving};
@@ -70,6 +70,41 @@ fn is_label(label: &str) -> bool {
         && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
 }
 
+/// The warning about a definition that is about to replace another instance with its id. There is none if the agent cannot tell.
+pub async fn of_replacement(client: &Client, id: &str, service: &Value) -> Option<String> {
+    let query = Query::new().with_timeout(REQUEST_LIMIT);
+    let known = client.get_json(&path("/v1/agent/service/", id), &query).await.ok()?;
+
+    replacement(&known, service)
+}
+
+/// Registering the same endpoint again is how an instance is updated, and so gets no warning.
+fn replacement(known: &Value, service: &Value) -> Option<String> {
+    let name = known["Service"].as_str()?;
+    let address = text(&known["Address"]);
+    let port = known["Port"].as_i64().unwrap_or_default();
+
+    // The agent derives the port of an instance with named ports.
+    let has_named_ports = !items(field(service, "ports")).is_empty();
+    let is_same = model::Folded::same(name, text(field(service, "name")))
+        && address == text(field(service, "address"))
+        && (has_named_ports || port == field(service, "port").as_i64().unwrap_or_default());
+    if is_same {
+        return None;
+    }
+
+    let endpoint = match address {
+        "" => format!("port {port}"),
+        host => super::host_and_port(host, port),
+    };
+    Some(format!(
+        "this replaced the instance {} of {} at {}; to keep both, give each its own -id",
+        escaped(text(&known["ID"])),
+        escaped(name),
+        escaped(&endpoint)
+    ))
+}
+
 /// The drain of a tag that covers an instance. Undoing only the instance's own drain would last until its next start.
 async fn drained_tag(client: &Client, service: &str, id: &str, node: &str) -> Option<DrainRule> {
     let query = Query::new().with_timeout(REQUEST_LIMIT);
@@ -130,6 +165,20 @@ pub async fn after_registration(
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn only_another_endpoint_counts_as_a_replacement() {
+        let known = json!({"ID": "db", "Service": "db", "Address": "10.0.0.7", "Port": 5432});
+
+        for (service, replaces) in [
+            (json!({"name": "db", "address": "10.0.0.7", "port": 5432, "tags": ["new"]}), false),
+            (json!({"name": "db", "address": "10.0.0.8", "port": 5432}), true),
+            (json!({"name": "db", "address": "10.0.0.7", "port": 5433}), true),
+            (json!({"name": "cache", "address": "10.0.0.7", "port": 5432}), true),
+        ] {
+            assert_eq!(replacement(&known, &service).is_some(), replaces, "{service}");
+        }
+    }
 
     #[test]
     fn only_what_no_client_can_use_gets_a_warning() {

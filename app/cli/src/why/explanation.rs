@@ -130,6 +130,13 @@ fn is_served(instance: &ExplainedInstance) -> bool {
         && instance.edges.iter().all(|edge| edge.served)
 }
 
+/// Whether a protocol returns an instance although a check is critical, as the HTTP API does without `?passing`.
+fn is_listed_as_critical(instance: &ExplainedInstance, protocol: &ProtocolName) -> bool {
+    *protocol == ProtocolName::Http
+        && instance.verdicts.iter().any(|verdict| verdict.protocol == *protocol && verdict.served)
+        && instance.checks.iter().any(|check| check.status == "critical")
+}
+
 /// Whether a verdict follows from this agent's token for DNS, and so says nothing about the instance.
 fn is_only_a_note(verdict: &Verdict) -> bool {
     matches!(verdict.causes.as_slice(), [cause] if cause.name == "unseen")
@@ -212,7 +219,13 @@ impl Explanation<'_> {
 
         let served = protocol.served;
         let all = protocol.instances;
-        if self.response.kind == NameKind::Service {
+        let instances = self.response.instances.iter();
+        let critical = instances.filter(|it| is_listed_as_critical(it, &protocol.protocol)).count();
+
+        if self.response.kind == NameKind::Service && critical > 0 {
+            let count = format!("lists {served} of {all}, {critical} as critical");
+            write!(f, "{}", self.colours.bad(count))?;
+        } else if self.response.kind == NameKind::Service {
             let count = format!("serves {served} of {all}");
             let all_served = served == all && served > 0;
             let count = if all_served { self.colours.good(count) } else { self.colours.bad(count) };
@@ -275,7 +288,12 @@ impl Explanation<'_> {
             writeln!(f, "  checks: {}", checks.join(", "))?;
         }
         for verdict in &instance.verdicts {
-            self.verdict(f, verdict)?;
+            if is_listed_as_critical(instance, &verdict.protocol) {
+                let state = self.colours.bad("listed as critical");
+                writeln!(f, "  HTTP  {state}: clients that ask for passing instances skip it")?;
+            } else {
+                self.verdict(f, verdict)?;
+            }
         }
         for policy in &instance.policies {
             writeln!(f, "  policy of {}: {}", escaped(&policy.title), escaped(&policy.text))?;

@@ -53,7 +53,8 @@ fn addresses_and_ports_that_clients_cannot_use_are_reported() {
     for address in ["0.0.0.0", "::", "10.0.0.2:80", "http://a", "[::2]", "10.0.0.256", "a b"] {
         check("10.0.0.1", address, 80, &["Problem address"]);
     }
-    for port in [0, -1, 65536] {
+    check("10.0.0.1", "", 0, &["Note port"]);
+    for port in [-1, 65536] {
         check("10.0.0.1", "", port, &["Problem port"]);
     }
     check("", "", 80, &["Problem address"]);

@@ -239,17 +239,20 @@ impl Dialer {
                 {
                     return Err(error);
                 }
-                Err(error) => errors.push(error.to_string()),
+                Err(error) => errors.push(error),
             }
         }
 
+        let causes = Vec::from_iter(errors.iter().map(ToString::to_string)).join("; ");
         if endpoints.iter().any(|endpoint| endpoint.role == Role::Server) {
-            errors.push(
-                "if all servers have moved, run `rutter join` with a new invitation".to_owned(),
-            );
+            let advice = "if all servers have moved, run `rutter join` with a new invitation";
+            return Err(format!("{causes}; {advice}").into());
+        }
+        if errors.iter().all(|error| matches!(error, SendError::NotConnected(_))) {
+            return Err(SendError::NotConnected(causes));
         }
 
-        Err(errors.join("; ").into())
+        Err(causes.into())
     }
 
     /// Whether the credentials of an open connection are still the saved ones. If not, the next connection reads the file.
@@ -309,7 +312,7 @@ impl Dialer {
         let address = endpoint.transport.host_header();
         let cause = match self.open_verified(endpoint).await {
             Ok(verified) => return Ok(self.accept(endpoint, verified).await),
-            Err(Failure::Unreachable(error)) => return Err(error.into()),
+            Err(Failure::Unreachable(error)) => return Err(SendError::NotConnected(error)),
             // Without its token, the next attempt would turn a passing overload into a refusal.
             Err(Failure::Handshake(error @ SendError::Overloaded(_))) => return Err(error),
             Err(Failure::Handshake(SendError::Closed(cause)))

@@ -141,7 +141,7 @@ fn leave_ends_the_agent() -> Result<()> {
         "Error leaving: Put \"http://{0}/v1/agent/leave\": dial tcp {0}: connect: connection refused\n",
         server.http
     );
-    ensure!(ran.code == 1 && ran.err == expected, "{ran:?}");
+    ensure!(ran.code == 1 && ran.err.starts_with(&expected), "{ran:?}");
     Ok(())
 }
 

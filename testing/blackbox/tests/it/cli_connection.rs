@@ -9,12 +9,19 @@ use blackbox::addresses::ClosedPort;
 use blackbox::commands::{Cli, Recorder};
 use blackbox::server::Launch;
 
+const HOW_TO_START: &str = "\
+No agent is running there. Pass -http-addr to use another, or start one:
+  rutter dev                  to try things
+  rutter init, rutter join    to set this machine up
+  systemctl start rutter      if it is set up\n";
+
 #[test]
 fn a_refused_connection_has_gos_error_message() -> Result<()> {
     let closed = ClosedPort::reserve()?;
     let at = closed.addr.to_string();
     let cli = Cli::new().env("CONSUL_HTTP_ADDR", &at);
     let refused = format!("dial tcp {at}: connect: connection refused\n");
+    let refused = refused + HOW_TO_START;
     let cases: [(&[&str], &str); 8] = [
         (&["kv", "get", "a"], "Error querying Consul agent: Get \"http://{}/v1/kv/a\": "),
         (&["kv", "put", "a", "b"], "Error! Failed writing data: Put \"http://{}/v1/kv/a\": "),
@@ -122,7 +129,7 @@ fn an_agent_is_reached_through_a_unix_socket() -> Result<()> {
     cli.prints(&["kv", "get", "a"], "b\n")?;
     let ran = Cli::new().run(&["kv", "get", "-http-addr=unix:///nowhere.sock", "a"])?;
     let ends = "dial unix /nowhere.sock: connect: no such file or directory\n";
-    ensure!(ran.code == 1 && ran.err.ends_with(ends), "{ran:?}");
+    ensure!(ran.code == 1 && ran.err.ends_with(&format!("{ends}{HOW_TO_START}")), "{ran:?}");
     server.stop()
 }
 

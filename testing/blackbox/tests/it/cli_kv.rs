@@ -15,7 +15,7 @@ fn a_value_is_written_and_read_unchanged() -> Result<()> {
     cli.prints(&["kv", "get", "-base64", "a/b"], "c29tZSB2YWx1ZQ==\n")?;
     cli.prints(&["kv", "put", "empty"], "Success! Data written to: empty\n")?;
     cli.prints(&["kv", "get", "empty"], "\n")?;
-    cli.prints(&["kv", "put", "odd", "-cas"], "Success! Data written to: odd\n")?;
+    cli.prints(&["kv", "put", "--", "odd", "-cas"], "Success! Data written to: odd\n")?;
     cli.prints(&["kv", "get", "odd"], "-cas\n")?;
     cli.prints(
         &["kv", "put", "-base64", "decoded", "aGk="],
@@ -124,7 +124,7 @@ fn keys_are_removed_one_by_one_or_below_a_prefix() -> Result<()> {
     cli.prints(&["kv", "delete", "b"], "Success! Deleted key: b\n")?;
     cli.prints(&["kv", "delete", "b"], "Success! Deleted key: b\n")?;
     cli.prints(&["kv", "delete", "-recurse", "a"], "Success! Deleted keys with prefix: a\n")?;
-    cli.prints(&["kv", "get", "-recurse", ""], "")?;
+    cli.prints(&["kv", "get", "-recurse"], "")?;
     cli.fails(&["kv", "delete"], 1, "Error! Missing KEY argument\n")?;
     cli.fails(
         &["kv", "delete", "-recurse", "-cas", "-modify-index=1", "a"],

@@ -50,9 +50,9 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
         "problem dns-name api.v2",
         "problem duplicate twice n2",
         "problem loopback local n2",
-        "problem port portless n2",
         "note check n1",
         "note dns-name my_app",
+        "note port portless n2",
     ];
     eventually("all findings", || {
         let found = findings(&server, "")?;
@@ -60,9 +60,9 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
         Ok(())
     })?;
     let ran = cli.run(&["doctor"])?;
-    let lines = "problem: port\n  portless of portless on n2: it has port 0, to which no client can connect\n  remedy: ";
+    let lines = "note: port\n  portless of portless on n2: it has port 0, to which no client can connect\n  remedy: ";
     ensure!(
-        ran.code == 2 && ran.out.contains(lines) && ran.out.ends_with("6 problems, 2 notes\n"),
+        ran.code == 2 && ran.out.contains(lines) && ran.out.ends_with("5 problems, 3 notes\n"),
         "{ran:?}"
     );
     Ok(())

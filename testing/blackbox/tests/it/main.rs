@@ -39,6 +39,7 @@ mod cli_kv;
 mod cli_lock;
 mod cli_paths;
 mod cli_reference;
+mod cli_slips;
 mod cli_terminal;
 mod cli_tls;
 mod cli_versions;

@@ -1,5 +1,6 @@
 //! `rutter status`. The agent makes the summary, `text` prints it, and `older_agent` makes it for an agent that cannot.
 
+mod details;
 mod older_agent;
 mod readiness;
 #[cfg(test)]
@@ -15,6 +16,7 @@ use crate::progress::{self, Observation};
 use api::ClusterStatus;
 use clap::Args;
 use client::{Client, ClientError, Query};
+use details::Details;
 use readiness::ExpectedSize;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -30,7 +32,7 @@ const NEEDS_ATTENTION: u8 = 2;
                   that are down, and the findings with their remedies. It works without a leader and with any token, \
                   and says what it could not see. Exits with 2 if it sees something that needs attention, with 1 if \
                   the agent cannot be queried, and otherwise with 0.",
-    after_help = "Examples:\n  $ rutter status\n  $ rutter status -format=json\n  $ rutter status -ready -wait"
+    after_help = "Examples:\n  $ rutter status\n  $ rutter status -all\n  $ rutter status -format=json\n  $ rutter status -ready -wait"
 )]
 pub struct Status {
     /// Only check that the agent is a member of a cluster with a leader, and print nothing if it is
@@ -39,6 +41,9 @@ pub struct Status {
     /// Wait until nothing needs attention, or with -ready until the agent is ready; by default for 2m
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "2m", value_parser = crate::status::duration)]
     wait: Option<Duration>,
+    /// Also show the health of each server, and the registrations and clocks that are wrong
+    #[arg(long, conflicts_with = "ready")]
+    all: bool,
     /// Also exit with 2 if a part of the cluster cannot be seen, as with a token that may not read it
     #[arg(long)]
     strict: bool,
@@ -74,7 +79,7 @@ impl Status {
         let Summary { body, status, unmet } =
             observed.map_err(|error| format!("Error querying the status: {error}"))?.value;
 
-        let verdict = if self.ready { Ok(()) } else { self.print(&client, body, &status) };
+        let verdict = if self.ready { Ok(()) } else { self.print(&client, body, &status).await };
         match unmet {
             Some(cause) => {
                 Err(CommandFailure { text: format!("Not ready: {cause}"), code: NEEDS_ATTENTION })
@@ -125,16 +130,25 @@ impl Status {
     }
 
     /// Prints the summary, and fails if something needs attention.
-    fn print(&self, client: &Client, mut body: Value, status: &ClusterStatus) -> Outcome {
+    async fn print(&self, client: &Client, mut body: Value, status: &ClusterStatus) -> Outcome {
         let resolver = status.dns.as_ref().and_then(|dns| ResolverStatus::inspect(client, dns));
         if let (Some(resolver), Some(fields)) = (&resolver, body.as_object_mut()) {
             fields.insert("Resolver".to_owned(), json!(resolver));
         }
 
-        self.format
-            .print(&body, || local_time::sentence(&text::screen(status, resolver.as_ref())))?;
+        let mut screen = local_time::sentence(&text::screen(status, resolver.as_ref()));
+        let mut needs_attention =
+            status.needs_attention() || resolver.is_some_and(|it| it.fault.is_some());
 
-        if status.needs_attention() || resolver.is_some_and(|it| it.fault.is_some()) {
+        if self.all {
+            let details = Details::fetch(client).await;
+            details.add_to(&mut body);
+            screen = format!("{screen}\n\n{}", details.text());
+            needs_attention |= details.has_problems() || (self.strict && !details.is_complete());
+        }
+
+        self.format.print(&body, || screen)?;
+        if needs_attention {
             return Err(CommandFailure::silent(NEEDS_ATTENTION));
         }
         Ok(())

@@ -45,7 +45,8 @@ impl Doctor {
     }
 }
 
-fn text(found: &api::Doctor) -> String {
+/// The findings by kind, and their count.
+pub fn text(found: &api::Doctor) -> String {
     let mut findings = Vec::from_iter(&found.findings);
     findings.sort_by_key(|finding| group(finding));
 

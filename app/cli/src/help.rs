@@ -1,6 +1,43 @@
-//! The top-level help, which lists the commands by task. Clap has only one list for all of them.
+//! The top-level help: the first screen, and the topics `all` and `connection`. `layout` fits any help to the terminal.
 
-use clap::Command;
+mod layout;
+
+use crate::flags::ClientFlags;
+use crate::go_flags;
+use clap::{Args, Command};
+use std::ffi::OsString;
+
+/// The width of help that does not go to a terminal.
+const DEFAULT_WIDTH: usize = 80;
+
+/// Longer lines are hard to read, however wide the terminal is.
+const MAX_TERMINAL_WIDTH: usize = 120;
+
+/// The everyday commands, on a screen of 80 columns and 24 rows.
+const FIRST_SCREEN: &str = "\
+{about}
+
+Usage: {usage}
+
+Everyday commands:
+  dev       Try things on this machine, without configuration
+  init      Create a secured cluster
+  invite    Invite a machine or a person to the cluster
+  join      Add this machine to a cluster
+  nodes     List and remove the machines of the cluster
+  run       Run a program, and keep it registered meanwhile
+  services  List, find and register services
+  route     Lead a host name or a port to a service
+  drain     Take instances out of use gracefully
+  dns       Make services resolve by name on this machine
+  kv        Read and write the key-value store
+  status    Show what needs attention
+  why       Explain why an instance gets traffic or not
+  history   List what changed, when and by whom
+  snapshot  Save and restore backups
+
+`{name} help all` lists all commands. `{name} COMMAND -h` shows examples.
+";
 
 struct Group {
     heading: &'static str,
@@ -30,8 +67,63 @@ const GROUPS: &[Group] = &[
 /// The heading of the commands that integrations add.
 const OTHERS: &str = "Work with other programs";
 
-/// Gives the root of all commands the grouped help.
-pub fn grouped(root: Command) -> Command {
+/// Gives the root of all commands the short help.
+pub fn with_first_screen(root: Command) -> Command {
+    root.help_template(FIRST_SCREEN)
+}
+
+/// The text of `help all` or `help connection`, if the arguments ask for one of them.
+pub fn topic(tree: &Command, arguments: &[OsString]) -> Option<String> {
+    let [_, help, topic] = arguments else { return None };
+    if help != "help" {
+        return None;
+    }
+
+    let name = tree.get_name();
+    let mut page = match topic.to_str()? {
+        "all" => grouped(tree.clone()),
+        "connection" => connection(name),
+        _ => return None,
+    };
+    Some(fitted(&page.render_help().to_string(), name))
+}
+
+/// Rewrites clap's help for people. `name` is the program's.
+pub fn fitted(rendered: &str, name: &str) -> String {
+    let shared = ClientFlags::augment_args(Command::new(""));
+    let page = layout::Page {
+        width: width(),
+        shared_flags: shared.get_arguments().filter_map(clap::Arg::get_long).collect(),
+        pointer: format!(
+            "`{name} help connection` lists -http-addr, -token and the flags for TLS."
+        ),
+    };
+
+    page.lay_out(&go_flags::one_dash(rendered))
+}
+
+fn width() -> usize {
+    if let Some(Ok(columns)) = crate::flags::variable("COLUMNS").map(|text| text.parse()) {
+        return columns;
+    }
+
+    match console::Term::stdout().size_checked() {
+        Some((_rows, columns)) => usize::from(columns).min(MAX_TERMINAL_WIDTH),
+        None => DEFAULT_WIDTH,
+    }
+}
+
+/// A page with the flags that the help of each command leaves out.
+fn connection(name: &str) -> Command {
+    ClientFlags::augment_args(Command::new(name.to_owned()))
+        .mut_args(|flag| flag.help_heading(None))
+        .about("Every command that asks an agent takes these flags. Each overrides its environment variable.")
+        .override_usage(format!("{name} COMMAND [OPTIONS]"))
+        .disable_help_flag(true)
+}
+
+/// Lists all commands by task. Clap has only one list for all of them.
+fn grouped(root: Command) -> Command {
     let mut remaining: Vec<&Command> =
         root.get_subcommands().filter(|command| !command.is_hide_set()).collect();
     let mut sections = String::new();

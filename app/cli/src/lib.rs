@@ -310,6 +310,12 @@ pub fn run(
         return end(completion::change_startup_files(change, &invoked_as));
     }
     let tree = tree(&invoked_as);
+    if let Some(text) = help::topic(&tree, &arguments) {
+        output::print(&text);
+        return ExitCode::SUCCESS;
+    }
+
+    let name = tree.get_name().to_owned();
     let translated = go_flags::translate(&tree, arguments.clone());
     let line = Line::parse(&tree, &translated);
     let is_known_command = !line.path.is_empty();
@@ -317,7 +323,7 @@ pub fn run(
 
     let matches = match tree.try_get_matches_from(translated) {
         Ok(matches) => matches,
-        Err(error) => return end_unparsed(&error, is_known_command),
+        Err(error) => return end_unparsed(&error, &name, is_known_command),
     };
     progress::warn(&warnings);
 
@@ -340,7 +346,7 @@ pub fn run(
             let outcome = command.run(&invoked_as, commit);
             end(if needs_advice { with_advice(outcome) } else { outcome })
         }
-        Err(error) => end_unparsed(&error, is_known_command),
+        Err(error) => end_unparsed(&error, &name, is_known_command),
     }
 }
 
@@ -360,7 +366,7 @@ fn tree(invoked_as: &str) -> clap::Command {
         let programs = integration::each(|it| it.programs);
         tree = tree.subcommands(programs.map(|it| (it.definition)().name(it.command)));
     }
-    help::grouped(tree)
+    help::with_first_screen(tree)
 }
 
 /// Runs the command if it is that of an integration.
@@ -419,12 +425,16 @@ fn end_internal(outcome: std::io::Result<()>) -> ExitCode {
     }
 }
 
-fn end_unparsed(error: &clap::Error, is_known_command: bool) -> ExitCode {
-    let text = go_flags::one_dash(&error.render().to_string());
+fn end_unparsed(error: &clap::Error, name: &str, is_known_command: bool) -> ExitCode {
+    let text = error.render().to_string();
     match error.kind() {
-        ErrorKind::DisplayHelp => output::print(text.trim_end()),
-        _ => output::eprint(text.trim_end()),
+        ErrorKind::DisplayHelp => output::print(&help::fitted(&text, name)),
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
+            output::eprint(&help::fitted(&text, name));
+        }
+        _ => output::eprint(go_flags::one_dash(&text).trim_end()),
     }
+
     match error.kind() {
         ErrorKind::DisplayHelp => ExitCode::SUCCESS,
         ErrorKind::InvalidSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand

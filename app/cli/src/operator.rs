@@ -3,7 +3,7 @@
 mod agents;
 mod allow_join;
 mod autopilot;
-mod health;
+pub mod health;
 mod history;
 mod owner;
 mod raft;

@@ -36,7 +36,7 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(180);
 pub struct Watch {
     #[command(flatten)]
     subject: Subject,
-    /// Run the program through $SHELL or /bin/sh; default: true
+    /// Run the program through $SHELL or /bin/sh
     #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
           default_missing_value = "true", value_parser = super::go_bool)]
     shell: bool,

@@ -71,7 +71,7 @@ pub struct Lock {
     /// Pass stdin to the program
     #[arg(long)]
     pass_stdin: bool,
-    /// Run the program through $SHELL or /bin/sh; default: true
+    /// Run the program through $SHELL or /bin/sh
     #[arg(long, action = ArgAction::Set, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_value = "true",
           default_missing_value = "true", value_parser = super::go_bool)]
     shell: bool,

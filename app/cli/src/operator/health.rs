@@ -51,17 +51,21 @@ fn pretty(health: &api::Health) -> String {
     };
     let api::MemberCounts { alive, failed, left } = health.members;
 
+    format!(
+        "Leader: {leader}\nMembers: {alive} alive, {failed} failed, {left} left\n\n{}\n\n{}",
+        servers_and_silences(health),
+        findings(&health.findings)
+    )
+}
+
+/// The table of the servers, and the silenced findings if there are any.
+pub fn servers_and_silences(health: &api::Health) -> String {
     let header =
         ["Server", "Address", "Role", "Member", "Healthy", "Last contact", "Behind", "Disk free"];
     let mut rows = vec![header.map(str::to_owned).to_vec()];
     rows.extend(health.servers.iter().map(row));
 
-    let mut sections = vec![
-        format!("Leader: {leader}\nMembers: {alive} alive, {failed} failed, {left} left"),
-        output::columns(&rows),
-        super::silence::describe(&health.silences),
-        findings(&health.findings),
-    ];
+    let mut sections = vec![output::columns(&rows), super::silence::describe(&health.silences)];
     sections.retain(|section| !section.is_empty());
     sections.join("\n\n")
 }

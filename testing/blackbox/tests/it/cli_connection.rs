@@ -184,6 +184,20 @@ fn an_unknown_command_exits_with_127_and_help_with_0() -> Result<()> {
 }
 
 #[test]
+fn the_first_screen_fits_and_names_only_commands() -> Result<()> {
+    let cli = Cli::new().env("COLUMNS", "80");
+    let screen = cli.output(&["-h"])?;
+    let all = cli.output(&["help", "all"])?;
+    ensure!(screen.lines().count() < 24 && screen.contains("rutter help all"), "{screen}");
+
+    for entry in screen.lines().filter_map(|line| line.strip_prefix("  ")) {
+        let name = entry.split(' ').next().unwrap_or_default();
+        ensure!(all.contains(&format!("\n  {name} ")), "{name:?} is no command");
+    }
+    Ok(())
+}
+
+#[test]
 fn commands_of_absent_features_are_unknown() -> Result<()> {
     let absent = ["exec", "peering"];
     for command in absent {

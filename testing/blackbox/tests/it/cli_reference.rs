@@ -30,16 +30,22 @@ struct Help {
 /// A subcommand, an argument or a flag.
 struct Entry {
     section: String,
-    /// For example `get`, `[KEY]...` or `-separator <TEXT>`.
+    /// For example `get`, `[KEY]...` or `-separator=TEXT`.
     syntax: String,
     description: String,
+    /// Its possible values, which only the replaced programs list apart from the syntax.
     values: Vec<String>,
 }
 
 impl Help {
     fn of(words: &[&str]) -> Result<Self> {
+        Self::printed_by(&[words, &["-help"]].concat())
+    }
+
+    fn printed_by(words: &[&str]) -> Result<Self> {
         let mut command = Command::new(rutter());
-        command.args(words).arg("-help");
+        // Wide enough that nothing is wrapped.
+        command.args(words).env("COLUMNS", "10000");
         Self::parse(&printed(command)?).with_context(|| format!("the help of {words:?}"))
     }
 
@@ -98,14 +104,7 @@ impl Entry {
 
     /// The flag as a user types it: `-recurse`, `-separator=TEXT` or `-format=pretty|json`.
     fn label(&self) -> String {
-        if let Some((flag, value)) = self.syntax.split_once("[=<") {
-            // The help calls the value of a boolean `BOOL`, or repeats the flag's name.
-            let value = value.trim_end_matches(">]");
-            let is_boolean =
-                value == "BOOL" || flag.ends_with(&value.to_lowercase().replace('_', "-"));
-            return if is_boolean { flag.to_owned() } else { format!("{flag}[={value}]") };
-        }
-
+        // The replaced programs print clap's notation.
         match self.syntax.split_once(" <") {
             Some((flag, _)) if !self.values.is_empty() => {
                 format!("{flag}={}", self.values.join("|"))
@@ -164,7 +163,7 @@ impl Chapter {
         let help = Help::of(words)?;
         let subcommands: Vec<_> = help.section("Commands").collect();
 
-        let is_only_a_group = !subcommands.is_empty() && help.usage.ends_with("<COMMAND>");
+        let is_only_a_group = !subcommands.is_empty() && help.usage.ends_with(" COMMAND");
         if !is_only_a_group || help.own_flags().next().is_some() {
             self.add(&help)?;
         }
@@ -211,7 +210,7 @@ impl Chapter {
 #[test]
 #[ignore = "full tier: it starts the program once for each command"]
 fn the_manual_describes_every_command() -> Result<()> {
-    let program = Help::of(&[])?;
+    let program = Help::printed_by(&["help", "all"])?;
 
     let mut reference = String::new();
     let mut group = "";
@@ -235,7 +234,12 @@ fn the_manual_describes_every_command() -> Result<()> {
 fn the_introduction_has_a_row_for_every_connection_flag() -> Result<()> {
     let page = std::fs::read_to_string(workspace().join("docs/manual/cli.md"))?;
 
-    for flag in Help::of(&["kv", "get"])?.section(CONNECTION) {
+    let shared = Help::printed_by(&["help", "connection"])?;
+    let of_reads = Help::of(&["kv", "get"])?;
+    ensure!(shared.own_flags().any(|flag| flag.syntax == "-token=SECRET"));
+
+    let of_reads = of_reads.section(CONNECTION).filter(|entry| entry.syntax.starts_with('-'));
+    for flag in shared.own_flags().chain(of_reads) {
         let label = flag.label();
         let (name, _value) = label.split_once('=').unwrap_or((&label, ""));
         ensure!(page.contains(&format!("\n| `{name}` |")), "docs/manual/cli.md lacks {name}");

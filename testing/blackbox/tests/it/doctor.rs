@@ -65,6 +65,9 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
         ran.code == 2 && ran.out.contains(lines) && ran.out.ends_with("5 problems, 3 notes\n"),
         "{ran:?}"
     );
+
+    let all = cli.run(&["status", "-all"])?;
+    ensure!(all.code == 2 && all.out.contains(lines) && all.out.contains("Disk free"), "{all:?}");
     Ok(())
 }
 

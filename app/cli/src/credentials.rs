@@ -1,9 +1,10 @@
 //! `rutter credentials`. It works on the user's file alone, and asks no agent.
 
 use super::failure::{CommandFailure, Outcome};
-use super::output;
+use super::output::{self, Format};
 use clap::Args;
 use client::credentials::{Credentials, Store};
+use serde_json::{Value, json};
 
 const AFTER_HELP: &str = "\
 Commands send a saved token only to a node that proves with its certificate to be in that cluster.
@@ -21,6 +22,9 @@ Examples:
 pub struct SavedCredentials {
     #[command(flatten)]
     action: Action,
+    /// Output format of the list
+    #[arg(long, value_enum, default_value_t, conflicts_with = "Action")]
+    format: Format,
     /// Id of a cluster, or its first characters; default: the current cluster
     cluster: Option<String>,
 }
@@ -61,7 +65,7 @@ impl SavedCredentials {
             store.forget(&selected.cluster()).map_err(|error| error.to_string())?;
             output::print(&format!("Removed the credentials for {}.", selected.cluster()));
         } else {
-            output::print(&table(&all));
+            self.format.print(&without_secrets(&all), || table(&all))?;
         }
 
         Ok(())
@@ -90,6 +94,20 @@ impl SavedCredentials {
             .into()),
         }
     }
+}
+
+fn without_secrets(all: &[Credentials]) -> Value {
+    let describe = |(position, saved): (usize, &Credentials)| {
+        json!({
+            "Cluster": saved.cluster(),
+            "Current": position == 0,
+            "Operator": saved.is_operator,
+            "Agent": saved.agent,
+            "Servers": saved.addresses(),
+        })
+    };
+
+    all.iter().enumerate().map(describe).collect()
 }
 
 fn table(all: &[Credentials]) -> String {

@@ -117,7 +117,7 @@ fn width() -> usize {
 fn connection(name: &str) -> Command {
     ClientFlags::augment_args(Command::new(name.to_owned()))
         .mut_args(|flag| flag.help_heading(None))
-        .about("Every command that asks an agent takes these flags. Each overrides its environment variable.")
+        .about("Every command that asks an agent takes these flags. Each overrides its environment variable, whose name may also begin with RUTTER_.")
         .override_usage(format!("{name} COMMAND [OPTIONS]"))
         .disable_help_flag(true)
 }

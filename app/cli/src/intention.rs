@@ -25,7 +25,7 @@ pub struct Intention {
 enum Command {
     /// Say whether a connection is allowed; the exit status is 1 if not, and 2 after an error
     #[command(after_help = "Examples:\n  $ rutter intention check web db")]
-    Check(Names),
+    Check(Formatted<Names>),
     /// Allow or deny connections from a source to a destination
     #[command(
         after_help = "Examples:\n  $ rutter intention create -replace web db\n  $ rutter intention create -deny '*' db"
@@ -112,12 +112,14 @@ impl Intention {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
         match self.command {
-            Command::Check(names) => {
+            Command::Check(Formatted { format, flags: names }) => {
                 let is_allowed = names
                     .is_allowed()
                     .await
                     .map_err(|failure| CommandFailure { code: 2, ..failure })?;
-                output::print(if is_allowed { "Allowed" } else { "Denied" });
+                let verdict = if is_allowed { "Allowed" } else { "Denied" };
+                format
+                    .print(&serde_json::json!({ "Allowed": is_allowed }), || verdict.to_owned())?;
                 if is_allowed { Ok(()) } else { Err(CommandFailure::silent(1)) }
             }
             Command::Create(command) => command.run().await,

@@ -11,6 +11,7 @@ mod cluster_status;
 mod completion;
 mod config;
 mod connect;
+mod convention;
 mod converge;
 mod credentials;
 mod debug;
@@ -27,6 +28,7 @@ mod help;
 mod history;
 mod import;
 mod info;
+mod instance_name;
 mod intention;
 mod invite;
 mod join;
@@ -217,6 +219,20 @@ enum Command {
 }
 
 impl Command {
+    /// Tells the commands that care whether the entry point of the container image has started them.
+    fn note_image(&mut self, is_in_image: bool) {
+        // `docker exec` bypasses the entry point, but must find the same node.
+        let has_image = is_in_image || entrypoint::has_marker();
+
+        match self {
+            Command::Agent(flags) => flags.is_in_image = is_in_image,
+            Command::Init(init) => init.setup.is_in_image = has_image,
+            Command::Join(join) => join.setup.is_in_image = has_image,
+            Command::Reset(reset) => reset.is_in_image = has_image,
+            _ => {}
+        }
+    }
+
     /// Whether the command starts or removes an agent, or has its own advice about a missing one.
     fn expects_absent_agent(&self) -> bool {
         matches!(self, Command::Init(_) | Command::Join(_) | Command::Reset(_) | Command::Run(_))
@@ -316,14 +332,22 @@ pub fn run(
     }
 
     let name = tree.get_name().to_owned();
-    let translated = go_flags::translate(&tree, arguments.clone());
-    let line = Line::parse(&tree, &translated);
+    let translated = go_flags::translate(&tree, convention::expand_shortcut(arguments.clone()));
+    let mut line = Line::parse(&tree, &translated);
+    convention::rewrite(&mut line);
+
     let is_known_command = !line.path.is_empty();
     let warnings = slips::warnings(&line, &arguments);
+    let hint = convention::hint(&line);
+    let rewritten = line.into_arguments();
 
-    let matches = match tree.try_get_matches_from(translated) {
+    let matches = match tree.try_get_matches_from(rewritten) {
         Ok(matches) => matches,
-        Err(error) => return end_unparsed(&error, &name, is_known_command),
+        Err(error) => {
+            let code = end_unparsed(&error, &name, is_known_command);
+            output::eprint(&hint.unwrap_or_default());
+            return code;
+        }
     };
     progress::warn(&warnings);
 
@@ -332,15 +356,7 @@ pub fn run(
     }
     match Arguments::from_arg_matches(&matches) {
         Ok(Arguments { mut command }) => {
-            // `docker exec` bypasses the entry point, but must find the same node.
-            let has_image = is_in_image || entrypoint::has_marker();
-            match &mut command {
-                Command::Agent(flags) => flags.is_in_image = is_in_image,
-                Command::Init(init) => init.setup.is_in_image = has_image,
-                Command::Join(join) => join.setup.is_in_image = has_image,
-                Command::Reset(reset) => reset.is_in_image = has_image,
-                _ => {}
-            }
+            command.note_image(is_in_image);
 
             let needs_advice = !command.expects_absent_agent();
             let outcome = command.run(&invoked_as, commit);
@@ -360,7 +376,7 @@ fn tree(invoked_as: &str) -> clap::Command {
     // With one order for all, the help lists them by name.
     let all = Arguments::command().subcommands(added).mut_subcommands(|it| it.display_order(0));
     let all = all.mut_subcommand("import", |it| it.subcommands(importers));
-    let mut tree = go_flags::with_go_rules(all, name).name(name).bin_name(name);
+    let mut tree = convention::extend(go_flags::with_go_rules(all, name)).name(name).bin_name(name);
 
     if name == "rutter" {
         let programs = integration::each(|it| it.programs);

@@ -1,10 +1,14 @@
 //! A command line after [`crate::go_flags`] has translated it, split into its parts.
 
+use crate::flags::go_bool;
 use clap::{Arg, Command};
 use std::ffi::OsString;
 
 /// A translated command line.
 pub struct Line<'t> {
+    /// The definitions of all commands.
+    pub root: &'t Command,
+    program: OsString,
     /// The definition of the command that the line names.
     pub command: &'t Command,
     /// The names of that command and of its parents, without the program's: `kv`, `get`.
@@ -53,7 +57,9 @@ impl<'t> Line<'t> {
 
         let end = remaining.iter().position(|word| word == "--").unwrap_or(remaining.len());
         let (words, rest) = remaining.split_at(end);
-        Line { command, path, words: words.to_vec(), rest: rest.to_vec() }
+        let program = arguments.first().cloned().unwrap_or_default();
+
+        Line { root: tree, program, command, path, words: words.to_vec(), rest: rest.to_vec() }
     }
 
     /// Whether the line names this command, such as `kv get`.
@@ -64,6 +70,32 @@ impl<'t> Line<'t> {
     /// The last flag with this name, which is the one that counts.
     pub fn flag(&self, name: &str) -> Option<Flag<'_>> {
         self.words.iter().filter_map(Flag::parse).rfind(|flag| flag.name == name)
+    }
+
+    /// Whether a boolean flag is given and true.
+    pub fn is_on(&self, name: &str) -> bool {
+        self.flag(name).is_some_and(|flag| go_bool(flag.value.unwrap_or("true")).unwrap_or(false))
+    }
+
+    /// Removes all flags with this name.
+    pub fn remove(&mut self, name: &str) {
+        self.words.retain(|word| Flag::parse(word).is_none_or(|flag| flag.name != name));
+    }
+
+    /// Adds a flag in place of all that have its name.
+    pub fn set(&mut self, name: &str, value: Option<&str>) {
+        self.remove(name);
+        self.words.push(match value {
+            Some(value) => format!("--{name}={value}").into(),
+            None => format!("--{name}").into(),
+        });
+    }
+
+    /// The arguments for clap.
+    pub fn into_arguments(self) -> Vec<OsString> {
+        let path = self.path.into_iter().map(OsString::from);
+
+        [self.program].into_iter().chain(path).chain(self.words).chain(self.rest).collect()
     }
 
     /// The command's definition of a flag.

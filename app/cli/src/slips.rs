@@ -2,7 +2,7 @@
 //!
 //! Scripts may rely on such lines, so the command still runs, and nothing is asked.
 
-use crate::line::Line;
+use crate::line::{Flag, Line};
 use std::ffi::OsString;
 
 /// The flags of a command that narrow its selection, and are ignored if they are empty.
@@ -36,9 +36,13 @@ const SELECTORS: &[Selectors] = &[
     Selectors { command: "why", flags: "tag", consequence: UNRESTRICTED },
 ];
 
+/// The commands that list everything without an argument, and take `list` for a name.
+const TAKE_LIST_AS_NAME: &[&str] = &["route domains", "services port", "weight"];
+
 /// The warnings about a line. `typed` is the line before its translation.
 pub fn warnings(line: &Line<'_>, typed: &[OsString]) -> Vec<String> {
     let mut warnings = empty_selectors(line);
+    warnings.extend(list_taken_as_name(line));
 
     // Whoever types `--` knows that data follows.
     if !typed.iter().any(|word| word == "--") {
@@ -52,6 +56,20 @@ pub fn warnings(line: &Line<'_>, typed: &[OsString]) -> Vec<String> {
         warnings.push("the prefix is empty, so this selects all keys".to_owned());
     }
     warnings
+}
+
+fn list_taken_as_name(line: &Line<'_>) -> Option<String> {
+    let command = TAKE_LIST_AS_NAME.iter().find(|command| line.is(command))?;
+    let arguments = Vec::from_iter(line.words.iter().filter(|word| Flag::parse(word).is_none()));
+
+    match arguments[..] {
+        [word] if word == "list" || word == "ls" => Some(format!(
+            "{} is taken as a name; to list everything, run `{} {command}`",
+            word.display(),
+            line.root.get_name()
+        )),
+        _ => None,
+    }
 }
 
 /// An empty value is usually a variable that was not set.
@@ -104,6 +122,8 @@ mod tests {
             ("maint -enable", None),
             ("weight web 3 -tag=", Some("-tag is empty")),
             ("services register -name=web -id=", None),
+            ("weight list", Some("run `rutter weight`")),
+            ("weight list 3", None),
             ("kv put mode --help", Some("--help is taken as a value")),
             ("kv put mode -flags=3", Some("-flags=3 is taken as a value")),
             ("kv put -- mode --help", None),

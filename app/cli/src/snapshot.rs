@@ -102,6 +102,9 @@ struct Inspect {
 struct List {
     /// Directory whose files end in .snap
     directory: PathBuf,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
 }
 
 impl Snapshot {
@@ -274,9 +277,8 @@ impl List {
 
         // The names of a node's scheduled snapshots sort by their time.
         files.sort();
-        output::print(&files.join("\n"));
 
-        Ok(())
+        self.format.print(&json!(files), || files.join("\n"))
     }
 }
 

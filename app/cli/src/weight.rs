@@ -2,8 +2,9 @@
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
+use super::instance_name::{self, Meaning};
 use super::output::{self, Format};
-use super::status;
+use super::{progress, status};
 use api::{WeightEffect, WeightRule};
 use clap::Args;
 use client::{Query, Typed, path};
@@ -16,10 +17,10 @@ use serde::de::DeserializeOwned;
     long_about = "Gives each selected instance of a service a weight, for example to send a canary a small share of the \
                   traffic. Without -id, -node or -tag it selects all instances. The weight also applies to instances that \
                   register later. Without WEIGHT, the command lists the weights that are set.",
-    after_help = "Examples:\n  $ rutter weight web 9\n  $ rutter weight web 1 -tag=canary\n  $ rutter weight web -reset"
+    after_help = "Examples:\n  $ rutter weight web 9\n  $ rutter weight web 1 -tag=canary\n  $ rutter weight web -undo"
 )]
 pub struct Weight {
-    /// Name of the service
+    /// A service, SERVICE@NODE or ID@NODE
     service: Option<String>,
     /// Weight of each selected instance, from 1 to 256
     weight: Option<u32>,
@@ -44,7 +45,9 @@ pub struct Weight {
 
 impl Weight {
     /// Sends the request and prints its result.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(mut self) -> Outcome {
+        self.resolve_name().await?;
+
         if self.reset {
             let was_set = self.send::<bool>(Method::DELETE).await?;
             let text = if was_set.body {
@@ -64,6 +67,28 @@ impl Weight {
         self.format.print(&response.json, || {
             format!("Set the weight {weight}; instances selected now: {}", response.body.instances)
         })
+    }
+
+    /// Moves the node and the id that the name contains into the flags.
+    async fn resolve_name(&mut self) -> Outcome {
+        let (Some(name), None) = (&self.service, &self.node) else { return Ok(()) };
+        if !name.contains('@') {
+            return Ok(());
+        }
+
+        let client = self.client.client()?;
+        match instance_name::resolve(&client, &Query::new(), name).await.map_err(status::reason)? {
+            Meaning::Service => {}
+            Meaning::UnknownNode => progress::warn(&[format!(
+                "the node in {name:?} is not registered, so all of it is taken as the name of a service; use -node instead"
+            )]),
+            Meaning::OnNode(selected) => {
+                self.service = Some(selected.service);
+                self.node = Some(selected.node);
+                self.id = self.id.take().or(selected.id);
+            }
+        }
+        Ok(())
     }
 
     async fn send<T: DeserializeOwned>(&self, method: Method) -> Result<Typed<T>, CommandFailure> {

@@ -9,6 +9,7 @@ mod way;
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
+use super::instance_name::{self, OnNode};
 use super::local_time;
 use super::output::{self, Format};
 use super::progress::{self, Observation};
@@ -69,7 +70,10 @@ pub struct Why {
     format: Format,
     #[command(flatten)]
     connection: ConnectionFlags,
-    /// A service, SERVICE@NODE, a node, a DNS name, or the URL or :PORT of a route
+    /// The id of the only instance to explain, if the name was `ID@NODE`.
+    #[arg(skip)]
+    instance: Option<String>,
+    /// A service, SERVICE@NODE, ID@NODE, a node, a DNS name, or the URL or :PORT of a route
     #[arg(value_name = "NAME")]
     arguments: Vec<String>,
 }
@@ -95,6 +99,9 @@ const NOTHING_SERVED: u8 = 2;
 /// How long an explanation waits for the findings of other nodes.
 const FINDINGS_LIMIT: Duration = Duration::from_secs(2);
 
+/// How long an explanation waits for each request that finds the service of an id.
+const LOOKUP_LIMIT: Duration = Duration::from_secs(2);
+
 impl Why {
     fn query(&self, tag: Option<&str>) -> Query {
         let protocol = self.protocol.map(|protocol| match protocol {
@@ -116,7 +123,7 @@ impl Why {
     }
 
     /// Prints the explanation; exits with 2 if no instance is returned, or if the wait has timed out.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(mut self) -> Outcome {
         let [name] = self.arguments.as_slice() else {
             return Err(
                 "This command takes one name: a service, SERVICE@NODE, a node, or a DNS name"
@@ -124,6 +131,11 @@ impl Why {
             );
         };
         let client = self.connection.client.explaining_client()?.without_notice();
+
+        if let Some(OnNode { service, node, id: Some(id) }) = self.on_node(&client, name).await {
+            self.instance = Some(id);
+            return self.explain(&client, &format!("{service}@{node}"), None, None).await;
+        }
 
         let way = match self.meaning(&client, name).await {
             Meaning::Name(known) => return self.explain(&client, name, None, known).await,
@@ -138,6 +150,16 @@ impl Why {
             Format::Pretty => output::print_bytes(way.text(Colours::of_stdout()).as_bytes()),
         }
         Err(CommandFailure::silent(NOTHING_SERVED))
+    }
+
+    /// What a name with `@` selects. `why` must work without servers, so it does not wait long, and ignores errors.
+    async fn on_node(&self, client: &Client, name: &str) -> Option<OnNode> {
+        let query = self.connection.write().with_flag("stale", true).with_timeout(LOOKUP_LIMIT);
+
+        match instance_name::resolve(client, &query, name).await {
+            Ok(instance_name::Meaning::OnNode(selected)) => Some(selected),
+            _ => None,
+        }
     }
 
     /// Whether a name is a request to a load balancer. An older agent knows no routes, so errors mean that it is not.
@@ -186,7 +208,11 @@ impl Why {
                 None => client.get(&path, &query).await?,
             };
 
-            let value = response.typed::<Explanation>()?;
+            let mut value = response.typed::<Explanation>()?;
+            if let Some(id) = &self.instance {
+                keep_only(&mut value, id);
+            }
+
             let obstacle = match response.header("x-rutter-warning") {
                 // The agent has no leader, and its last known state proves nothing.
                 Some(warning) if self.wait.is_some() => Some(output::escaped(warning).to_string()),
@@ -224,6 +250,22 @@ impl Why {
         let is_served = way.and_then(Way::is_served).unwrap_or_else(|| is_served(&found.body));
         if is_served { Ok(()) } else { Err(CommandFailure::silent(NOTHING_SERVED)) }
     }
+}
+
+/// Leaves out the other instances of the service on the node, so that the counts and the exit status are about one.
+fn keep_only(found: &mut Typed<Explanation>, id: &str) {
+    let Explanation { instances, protocols, .. } = &mut found.body;
+    instances.retain(|instance| instance.id == id);
+
+    for protocol in protocols.iter_mut() {
+        let verdicts = instances.iter().flat_map(|instance| &instance.verdicts);
+        protocol.served =
+            verdicts.filter(|it| it.protocol == protocol.protocol && it.served).count();
+        protocol.instances = instances.len();
+    }
+
+    found.json["Instances"] = json!(instances);
+    found.json["Doors"] = json!(protocols);
 }
 
 fn text(client: &Client, response: &Explanation, way: Option<&Way>) -> String {

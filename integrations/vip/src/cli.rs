@@ -8,6 +8,7 @@ use client::output::{self, Format, escaped};
 use client::status;
 use client::{Query, Typed};
 use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
 use std::net::{IpAddr, SocketAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
@@ -43,7 +44,7 @@ enum Command {
         /// A name or an address, with or without a port
         vip: String,
         #[command(flatten)]
-        client: ClientFlags,
+        shown: Shown,
     },
 }
 
@@ -74,7 +75,7 @@ impl integration::Run for Vip {
 
                 body.iter().all(|it| it.error.is_none() && eligible(it).next().is_some())
             }
-            Command::Test { vip, client } => test(&find(&client, &vip)?.body),
+            Command::Test { vip, shown } => test(&find(&shown.client, &vip)?.body, shown.format)?,
         };
         if is_well { Ok(()) } else { Err(CommandFailure::silent(2)) }
     }
@@ -177,31 +178,55 @@ fn explain(vip: &VirtualIp) -> String {
 }
 
 /// Prints a line for each attempt, and returns whether all succeeded.
-fn test(vips: &[VirtualIp]) -> bool {
-    let mut is_well = true;
+fn test(vips: &[VirtualIp], format: Format) -> Result<bool, CommandFailure> {
+    let mut report = Report { format, results: Vec::new(), is_well: true };
+
     for vip in vips {
         let mut all =
             Vec::from_iter(vip.addresses.iter().map(|ip| ("VIP", SocketAddr::new(*ip, vip.port))));
         // Without a datapath, the address may be that of a foreign host.
         if vip.error.is_some() || !matches!(vip.datapath, Some(Datapath::Kernel | Datapath::User)) {
-            output::print(&format!(
-                "VIP {}: not served by this agent; see `rutter vip explain`",
-                escaped(&vip.vip)
-            ));
-            is_well = false;
+            report.add(
+                "VIP",
+                &vip.vip,
+                false,
+                "not served by this agent; see `rutter vip explain`",
+            );
             all = Vec::new();
         }
         all.extend(eligible(vip).map(|it| ("endpoint", it.address)));
         for (kind, address) in all {
             let result = if vip.protocol == "udp" { send(address) } else { connect(address) };
-            is_well &= result.is_ok();
-            output::print(&format!(
-                "{kind} {address}: {}",
-                result.unwrap_or_else(|why| format!("failed: {why}"))
-            ));
+            let has_passed = result.is_ok();
+            let text = result.unwrap_or_else(|why| format!("failed: {why}"));
+            report.add(kind, &address.to_string(), has_passed, &text);
         }
     }
-    is_well
+
+    if format == Format::Json {
+        output::print_json(&report.results.into(), "    ")?;
+    }
+    Ok(report.is_well)
+}
+
+/// The results of `test`. Text is printed at once, because each result may take seconds.
+struct Report {
+    format: Format,
+    results: Vec<Value>,
+    is_well: bool,
+}
+
+impl Report {
+    fn add(&mut self, kind: &str, address: &str, has_passed: bool, text: &str) {
+        self.is_well &= has_passed;
+
+        match self.format {
+            Format::Pretty => output::print(&format!("{kind} {}: {text}", escaped(address))),
+            Format::Json => self.results.push(
+                json!({ "Kind": kind, "Address": address, "Passed": has_passed, "Text": text }),
+            ),
+        }
+    }
 }
 
 fn connect(address: SocketAddr) -> std::io::Result<String> {

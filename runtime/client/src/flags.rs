@@ -89,7 +89,7 @@ impl ConnectionFlags {
 impl ClientFlags {
     /// A client configured by the flags and the environment.
     pub fn client(&self) -> Result<Client, CommandFailure> {
-        self.connect(self.token(&variable).map_err(cannot_connect)?)
+        self.connect(self.token(&connection_variable).map_err(cannot_connect)?)
     }
 
     /// A client without a token, whatever the flags, the environment and the saved credentials say.
@@ -103,8 +103,8 @@ impl ClientFlags {
     }
 
     fn connect(&self, token: Token) -> Result<Client, CommandFailure> {
-        let settings = self.settings(&variable).map_err(cannot_connect)?;
-        let address = match self.address(&variable) {
+        let settings = self.settings(&connection_variable).map_err(cannot_connect)?;
+        let address = match self.address(&connection_variable) {
             Some(_) => Address::Given,
             None => Address::Default,
         };
@@ -180,7 +180,8 @@ impl ClientFlags {
 
     /// A client that also sends the user's usual token, if a flag has replaced that.
     pub fn explaining_client(&self) -> Result<Client, CommandFailure> {
-        let explain_token = ClientFlags::default().token(&variable).unwrap_or(Token::Anonymous);
+        let explain_token =
+            ClientFlags::default().token(&connection_variable).unwrap_or(Token::Anonymous);
 
         Ok(Client { explain_token, ..self.client()? })
     }
@@ -208,6 +209,13 @@ impl ClientFlags {
 /// The value of an environment variable, unless it is empty.
 pub fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// The value of a variable such as `CONSUL_HTTP_ADDR`, or else of its twin `RUTTER_HTTP_ADDR`.
+///
+/// Consul's name comes first, so that a script that sets it is not redirected by its user's profile.
+fn connection_variable(name: &str) -> Option<String> {
+    variable(name).or_else(|| variable(&name.replacen("CONSUL_", "RUTTER_", 1)))
 }
 
 fn cannot_connect(error: impl std::fmt::Display) -> CommandFailure {

@@ -71,8 +71,10 @@ impl Cli {
     pub fn command(&self, words: &[&str]) -> Command {
         let mut command = Command::new(&self.program);
         command.args(&self.leading);
-        for (name, _) in std::env::vars().filter(|(name, _)| name.starts_with("CONSUL_")) {
-            command.env_remove(name);
+        for (name, _) in std::env::vars() {
+            if name.starts_with("CONSUL_") || name.starts_with("RUTTER_HTTP_") {
+                command.env_remove(name);
+            }
         }
         command.env_remove("SHELL").args(words).stdin(Stdio::null());
         command.envs(self.env.iter().map(|(name, value)| (name, value)));

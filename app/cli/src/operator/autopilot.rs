@@ -33,6 +33,9 @@ enum Command {
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter operator autopilot get-config")]
 struct GetConfig {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
     #[command(flatten)]
     connection: ConnectionFlags,
 }
@@ -103,6 +106,10 @@ impl GetConfig {
         let found = client.get_json(CONFIGURATION, &self.connection.query()).await;
         let found =
             found.map_err(|error| format!("Error querying Autopilot configuration: {error}"))?;
+        if self.format == Format::Json {
+            return output::print_json(&found, "    ");
+        }
+
         for name in [
             "CleanupDeadServers",
             "LastContactThreshold",

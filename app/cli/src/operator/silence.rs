@@ -40,6 +40,9 @@ pub struct Silence {
     /// Remove the silence that has this kind, node, service and component
     #[arg(long, requires = "kind")]
     undo: bool,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -48,7 +51,7 @@ impl Silence {
     /// Adds or removes the silence, and prints the result.
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        let Some(kind) = &self.kind else { return list(&client).await };
+        let Some(kind) = &self.kind else { return list(&client, self.format).await };
 
         let method = if self.undo { Method::DELETE } else { Method::PUT };
         let path = client::path("/v1/rutter/silences/", kind);
@@ -63,7 +66,7 @@ impl Silence {
                 .into());
         }
 
-        list(&client).await
+        list(&client, self.format).await
     }
 
     fn query(&self) -> Query {
@@ -85,10 +88,13 @@ fn reason(error: ClientError) -> String {
 }
 
 /// Prints what is silenced and what is not, so that a silence with a mistyped name is noticed at once.
-async fn list(client: &Client) -> Outcome {
+async fn list(client: &Client, format: output::Format) -> Outcome {
     let response = client.get_typed::<api::Health>("/v1/rutter/health", &Query::new()).await;
-    let health =
-        response.map_err(|why| format!("Error listing the silences: {}", reason(why)))?.body;
+    let found = response.map_err(|why| format!("Error listing the silences: {}", reason(why)))?;
+    if format == output::Format::Json {
+        return output::print_json(&found.json, "    ");
+    }
+    let health = found.body;
 
     let mut text = describe(&health.silences);
     if text.is_empty() {

@@ -4,8 +4,9 @@ use super::host_and_port;
 use crate::drain::wait::{Waited, until_served};
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ConnectionFlags;
+use crate::instance_name::{self, DnsName, Meaning};
 use crate::output::{self, Format, items, text};
-use crate::progress::{self, Wait};
+use crate::progress::{self, Observation, Wait};
 use crate::status;
 use api::DrainedInstance;
 use clap::Args;
@@ -30,7 +31,7 @@ const RETRY_PAUSE: Duration = Duration::from_millis(500);
     after_help = "Examples:\n  $ rutter services find consul\n  $ rutter services find consul -wait=30s -format=json"
 )]
 pub struct Find {
-    /// Name of the service
+    /// A service, SERVICE@NODE, ID@NODE, or a DNS name such as web.service.consul
     name: String,
     /// Only instances with this tag; may be repeated
     #[arg(long, value_name = "TAG")]
@@ -68,9 +69,15 @@ struct Found {
 
 impl Find {
     /// Prints the instances, or fails if there is none.
-    pub async fn run(self) -> Outcome {
-        let name = &self.name;
+    pub async fn run(mut self) -> Outcome {
         let client = self.connection.client()?;
+
+        let began = Instant::now();
+        let resolved = self.resolve_name(&client).await;
+        resolved.map_err(|error| self.explain(&error))?;
+        self.wait = self.wait.map(|limit| limit.saturating_sub(began.elapsed()));
+
+        let name = &self.name;
         let goal = match &self.id {
             Some(id) => format!("the instance {id} of {name}"),
             None if self.min.get() > 1 => format!("{} healthy instances of {name}", self.min),
@@ -114,6 +121,41 @@ impl Find {
                 self.min
             );
             return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
+        }
+        Ok(())
+    }
+
+    /// Moves the node, id, tag and datacenter that the name contains into the flags.
+    async fn resolve_name(&mut self, client: &Client) -> Result<(), ClientError> {
+        let query = self.connection.query();
+
+        if let Some(DnsName { service, tag, datacenter }) = DnsName::parse(&self.name) {
+            // If the agent fails, the search reports that, or waits for it.
+            if !instance_name::is_service(client, &query, &self.name).await.unwrap_or(false) {
+                self.name = service;
+                self.tag.extend(tag);
+                self.connection.datacenter = datacenter.or(self.connection.datacenter.take());
+            }
+            return Ok(());
+        }
+        if self.node.is_some() {
+            return Ok(());
+        }
+
+        let found = progress::poll(&self.name, self.wait, async || {
+            let value = instance_name::resolve(client, &query, &self.name).await?;
+            let obstacle = match value {
+                Meaning::UnknownNode => Some("its node is not registered".to_owned()),
+                Meaning::Service | Meaning::OnNode(_) => None,
+            };
+            Ok(Observation { value, obstacle })
+        })
+        .await?;
+
+        if let Meaning::OnNode(selected) = found.value {
+            self.name = selected.service;
+            self.node = Some(selected.node);
+            self.id = self.id.take().or(selected.id);
         }
         Ok(())
     }

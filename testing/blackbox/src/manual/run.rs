@@ -191,7 +191,7 @@ fn shell(scratch: &Path) -> Result<String> {
     // With these, `rutter init` would save credentials outside that home directory.
     command.env_remove("XDG_CONFIG_HOME").env_remove("SUDO_USER");
     for (name, _) in std::env::vars_os() {
-        if name.to_string_lossy().starts_with("CONSUL_") {
+        if ["CONSUL_", "RUTTER_HTTP_"].iter().any(|it| name.to_string_lossy().starts_with(it)) {
             command.env_remove(name);
         }
     }

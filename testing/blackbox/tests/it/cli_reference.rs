@@ -115,7 +115,7 @@ impl Entry {
     }
 
     fn explains_itself(&self) -> bool {
-        self.label() == "-format=pretty|json"
+        matches!(self.label().as_str(), "-format=pretty|json" | "-format=json")
             || self.description.contains("Sets the configuration key")
     }
 

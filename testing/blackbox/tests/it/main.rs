@@ -35,6 +35,7 @@ mod changed_address;
 mod cli_agent;
 mod cli_catalog;
 mod cli_connection;
+mod cli_convention;
 mod cli_kv;
 mod cli_lock;
 mod cli_paths;

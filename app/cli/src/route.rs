@@ -231,6 +231,15 @@ fn read_pem(file: &Path) -> Result<String, CommandFailure> {
     // OpenSSL copies the attributes of a PKCS #12 file between the blocks, in any encoding.
     let text = gocompat::text::decode(bytes.clone())
         .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+    if text.trim().is_empty() {
+        return Err(format!("{shown} is empty; nothing changed").into());
+    }
+    if text.contains("-----BEGIN PKCS7") {
+        return Err(format!(
+            "{shown} is in PKCS #7; nothing changed. Convert it with `openssl pkcs7 -print_certs -in FILE -out NEW`"
+        )
+        .into());
+    }
     if text.contains("-----BEGIN ") {
         return Ok(text);
     }

@@ -69,7 +69,7 @@ pub struct CertificateOutcome {
     pub certificate: Option<SiteCertificate>,
     /// Whether anything has changed.
     pub changed: bool,
-    /// Up to 100 of the routes whose clients get the stored certificate, one for each host.
+    /// Up to 100 of the routes whose clients get the stored certificate, or got the removed one, one for each host.
     pub routes: Vec<String>,
     /// What you may not have expected, as sentences.
     pub notes: Vec<String>,

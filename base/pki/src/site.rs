@@ -92,6 +92,12 @@ pub enum SiteError {
          even if it is the root of a private CA"
     )]
     MissingIntermediate(String),
+    /// The files have a certificate with the name of this issuer, whose signature is not accepted.
+    #[error(
+        "the signature of {0:?} cannot be verified: it uses an algorithm that clients reject, such as SHA-1, or the \
+         files have another CA of that name. Get the current chain from the CA"
+    )]
+    BadSignature(String),
     /// The certificate of this issuer has expired.
     #[error("the intermediate certificate {0:?} has expired; get the current chain from the CA")]
     ExpiredIntermediate(String),
@@ -218,10 +224,16 @@ fn check_complete(
 
     // An unknown issuer above an intermediate is taken for a private root, unless the files have another root.
     let has_other_root = all.iter().any(|it| is_self_issued(it) && it.not_after >= now);
-    if chain.len() == 1 || has_other_root {
-        return Err(SiteError::MissingIntermediate(short_name(parse(last).issuer())));
+    if chain.len() > 1 && !has_other_root {
+        return Ok(());
     }
-    Ok(())
+
+    let parsed = parse(last);
+    let issuer = parsed.issuer();
+    if all.iter().any(|it| it.subject == issuer.as_raw() && it.not_after >= now) {
+        return Err(SiteError::BadSignature(short_name(issuer)));
+    }
+    Err(SiteError::MissingIntermediate(short_name(issuer)))
 }
 
 fn is_trusted(chain: &[&Certificate], roots: &[TrustAnchor<'static>], now: i64) -> bool {

@@ -49,7 +49,7 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     }
 
     services::add(&mut status, &mut call).await;
-    // A client agent asks its server only for the services and the silences.
+    // A client agent asks its server only for the services, the silences and the findings about certificates.
     if call.is_forwarded() {
         return Ok(Answer::json(&ForwardedStatus::new(status, &call).await));
     }

@@ -7,6 +7,7 @@ use crate::limits::DEFAULT_NAMES_PER_WEEK;
 use crate::store;
 use api::AcmeChange;
 use catalog::View;
+use catalog::routes::Rights;
 use catalog::sites::Change;
 use model::Tenant;
 use model::acl::Secret;
@@ -57,7 +58,7 @@ pub async fn set(mut call: Call) -> Result<Answer, Problem> {
     let view = call.here().reader.view();
     let mut described = describe(&account);
     if request.renew_all {
-        renew_all(&call, &view).await?;
+        described.notes.extend(renew_all(&call, &view).await?);
     } else {
         described.notes.extend(note_on_other_ca(&view, &account));
     }
@@ -205,16 +206,31 @@ fn refused(settings: &AcmeAccount, refusal: &Refusal) -> Problem {
     ))
 }
 
-async fn renew_all(call: &Call, view: &View) -> Result<(), Problem> {
+/// Leaves no ordered certificate in use for long, because the reason may be a stolen key. Returns a note for the user.
+async fn renew_all(call: &Call, view: &View) -> Result<Option<String>, Problem> {
     let now = call.here().reader.now();
-    let ordered = view.site_certificates(Tenant::DEFAULT).filter(|it| !it.is_uploaded());
-    let changes = Vec::from_iter(ordered.map(|it| Change::Advise(it.fingerprint, now)));
+    let https_hosts = view.https_hosts(Tenant::DEFAULT);
+
+    let mut changes = Vec::new();
+    let mut removed = 0;
+    for certificate in view.site_certificates(Tenant::DEFAULT).filter(|it| !it.is_uploaded()) {
+        if certificate.names.iter().any(|name| https_hosts.contains_key(name)) {
+            changes.push(Change::Advise(certificate.fingerprint, now));
+        } else {
+            let rights = Rights { is_operator: true, services: Vec::new() };
+            changes.push(Change::Remove(certificate.fingerprint, rights));
+            removed += 1;
+        }
+    }
 
     // A condition fails for a certificate that has just been replaced anyway.
     for some in changes.chunks(RENEWALS_AT_ONCE) {
         store::write_for(call, some.to_vec()).await?;
     }
-    Ok(())
+
+    Ok((removed > 0).then(|| {
+        format!("the certificates of hosts without -https ({removed}) are removed, and not renewed")
+    }))
 }
 
 /// Replacing them unasked would put a staging CA's certificates on all sites of someone who only wants to try it.

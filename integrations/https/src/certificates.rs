@@ -115,7 +115,7 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
             ..explainer.describe(certificate, &names)
         }),
         changed: true,
-        routes: Vec::new(),
+        routes: routes_with(&view, &call.authorizer(), certificate.fingerprint),
         notes: waiting.take(MAX_ROUTES).map(|order| order.text).collect(),
     }))
 }

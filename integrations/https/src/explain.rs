@@ -1,7 +1,7 @@
 //! Puts certificates and the states of their orders into words, for lists and findings alike. Pure.
 
 use crate::limits::{Held, Limit};
-use crate::plan::{Need, Needs};
+use crate::plan::{Need, Needs, Unorderable};
 use crate::schedule;
 use api::{CertificateOrder, OrderState};
 use catalog::View;
@@ -67,11 +67,7 @@ impl<'v> Explainer<'v> {
 
         let order = match (need, self.failure_of(host)) {
             (Need::Nothing(_), _) => return None,
-            (Need::Upload, _) => CertificateOrder {
-                state: OrderState::Impossible,
-                text: format!("no certificate can be ordered for {host}, because it is a wildcard"),
-                remedy: "store one with `rutter route certificate`".to_owned(),
-            },
+            (Need::Upload(cause), _) => impossible(host, cause),
             (Need::Account, _) => CertificateOrder {
                 state: OrderState::Impossible,
                 text: format!("no certificate can be ordered for {host}, because no CA is set up"),
@@ -96,6 +92,20 @@ impl<'v> Explainer<'v> {
 
     pub(crate) fn failure_of(&self, host: &Host) -> Option<&'v Failure> {
         self.needs.view.orders_of(Tenant::DEFAULT, host)?.failure.as_ref()
+    }
+}
+
+fn impossible(host: &Host, cause: Unorderable) -> CertificateOrder {
+    let (cause, remedy) = match cause {
+        Unorderable::Wildcard => ("is a wildcard", "store one with `rutter route certificate`"),
+        Unorderable::Address => ("is an IP address", "route a host name instead"),
+        Unorderable::Underscore => ("has an underscore", "use a name without one"),
+    };
+
+    CertificateOrder {
+        state: OrderState::Impossible,
+        text: format!("no certificate can be ordered for {host}, because it {cause}"),
+        remedy: remedy.to_owned(),
     }
 }
 

@@ -46,12 +46,11 @@ pub(crate) async fn publish_for_ever(context: &Context) {
         let served = view.certificates_to_deliver(Tenant::DEFAULT, |_| true);
         export(context, &served, &mut exported);
 
-        let mut findings = Vec::new();
-        if has_sites && reader.leadership().is_leader {
-            findings.extend(of_orders(&view, reader.now()));
-            findings.extend(served.iter().filter_map(|it| of_upload(&view, it, reader.now())));
+        if reader.leadership().is_leader {
+            reporter.set(certificate_findings(&view, reader.now()));
+        } else {
+            reporter.set(Vec::new());
         }
-        reporter.set(findings);
 
         // A cluster without HTTPS pays for no timer, and a waiting task keeps no old view alive.
         drop(view);
@@ -62,6 +61,18 @@ pub(crate) async fn publish_for_ever(context: &Context) {
             changes.changed().await;
         }
     }
+}
+
+/// The failing orders and the expiring uploads in the view of a server.
+pub fn certificate_findings(view: &View, now: Timestamp) -> Vec<Finding> {
+    if view.tables().sites.0 == 0 {
+        return Vec::new();
+    }
+
+    let served = view.certificates_to_deliver(Tenant::DEFAULT, |_| true);
+    let mut findings = of_orders(view, now);
+    findings.extend(served.iter().filter_map(|it| of_upload(view, it, now)));
+    findings
 }
 
 fn export(context: &Context, served: &[Chosen], exported: &mut BTreeMap<Host, Timestamp>) {

@@ -32,6 +32,7 @@ mod schedule;
 mod store;
 
 pub use explain::Explainer;
+pub use findings::certificate_findings;
 pub use retry::retry_order;
 
 use integration::Integration;

@@ -13,6 +13,7 @@ use model::site::{Attempt, Orders};
 use model::{Folded, Tenant, Timestamp};
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 /// The most orders that run at once.
 const MAX_RUNNING: usize = 16;
@@ -28,8 +29,8 @@ const MAX_CLEANUPS: usize = 100;
 pub(crate) enum Need {
     /// Nothing before this time.
     Nothing(Timestamp),
-    /// An upload, because a wildcard would need the DNS challenge.
-    Upload,
+    /// An upload, because no CA would issue a certificate for the host.
+    Upload(Unorderable),
     /// An account at a CA.
     Account,
     /// An order, but not before this time, because the last one has failed.
@@ -76,6 +77,31 @@ impl Need {
     }
 }
 
+/// Why no certificate can be ordered for a host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Unorderable {
+    /// It would need the DNS challenge.
+    Wildcard,
+    /// Orders are only for DNS names.
+    Address,
+    /// RFC 5280 forbids it in a certificate's names.
+    Underscore,
+}
+
+impl Unorderable {
+    fn of(host: &Host) -> Option<Unorderable> {
+        if host.is_wildcard() {
+            Some(Unorderable::Wildcard)
+        } else if host.as_str().parse::<IpAddr>().is_ok() {
+            Some(Unorderable::Address)
+        } else if host.as_str().contains('_') {
+            Some(Unorderable::Underscore)
+        } else {
+            None
+        }
+    }
+}
+
 impl Assignment {
     /// The record of an order that begins now.
     pub fn attempt(&self, time: Timestamp) -> Attempt {
@@ -97,8 +123,8 @@ impl<'v> Needs<'v> {
         if due > self.now {
             return Need::Nothing(due);
         }
-        if host.is_wildcard() {
-            return Need::Upload;
+        if let Some(cause) = Unorderable::of(host) {
+            return Need::Upload(cause);
         }
         if self.view.acme_account().is_none() {
             return Need::Account;
@@ -162,7 +188,7 @@ impl Plan {
                 | Need::Held(Held { until: time, .. }) => {
                     plan.wake_at(time);
                 }
-                Need::Order | Need::Upload | Need::Account => {}
+                Need::Order | Need::Upload(_) | Need::Account => {}
             }
         }
 

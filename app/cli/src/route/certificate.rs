@@ -34,7 +34,7 @@ pub struct Certificate {
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
     /// Remove the certificate of this host or wildcard, for all its names
-    #[arg(long, value_name = "HOST", conflicts_with_all = ["cert", "wait"])]
+    #[arg(long, value_name = "HOST", conflicts_with = "cert")]
     remove: Option<String>,
     #[command(flatten)]
     wait: WaitFlag,
@@ -99,7 +99,9 @@ impl Certificate {
         self.common.format.print(&outcome.json, || escaped(&text).into_owned())?;
 
         warn(&outcome.body.notes);
-        Ok(())
+
+        let removed = outcome.body.certificate.unwrap_or_default();
+        self.wait.until_withdrawn(client, &outcome.body.routes, &removed.fingerprint).await
     }
 }
 

@@ -54,12 +54,31 @@ impl WaitFlag {
         routes: &[String],
         fingerprint: &str,
     ) -> Outcome {
+        self.poll_routes(client, routes, |states| without_certificate(states, fingerprint)).await
+    }
+
+    /// Waits until no load balancer of these routes presents a certificate. Returns at once without the flag.
+    pub async fn until_withdrawn(
+        &self,
+        client: &Client,
+        routes: &[String],
+        fingerprint: &str,
+    ) -> Outcome {
+        self.poll_routes(client, routes, |states| with_certificate(states, fingerprint)).await
+    }
+
+    async fn poll_routes(
+        &self,
+        client: &Client,
+        routes: &[String],
+        find_obstacle: impl Fn(&RouteStates) -> Option<String>,
+    ) -> Outcome {
         if self.wait.is_none() || routes.is_empty() {
             return Ok(());
         }
 
         let query = routes.iter().fold(Query::new(), |query, route| query.with("route", route));
-        self.poll(client, &query, |states| without_certificate(states, fingerprint)).await.map(drop)
+        self.poll(client, &query, find_obstacle).await.map(drop)
     }
 
     /// Reads the states of routes until `find_obstacle` finds none.
@@ -118,6 +137,20 @@ fn without_certificate(states: &RouteStates, fingerprint: &str) -> Option<String
         _ => proxy.text.clone(),
     };
     listed(behind.map(text).collect())
+}
+
+/// The load balancers that may still present the certificate.
+fn with_certificate(states: &RouteStates, fingerprint: &str) -> Option<String> {
+    let mut texts = Vec::new();
+
+    for proxy in states.routes.iter().flat_map(|route| &route.proxies) {
+        if proxy.certificate == fingerprint {
+            texts.push(format!("{} on {} still presents the certificate", proxy.sink, proxy.node));
+        } else if matches!(proxy.state, RouteCondition::Pending | RouteCondition::Unknown) {
+            texts.push(proxy.text.clone());
+        }
+    }
+    listed(texts)
 }
 
 /// Why the wait is not over.

@@ -68,5 +68,9 @@ fn content(label: &'static str, rest: &str) -> Result<Vec<u8>, SiteError> {
 fn key(label: &'static str, bytes: &[u8]) -> Result<Key, SiteError> {
     let der = PrivateKeyDer::try_from(bytes).map_err(|_| SiteError::Damaged(label))?;
 
-    rcgen::KeyPair::try_from(&der).map(Key).map_err(|_| SiteError::UnsupportedKey)
+    match rcgen::KeyPair::try_from(&der) {
+        // Browsers accept no site with an Ed25519 key.
+        Ok(pair) if pair.algorithm() != &rcgen::PKCS_ED25519 => Ok(Key(pair)),
+        _ => Err(SiteError::UnsupportedKey),
+    }
 }

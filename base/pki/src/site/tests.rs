@@ -83,6 +83,7 @@ fn each_mistake_has_its_own_error() {
     let namesake = issue(params("middle", 2035), Some(&root));
     let site = issue(params("shop.example", 2031), Some(&middle));
     let key = site.key.pem();
+    let ed25519 = Key(rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap()).pem();
     let missing = |name: &str| SiteError::MissingIntermediate(name.to_owned());
 
     for (parts, expected) in [
@@ -93,7 +94,8 @@ fn each_mistake_has_its_own_error() {
         (vec![&*site.pem, &middle.pem, &root.key.pem()], SiteError::WrongKey),
         (vec![&*root.pem, &root.key.pem()], SiteError::NoNames),
         (vec![&*site.pem, &key], missing("middle")),
-        (vec![&*site.pem, &namesake.pem, &key], missing("middle")),
+        (vec![&*site.pem, &namesake.pem, &key], SiteError::BadSignature("middle".to_owned())),
+        (vec![&*site.pem, &middle.pem, &ed25519], SiteError::UnsupportedKey),
         (vec![&*site.pem, &middle.pem, &root.pem, &key], missing("upper")),
     ] {
         assert_eq!(read(&parts).err(), Some(expected));

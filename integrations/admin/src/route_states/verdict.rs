@@ -1,6 +1,7 @@
 //! Decides what the reply of one node means for one route. A node that may serve an older version is never left out.
 
 use super::Wanted;
+use crate::routes::selection;
 use api::{RouteAtProxy, RouteCondition};
 use model::Timestamp;
 use model::route::RouteName;
@@ -86,15 +87,17 @@ fn of_proxy(
         _ => None,
     };
 
+    let selection = wanted.stored.as_ref().map(|it| selection(&it.route)).unwrap_or_default();
+    let lack = format!("because it has no healthy instance{selection}");
+
     let (state, clause) = match current {
         None => (RouteCondition::Pending, "has not applied the last change yet".to_owned()),
         Some(RouteState::Serving(0)) if is_host => {
-            (RouteCondition::Empty, "answers 503, because it has no healthy instance".to_owned())
+            (RouteCondition::Empty, format!("answers 503, {lack}"))
         }
-        Some(RouteState::Serving(0)) => (
-            RouteCondition::Empty,
-            "refuses connections, because it has no healthy instance".to_owned(),
-        ),
+        Some(RouteState::Serving(0)) => {
+            (RouteCondition::Empty, format!("refuses connections, {lack}"))
+        }
         Some(RouteState::Serving(1)) => (RouteCondition::Serving, "leads to 1 instance".to_owned()),
         Some(RouteState::Serving(count)) => {
             (RouteCondition::Serving, format!("leads to {count} instances"))

@@ -39,7 +39,14 @@ pub async fn set(mut call: Call) -> Result<Answer, Problem> {
     for _ in 0..ATTEMPTS {
         let view = call.here().reader.current(Consistency::Default).await?;
         let before = view.route(permissions.tenant(), &name)?;
-        let route = request::merged(&request, &name, before.as_ref().map(|it| &it.route))?;
+        let mut route = request::merged(&request, &name, before.as_ref().map(|it| &it.route))?;
+
+        // Whoever adds a path to a secure site does not expect it to be served in plain text.
+        if before.is_none() && request.https.is_none() {
+            let root = view.route(permissions.tenant(), &name.root())?;
+            route.options.is_https = root.is_some_and(|root| root.route.options.is_https);
+        }
+
         if before.as_ref().is_some_and(|before| before.route == route) {
             if let (Some(true), Some(host)) = (request.https, name.host()) {
                 https::retry_order(&call, host).await?;
@@ -136,6 +143,15 @@ fn outcome(
         && path.is_root()
     {
         outcome.notes.extend(note_on_paths(then, &now, permissions.tenant(), host)?);
+
+        if let Some(after) = &after {
+            outcome.notes.extend(note_on_https(
+                before.as_ref(),
+                after,
+                &now,
+                permissions.tenant(),
+            )?);
+        }
     }
 
     Ok(Answer::json(&outcome))
@@ -155,6 +171,27 @@ fn note_on_paths(then: &View, now: &View, tenant: Tenant, host: &Host) -> IfCach
     } else {
         None
     })
+}
+
+/// Whoever turns HTTPS on or off for a host may believe that its paths follow.
+fn note_on_https(
+    before: Option<&StoredRoute>,
+    root: &StoredRoute,
+    view: &View,
+    tenant: Tenant,
+) -> IfCached<Option<String>> {
+    let is_https = root.route.options.is_https;
+    let was_https = before.is_some_and(|before| before.route.options.is_https);
+    let Some(host) = root.route.name.host() else { return Ok(None) };
+
+    let routes = view.routes_of_host(tenant, host)?;
+    let has_differing_path = routes.iter().any(|it| it.route.options.is_https != is_https);
+    if is_https == was_https || !has_differing_path {
+        return Ok(None);
+    }
+
+    let kept = if is_https { "are still served in plain text" } else { "keep -https" };
+    Ok(Some(format!("some paths of {host} {kept}; see `rutter route list {host}`")))
 }
 
 /// The owner of a host can replace a route whose service it may not read, and then learns only its name.

@@ -100,7 +100,9 @@ fn only_a_host_without_a_lasting_certificate_needs_an_order() {
         ("*.own.test", Need::Nothing(Timestamp(107 * DAY))),
         ("own.test", Need::Order),
         ("ending.test", Need::Order),
-        ("*.new.test", Need::Upload),
+        ("*.new.test", Need::Upload(Unorderable::Wildcard)),
+        ("192.0.2.1", Need::Upload(Unorderable::Address)),
+        ("my_shop.test", Need::Upload(Unorderable::Underscore)),
     ] {
         assert_eq!(cluster.need(name), expected, "{name}");
     }

@@ -44,7 +44,6 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("examples/kubernetes", ALL, By("a_service_moves_from_machines_to_pods")),
     ("kubernetes.md", "resources:", Never("it needs a registry of images")),
     ("https.md", ALL, By("two_load_balancers_share_a_certificate")),
-    ("https.md", "rutter route certificate", By("an_upload_replaces_a_certificate_only_if")),
     ("kubernetes.md", "# values.yaml with servers", By("a_release_keeps_cluster_ips")),
     ("kubernetes.md", "kubectl exec", By("a_release_keeps_cluster_ips")),
     ("kubernetes.md", "token()", By("a_release_of_agents_connects")),

@@ -162,6 +162,12 @@ fn two_load_balancers_share_a_certificate_that_renews_under_load_and_outlasts_th
         let last = serial(5, root, SHOP)?;
         ensure!(last != first && serial(6, root, SHOP)? == last);
 
+        // After a theft, a certificate that would never be renewed must not stay in use either.
+        cluster.comes_to(&format!("route set old.example web -https {WAIT}"), &["status: 0"])?;
+        cluster.succeeds("route set old.example web -https=false")?;
+        cluster.operate("route acme -renew-all")?;
+        eventually("the removal", || serial(5, root, "old.example").err().context("it stays"))?;
+
         let invitation = cluster.server.rutter(&["invite", "-load-balancer", "-hardened"])?;
         pebble.stop();
         cluster.server.kill();

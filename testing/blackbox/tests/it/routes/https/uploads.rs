@@ -30,6 +30,13 @@ issue both 90 "$ec" DNS:shop.example,DNS:office.example
 issue office 90 "$ec" DNS:office.example
 issue wild 90 "$ec" 'DNS:*.shop.example'
 cat next.key middle.crt next.crt | sed 's/$/\r/' | iconv -t utf-16 > next.all
+
+# Unlike `x509`, `openssl ca` can backdate a certificate.
+touch index; echo 01 > serial
+printf '[ca]\ndefault_ca=d\n[d]\ndatabase=index\nserial=serial\npolicy=p\ncopy_extensions=copy\n[p]\ncommonName=supplied\n' > ca.cnf
+openssl req -new -key shop.key -subj /CN=ending -addext subjectAltName=DNS:shop.example -out ending.csr
+openssl ca -batch -config ca.cnf -md sha256 -cert middle.crt -keyfile middle.key -outdir . -in ending.csr \
+    -startdate 20200101000000Z -days 5 | cat - middle.crt > ending.chain
 "#;
 
 struct Files(TempDir);
@@ -93,6 +100,11 @@ fn an_upload_replaces_a_certificate_only_if_it_works_and_its_author_owns_all_nam
         )?;
         ensure!(serial(5, root, "shop.example")? == first);
 
+        contains(&cluster.outcome("route set shop.example/cart web")?, &["(-https)"])?;
+        let plain = cluster.outcome("route set shop.example web -https=false")?;
+        contains(&plain, &["some paths of shop.example keep -https"])?;
+        cluster.succeeds("route set shop.example web -https")?;
+
         let joined = format!("route certificate -cert={} {WAIT}", files.path("next.all").display());
         cluster.succeeds(&joined)?;
         let second = serial(5, root, "shop.example")?;
@@ -110,8 +122,14 @@ fn an_upload_replaces_a_certificate_only_if_it_works_and_its_author_owns_all_nam
         cluster.add_balancer(6)?;
         ensure!(serial(6, root, "shop.example")? == second);
 
+        // The owner of a service must learn that its upload ends, without an operator's token.
+        cluster.succeeds(&files.upload("ending.chain", "shop.key"))?;
+        cluster.comes_to("status", &["uploaded certificate of shop.example expires"])?;
+        cluster.succeeds(&joined)?;
+
         contains(&cluster.outcome("route certificate -remove=*.shop.example")?, &["status: 1"])?;
-        cluster.succeeds("route certificate -remove=shop.example")?;
+        cluster.succeeds(&format!("route certificate -remove=shop.example {WAIT}"))?;
+        ensure!(serial(6, root, "shop.example").is_err(), "the certificate is still presented");
         eventually("the end of the key", || {
             ensure!(!files.is_on(&cluster.balancers[0], "next.crt")?);
             Ok(())
@@ -175,14 +193,6 @@ fn an_upload_is_reported_before_it_expires() -> Result<()> {
     let files = Files::make()?;
     let (_server, cli) = blackbox::commands::dev_agent()?;
     let rutter = |line: &str| play(&cli, &format!("{line} | 0 | shop.example"));
-
-    // Unlike `x509`, `openssl ca` can backdate a certificate.
-    let backdate = "touch index; echo 01 > serial
-        printf '[ca]\\ndefault_ca=d\\n[d]\\ndatabase=index\\nserial=serial\\npolicy=p\\ncopy_extensions=copy\\n[p]\\ncommonName=supplied\\n' > ca.cnf
-        openssl req -new -key shop.key -subj /CN=ending -addext subjectAltName=DNS:shop.example -out ending.csr
-        openssl ca -batch -config ca.cnf -md sha256 -cert middle.crt -keyfile middle.key -outdir . -in ending.csr \\
-            -startdate 20200101000000Z -days 5 | cat - middle.crt > ending.chain";
-    run(&["env", "--chdir", &files.0.path().to_string_lossy(), "sh", "-ec", backdate])?;
 
     rutter("route set shop.example web -https")?;
     rutter(&files.upload("ending.chain", "shop.key"))?;

@@ -3,17 +3,22 @@
 //! An instance states that in its metadata, which every way of registering can carry. The leader copies the newest statement
 //! into a row of its own, so that it outlives the instances. Readers use only these rows. Decision 0074.
 
+use crate::keys::{InstanceKey, NodeKey};
+use crate::state::State;
 use crate::tables::Before;
 use crate::tables::history::PastRow;
 use crate::{Command, ServiceKey, View};
 use model::{Folded, Index, Instance, Row, Tenant};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The key in an instance's metadata. Its value is a whole number, and 0 withdraws an earlier statement.
 pub const META_KEY: &str = "rutter_min_healthy";
 
 /// The most services with a minimum. The statements of further services have no effect.
 pub const MAX_SERVICES: usize = 50_000;
+
+/// How many rows a scan of the instances reads in the time of one lookup. After a bulk write, the scan is cheaper.
+const ROWS_PER_LOOKUP: usize = 8;
 
 /// A number that an instance or an operator has stated.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -103,10 +108,15 @@ fn newest_statements(view: &View, since: Index) -> BTreeMap<Folded, Minimum> {
     let mut newest = BTreeMap::new();
 
     // The history also has the instances that came and went since, such as a program that crashes as it starts.
+    let stating = stating_instances(state, since);
     let mut later_versions = BTreeMap::new();
     for (index, entry) in state.history.entries.range(Index(since.0 + 1)..).rev() {
         for row in entry.rows.iter().rev() {
             let PastRow::Row(Before::Instance(key, before)) = row else { continue };
+            if !stating.contains(key) {
+                continue;
+            }
+
             let after = later_versions.insert(key, before.as_ref());
             let Some(after) = after.unwrap_or_else(|| state.instance(key)) else { continue };
 
@@ -125,6 +135,32 @@ fn newest_statements(view: &View, since: Index) -> BTreeMap<Folded, Minimum> {
         }
     }
     newest
+}
+
+/// Includes each instance that has changed after `since`, and has stated something in any version since then. Few do.
+fn stating_instances(state: &State, since: Index) -> BTreeSet<InstanceKey> {
+    let states = |row: &Row<Instance>| stated_by(row).is_some();
+    let mut stating = BTreeSet::new();
+
+    let mut changed = Vec::new();
+    for row in state.entries_after(since).flat_map(|(_, entry)| &entry.rows) {
+        match row {
+            PastRow::Row(Before::Instance(key, Some(before))) if states(before) => {
+                stating.insert(key.clone());
+            }
+            PastRow::Row(Before::Instance(key, _)) => changed.push(key),
+            _ => {}
+        }
+    }
+
+    if changed.len() * ROWS_PER_LOOKUP > state.instances.len() {
+        let rows = state.instances.of(Tenant::DEFAULT).filter(|row| states(row));
+        stating.extend(rows.map(|row| NodeKey::new(Tenant::DEFAULT, &row.node).instance(&row.id)));
+    } else {
+        changed.retain(|key| state.instance(key).is_some_and(|row| states(row)));
+        stating.extend(changed.into_iter().cloned());
+    }
+    stating
 }
 
 fn add_statement(newest: &mut BTreeMap<Folded, Minimum>, row: &Row<Instance>, index: Index) {
@@ -206,6 +242,21 @@ mod tests {
         ] {
             assert_eq!(after(steps).min_healthy(&service_key("web")), Ok(expected), "{steps}");
         }
+    }
+
+    #[test]
+    fn a_single_change_among_many_instances_is_found_without_a_scan() {
+        let mut rig = Rig::new();
+        rig.does(put_node("n1", 0, "10.0.0.1"));
+        for number in 0..2 * ROWS_PER_LOOKUP {
+            rig.does(register(&format!("old-{number}"), "many", Index(0)));
+        }
+
+        let since = rig.view.index();
+        rig.does(register("new", "4", since));
+        rig.run(adoptions(&rig.view, since));
+
+        assert_eq!(rig.view.min_healthy(&service_key("web")), Ok(4));
     }
 
     #[test]

@@ -1,3 +1,5 @@
+//! Files as people have them, and the error for each mistake in them.
+
 use super::*;
 use crate::{Algorithm, Key};
 use rcgen::{BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa};

@@ -1,3 +1,5 @@
+//! What each host needs, and which orders run first.
+
 use super::*;
 use crate::limits::Limit;
 use crate::samples::{DIRECTORY, host, ordered, uploaded};

@@ -240,6 +240,7 @@ fn serve(
         process.extensions.start(&sockets.bound.added, &access, sources.clone(), &checks, process);
     let sinks =
         start_sinks(config, &sockets.bound, shared, &datacenters, &cluster, &sources, process);
+    sinks.expect(&loaded.own.sinks);
 
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);

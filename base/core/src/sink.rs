@@ -297,6 +297,11 @@ pub trait Sinks: Send + Sync {
     /// The running sink with this kind and name.
     fn find(&self, kind: &str, name: &str) -> Option<Arc<dyn SinkAccess>>;
 
+    /// Whether sinks are configured, and wait for their start. They have no reports until then.
+    fn are_pending(&self) -> bool {
+        false
+    }
+
     /// The service ports that this node's configuration allows; `None` if it sets no limit.
     fn service_port_range(&self) -> Option<std::ops::RangeInclusive<u16>> {
         None

@@ -39,6 +39,10 @@ pub async fn api(call: Call) -> Result<Answer, Problem> {
         return Ok(not_ready("this server has no vote yet"));
     }
 
+    // Only a sink that has started can tell whether it waits for certificates.
+    if call.context.sinks.as_ref().is_some_and(|sinks| sinks.are_pending()) {
+        return Ok(not_ready("this node has not started its sinks yet"));
+    }
     if awaits_certificates(&call) {
         return Ok(not_ready("this new load balancer does not have its certificates yet"));
     }

@@ -22,6 +22,7 @@ use rutter_core::{
     TokenInUse,
 };
 use settling::{AppliedView, Settling};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, SystemTime};
 use supervisor::Task;
@@ -49,6 +50,7 @@ pub struct Running {
     sources: Arc<dyn Sources>,
     tools: Tools,
     followed: Mutex<Vec<RunningSink>>,
+    are_pending: AtomicBool,
     listing_observer: Observer,
 }
 
@@ -96,6 +98,7 @@ impl Running {
             sources,
             tools,
             followed: Mutex::default(),
+            are_pending: AtomicBool::new(false),
             listing_observer: Observer::default(),
         }
     }
@@ -106,10 +109,18 @@ impl Running {
         self.listing_observer.get_or_init(|| Box::new(observer));
     }
 
+    /// Notes the sinks that a later [`Running::follow`] will start.
+    pub fn expect(&self, desired: &[Configured]) {
+        self.are_pending.store(!desired.is_empty(), Ordering::Relaxed);
+    }
+
     /// Makes the running sinks match `desired`. New sinks start, unchanged sinks continue, and all other sinks end and
     /// leave their targets as they are. Must be called within a tokio runtime.
     pub fn follow(&self, desired: &[Configured]) {
         let mut followed = lock(&self.followed);
+        // Whoever sees this and then asks for the sinks waits for the lock, and so finds them.
+        self.are_pending.store(false, Ordering::Release);
+
         let (mut kept, mut ended): (Vec<RunningSink>, Vec<RunningSink>) =
             std::mem::take(&mut *followed)
                 .into_iter()
@@ -263,6 +274,10 @@ impl Sinks for Running {
             sink.configured.factory.kind == kind && sink.configured.name == name
         };
         followed.iter().find(is_named).map(|sink| Arc::clone(&sink.access))
+    }
+
+    fn are_pending(&self) -> bool {
+        self.are_pending.load(Ordering::Acquire)
     }
 
     fn positions(&self) -> Vec<(String, Arc<Position>)> {

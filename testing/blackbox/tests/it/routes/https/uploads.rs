@@ -120,7 +120,8 @@ fn an_upload_replaces_a_certificate_only_if_it_works_and_its_author_owns_all_nam
 
         // A new load balancer has them as soon as it calls itself ready.
         cluster.add_balancer(6)?;
-        ensure!(serial(6, root, "shop.example")? == second);
+        let log = || cluster.balancers[1].log();
+        ensure!(serial(6, root, "shop.example").with_context(log)? == second);
 
         // The owner of a service must learn that its upload ends, without an operator's token.
         cluster.succeeds(&files.upload("ending.chain", "shop.key"))?;

@@ -71,6 +71,9 @@ fn configuration(task: &str, directory: &Path) -> String {
         "sink" | "sink-input" => {
             r#"sink "template" "a" { contents = "{{ datacenters }}" destination = "HERE/out" }"#
         }
+        "sink-certificates" => {
+            r#"sink "haproxy" "a" { groups = ["*"] config = "HERE/lb.cfg" run_dir = "HERE/run" start = false }"#
+        }
         "syslog" => "enable_syslog = true",
         "vip-listener" => {
             r#"sink "vip" "a" { datapath = "user" range = "127.11.0.0/16" }

@@ -70,7 +70,8 @@ impl Shop {
     }
 
     async fn visit(&self, host: &str) -> Visit {
-        let (port, host) = (self.site.https, host.to_owned());
+        let port = self.site.https;
+        let host = host.to_owned();
 
         tokio::task::spawn_blocking(move || visit(port, &host)).await.unwrap()
     }

@@ -26,7 +26,8 @@ async fn certificates_come_and_go_without_a_reload_or_a_failed_request() {
 
     let reloads = shop.reloads().await;
     let has_ended = Arc::new(AtomicBool::new(false));
-    let (port, end) = (shop.site.https, Arc::clone(&has_ended));
+    let port = shop.site.https;
+    let end = Arc::clone(&has_ended);
     let client = std::thread::spawn(move || {
         while !end.load(Ordering::Relaxed) {
             let visit = visit(port, "shop.test");

@@ -161,6 +161,10 @@ impl Syncer {
         self.pending.checks.extend(self.delayed.take_due(now));
         let mut scope = std::mem::take(&mut self.pending);
         scope.everything = self.full_due <= now;
+        if scope.everything {
+            scope.delayed_outputs = self.delayed.by_check.keys().cloned().collect();
+        }
+
         self.running = Some(Running { scope: scope.clone(), up_to: self.changes });
         let author = match std::mem::take(&mut self.author) {
             Authors::One(author) => Some(Author { origin: Origin::Agent, ..author }),

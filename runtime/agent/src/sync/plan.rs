@@ -23,6 +23,8 @@ pub struct Scope {
     pub instances: BTreeSet<Folded>,
     /// Checks that changed or whose output is to be updated.
     pub checks: BTreeSet<Folded>,
+    /// Checks whose new output is scheduled for a later pass. Only set if everything is compared.
+    pub delayed_outputs: BTreeSet<Folded>,
 }
 
 impl Scope {
@@ -165,14 +167,13 @@ impl Planner<'_> {
             }
 
             let existing = row.filter(|row| row.owner == *self.owner).map(|row| &row.claim);
-            desired.push(self.desired_check(held, existing, self.scope.checks.contains(&id)));
+            desired.push(self.desired_check(&id, held, existing));
         }
         Ok(desired)
     }
 
-    /// The check as it should be in the catalog, given the existing row. `changed` says whether the scope names this
-    /// check.
-    fn desired_check(&self, held: &LocalCheck, existing: Option<&Check>, changed: bool) -> Check {
+    /// The check as it should be in the catalog, given the existing row.
+    fn desired_check(&self, id: &Folded, held: &LocalCheck, existing: Option<&Check>) -> Check {
         // The catalog takes the tags from the instance, so the entry need not repeat them for each check.
         let mut check = Check { service_tags: empty_tags(), ..held.check.clone() };
 
@@ -188,8 +189,9 @@ impl Planner<'_> {
         // An unproven check has not run since the agent restarted. A restart is usually brief, so the catalog keeps the
         // last status, unless the node was recorded as failed.
         let is_unknown = held.unproven && !self.has_failed;
-        // A new output alone is not urgent. The syncer puts the check in scope for it after a delay.
-        let can_wait = !changed && check.status == existing.status && check.fact == existing.fact;
+        // A new output alone is not urgent, provided that a later pass is scheduled for it.
+        let is_delayed = self.scope.delayed_outputs.contains(id) && !self.scope.checks.contains(id);
+        let can_wait = is_delayed && check.status == existing.status && check.fact == existing.fact;
 
         if is_unknown || can_wait {
             check.take_result_of(existing);

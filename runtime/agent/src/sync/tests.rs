@@ -66,9 +66,9 @@ impl World {
     fn change(&mut self, operation: Operation) -> Scope {
         let touched = self.local.apply(operation).unwrap();
         Scope {
-            everything: false,
             instances: touched.instances.into_iter().collect(),
             checks: touched.checks.into_iter().collect(),
+            ..Scope::default()
         }
     }
 
@@ -259,10 +259,30 @@ fn a_changed_output_alone_is_only_sent_when_scheduled() {
     world.pass(&everything());
     let id = Folded::new("c");
     world.local.observe(&id, Status::Critical, "noise".into(), None);
-    assert_eq!(world.pass(&everything()).0, [""; 0]);
+    let delayed = Scope { delayed_outputs: [id.clone()].into(), ..everything() };
+    assert_eq!(world.pass(&delayed).0, [""; 0]);
+
     let scope = Scope { checks: [id].into(), ..everything() };
     assert_eq!(world.pass(&scope).0, ["put check c"]);
     assert_eq!(world.rows()[1], "agent/n1 c critical noise");
+}
+
+#[test]
+fn an_output_that_changed_while_a_source_owned_the_instance_is_sent_later() {
+    let mut world = World::new();
+    let steps = [
+        Step::Register(2, 0, true, false),
+        Step::Hand(2, 0),
+        Step::Source(2, 0),
+        Step::Observe(2, false),
+        Step::Hand(2, 0),
+        Step::Sync,
+    ];
+
+    for step in steps {
+        world.apply_step(step);
+    }
+    world.assert_converged();
 }
 
 #[test]
@@ -532,6 +552,17 @@ fn a_changed_output_alone_waits_for_its_delay_or_for_a_change() {
     syncer.begin(at(12)).unwrap();
     syncer.succeeded(at(12), &mut jitter);
     assert!(syncer.next_due().unwrap() >= at(60));
+}
+
+#[test]
+fn a_full_pass_leaves_out_the_outputs_that_are_not_due() {
+    let (mut syncer, _) = settled();
+    syncer.output_changed(&Folded::new("due"), at(1), Duration::from_secs(10));
+    syncer.output_changed(&Folded::new("later"), at(1), 5 * MINUTE);
+
+    let scope = syncer.begin(at(120)).unwrap().scope;
+    assert!(scope.everything);
+    assert_eq!(scope.delayed_outputs, [Folded::new("later")].into());
 }
 
 #[test]

@@ -32,6 +32,7 @@ pub(crate) mod renewal;
 pub mod run_directory;
 pub mod running;
 pub mod status;
+mod tenure;
 #[cfg(test)]
 pub mod tests;
 pub mod trial;
@@ -62,6 +63,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
+use tenure::Tenure;
 
 /// How HAProxy is found and started.
 #[derive(Debug, Clone)]
@@ -147,12 +149,12 @@ struct Inner {
     replaces_others: bool,
     start: bool,
     copies: Copies,
-    /// Its lock is taken after `changing`, whenever HAProxy reads its files.
+    /// Its lock is taken after that of `tenure`, whenever HAProxy reads its files.
     sites: Store,
     periods: Mutex<validity::Periods>,
     pace: Mutex<Pace>,
-    /// Held while files or the process change.
-    changing: Mutex<()>,
+    /// Its lock is held while files or the process change.
+    tenure: Tenure,
     state: Mutex<State>,
 }
 
@@ -182,6 +184,8 @@ struct State {
 
 impl Process {
     /// Creates the directory for sockets. Does not look for HAProxy yet.
+    ///
+    /// An earlier `Process` of the same file no longer deploys, writes or starts anything.
     pub fn open(setup: Setup) -> Result<Process, Finding> {
         let run_directory = run_directory::create(setup.run_dir.as_deref(), &setup.config)
             .map_err(|detail| Finding::failure("HAProxy's directory cannot be used", detail))?;
@@ -189,12 +193,12 @@ impl Process {
             copies: Copies::new(run_directory.join("certificates")),
             sites: Store::beside(&setup.config),
             periods: Mutex::default(),
+            tenure: Tenure::begin(&setup.config),
             launch: Launch { program: setup.program, config: setup.config, run_directory },
             run_dir: setup.run_dir,
             replaces_others: setup.replaces_others,
             start: setup.start,
             pace: Mutex::new(Pace::new(setup.reload_interval)),
-            changing: Mutex::new(()),
             state: Mutex::default(),
         })))
     }
@@ -286,7 +290,7 @@ impl Process {
 
     /// Whether HAProxy would load a configuration. Changes nothing, and blocks.
     pub fn accepts(&self, configuration: Configuration) -> bool {
-        let _changing = lock(&self.0.changing);
+        let _changing = self.0.tenure.lock();
         let _sites = self.0.sites.lock();
         let Ok(target) = self.0.target() else { return false };
         self.0.read_version();
@@ -305,7 +309,7 @@ impl Process {
     pub async fn start_last(&self) -> Result<(), Finding> {
         let process = self.clone();
         let start = move || {
-            let _changing = lock(&process.0.changing);
+            let _changing = process.0.tenure.lock();
             let _sites = process.0.sites.lock();
             process.0.start_last(false).unwrap_or(Ok(()))
         };
@@ -337,7 +341,7 @@ impl Process {
     /// last deploy lacked is there now. Blocks for some milliseconds.
     pub fn outdated(&self) -> Option<&'static str> {
         let inner = &*self.0;
-        let Ok(_changing) = inner.changing.try_lock() else { return None };
+        let _changing = inner.tenure.try_lock()?;
         let Some(running) = running::find(&inner.launch.config) else {
             return inner.start.then_some("HAProxy has ended");
         };

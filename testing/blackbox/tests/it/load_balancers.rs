@@ -300,7 +300,12 @@ fn an_instance_is_not_served_by_a_load_balancer_that_may_not_read_it_or_does_not
     cluster.edit(&narrow, &issued)?;
     cluster.edit("dual_stack = true", "start = false")?;
     cluster.balancer.rutter(&["reload"])?;
-    cluster.stop_haproxy();
-    comes_to(&app, "services find web -served", &["status: 2", "no working proxy serves it"])
-        .map(drop)
+
+    // A deploy from before the reload may still run, and HAProxy's master misses a signal while it loads a file.
+    eventually("a load balancer without HAProxy", || {
+        cluster.stop_haproxy();
+
+        let printed = outcome(&app, "services find web -served")?;
+        contains(&printed, &["status: 2", "no working proxy serves it"])
+    })
 }

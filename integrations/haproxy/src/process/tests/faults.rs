@@ -344,6 +344,8 @@ async fn a_file_that_publishes_something_else_is_replaced_only_where_it_was_chos
     assert!(diagnostic.detail.contains("it has `frontend mysite`"), "{diagnostic:?}");
     assert_eq!(fs::read_to_string(edge.config()).unwrap(), site);
     assert!(process.status().pid.is_none());
+
+    drop(process);
     edge.deploy().await.unwrap();
     assert_eq!(get(edge.port("/a")), "/a");
 }
@@ -368,4 +370,20 @@ async fn a_file_that_was_changed_or_removed_by_hand_is_written_again() {
     restored().await;
     let kept = edge.place.path().join("haproxy.cfg.1");
     assert_eq!(fs::read_to_string(kept).unwrap(), changed);
+}
+
+#[tokio::test]
+#[ignore = "full tier: other programs"]
+async fn a_replaced_sink_neither_starts_haproxy_nor_writes_its_file() {
+    let edge = Edge::serving("/a").await;
+    let written = fs::read(edge.config()).unwrap();
+    end(&edge.config());
+
+    let successor = edge::open(edge.place.path(), false).unwrap();
+    edge.set(vec![App::new("/b")]);
+    edge.deploy().await.unwrap_err();
+    edge.process.start_last().await.unwrap();
+
+    assert_eq!(successor.status().pid, None);
+    assert_eq!(fs::read(edge.config()).unwrap(), written);
 }

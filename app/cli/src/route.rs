@@ -212,10 +212,7 @@ pub(crate) async fn order_of(client: &Client, route: &str) -> Option<String> {
     let listed = timeout(ORDER_LIMIT, client.get_typed::<Vec<api::Route>>(ROUTES, &query)).await;
 
     let order = listed.ok()?.ok()?.body.into_iter().next()?.order?;
-    if order.remedy.is_empty() {
-        return Some(order.text);
-    }
-    Some(format!("{}; {}", order.text, order.remedy))
+    Some(order.with_remedy())
 }
 
 /// Prints the notes of a response, with their times in the zone of this machine.

@@ -38,9 +38,20 @@ pub struct CertificateOrder {
     pub remedy: String,
 }
 
+impl CertificateOrder {
+    /// The state, followed by the remedy if there is one.
+    pub fn with_remedy(&self) -> String {
+        if self.remedy.is_empty() {
+            return self.text.clone();
+        }
+
+        format!("{}; {}", self.text, self.remedy)
+    }
+}
+
 words! {
     /// The state of a host's order. `held` means that it waits in order to stay within the CA's rate limits, and
-    /// `impossible` that no CA is set up, or that the host is a wildcard.
+    /// `impossible` that no CA is set up, or that the host is a wildcard, an address or a name with an underscore.
     pub enum OrderState {
         Running = "running",
         Failed = "failed",
@@ -127,5 +138,6 @@ pub struct AcmeChange {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub names_per_week: Option<u32>,
     /// Whether to renew all ordered certificates now, with new keys. Each stays in use until its successor arrives.
+    /// Ordered certificates whose hosts no longer have HTTPS are removed.
     pub renew_all: bool,
 }

@@ -115,9 +115,7 @@ pub struct Rights {
 impl Change {
     /// The command by which an operator makes this change.
     pub fn by_operator(self) -> Command {
-        let rights = Rights { is_operator: true, services: Vec::new() };
-
-        Command::Route(Box::new(Request { change: self, rights }))
+        Command::Route(Box::new(Request { change: self, rights: Rights::OPERATOR }))
     }
 }
 

@@ -72,6 +72,14 @@ impl SiteCertificate {
     pub fn is_uploaded(&self) -> bool {
         matches!(self.source, CertificateSource::Uploaded { .. })
     }
+
+    /// Whether the cluster has ordered it from the CA of this account.
+    pub fn is_from_ca_of(&self, account: &AcmeAccount) -> bool {
+        match &self.source {
+            CertificateSource::Ordered { directory, .. } => *directory == account.directory,
+            CertificateSource::Uploaded { .. } => false,
+        }
+    }
 }
 
 impl fmt::Display for Fingerprint {

@@ -11,7 +11,7 @@ use catalog::routes::Rights;
 use catalog::sites::Change;
 use model::Tenant;
 use model::acl::Secret;
-use model::site::{AcmeAccount, CertificateSource, ExternalAccount, FailureKind};
+use model::site::{AcmeAccount, ExternalAccount, FailureKind};
 use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -217,8 +217,7 @@ async fn renew_all(call: &Call, view: &View) -> Result<Option<String>, Problem> 
         if certificate.names.iter().any(|name| https_hosts.contains_key(name)) {
             changes.push(Change::Advise(certificate.fingerprint, now));
         } else {
-            let rights = Rights { is_operator: true, services: Vec::new() };
-            changes.push(Change::Remove(certificate.fingerprint, rights));
+            changes.push(Change::Remove(certificate.fingerprint, Rights::OPERATOR));
             removed += 1;
         }
     }
@@ -235,9 +234,9 @@ async fn renew_all(call: &Call, view: &View) -> Result<Option<String>, Problem> 
 
 /// Replacing them unasked would put a staging CA's certificates on all sites of someone who only wants to try it.
 fn note_on_other_ca(view: &View, account: &AcmeAccount) -> Option<String> {
-    let of_other_ca = view.site_certificates(Tenant::DEFAULT).filter(|it| {
-        matches!(&it.source, CertificateSource::Ordered { directory, .. } if *directory != account.directory)
-    });
+    let of_other_ca = view
+        .site_certificates(Tenant::DEFAULT)
+        .filter(|it| !it.is_uploaded() && !it.is_from_ca_of(account));
 
     match of_other_ca.count() {
         0 => None,

@@ -73,9 +73,7 @@ fn awaiting_renewal(
     let hosts = view.https_hosts(Tenant::DEFAULT);
     let current = hosts.keys().filter_map(|host| view.certificate_for(Tenant::DEFAULT, host));
 
-    let of_ca = current.filter(|it| {
-        matches!(&it.source, CertificateSource::Ordered { directory, .. } if *directory == account.directory)
-    });
+    let of_ca = current.filter(|it| it.is_from_ca_of(account));
     of_ca.filter(|it| schedule::renewal_time(it) > now).cloned().collect()
 }
 

@@ -47,7 +47,7 @@ pub(crate) async fn publish_for_ever(context: &Context) {
         export(context, &served, &mut exported);
 
         if reader.leadership().is_leader {
-            reporter.set(certificate_findings(&view, reader.now()));
+            reporter.set(of_sites(&view, &served, reader.now()));
         } else {
             reporter.set(Vec::new());
         }
@@ -70,6 +70,10 @@ pub fn certificate_findings(view: &View, now: Timestamp) -> Vec<Finding> {
     }
 
     let served = view.certificates_to_deliver(Tenant::DEFAULT, |_| true);
+    of_sites(view, &served, now)
+}
+
+fn of_sites(view: &View, served: &[Chosen], now: Timestamp) -> Vec<Finding> {
     let mut findings = of_orders(view, now);
     findings.extend(served.iter().filter_map(|it| of_upload(view, it, now)));
     findings

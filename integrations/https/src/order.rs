@@ -178,8 +178,8 @@ impl Run {
         let current = self.record.current()?;
 
         match &current.source {
-            CertificateSource::Ordered { directory, advised_renewal: Some(_) }
-                if *directory == self.account.directory =>
+            CertificateSource::Ordered { advised_renewal: Some(_), .. }
+                if current.is_from_ca_of(&self.account) =>
             {
                 ca::identifier(&current)
             }

@@ -280,8 +280,7 @@ fn cleanups(view: &View, ordering: &BTreeMap<Host, bool>, now: Timestamp) -> Vec
         let is_wanted = certificate.names.iter().any(|name| ordering.contains_key(name));
 
         if !certificate.is_uploaded() && certificate.expires <= now && !is_wanted {
-            let rights = Rights { is_operator: true, services: Vec::new() };
-            changes.push(Change::Remove(certificate.fingerprint, rights));
+            changes.push(Change::Remove(certificate.fingerprint, Rights::OPERATOR));
         }
     }
 

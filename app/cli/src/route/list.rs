@@ -87,7 +87,7 @@ fn troubles(routes: &[Route]) -> Vec<String> {
     let orders = routes.iter().filter_map(|route| route.order.as_ref());
     let stuck = orders.filter(|order| order.state != OrderState::Running);
 
-    let mut texts = Vec::from_iter(stuck.map(|order| format!("{}; {}", order.text, order.remedy)));
+    let mut texts = Vec::from_iter(stuck.map(api::CertificateOrder::with_remedy));
     texts.dedup();
     texts.truncate(MAX_TROUBLES);
     texts

@@ -45,6 +45,9 @@ impl Requirement {
 }
 
 impl Rights {
+    /// The rights of an operator, with which the cluster also acts by itself.
+    pub const OPERATOR: Rights = Rights { is_operator: true, services: Vec::new() };
+
     /// Whether they meet a requirement.
     pub fn meet(&self, requirement: &Requirement) -> bool {
         self.is_operator || requirement.service().is_some_and(|it| self.services.contains(it))

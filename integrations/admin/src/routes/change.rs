@@ -137,7 +137,7 @@ fn outcome(
     if let Some(order) = outcome.after.as_ref().and_then(|shown| shown.order.as_ref())
         && order.state != OrderState::Running
     {
-        outcome.notes.push(format!("{}; {}", order.text, order.remedy));
+        outcome.notes.push(order.with_remedy());
     }
     if let RouteName::Host(host, path) = name
         && path.is_root()

@@ -50,10 +50,6 @@ fn with_optional_value(name: &'static str) -> Arg {
     Arg::new(name).long(name).num_args(0..=1).require_equals(true).help_heading(None)
 }
 
-fn find<'c>(command: &'c Command, name: &str) -> Option<&'c Arg> {
-    command.get_arguments().find(|flag| flag.get_long() == Some(name))
-}
-
 /// Changes the definition of a flag. Clap's `mut_arg` would move it to the end of the help.
 fn change_flag(command: Command, name: &str, change: impl Fn(Arg) -> Arg) -> Command {
     command.mut_args(|flag| if flag.get_long() == Some(name) { change(flag) } else { flag })

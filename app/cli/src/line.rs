@@ -100,6 +100,11 @@ impl<'t> Line<'t> {
 
     /// The command's definition of a flag.
     pub fn definition(&self, name: &str) -> Option<&'t Arg> {
-        self.command.get_arguments().find(|flag| flag.get_long() == Some(name))
+        find_flag(self.command, name)
     }
+}
+
+/// The definition of the flag of a command that has this long name.
+pub(crate) fn find_flag<'c>(command: &'c Command, name: &str) -> Option<&'c Arg> {
+    command.get_arguments().find(|flag| flag.get_long() == Some(name))
 }

@@ -1,7 +1,8 @@
 //! `-json`, which is short for `-format=json`.
 
-use super::{change_flag, find, switch};
+use super::{change_flag, switch};
 use crate::line::Line;
+use crate::line::find_flag;
 use clap::{Arg, Command};
 
 /// The commands that print nothing but JSON. They accept both flags, so that nobody has to remember which they are.
@@ -12,7 +13,7 @@ pub(super) fn extend(path: &str, mut command: Command) -> Command {
         let format = Arg::new("format").long("format").value_name("FORMAT").help("Output format");
         command = command.arg(format.value_parser(["json"]).help_heading(None));
     }
-    if !find(&command, "format").is_some_and(offers_json) {
+    if !find_flag(&command, "format").is_some_and(offers_json) {
         return command;
     }
 

@@ -1,8 +1,9 @@
 //! `-wait[=DURATION]`, and its older form `-wait -timeout=DURATION`. Each command that waits takes both.
 
-use super::{change_flag, find, with_optional_value};
+use super::{change_flag, with_optional_value};
 use crate::flags::go_bool;
 use crate::line::Line;
+use crate::line::find_flag;
 use crate::status;
 use clap::{Arg, Command};
 
@@ -24,7 +25,7 @@ pub(super) fn extend(path: &str, command: Command) -> Command {
         return change_flag(command, "wait", |wait| wait.value_name("DURATION"));
     }
 
-    match (find(&command, "wait"), find(&command, "timeout")) {
+    match (find_flag(&command, "wait"), find_flag(&command, "timeout")) {
         (Some(wait), None) => {
             let timeout = Arg::new("timeout").long("timeout").value_name("DURATION").hide(true);
             let timeout = timeout.requires(wait.get_id().clone());

@@ -75,7 +75,8 @@ function notices(why) {
  */
 function answer({ Door, Asked, Served, Instances, Reason }, healthy) {
   const status = healthy === 0 ? "critical" : Math.min(healthy, Served) < Instances ? "warning" : "passing";
-  const counts = Asked && badge(status, `serves ${digits(Served)} of ${digits(Instances)}`);
+  const verb = Door === "http" && Served > healthy ? "lists" : "serves";
+  const counts = Asked && badge(status, `${verb} ${digits(Served)} of ${digits(Instances)}`);
   const query =
     Asked &&
     copier(

@@ -2,7 +2,8 @@
 //!
 //! A service may have any name, so a name that is registered always means that service.
 
-use crate::output::{items, text};
+use crate::failure::CommandFailure;
+use crate::output::{escaped, items, text};
 use client::{Client, ClientError, Query, path};
 use model::Folded;
 
@@ -50,6 +51,32 @@ pub async fn resolve(client: &Client, query: &Query, name: &str) -> Result<Meani
     };
 
     Ok(Meaning::OnNode(OnNode { service: service.to_owned(), node: node.to_owned(), id }))
+}
+
+/// The id that a name has at the agent itself, for commands that change only their own agent.
+///
+/// An id that is registered there stays as it is, even with an `@`. Fails if the name selects another node.
+pub async fn own_id(client: &Client, name: &str) -> Result<String, CommandFailure> {
+    let Some((id, node)) = name.rsplit_once('@') else { return Ok(name.to_owned()) };
+
+    // Whatever else keeps the agent from describing the instance, the command itself reports.
+    let whole = client.get_json(&path("/v1/agent/service/", name), &Query::new()).await;
+    if !matches!(whole, Err(ClientError::ErrorStatus { code: 404, .. })) {
+        return Ok(name.to_owned());
+    }
+
+    let identity = client.identity().await;
+    let [own_node, _] = identity.map_err(|error| format!("Error querying the agent: {error}"))?;
+    if Folded::same(node, &own_node) {
+        return Ok(id.to_owned());
+    }
+
+    let (name, own_node) = (escaped(name), escaped(&own_node));
+    Err(format!(
+        "{name} is not an instance of this agent, which runs on {own_node}; nothing changed. Run the command on that \
+         instance's node, or take the instance out of use from here with `rutter drain {name}`"
+    )
+    .into())
 }
 
 /// Whether a service with exactly this name has instances.

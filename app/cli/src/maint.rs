@@ -2,6 +2,7 @@
 
 use super::failure::Outcome;
 use super::flags::ClientFlags;
+use super::instance_name;
 use super::output::{self, cell};
 use clap::Args;
 use client::{Client, Query, path};
@@ -75,10 +76,12 @@ impl Maint {
             output::print(&format!("Node maintenance is now {done}"));
             return Ok(());
         }
-        let path = path("/v1/agent/service/maintenance/", &self.service);
+
+        let id = instance_name::own_id(client, &self.service).await?;
+        let path = path("/v1/agent/service/maintenance/", &id);
         let changed = client.put(&path, &query, "").await;
         changed.map_err(|error| format!("Error {doing} service maintenance: {error}"))?;
-        let id = gocompat::quote(&self.service);
+        let id = gocompat::quote(&id);
         output::print(&format!("Service maintenance is now {done} for {id}"));
         Ok(())
     }

@@ -3,7 +3,7 @@
 use super::files;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
-use crate::output;
+use crate::{instance_name, output};
 use clap::Args;
 use client::{Query, path};
 use std::path::PathBuf;
@@ -41,7 +41,11 @@ impl Deregister {
             }
         };
         let client = self.connection.client()?;
-        for id in ids {
+        for mut id in ids {
+            if self.files.is_empty() {
+                id = instance_name::own_id(&client, &id).await?;
+            }
+
             let path = path("/v1/agent/service/deregister/", &id);
             let done = client.put(&path, &Query::new(), "").await;
             done.map_err(|error| {

@@ -156,6 +156,16 @@ fn commands_name_an_instance_alike() -> Result<()> {
     ensure!(why.code == 2 && why.out.contains("db-2 on") && !why.out.contains("db-1"), "{why:?}");
     cli.output(&["why", "-as=dns", &first])?;
 
+    let enabled = "Service maintenance is now enabled for \"db-1\"\n";
+    cli.prints(&["maint", "-enable", "-service", &first], enabled)?;
+    cli.prints(&["services", "deregister", "-id", &first], "Deregistered service: db-1\n")?;
+
+    let elsewhere = cli.run(&["services", "deregister", "-id=db-2@elsewhere"])?;
+    ensure!(elsewhere.code == 1 && elsewhere.err.contains("rutter drain"), "{elsewhere:?}");
+
+    cli.output(&["services", "register", "-name=mail", "-id=mail@home"])?;
+    cli.prints(&["services", "deregister", "-id=mail@home"], "Deregistered service: mail@home\n")?;
+
     server.stop()
 }
 

@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::{Cli, dev_agent};
 use blackbox::expect::contains;
+use blackbox::invited::Founder;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Process, Server, is_running};
 use nix::sys::signal::Signal;
@@ -325,6 +326,41 @@ fn the_programs_of_the_guide_in_go_and_spring_are_found() -> Result<()> {
         contains(&page, &[&format!("Hello from {name}")])?;
     }
     Ok(())
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_client_of_the_guide_calls_a_service_with_py_consul() -> Result<()> {
+    blackbox::tools::require(&["python3"]);
+    let packages = blackbox::tools::installed("python");
+    let guide = blackbox::binary::workspace().join("docs/manual/applications.md");
+    let guide = std::fs::read_to_string(guide)?;
+    let client = guide.split("```python\n").nth(1).and_then(|rest| rest.split("```").next());
+    let client = client.context("the guide has no block of Python")?;
+
+    let founder = Founder::init(&[])?;
+    let invited = founder.invite(&["-service=web"])?;
+    let agent = invited.start()?;
+    let token = invited.services_token()?;
+
+    let script = r#"echo hello > index.html; exec python3 -m http.server --bind "$HOST" "$PORT""#;
+    let web = wrapper(&agent, &["-port=0", "-check-http=/"], script);
+    let web = web.env("CONSUL_HTTP_TOKEN", &token);
+    let _web = web.spawn()?;
+    founder.operator.output(&["services", "find", "web", "-wait=1m"])?;
+
+    let call = || {
+        let mut python = Command::new("python3");
+        python.args(["-B", "-c", client]).env("PYTHONPATH", &packages);
+        python.env("CONSUL_HTTP_ADDR", agent.http.to_string()).env("CONSUL_HTTP_TOKEN", &token);
+        python.output()
+    };
+    eventually("the page", || contains(&String::from_utf8(call()?.stdout)?, &["hello"]))?;
+
+    founder.operator.output(&["drain", "web@a1", "-force"])?;
+    eventually("the drain", || {
+        contains(&String::from_utf8(call()?.stderr)?, &["web has no healthy instance"])
+    })
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The setups of `docs/manual/resolvers.md`, each with the configuration that the page prints.
+//! The setups of `docs/manual/dns.md`, each with the configuration that the page prints.
 
 mod generated;
 
@@ -21,7 +21,7 @@ const UPSTREAM: &str = "192.0.2.53";
 const ANCHOR: &str = "0000000000000000000000000000000000000000000000000000000000000000";
 
 fn page() -> Result<String> {
-    Ok(std::fs::read_to_string(workspace().join("docs/manual/resolvers.md"))?)
+    Ok(std::fs::read_to_string(workspace().join("docs/manual/dns.md"))?)
 }
 
 /// What the page prints for this file.

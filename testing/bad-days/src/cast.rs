@@ -236,7 +236,7 @@ impl Orchestrator {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Protection {
     None,
-    /// As in `own-ca.md`: servers have certificates in files, and agents get theirs from the servers.
+    /// As in `tls.md`: servers have certificates in files, and agents get theirs from the servers.
     AutoEncrypt,
     /// By `rutter operator secure`, after the servers had started.
     OperatorSecure,

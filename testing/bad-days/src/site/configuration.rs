@@ -166,7 +166,7 @@ impl Site {
         }
     }
 
-    /// The settings for TLS from `own-ca.md`.
+    /// The settings for TLS from "Use your own CA" in `tls.md`.
     fn tls_settings(&self, node: Node) -> String {
         let authority = self.file("consul-agent-ca.pem");
 

@@ -61,7 +61,7 @@ impl Site {
         Ok(Cli::new().output(&["keygen"])?.trim().to_owned())
     }
 
-    /// Creates the secrets as in `own-ca.md`.
+    /// Creates the secrets as in "Use your own CA" of `tls.md`.
     fn create_secrets(&self) -> Result<()> {
         let tls = |words: &[&str]| {
             let mut command = Cli::new().command(&[&["tls"], words].concat());

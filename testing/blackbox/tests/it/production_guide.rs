@@ -1,4 +1,5 @@
-//! Follows the guides `production.md` and `own-ca.md` on several machines, from the archive and outside the checkout.
+//! Follows `production.md`, and the guide for an own CA in `tls.md`, on several machines, from the archive and outside
+//! the checkout.
 //!
 //! A comment `<!-- on: s1 s2 -->` in the page names the machines of the commands after it. Each machine has one shell
 //! for the whole page.
@@ -233,9 +234,25 @@ fn on<'m>(machines: &'m mut Machines, name: &str) -> Result<&'m mut Machine> {
     machines.get_mut(name).with_context(|| format!("there is no machine {name}"))
 }
 
-fn follow_the_guide(machines: &mut Machines, page: &str, mut clipboard: Clipboard) -> Result<()> {
-    let guide = std::fs::read_to_string(workspace().join("docs/manual").join(page))?;
+fn read_page(name: &str) -> Result<String> {
+    std::fs::read_to_string(workspace().join("docs/manual").join(name)).context(name.to_owned())
+}
 
+/// The section of `tls.md` that sets a cluster up by hand, with `$` as its only prompt.
+///
+/// The page prints other prompts, which keep the test of the whole manual from running these commands on one machine.
+fn guide_for_an_own_ca() -> Result<String> {
+    let page = read_page("tls.md")?;
+    let section = page.split("\n## ").find(|section| section.starts_with("Use your own CA"));
+    let mut guide = section.context("tls.md has no section for an own CA")?.to_owned();
+
+    for prompt in ["all", "servers", "srv1", "a1"] {
+        guide = guide.replace(&format!("\n{prompt}$ "), "\n$ ");
+    }
+    Ok(guide)
+}
+
+fn follow_the_guide(machines: &mut Machines, guide: &str, mut clipboard: Clipboard) -> Result<()> {
     let mut parts = guide.split("<!-- on: ");
     let introduction = Page::read(parts.next().unwrap_or_default());
     ensure!(introduction.examples.is_empty(), "the first commands have no machine");
@@ -254,7 +271,7 @@ fn follow_the_guide(machines: &mut Machines, page: &str, mut clipboard: Clipboar
     Ok(())
 }
 
-/// What `own-ca.md` promises and its commands do not show.
+/// What the guide for an own CA promises and its commands do not show.
 fn check_the_result(machines: &mut Machines) -> Result<()> {
     for machine in machines.values_mut() {
         ensure!(machine.home.join("data/node-id").metadata()?.uid() != 0, "root runs the agent");
@@ -262,11 +279,11 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
         contains(&machine.run("CONSUL_HTTP_TOKEN= rutter kv get mode")?, &["403"])?;
         contains(&machine.logs(), &["Gossip: true", "TLS-Outgoing: true"])?;
     }
-    let server = on(machines, "s1")?;
+    let server = on(machines, "srv1")?;
     contains(&server.logs(), &["TLS-Incoming: true"])?;
     contains(&server.run("curl -sS http://10.0.0.2:8500/")?, &["(status 7)"])?;
     contains(&server.run("rutter operator agents")?, &["Require tokens: true"])?;
-    contains(&server.run("rutter snapshot inspect $(ls backups/s1-* | head -1)")?, &["Index"])?;
+    contains(&server.run("rutter snapshot inspect $(ls backups/srv1-* | head -1)")?, &["Index"])?;
     eventually("only the real program at a server", || {
         let found = server.run("rutter services find web")?;
         // The guide's example service has the port 8080, and 8081 after the restore.
@@ -276,7 +293,7 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
     })?;
     contains(&server.run("rutter why -as=dns web")?, &["serves 1 of 1"])?;
 
-    // The guide's web server must not publish the directory with the agent's tokens.
+    // The web server must not publish the directory with the agent's tokens.
     contains(&server.run("curl -sS http://10.0.0.4:10000/config/a1.hcl")?, &["File not found"])?;
 
     eventually("the key of the restored root", || {
@@ -288,10 +305,11 @@ fn check_the_result(machines: &mut Machines) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn the_guide_for_an_own_ca_leads_to_a_secured_cluster_and_restores_it() -> Result<()> {
-    let logins = ["s1", "s2", "s3", "a1"].map(|name| (name, Login::User));
+    let logins = ["srv1", "srv2", "srv3", "a1"].map(|name| (name, Login::User));
 
     with_machines(&logins, archive, |machines| {
-        follow_the_guide(machines, "own-ca.md", Clipboard::default())?;
+        follow_the_guide(machines, &guide_for_an_own_ca()?, Clipboard::default())?;
+        follow_the_guide(machines, include_str!("own_ca_in_use.md"), Clipboard::default())?;
         check_the_result(machines)
     })
 }
@@ -307,7 +325,7 @@ fn the_production_guide_leads_to_a_protected_cluster_and_restores_it() -> Result
         let curl_flags = format!("--connect-to ::{balancer}: --cacert {}", pebble.root().display());
         let clipboard = Clipboard { ca_flags: pebble.flags(), curl_flags, ..Clipboard::default() };
 
-        follow_the_guide(machines, "production.md", clipboard)?;
+        follow_the_guide(machines, &read_page("production.md")?, clipboard)?;
 
         for machine in machines.values_mut() {
             let exposed =

@@ -6,6 +6,7 @@ use blackbox::binary::workspace;
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
 use blackbox::commands::Cli;
 use blackbox::http::Http;
+use blackbox::manual::{Example, Page};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tools::{dig, printed};
@@ -70,27 +71,12 @@ fn under_load(nodes: &[Node], work: impl FnOnce() -> Result<()>) -> Result<()> {
     })
 }
 
-/// A command of the manual.
-#[derive(Debug)]
-struct Example {
-    /// The arguments after `rutter`.
-    words: String,
-    /// The output that the manual shows.
-    expected: String,
-}
+/// The commands with which the manual secures a running cluster, each with its output.
+fn examples() -> Result<Vec<Example>> {
+    let page = std::fs::read_to_string(workspace().join("docs/manual/tls.md"))?;
+    let section = page.split("\n## ").find(|it| it.starts_with("Secure a running cluster"));
 
-/// The commands of a section of the manual, each with its output.
-fn examples(heading: &str) -> Result<Vec<Example>> {
-    let page = std::fs::read_to_string(workspace().join("docs/manual/secure.md"))?;
-    let section =
-        page.split("\n## ").find(|section| section.starts_with(heading)).context("no section")?;
-    let lines: Vec<_> = section.lines().filter_map(|line| line.strip_prefix("    ")).collect();
-    let text = format!("\n{}\n", lines.join("\n"));
-    let example = |text: &str| {
-        let (words, expected) = text.split_once('\n').unwrap_or((text, ""));
-        Example { words: words.to_owned(), expected: expected.to_owned() }
-    };
-    Ok(text.split("\n$ rutter ").skip(1).map(example).collect())
+    Ok(Page::read(section.context("tls.md has no section for a running cluster")?).examples)
 }
 
 fn run_in(directory: &Path, cli: &Cli, words: &str) -> Result<String> {
@@ -100,20 +86,10 @@ fn run_in(directory: &Path, cli: &Cli, words: &str) -> Result<String> {
 }
 
 fn play(directory: &Path, cli: &Cli, example: &Example) -> Result<()> {
-    let Example { words, expected } = example;
+    let words = example.command.strip_prefix("rutter ").context("it runs another program")?;
     let output = run_in(directory, cli, words)?;
-    let lines = |text: &str| {
-        text.lines().filter(|line| !line.is_empty()).map(str::to_owned).collect::<Vec<_>>()
-    };
-    let found = lines(&output);
-    let expected = lines(expected);
-    let fits = |(found, it): (&String, &String)| {
-        it.split_once('…').map_or(found == it, |(a, b)| found.starts_with(a) && found.ends_with(b))
-    };
-    ensure!(
-        found.len() == expected.len() && found.iter().zip(&expected).all(fits),
-        "{words}:\n{output}"
-    );
+
+    ensure!(example.fits(&output), "{words}:\n{output}");
     Ok(())
 }
 
@@ -128,7 +104,7 @@ fn the_manual_protects_a_cluster_under_load_without_a_failed_request() -> Result
         Cluster::with_hosts(5, |cluster| {
             let directory = tempfile::tempdir()?;
             let here = directory.path();
-            let examples = examples("Secure the cluster")?;
+            let examples = examples()?;
             let [secure, end_of_transition] = &examples[..] else { anyhow::bail!("{examples:?}") };
             cluster.nodes[..3].iter_mut().try_for_each(Node::start)?;
             cluster.settled()?;

@@ -20,17 +20,23 @@ logLevel: info
 
 secrets:
   # Your own Secret with the gossip key and the tokens. Without it, the chart generates them once.
+  # It needs the keys gossip-key, backup-secret, management-token, agent-token, dns-token, sink-token and metrics-token,
+  # without trailing line feeds. The manual shows the keys for external servers.
   existingSecret: ""
 
 tls:
   # Your own Secrets with ca.crt, tls.crt and tls.key. Without them, the chart creates an authority and signs with it.
+  # Both certificates must allow server and client authentication, and include localhost. The servers' certificate also
+  # needs server.DATACENTER.DOMAIN and the names of the API's Service.
   # With external servers, agentSecret needs only ca.crt, unless you turn off externalServers.autoEncrypt.
   serverSecret: ""
   agentSecret: ""
-  # Further names and addresses under which clients reach the API.
+  # Further names and addresses under which clients reach the API. A rollback leaves the certificates alone, so
+  # follow it with `helm upgrade --reuse-values` if that revision needs other names.
   extraDNSNames: []
   extraIPAddresses: []
   # How long the chart's certificates are valid. An upgrade in the second half of that time renews them.
+  # To renew one earlier, first remove the annotation rutter/renew-after from its Secret.
   validityDays: 730
 
 externalServers:
@@ -106,7 +112,7 @@ source:
   enforcePermissions: true
   # The service names that each namespace may take by an annotation, for example { shop: [web, "shop-*"] }.
   serviceNames: {}
-  # Further keys of the block: docs/manual/source-kubernetes.md.
+  # Further keys of the block: "Kubernetes source" in docs/manual/configuration.md.
   config: {}
 
 # Exports the services of the catalog as Services.
@@ -115,7 +121,7 @@ sink:
   name: cluster
   # A namespace that exists. The default is the namespace of the release.
   namespace: ""
-  # Further keys of the block: docs/manual/sink-kubernetes.md.
+  # Further keys of the block: "Kubernetes sink" in docs/manual/configuration.md.
   config: {}
 
 # Each server saves snapshots in /backups.
@@ -130,7 +136,8 @@ backups:
   existingClaim: ""
 
 metrics:
-  # For the Prometheus Operator.
+  # For the Prometheus Operator. Without it, scrape /metrics on port 8501 with HTTPS, ca.crt, the server name localhost,
+  # and metrics-token as the bearer token.
   podMonitor:
     enabled: false
     interval: 30s

@@ -14,6 +14,9 @@ use blackbox::tools::printed;
 /// The title of the section with the flags that select an agent.
 const CONNECTION: &str = "Connection";
 
+/// How the title of the section begins in which `init` and `join` repeat the flags of `agent`.
+const AGENT_OPTIONS: &str = "Agent options";
+
 /// Commands whose flags are only named. They keep the many flags of the programs that they replace.
 const NAMES_ONLY: &[&str] = &["acl", "intention", "marathon-lb", "servicerouter"];
 
@@ -77,7 +80,11 @@ impl Help {
 
     fn own_flags(&self) -> impl Iterator<Item = &Entry> {
         let flags = self.entries.iter().filter(|entry| entry.syntax.starts_with('-'));
-        flags.filter(|flag| flag.section != CONNECTION && !flag.syntax.starts_with("-h,"))
+        flags.filter(|flag| !flag.is_shared())
+    }
+
+    fn has_agent_flags(&self) -> bool {
+        self.entries.iter().any(|entry| entry.section.starts_with(AGENT_OPTIONS))
     }
 }
 
@@ -114,9 +121,24 @@ impl Entry {
         }
     }
 
-    fn explains_itself(&self) -> bool {
+    /// The flag as a line of usage shows it.
+    fn short_label(&self) -> String {
+        if self.selects_json() { "-json".to_owned() } else { self.label().replace(", ", "|") }
+    }
+
+    fn selects_json(&self) -> bool {
         matches!(self.label().as_str(), "-format=pretty|json" | "-format=json")
-            || self.description.contains("Sets the configuration key")
+    }
+
+    /// Whether the page has this flag in one place for all commands.
+    fn is_shared(&self) -> bool {
+        self.section == CONNECTION
+            || self.section.starts_with(AGENT_OPTIONS)
+            || self.syntax.starts_with("-h,")
+    }
+
+    fn explains_itself(&self) -> bool {
+        self.selects_json() || self.description.contains("Sets the configuration key")
     }
 
     fn list_item(&self) -> String {
@@ -149,16 +171,24 @@ fn markdown(text: &str) -> String {
     parts.join("`")
 }
 
-/// The text about one command of the top level and its subcommands.
+/// The generated part of the page.
 #[derive(Default)]
-struct Chapter {
+struct Reference {
     text: String,
+    /// Whether the present command is one of [`NAMES_ONLY`].
     is_names_only: bool,
-    /// The latest description of each label. Subcommands share many flags, which are described only once.
+    /// The latest description of each label. Commands share many flags, which are described only once.
     descriptions: BTreeMap<String, String>,
 }
 
-impl Chapter {
+impl Reference {
+    /// Adds a command of the top level, with its subcommands.
+    fn add_chapter(&mut self, command: &str) -> Result<()> {
+        self.is_names_only = NAMES_ONLY.contains(&command);
+        writeln!(self.text, "\n### {command}")?;
+        self.add_recursively(&[command])
+    }
+
     fn add_recursively(&mut self, words: &[&str]) -> Result<()> {
         let help = Help::of(words)?;
         let subcommands: Vec<_> = help.section("Commands").collect();
@@ -178,17 +208,18 @@ impl Chapter {
         let mut list = String::new();
         let mut named_flags = String::new();
         for flag in help.own_flags() {
-            let label = flag.label();
-            let is_required = help.usage.contains(&flag.syntax);
-            if self.is_names_only && is_required {
-                continue;
-            }
+            let is_described =
+                !(self.is_names_only || flag.explains_itself() || self.repeats(flag));
+            let is_in_usage = help.usage.contains(&flag.syntax);
 
-            if self.is_names_only || flag.explains_itself() || self.repeats(flag) {
-                write!(named_flags, " [{}]", label.replace(", ", "|"))?;
-            } else {
+            if is_described {
                 list.push_str(&flag.list_item());
+            } else if !is_in_usage {
+                write!(named_flags, " [{}]", flag.short_label())?;
             }
+        }
+        if help.has_agent_flags() {
+            named_flags.push_str(" [AGENT FLAGS]");
         }
 
         let usage = help.usage.replace(" [OPTIONS]", &named_flags).replace(['<', '>'], "");
@@ -212,22 +243,19 @@ impl Chapter {
 fn the_manual_describes_every_command() -> Result<()> {
     let program = Help::printed_by(&["help", "all"])?;
 
-    let mut reference = String::new();
+    let mut reference = Reference::default();
     let mut group = "";
     for command in program.entries.iter().filter(|entry| entry.section != "Options") {
         if command.section != group {
             group = &command.section;
-            writeln!(reference, "\n## {group}")?;
+            writeln!(reference.text, "\n## {group}")?;
         }
 
-        let is_names_only = NAMES_ONLY.contains(&command.syntax.as_str());
-        let mut chapter = Chapter { is_names_only, ..Chapter::default() };
-        chapter.add_recursively(&[&command.syntax])?;
-        write!(reference, "\n### {}\n{}", command.syntax, chapter.text)?;
+        reference.add_chapter(&command.syntax)?;
     }
 
-    reference.push('\n');
-    golden::table("cli.md", &reference)
+    reference.text.push('\n');
+    golden::table("cli.md", &reference.text)
 }
 
 #[test]

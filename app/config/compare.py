@@ -16,18 +16,26 @@ from typing import Any
 
 Result = subprocess.CompletedProcess[str]
 
-MANUAL = Path(__file__).resolve().parents[2] / "docs/manual"
+PAGE = Path(__file__).resolve().parents[2] / "docs/manual/configuration.md"
 
-# The blocks whose keys are listed on a page of their own.
-PAGES = {
-    "cloud_map": "cloud-map.md",
-    "containers": "source-docker.md",
-    "external_checks": "definitions.md",
-    "flap_damping": "checks.md",
-    "mesos_dns": "mesos-dns.md",
-    "service_ports": "service-ports.md",
-    "snapshot": "backups.md",
-    "xds": "xds.md",
+# The sections whose tables have whole keys.
+TOP_LEVEL = ["Additional keys", "Reference", "Older names", "Keys without effect"]
+
+# The blocks whose keys are listed in a section of their own.
+SECTIONS = {
+    "cloud_map": "Cloud Map",
+    "containers": "Containers",
+    "dns_config": "DNS",
+    "external_checks": "External checks",
+    "flap_damping": "Flap damping",
+    "mesos_dns": "Mesos-DNS",
+    "service_ports": "Service ports",
+    "snapshot": "Snapshots",
+    "tls.defaults": "TLS",
+    "tls.dns": "TLS",
+    "tls.https": "TLS",
+    "tls.internal_rpc": "TLS",
+    "xds": "xDS",
 }
 
 SCALARS = [None, True, False, 0, 7, -1, 1.5, "", "x", "true", "7", "10s", "127.0.0.1"]
@@ -40,18 +48,23 @@ BASE = {"data_dir": "data", "bind_addr": "127.0.0.1", "node_name": "n", "server"
 BATCH_SIZE = 60
 
 
-def keys_in(text: str) -> list[str]:
-    """The keys in the first column of the tables of keys."""
-    tables = "".join(re.findall(r"^\| keys?\b.*\n((?:\|.*\n)+)", text, re.MULTILINE))
+def keys_in(title: str) -> list[str]:
+    """The keys in the first column of the tables of keys in a section."""
+    pattern = rf"^#+ {title}\n(.*?)(?=^#|\Z)"
+    section = re.search(pattern, PAGE.read_text(), re.MULTILINE | re.DOTALL)
+    if section is None:
+        sys.exit(f"{PAGE} has no section {title}")
+
+    tables = "".join(re.findall(r"^\| keys? \|.*\n((?:\|.*\n)+)", section[1], re.MULTILINE))
     cells = " ".join(row.split("|")[1] for row in tables.splitlines())
     return re.findall(r"`([\w.]+)`", cells)
 
 
 def all_keys() -> list[str]:
-    keys = set(keys_in((MANUAL / "configuration.md").read_text()))
-    for block, page in PAGES.items():
+    keys = {key for title in TOP_LEVEL for key in keys_in(title)}
+    for block, title in SECTIONS.items():
         keys.add(block)
-        keys.update(f"{block}.{key}" for key in keys_in((MANUAL / page).read_text()))
+        keys.update(f"{block}.{key}" for key in keys_in(title))
     return sorted(keys)
 
 

@@ -78,9 +78,9 @@ mod tests {
 
     #[test]
     fn the_manual_has_every_key() {
-        let page = include_str!("../../../docs/manual/checks.md");
+        let page = include_str!("../../../docs/manual/configuration.md");
         for row in KEYS.iter().map(Key::row) {
-            assert!(page.contains(&row), "checks.md lacks {row}");
+            assert!(page.contains(&row), "configuration.md lacks {row}");
         }
     }
 

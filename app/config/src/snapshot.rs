@@ -81,9 +81,9 @@ mod tests {
 
     #[test]
     fn the_manual_has_each_key_with_its_default() {
-        let page = include_str!("../../../docs/manual/backups.md");
+        let page = include_str!("../../../docs/manual/configuration.md");
         for row in KEYS.iter().map(Key::row) {
-            assert!(page.contains(&row), "backups.md lacks {row}");
+            assert!(page.contains(&row), "configuration.md lacks {row}");
         }
     }
 }

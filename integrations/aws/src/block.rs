@@ -258,9 +258,9 @@ mod tests {
 
     #[test]
     fn the_manual_has_each_key_with_its_default() {
-        let text = include_str!("../../../docs/manual/cloud-map.md");
+        let text = include_str!("../../../docs/manual/configuration.md");
         for row in KEYS.iter().map(Key::row) {
-            assert!(text.contains(&row), "cloud-map.md lacks {row}");
+            assert!(text.contains(&row), "configuration.md lacks {row}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The settings of Cloud Map and Route 53. `docs/manual/cloud-map.md` describes them.
+//! The settings of Cloud Map and Route 53. `docs/manual/configuration.md` describes them.
 
 use arc_swap::ArcSwap;
 use catalog::cloud_map::Quotas;

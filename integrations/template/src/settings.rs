@@ -284,9 +284,9 @@ fn listen(text: &str, syntax: Option<Syntax>) -> Result<Option<(Dialect, SocketA
 mod tests {
     #[test]
     fn the_manual_has_each_key_with_its_default() {
-        let page = include_str!("../../../docs/manual/sink-template.md");
+        let page = include_str!("../../../docs/manual/configuration.md");
         for row in super::KEYS.iter().map(super::Key::row) {
-            assert!(page.contains(&row), "sink-template.md lacks {row}");
+            assert!(page.contains(&row), "configuration.md lacks {row}");
         }
     }
 }

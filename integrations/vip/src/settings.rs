@@ -301,9 +301,9 @@ pub(super) mod tests {
 
     #[test]
     fn the_manual_has_each_key_with_its_default() {
-        let page = include_str!("../../../docs/manual/sink-vip.md");
+        let page = include_str!("../../../docs/manual/configuration.md");
         for row in KEYS.iter().map(Key::row) {
-            assert!(page.contains(&row), "sink-vip.md lacks {row}");
+            assert!(page.contains(&row), "configuration.md lacks {row}");
         }
     }
 }

@@ -2,11 +2,11 @@
 
 #[test]
 fn the_manual_has_each_key_with_its_default() {
+    let page = include_str!("../../../../docs/manual/configuration.md");
+
     for factory in bundle::ALL.iter().flat_map(|it| it.sources) {
-        let page = format!("../../docs/manual/source-{}.md", factory.kind);
-        let page = std::fs::read_to_string(&page).expect(&page);
         for row in factory.keys.iter().map(|key| key.row()) {
-            assert!(page.contains(&row), "source-{}.md lacks {row}", factory.kind);
+            assert!(page.contains(&row), "configuration.md lacks {row} of {}", factory.kind);
         }
     }
 }

@@ -291,6 +291,55 @@ fn quoted(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeSet;
+
+    /// The lines of a file that set something, without their alignment.
+    fn settings_in_file(text: &str) -> BTreeSet<String> {
+        let settings = text.lines().filter(|line| line.contains(" = "));
+        settings.map(|line| Vec::from_iter(line.split_whitespace()).join(" ")).collect()
+    }
+
+    /// The settings in the first column of the tables that follow a heading of the manual.
+    fn settings_in_manual(heading: &str) -> BTreeSet<String> {
+        let page = include_str!("../../../../docs/manual/configuration.md");
+        let (_, rest) = page.split_once(heading).expect(heading);
+        let section = rest.lines().take_while(|line| !line.starts_with('#'));
+
+        let cells = section.filter_map(|line| line.split('|').nth(1));
+        let code = cells.flat_map(|cell| cell.split('`').skip(1).step_by(2));
+        code.filter(|text| text.contains(" = ")).map(str::to_owned).collect()
+    }
+
+    #[test]
+    fn the_manual_has_exactly_the_defaults_of_a_node() {
+        let machine = |is_server| Machine {
+            node: "NODE".to_owned(),
+            is_server,
+            data: Place::Service.data(),
+            host_names: vec!["HOST".to_owned()],
+            bind: None,
+            https_address: "0.0.0.0".to_owned(),
+            https_port: 8501,
+        };
+
+        let server = defaults(&Place::Service, &machine(true));
+        let client = defaults(&Place::Directory("DIRECTORY".into()), &machine(false));
+
+        assert_eq!(
+            settings_in_manual("\n## The defaults of init\n"),
+            settings_in_file(&(server + &client))
+        );
+    }
+
+    #[test]
+    fn the_manual_has_exactly_the_defaults_of_a_load_balancer() {
+        let balancer = LoadBalancer { token: "SECRET", opens_web_ports: true, is_hardened: true };
+
+        assert_eq!(
+            settings_in_manual("\n### On a load balancer\n"),
+            settings_in_file(&load_balancer(&Place::Service, &balancer))
+        );
+    }
 
     #[test]
     fn only_the_token_of_a_load_balancer_is_replaced() {

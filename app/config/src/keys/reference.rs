@@ -1,11 +1,20 @@
 //! Generates the manual's reference from the table. With `UPDATE_GOLDEN=1`, the test rewrites it instead of comparing.
 
-use super::{Entry, Key, Leniency, Target, Type, all, consequence, is_reloadable, own};
+use super::{Entry, Key, Target, Type, all, consequence, is_reloadable, own};
 use std::collections::BTreeMap;
 
 const PAGE: &str = "../../docs/manual/configuration.md";
 const BEGIN: &str = "<!-- made from the code: cargo xtask golden --update config -->\n";
 const END: &str = "<!-- end -->\n";
+
+/// The blocks that the reference leaves out, with the titles of the sections that describe them.
+const SECTIONS: &[(&str, &str)] = &[
+    ("dns_config.", "DNS"),
+    ("tls.defaults.", "TLS"),
+    ("tls.dns.", "TLS"),
+    ("tls.https.", "TLS"),
+    ("tls.internal_rpc.", "TLS"),
+];
 
 #[test]
 fn the_reference_in_the_manual_is_current() {
@@ -13,7 +22,7 @@ fn the_reference_in_the_manual_is_current() {
 
     let mut expected = String::new();
     let mut rest = page.as_str();
-    for table in [own_keys(), applied_keys(), keys_without_effect()] {
+    for table in [own_keys(), applied_keys(), older_names(), keys_without_effect()] {
         let (before, marked) = rest.split_once(BEGIN).expect("a marker precedes each table");
         let (_, after) = marked.split_once(END).expect("a marker follows each table");
         expected += &format!("{before}{BEGIN}\n{table}\n{END}");
@@ -31,36 +40,65 @@ fn the_reference_in_the_manual_is_current() {
     }
 }
 
+#[test]
+fn a_key_that_the_reference_leaves_out_is_in_its_own_section() {
+    let page = std::fs::read_to_string(PAGE).expect(PAGE);
+
+    for Entry { path, .. } in entries_with_effect() {
+        let Some((title, name)) = own_section(path) else { continue };
+        let heading = format!("{title}\n");
+        let section = page.split("\n## ").find(|it| it.starts_with(&heading)).expect(title);
+
+        assert!(section.contains(&format!("`{name}`")), "the section {title} lacks {path}");
+    }
+}
+
 fn own_keys() -> String {
     let rows: String = own::KEYS.iter().map(|key| key.row() + "\n").collect();
     format!("| key | meaning | default |\n|---|---|---|\n{rows}")
 }
 
-fn applied_keys() -> String {
+/// The section of the page that describes a key by hand, with its default, and the key's name there.
+fn own_section(path: &str) -> Option<(&'static str, &str)> {
+    SECTIONS.iter().find_map(|(prefix, title)| Some((*title, path.strip_prefix(prefix)?)))
+}
+
+/// The keys that have an effect, sorted by path.
+fn entries_with_effect() -> Vec<&'static Entry> {
     let mut entries: Vec<_> = all().iter().filter(|it| it.key.target != Target::Nowhere).collect();
     entries.sort_by_key(|entry| &entry.path);
+    entries
+}
+
+fn applied_keys() -> String {
+    let mut entries = entries_with_effect();
+    entries.retain(|entry| entry.key.alias_of.is_none() && own_section(&entry.path).is_none());
 
     let rows: String = entries.into_iter().map(row).collect();
-    format!("| key | type | wrong type | reload | meaning |\n|---|---|---|---|---|\n{rows}")
+    format!("| key | type | reload | meaning |\n|---|---|---|---|\n{rows}")
 }
 
 fn row(Entry { path, key }: &Entry) -> String {
-    let leniency = match key.leniency {
-        Leniency::Strict => "error",
-        Leniency::StrictIfUsed => "error if used",
-        Leniency::Lenient => "accepted",
-    };
     let reload = if is_reloadable(path) { "yes" } else { "" };
 
-    format!("| `{path}` | {} | {leniency} | {reload} | {} |\n", type_name(key.value), meaning(key))
+    format!("| `{path}` | {} | {reload} | {} |\n", type_name(key.value), meaning(key))
 }
 
 fn meaning(key: &Key) -> String {
-    match (key.alias_of, key.deprecated_for) {
-        (Some(present), _) => format!("{} of `{present}`", key.about),
-        (None, Some(_)) => format!("deprecated; {}", key.about),
-        (None, None) => key.about.to_owned(),
+    match key.deprecated_for {
+        Some(_) => format!("deprecated; {}", key.about),
+        None => key.about.to_owned(),
     }
+}
+
+fn older_names() -> String {
+    let mut table = "| key | present name |\n|---|---|\n".to_owned();
+    for Entry { path, key } in entries_with_effect() {
+        if let Some(present) = key.alias_of {
+            table += &format!("| `{path}` | `{present}` |\n");
+        }
+    }
+    table
 }
 
 fn type_name(value: Type) -> &'static str {

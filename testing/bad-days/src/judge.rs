@@ -31,18 +31,18 @@ pub use agreement::disagreement;
 
 /// How long a change may take to reach every client while nothing is wrong.
 ///
-/// The slowest way in is a source without events: it reads every 5 s, and `sources.md` calls it current for 3 s more.
-/// HAProxy reloads at most once a second, and an agent's check runs once a second.
+/// The slowest way in is a source without events: it reads every 5 s, and `protocols/sources.md` calls it current for
+/// 3 s more. HAProxy reloads at most once a second, and an agent's check runs once a second.
 pub const CALM_BOUND: Duration = Duration::from_secs(10);
 
 /// The same during and after a mishap.
 ///
 /// A change may then also wait for gossip to notice a failure, for an election or the takeover of a source, and for an
-/// agent to leave a silent server (`agents.md`: at most 6.5 s).
+/// agent to leave a silent server (`limits.md`: at most 6.5 s).
 pub const TROUBLED_BOUND: Duration = Duration::from_secs(20);
 
 /// How long the report of a closed gossip port may take. Gossip needs up to 30 s to give up on a member whose failure
-/// nobody can confirm, and `liveness.md` promises the finding 10 s later.
+/// nobody can confirm, and `limits.md` promises a finding about 10 s later.
 pub const GOSSIP_BOUND: Duration = Duration::from_secs(40);
 
 /// How long the labels of a service's instances may differ without a report. They differ in every rollout too, so

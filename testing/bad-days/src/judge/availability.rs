@@ -16,7 +16,7 @@ const START_BOUND: Duration = Duration::from_secs(5);
 /// `cluster.md`: "A restarted server tries to catch up for five seconds, and then serves what it has."
 const CATCH_UP: Duration = Duration::from_secs(5);
 
-/// An election (`cluster.md`: 5 s), and an agent's move from a silent server (`agents.md`: 6.5 s).
+/// `limits.md`: an election takes up to 5 s, and an agent's move from a silent server 6.5 s.
 const FAILOVER_BOUND: Duration = Duration::from_millis(11_500);
 
 /// The first error that a client should not have got. All names are answered once before the watch begins.
@@ -61,14 +61,14 @@ fn is_not_running(chronicle: &Chronicle, node: Node, request: Span) -> bool {
     chronicle.troubles_during(request.preceded(start)).any(|trouble| trouble.stops(node))
 }
 
-/// `cluster.md`: "A new server that lacks the catalog returns errors". `agents.md` says the same of rows that an agent lacks.
+/// `cluster.md`: "A node that lacks the requested data returns 500 or SERVFAIL", whether it is a new server or an agent.
 fn is_empty(chronicle: &Chronicle, node: Node, request: Span) -> bool {
     let is_cause = |trouble| trouble == Trouble::Wiped(node);
 
     reach::is_felt(chronicle, request, is_cause, |situation| situation.reaches_leader(node))
 }
 
-/// `findings.md`: "A node whose DNS token has ended responds with SERVFAIL".
+/// `findings.md`: "A node whose DNS token is gone responds with SERVFAIL".
 fn lacks_dns_token(chronicle: &Chronicle, node: Node, request: Span) -> bool {
     let is_cause = |trouble| trouble == Trouble::DnsTokenDeleted;
 
@@ -104,7 +104,7 @@ fn may_time_out(history: &History<'_>, request: Span) -> bool {
 
 /// Whether HAProxy need not have heard of the end of an instance yet, and an empty answer would be right too.
 ///
-/// `agents.md`: an agent keeps the rows that it holds. HAProxy then retries for longer than the client waits.
+/// `cluster.md`: a cut-off agent answers from its cache. HAProxy then retries for longer than the client waits.
 fn may_know_only_the_dead(history: &History<'_>, error: &Observation) -> bool {
     if emptiness::owed_instance(history, error).is_some() {
         return false;

@@ -13,7 +13,7 @@ use crate::chronicle::{Chronicle, Probe, Question, Sighting, Signal, Span, Troub
 
 /// The chronicle without what the clients of dc1 saw while it was being rebuilt.
 ///
-/// `backups.md` says of client agents: "Until the restore they serve the empty catalog".
+/// `backups.md`: "Until the restore, client agents serve the empty catalog".
 pub(super) fn without_empty_primary(chronicle: &Chronicle) -> Cow<'_, Chronicle> {
     let rebuilding = Trouble::Rebuilding(Datacenter::Primary);
     let Some(entry) = chronicle.troubles.iter().find(|entry| entry.trouble == rebuilding) else {
@@ -82,7 +82,7 @@ fn broken_rule(chronicle: &Chronicle, seen: &Sighting, last_answered: Duration) 
     }
 }
 
-/// `datacenters.md`: until its restore, a rebuilt datacenter answers from its empty catalog. The other datacenter keeps
+/// `backups.md`: until its restore, a rebuilt datacenter answers from its empty catalog. The other datacenter keeps
 /// its own names and tokens meanwhile.
 fn empties(trouble: Trouble, probe: Probe) -> bool {
     matches!(trouble, Trouble::Rebuilding(rebuilt) if rebuilt == probe.node.datacenter() || probe.is_remote())
@@ -91,7 +91,7 @@ fn empties(trouble: Trouble, probe: Probe) -> bool {
 /// Whether a trouble leaves a node without a last known answer.
 fn takes_answer(trouble: Trouble, probe: Probe) -> bool {
     match trouble {
-        // `findings.md`: "A node whose DNS token has ended responds with SERVFAIL".
+        // `findings.md`: "A node whose DNS token is gone responds with SERVFAIL".
         Trouble::DnsTokenDeleted => probe.question != Question::GlobalToken,
         // `datacenters.md`: a node keeps the rows of other datacenters only in memory.
         _ if trouble.stops(probe.node) => probe.is_remote(),
@@ -117,7 +117,7 @@ fn is_felt(
 
 /// Whether an answer lacks an edition that has had its way to the client for long enough.
 fn is_outdated(chronicle: &Chronicle, seen: &Sighting, number: u16) -> bool {
-    // `datacenters.md`: after a cut, the sites meet again within 30 s.
+    // `limits.md`: a node retries lost datacenters at least every 30 s.
     let recently = seen.span.preceded(RECOVERY);
     let due = chronicle.beacons.last_edition(
         seen.probe.beacon(),

@@ -39,7 +39,7 @@ pub(super) fn may_go_back(chronicle: &Chronicle, period: Span) -> bool {
     let mut entries = chronicle.troubles.iter().filter(|entry| entry.span.overlaps(period));
 
     entries.any(|entry| match entry.trouble {
-        // `cluster.md`: such a server "votes without writes that it had acknowledged, so a second failure can lose them".
+        // `cluster.md`: such a server votes without writes that it had acknowledged, so a second failure can lose them.
         Trouble::RolledBack(server) if server.is_server() => {
             let until_caught_up = Span { from: period.from, to: entry.span.to + TROUBLED_BOUND };
 

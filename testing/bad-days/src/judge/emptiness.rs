@@ -54,7 +54,7 @@ pub(super) fn owed_instance<'h>(
 /// Whether the first result of Marathon's check may still be on its way.
 ///
 /// The source for Mesos knows nothing of that check. If it is the first to read a task, the task is served until Marathon's
-/// row arrives, and is then withheld until that check has a result (`source-marathon.md`).
+/// row arrives, and is then withheld until that check has a result. `mesos.md`: the instance has the checks of both.
 pub(super) fn may_await_first_result(instance: &Instance, absence: &Observation) -> bool {
     Service::OF_MARATHON.contains(&instance.service)
         && instance.ready.is_some_and(|ready| absence.span.from <= ready + 3 * TRUTH_DELAY)

@@ -6,7 +6,7 @@ use super::TROUBLED_BOUND;
 use crate::cast::{Datacenter, Node, Orchestrator, Service};
 use crate::chronicle::{Chronicle, Instance, NEVER, Observer, Span, Trouble, TroubleSpan, Way};
 
-/// `liveness.md`: "A dead node leaves all answers within 15 s".
+/// `limits.md`: a dead node leaves all answers within 15 s.
 const DETECTION_BOUND: Duration = Duration::from_secs(15);
 
 /// The troubles of one moment.
@@ -128,9 +128,9 @@ fn cannot_join(chronicle: &Chronicle, node: Node, time: Duration) -> bool {
             });
 
         match entry.trouble {
-            // `cluster.md`: "With TLS, a node that starts with a time outside the validity of the certificates cannot connect".
+            // `cluster.md`: with TLS, a node cannot connect if it starts outside the validity of the certificates.
             Trouble::WrongClock(other) => has_started && other == node && chronicle.has_tls,
-            // `liveness.md`: without gossip, a node "learns of no new servers". It only returns to those of its last run.
+            // `cluster.md`: without gossip, a node "learns of no new servers". It only returns to those of its last run.
             Trouble::GossipClosed(_) => {
                 let has_new_servers =
                     !node.is_server() && chronicle.troubles_during(so_far).any(makes_new_cluster);
@@ -245,7 +245,7 @@ pub(super) fn hides(chronicle: &Chronicle, trouble: Trouble, agent: Node) -> boo
         Trouble::CutFromServers(node) if node == agent => {
             lacks_gossip_during(chronicle, agent, trouble)
         }
-        // `liveness.md`: without gossip, a node "learns of no new servers".
+        // `cluster.md`: without gossip, a node "learns of no new servers".
         _ if makes_new_cluster(trouble) => lacks_gossip_during(chronicle, agent, trouble),
         _ => trouble.stops(agent),
     }
@@ -294,7 +294,7 @@ pub(super) fn knows_of_silence(
         return false;
     }
 
-    // `liveness.md`: the times "start again with a new leader", and are 30 s after all servers have restarted.
+    // `cluster.md`: the time "starts again with a new leader". After all servers have restarted, it is 30 s.
     let have_all_restarted = Node::SERVERS.into_iter().all(|server| {
         chronicle.troubles_during(span.preceded(TROUBLED_BOUND)).any(|it| it.stops(server))
     });
@@ -302,7 +302,7 @@ pub(super) fn knows_of_silence(
         return false;
     }
 
-    // `liveness.md`: servers that hear from no client agent at all assume that they are cut off themselves.
+    // `cluster.md`: servers that hear from no client agent at all assume that they are cut off themselves.
     let are_all_silent = Situation::worst_during(chronicle, span).any(|it| it.has_no_agent());
 
     !are_all_silent

@@ -10,7 +10,7 @@ pub(super) static MISHAP: Mishap =
     Mishap::new("rebuild-primary", befall).with_secondary().never_with(EXCLUDED);
 
 const EXCLUDED: &[&str] = &[
-    // `setup.md` asks for a new backup after these, or for a new invitation.
+    // `backups.md` asks for a new backup after these, or for a new invitation.
     "rotate-gossip-key",
     "rotate-root",
     "reinstall",
@@ -23,7 +23,7 @@ const EXCLUDED: &[&str] = &[
     "disk-read-only",
     "disk-full",
     "restore",
-    // `datacenters.md`: "If you have lost both datacenters, restore the primary first."
+    // `backups.md`: if several datacenters are lost, the primary is restored first.
     "rebuild-secondary",
 ];
 

@@ -9,7 +9,7 @@ use crate::chronicle::Trouble;
 pub(super) static MISHAP: Mishap =
     Mishap::new("rebuild-secondary", befall).with_secondary().never_with(&EXCLUDED);
 
-/// `setup.md` asks for a new backup after these.
+/// `backups.md` asks for a new backup after these.
 const EXCLUDED: [&str; 2] = ["rotate-gossip-key", "rotate-secondary-root"];
 
 fn befall(scene: &mut Scene) -> Result<()> {

@@ -1,4 +1,4 @@
-//! Two servers are lost for good. The operator recovers the cluster from the third, as `cluster.md` describes, and adds
+//! Two servers are lost for good. The operator recovers the cluster from the third, as `backups.md` describes, and adds
 //! two new servers.
 
 use anyhow::Result;

@@ -1,4 +1,4 @@
-//! Rebuilds a datacenter that has lost all its servers, as `datacenters.md` and `add-datacenter.md` describe.
+//! Rebuilds a datacenter that has lost all its servers, as `backups.md` describes.
 
 use std::time::Duration;
 
@@ -66,7 +66,7 @@ impl Site {
             let_pass(EMPTY_TIME);
             self.operate_secondary(&["snapshot", "restore", "-force", &backup])?;
 
-            // `backups.md`: an ordinary snapshot lacks the CA's key. In dc1, the operator follows the same advice later.
+            // `backups.md`: a snapshot without a secret lacks the CA's key. In dc1, the operator follows that advice later.
             if self.protection == Protection::AutoEncrypt {
                 self.operate_secondary(&[
                     "connect",

@@ -41,7 +41,7 @@ pub(super) fn definitions(site: &'static Site, service: Service) -> Publisher {
     Publisher { service, steps: Node::WORKERS.map(on_worker).into() }
 }
 
-/// To such an agent every check is new, and `checks.md` lets the first run wait for "a random part of the interval".
+/// To such an agent every check is new, and the first run of a new check waits for a random part of its interval.
 fn has_lost_its_data(site: &Site, worker: Node) -> bool {
     site.diary.chronicle().troubles.iter().any(|entry| entry.trouble == Trouble::Wiped(worker))
 }

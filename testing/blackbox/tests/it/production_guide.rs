@@ -42,6 +42,18 @@ rm -rf /etc/rutter /etc/systemd/system
 mkdir -p /etc/systemd/system
 "#;
 
+/// The machines of the README and of the production guide.
+const FIVE_MACHINES: [(&str, Login); 5] = [
+    ("s1", Login::Root),
+    ("s2", Login::Root),
+    ("s3", Login::Root),
+    ("a1", Login::Root),
+    ("lb", Login::Root),
+];
+
+/// The address of `lb`, the fifth machine.
+const BALANCER: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 5);
+
 /// The user and group `nobody`.
 const USER: u32 = 65534;
 
@@ -205,6 +217,13 @@ struct Clipboard {
 }
 
 impl Clipboard {
+    /// For a guide that orders a certificate for a site at [`BALANCER`].
+    fn for_ca(pebble: &Pebble) -> Clipboard {
+        let curl_flags = format!("--connect-to ::{BALANCER}: --cacert {}", pebble.root().display());
+
+        Clipboard { ca_flags: pebble.flags(), curl_flags, ..Clipboard::default() }
+    }
+
     fn copy(&mut self, output: &str) {
         if output.contains("Created invitation")
             && let Some(line) = output.lines().find(|line| !line.contains(' '))
@@ -228,6 +247,12 @@ impl Clipboard {
         }
         command.replace("INVITATION", &self.invitation)
     }
+}
+
+fn start_ca(network: &Network) -> Result<Pebble> {
+    let address = Ipv4Addr::new(10, 0, 0, 8);
+
+    Pebble::start(network.host("ca", address)?, address, Settings::for_sites_at(BALANCER))
 }
 
 fn on<'m>(machines: &'m mut Machines, name: &str) -> Result<&'m mut Machine> {
@@ -317,15 +342,9 @@ fn the_guide_for_an_own_ca_leads_to_a_secured_cluster_and_restores_it() -> Resul
 #[test]
 #[ignore = "full tier: root and other programs"]
 fn the_production_guide_leads_to_a_protected_cluster_and_restores_it() -> Result<()> {
-    let logins = ["s1", "s2", "s3", "a1", "lb"].map(|name| (name, Login::Root));
-
-    in_network(&logins, archive, |network, machines| {
-        let [balancer, ca] = [5, 8].map(|number| Ipv4Addr::new(10, 0, 0, number));
-        let pebble = Pebble::start(network.host("ca", ca)?, ca, Settings::for_sites_at(balancer))?;
-        let curl_flags = format!("--connect-to ::{balancer}: --cacert {}", pebble.root().display());
-        let clipboard = Clipboard { ca_flags: pebble.flags(), curl_flags, ..Clipboard::default() };
-
-        follow_the_guide(machines, &read_page("production.md")?, clipboard)?;
+    in_network(&FIVE_MACHINES, archive, |network, machines| {
+        let pebble = start_ca(network)?;
+        follow_the_guide(machines, &read_page("production.md")?, Clipboard::for_ca(&pebble))?;
 
         for machine in machines.values_mut() {
             let exposed =
@@ -343,6 +362,35 @@ fn the_production_guide_leads_to_a_protected_cluster_and_restores_it() -> Result
         let orders = pebble.orders_for("shop.example");
         ensure!(orders.len() == 1, "the restore has ordered again: {orders:?}");
         Ok(())
+    })
+}
+
+#[test]
+#[ignore = "full tier: root and other programs"]
+fn the_readme_leads_from_five_machines_to_a_site_with_https() -> Result<()> {
+    let readme = std::fs::read_to_string(workspace().join("README.md"))?;
+    let lines = readme.lines().filter_map(|line| line.strip_prefix("    ")?.split_once("# "));
+
+    in_network(&FIVE_MACHINES, program, |network, machines| {
+        let pebble = start_ca(network)?;
+        let mut clipboard = Clipboard::for_ca(&pebble);
+        for machine in machines.values_mut() {
+            machine.run("mv rutter /usr/local/bin")?;
+        }
+
+        let mut last_output = String::new();
+        for (name, command) in lines {
+            // A reader types more slowly than the web server starts.
+            if command.starts_with("curl") {
+                on(machines, name)?.run("rutter services find web -served -wait=2m")?;
+            }
+
+            last_output = on(machines, name)?.run(&clipboard.paste(command))?;
+            ensure!(!last_output.contains("(status "), "{name}: {command}\n{last_output}");
+            clipboard.copy(&last_output);
+        }
+
+        contains(&last_output, &["hello"])
     })
 }
 

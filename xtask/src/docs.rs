@@ -4,6 +4,7 @@
 //! book is built from a copy of these files, with the paths that they have in the checkout. The reference of
 //! the HTTP API is generated into that copy.
 
+mod redirects;
 mod reference;
 
 use std::path::Path;
@@ -38,15 +39,28 @@ pub fn build() -> Result<()> {
     shell::empty_directory(&root)?;
     copy_the_sources(&root)?;
     add_http_reference(&root.join("src"))?;
+
+    let redirects = redirects::parse(&read(redirects::LIST)?)?;
+    let settings = read("docs/book.toml")? + &redirects::settings(&redirects);
+    std::fs::write(root.join("book.toml"), settings).context("write book.toml")?;
     run(Command::new(mdbook).arg("build").arg(&root))?;
 
     let book = root.join("book");
+    let targets = book.join(MANUAL).join("redirected.html");
+    std::fs::write(&targets, redirects::targets_page(&redirects)).context("list the redirects")?;
+
     let mut check = Command::new(lychee);
     check.args(["--offline", "--include-fragments", "--no-progress", "--root-dir"]).arg(&book);
     // A link to a directory leads to no page.
     run(check.args(["--index-files", "index.html"]).arg(book.join("**/*.html")))?;
+    std::fs::remove_file(targets).context("remove the list of redirects")?;
+
     println!("The book is at {}", book.join("index.html").display());
     Ok(())
+}
+
+fn read(path: &str) -> Result<String> {
+    std::fs::read_to_string(path).with_context(|| format!("read {path}"))
 }
 
 fn copy_the_sources(root: &Path) -> Result<()> {
@@ -62,10 +76,9 @@ fn copy_the_sources(root: &Path) -> Result<()> {
         shell::make_directory(copy.parent().unwrap_or(root))?;
         std::fs::copy(name, copy).with_context(|| format!("copy {name}"))?;
     }
-    std::fs::copy("docs/book.toml", root.join("book.toml")).context("copy docs/book.toml")?;
-    let read = |path: String| std::fs::read_to_string(&path).context(path);
-    let chapters = read(format!("{MANUAL}/SUMMARY.md"))?;
-    let summary = summary(&chapters, &read(format!("{DECISIONS}/README.md"))?);
+
+    let chapters = read(&format!("{MANUAL}/SUMMARY.md"))?;
+    let summary = summary(&chapters, &read(&format!("{DECISIONS}/README.md"))?);
     std::fs::write(root.join("src/SUMMARY.md"), summary).context("write the summary")
 }
 

@@ -338,7 +338,7 @@ mod tests {
                 "Join with `rutter invite\n-service=a`, not `rutter invite -server`.",
                 Some("-service=a"),
             ),
-            ("Join with [`rutter invite`](invitations.md).", Some("")),
+            ("Join with [`rutter invite`](nodes.md).", Some("")),
             ("Run:\n\n    s1$ true\n\nThen run `rutter invite -server`.", None),
             ("`rutter invite -proxy`\n<!-- new server -->\nMore.", Some("-proxy")),
             ("`rutter invite -proxy`\n<!-- new server -->\n`rutter invite`", Some("")),

@@ -137,7 +137,7 @@ impl Forwarding {
              - {obstacle}\n  \
              - Make your resolver forward these zones to {} port {}, without DNSSEC validation: {}\n  \
              - Set `ports {{ dns = 53 }}` and `recursors` for the agent, and make it the name server in /etc/resolv.conf.\n\
-             The manual's page \"Resolvers\" has the lines for dnsmasq, Unbound and BIND.",
+             The manual's page on DNS has the lines for dnsmasq, Unbound and BIND.",
             self.agent.ip(),
             self.agent.port(),
             self.zones.join(" ")

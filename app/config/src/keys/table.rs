@@ -35,7 +35,7 @@ pub const TOP_LEVEL: &[Key] = &[
     field("data_dir", Text, "the directory in which the agent stores its state"),
     field("datacenter", Text, "the name of this node's datacenter"),
     field("default_query_time", Duration, "how long a blocking query without `wait` waits"),
-    field("disable_coordinates", Boolean, "turns [network coordinates](queries.md#coordinates) off"),
+    field("disable_coordinates", Boolean, "turns [network coordinates](dns.md#coordinates) off"),
     field("disable_http_unprintable_char_filter", Boolean, "allows unprintable characters in paths"),
     field("disable_keyring_file", Boolean, "keeps the gossip keys out of the data directory"),
     field("disable_update_check", Boolean, "changes nothing, because rutter never checks for updates"),
@@ -45,8 +45,8 @@ pub const TOP_LEVEL: &[Key] = &[
     field("enable_local_script_checks", Boolean, "allows script checks in configuration files"),
     field("enable_script_checks", Boolean, "allows script checks, also through the HTTP API"),
     field("encrypt", Text, "the [gossip key](tls.md#gossip-keys), in base64"),
-    field("encrypt_verify_incoming", Boolean, "`false` has no effect; use [`operator secure`](secure.md)"),
-    field("encrypt_verify_outgoing", Boolean, "`false` has no effect; use [`operator secure`](secure.md)"),
+    field("encrypt_verify_incoming", Boolean, "`false` has no effect; use [`operator secure`](tls.md#secure-a-running-cluster)"),
+    field("encrypt_verify_outgoing", Boolean, "`false` has no effect; use [`operator secure`](tls.md#secure-a-running-cluster)"),
     field("leave_on_terminate", Boolean, "whether the node leaves its cluster on SIGTERM"),
     field("log_file", Text, "a file or directory that also receives the [log](troubleshooting.md#logs)"),
     field("log_json", Boolean, "whether each line of the log is a JSON object"),
@@ -152,7 +152,7 @@ pub const TOP_LEVEL: &[Key] = &[
     // The web UI.
     page("enable_ui", Boolean, OLDER_NAME).lenient().replaced_by("ui_config.enabled"),
     page("ui", Boolean, OLDER_NAME).lenient().replaced_by("ui_config.enabled"),
-    page("ui_config", Block(UI_CONFIG), "the [web UI](web-page.md)").lenient(),
+    page("ui_config", Block(UI_CONFIG), "the [web UI](troubleshooting.md#the-web-ui)").lenient(),
     page("ui_content_path", Text, OLDER_NAME).lenient().replaced_by("ui_config.content_path"),
 
     // Protection that rutter does not have (invariant 11).
@@ -161,7 +161,7 @@ pub const TOP_LEVEL: &[Key] = &[
     protection("serf_wan_allowed_cidrs"),
 
     // Access control, TLS and the mesh.
-    setting("acl", Block(ACL), "[access control](acl.md#configuration)").lenient(),
+    setting("acl", Block(ACL), "[access control](configuration.md#acls)").lenient(),
     setting("acl_agent_master_token", Text, OLDER_NAME)
         .strict_if_used().reloadable().replaced_by("acl.tokens.agent_recovery"),
     setting("acl_agent_token", Text, OLDER_NAME).strict_if_used().reloadable().replaced_by("acl.tokens.agent"),
@@ -180,9 +180,9 @@ pub const TOP_LEVEL: &[Key] = &[
     setting("ca_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.ca_file"),
     setting("ca_path", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.ca_path"),
     setting("cert_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.cert_file"),
-    setting("config_entries", Block(CONFIG_ENTRIES), "[config entries](config-entries.md#in-the-configuration)")
+    setting("config_entries", Block(CONFIG_ENTRIES), "[config entries](http-api.md#config-entries-and-intentions)")
         .lenient(),
-    setting("connect", Block(CONNECT), "the [certificate authority](tls.md#certificates)").lenient(),
+    setting("connect", Block(CONNECT), "the [certificate authority](tls.md#certificates-for-services)").lenient(),
     setting("default_intention_policy", Text, "`allow` or `deny`, where no intention matches").lenient(),
     setting("key_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.key_file"),
     setting("server_name", Text, "the name that checks expect with `enable_agent_tls_for_checks`")
@@ -200,10 +200,10 @@ pub const TOP_LEVEL: &[Key] = &[
         .reloadable().alias_of("tls.defaults.verify_server_hostname").deprecated_for("tls.internal_rpc.verify_server_hostname"),
 
     // Services and checks. Their keys are those of a request; see `definitions::keys`.
-    definitions("check", "[defines](definitions.md) a check"),
-    definitions("checks", "[defines](definitions.md) several checks"),
-    definitions("service", "[defines](definitions.md) a service"),
-    definitions("services", "[defines](definitions.md) several services"),
+    definitions("check", "[defines](register.md) a check"),
+    definitions("checks", "[defines](register.md) several checks"),
+    definitions("service", "[defines](register.md) a service"),
+    definitions("services", "[defines](register.md) several services"),
 
     // The blocks of the agent's basic settings.
     field("addresses", Block(ADDRESSES), "addresses that replace `client_addr`"),
@@ -224,12 +224,12 @@ pub const TOP_LEVEL: &[Key] = &[
     own_key(&own::REPLICA_IDLE_TIME),
     own_key(&own::REPLICA_MAX_BYTES),
     own_key(&own::SERVER_ZONES).reloadable(),
-    own_block(own::SOURCE, "a [source](sources.md) of services").reloadable(),
-    own_block(own::SINK, "a [sink](deployments.md#sinks-and-taking-a-service-out-of-use) that follows the catalog").reloadable(),
+    own_block(own::SOURCE, "a [source](register.md#follow-an-orchestrator) of services").reloadable(),
+    own_block(own::SINK, "a [sink](deployments.md#if-a-deployment-hangs) that follows the catalog").reloadable(),
     own_block(own::ZONE_RECURSORS, "the [resolvers](dns.md#recursors) for single zones").reloadable(),
-    own_block(own::SNAPSHOT, "[scheduled snapshots](backups.md#scheduled-snapshots)"),
-    own_block(own::FLAP_DAMPING, "[withholds instances](checks.md#flap-damping) that keep failing").reloadable(),
-    own_block(own::WATCHES, "[watches](watches.md); the start only logs an invalid watch").of(Blocks).reloadable(),
+    own_block(own::SNAPSHOT, "[scheduled snapshots](backups.md#save-snapshots)"),
+    own_block(own::FLAP_DAMPING, "[withholds instances](register.md#flap-damping) that keep failing").reloadable(),
+    own_block(own::WATCHES, "[watches](kv.md#watch-for-changes); the start only logs an invalid watch").of(Blocks).reloadable(),
 
     // Older names of lists. Their items are added to the present list.
     field("recursor", Texts, OLDER_NAME).reloadable().replaced_by("recursors"),
@@ -259,7 +259,7 @@ const ACL: &[Key] = &[
     ignored("policy_ttl").of(Duration),
     ignored("role_ttl").of(Duration),
     setting("token_ttl", Duration, "how long known tokens work before `down_policy` applies").strict_if_used(),
-    setting("tokens", Block(ACL_TOKENS), "the secrets of the [agent's tokens](acl.md#tokens)").lenient(),
+    setting("tokens", Block(ACL_TOKENS), "the secrets of the [agent's tokens](acl.md#what-agents-may-do)").lenient(),
 ];
 
 #[rustfmt::skip]
@@ -446,7 +446,7 @@ const PERFORMANCE: &[Key] = &[
 #[rustfmt::skip]
 const PORTS: &[Key] = &[
     field("dns", Integer, "the port for DNS"),
-    field("dns_public", Integer, "the port for DNS that serves only [public zones](public-zones.md); off by default"),
+    field("dns_public", Integer, "the port for DNS that serves only [public zones](dns.md#publish-a-public-zone); off by default"),
     field("dns_tls", Integer, "the port for DNS over TLS"),
     field("grpc", Integer, "only affects `/v1/agent/self`; nothing listens there").warns(NO_MESH),
     field("grpc_tls", Integer, "only affects `/v1/agent/self`; nothing listens there").warns(NO_MESH),

@@ -31,19 +31,46 @@ const ALL: &str = "";
 const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("README.md", "make dev", By("the_readme_and_the_tutorial_work")),
     ("README.md", "make test", Never("it runs this test")),
-    ("README.md", "s1# rutter init", By("seven_commands_secure_five_machines")),
+    ("README.md", "cargo install", Never("it is an optimised build of the whole program")),
+    ("README.md", "s1# rutter", By("the_readme_leads_from_five_machines")),
+    ("applications.md", "import random", By("the_client_of_the_guide_calls_a_service")),
+    ("applications.md", "CONSUL_HTTP_TOKEN=", By("the_client_of_the_guide_calls_a_service")),
     ("applications.md", "// Stock", By("the_programs_of_the_guide_in_go_and_spring")),
     ("applications.md", "rutter run", By("the_programs_of_the_guide_in_go_and_spring")),
     ("applications.md", "scrape_configs", By("a_route_and_prometheus_each_select_a_port")),
-    ("cluster.md", "# rutter agent", By("k5_k6_only_the_first_server")),
-    ("containers.md", "# docker run -d --name", By("k1_the_image_runs_as_printed")),
-    ("containers.md", "# docker run --dns", By("k2_k8_k9_k10_k11_k12_the_tutorial")),
+    (
+        "backups.md",
+        "s1# rutter snapshot save -stale",
+        By("root_leaves_no_file_that_the_owner_cannot_read"),
+    ),
+    (
+        "backups.md",
+        "s1# rutter init -restore",
+        By("the_production_guide_leads_to_a_protected_cluster"),
+    ),
+    ("cluster.md", "s1# rutter nodes remove", By("a_removed_server_stays_out_also_when_its_name")),
+    ("cluster.md", "s3# rutter join", By("the_other_servers_admit_the_replacement_of_the_first")),
+    ("cluster.md", "s1# rutter agent", By("k5_k6_only_the_first_server")),
+    ("coming-from-older-versions.md", "s1# curl", By("every_example_works_as_printed")),
+    ("dns.md", "# rutter dns", By("dns_install_forwards_through_systemd_resolved")),
+    ("dns.md", "# /etc/resolv.conf", By("dnsmasq_forwards_as_printed")),
+    ("dns.md", "# /etc/dnsmasq.d", By("dnsmasq_forwards_as_printed")),
+    ("dns.md", "# /etc/systemd", By("systemd_resolved_forwards_as_printed")),
+    ("dns.md", "# /etc/unbound", By("a_validating_unbound_forwards_as_printed")),
+    ("dns.md", "# /etc/bind", By("a_validating_bind_forwards_as_printed")),
+    ("dns.md", "# /etc/rutter", By("port_53_needs_no_root")),
     ("dns.md", "consul.example.net.", By("resolvers_with_qname_minimisation")),
+    ("ecs.md", "\"dockerLabels\"", By("haproxy_balances_over_the_tasks_that_have")),
+    ("ecs.md", "{ \"source\"", Never("it is a rule for EventBridge, which needs AWS")),
+    ("install.md", "# tar", By("the_production_guide_leads_to_a_protected_cluster")),
     ("install.md", "# apt install", By("the_package_is_installed_run_upgraded")),
+    ("install.md", "cargo install", Never("it is an optimised build of the whole program")),
+    ("install.md", "# docker build", By("the_image_is_built_from_nothing_but_a_clone")),
+    ("install.md", "# docker run -d --name", By("k1_the_image_runs_as_printed")),
+    ("install.md", "# docker run --dns", By("k2_k8_k9_k10_k11_k12_the_tutorial")),
     ("install.md", "# systemctl", Never("the machines of the tests have no service manager")),
-    ("examples/kubernetes", ALL, By("a_service_moves_from_machines_to_pods")),
+    ("install.md", "# rutter reset", By("a_reset_machine_joins_another_cluster")),
     ("kubernetes.md", "resources:", Never("it needs a registry of images")),
-    ("https.md", ALL, By("two_load_balancers_share_a_certificate")),
     ("kubernetes.md", "# values.yaml with servers", By("a_release_keeps_cluster_ips")),
     ("kubernetes.md", "kubectl exec", By("a_release_keeps_cluster_ips")),
     ("kubernetes.md", "token()", By("a_release_of_agents_connects")),
@@ -54,32 +81,27 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("kubernetes.md", "{\n  \"JWKSURL", By("a_pod_logs_in_with_the_token_of_its_account")),
     ("kubernetes.md", "rutter ", By("a_pod_logs_in_with_the_token_of_its_account")),
     ("other-programs.md", ALL, By("a_job_keeps_the_tokens_of_its_logins")),
-    ("own-ca.md", ALL, By("the_guide_for_an_own_ca_leads_to_a_secured_cluster")),
-    ("production.md", ALL, By("the_production_guide_leads_to_a_protected_cluster")),
-    ("resolvers.md", "# rutter dns", By("dns_install_forwards_through_systemd_resolved")),
-    ("resolvers.md", "# /etc/resolv.conf", By("dnsmasq_forwards_as_printed")),
-    ("resolvers.md", "# /etc/dnsmasq.d", By("dnsmasq_forwards_as_printed")),
-    ("resolvers.md", "# /etc/systemd", By("systemd_resolved_forwards_as_printed")),
-    ("resolvers.md", "# /etc/unbound", By("a_validating_unbound_forwards_as_printed")),
-    ("resolvers.md", "# /etc/bind", By("a_validating_bind_forwards_as_printed")),
-    ("resolvers.md", "# /etc/rutter", By("port_53_needs_no_root")),
-    ("secure.md", "# rutter operator secure -prepare", By("the_manual_protects_a_cluster")),
-    ("sink-haproxy.md", "haproxy -W", By("h11_a_reload_by_hand_keeps_connections")),
-    ("sink-kubernetes.md", ALL, By("services_follow_the_catalog_without_a_loop")),
-    ("sink-vip.md", "[Service]", Never("the machines of the tests have no service manager")),
-    ("source-docker.md", "s1# rutter invite", By("one_flag_registers_containers")),
-    ("source-docker.md", "# docker run", By("one_flag_registers_containers")),
-    ("source-ecs.md", "\"dockerLabels\"", By("haproxy_balances_over_the_tasks_that_have")),
-    ("source-ecs.md", "{ \"source\"", Never("it is a rule for EventBridge, which needs AWS")),
-    ("source-kubernetes.md", ALL, By("pods_become_instances_under_the_names")),
     ("other-programs.md", ALL, By("a_spring_boot_application_needs_only")),
     ("other-programs.md", ALL, By("patroni_keeps_one_leader")),
     ("other-programs.md", ALL, By("a_port_follows_a_switchover_of_patroni")),
     ("other-programs.md", ALL, By("opentofu_applies_the_example")),
     ("other-programs.md", ALL, By("traefik_routes_by_the_example")),
     ("other-programs.md", ALL, By("a_rollout_behind_traefik_fails_no_request")),
-    ("upgrades.md", "# rutter operator allow-join", By("data_of_the_first_release_grows")),
     ("other-programs.md", ALL, By("a_job_and_a_vault_move")),
+    ("production.md", ALL, By("the_production_guide_leads_to_a_protected_cluster")),
+    ("routes.md", "s1# rutter route acme", By("two_load_balancers_share_a_certificate")),
+    ("routes.md", "# rutter route set", By("two_load_balancers_share_a_certificate")),
+    ("routes.md", "# rutter route certificate", By("an_upload_replaces_a_certificate")),
+    ("sink-haproxy.md", "haproxy -W", By("h11_a_reload_by_hand_keeps_connections")),
+    ("sink-vip.md", "[Service]", Never("the machines of the tests have no service manager")),
+    ("source-docker.md", "s1# rutter invite", By("one_flag_registers_containers")),
+    ("source-docker.md", "# docker run", By("one_flag_registers_containers")),
+    ("source-kubernetes.md", ALL, By("services_follow_the_catalog_without_a_loop")),
+    ("source-kubernetes.md", ALL, By("pods_become_instances_under_the_names")),
+    ("tls.md", "all$ ", By("the_guide_for_an_own_ca_leads_to_a_secured_cluster")),
+    ("tls.md", "servers$ ", By("the_guide_for_an_own_ca_leads_to_a_secured_cluster")),
+    ("tls.md", "srv1$ ", By("the_guide_for_an_own_ca_leads_to_a_secured_cluster")),
+    ("tls.md", "a1$ ", By("the_guide_for_an_own_ca_leads_to_a_secured_cluster")),
     ("xds.md", "{\n  \"node", Never("it needs Envoy, which the tests do not install")),
     ("examples/cluster", ALL, By("k2_k8_k9_k10_k11_k12_the_tutorial")),
     ("examples/compose", ALL, By("k1_the_image_runs_as_printed")),
@@ -87,6 +109,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("examples/ecs", ALL, By("the_tutorial_of_the_example_works_as_it_is_printed")),
     ("examples/edge", ALL, By("h4_two_nginx_move_between_ports")),
     ("examples/grafana", ALL, By("prometheus_has_data_for_every_panel")),
+    ("examples/kubernetes", ALL, By("a_service_moves_from_machines_to_pods")),
     ("examples/mesos", ALL, By("v3_the_tutorials_lines_work_as_printed")),
     ("examples/patroni", ALL, By("patroni_keeps_one_leader")),
     ("examples/service-ports", ALL, By("every_host_offers_the_service_port")),
@@ -99,8 +122,10 @@ const FIRST_STEPS: [&str; 2] = ["README.md", "tutorial.md"];
 const READERS: usize = 3;
 
 /// Pages that have no example.
-const PROSE: &[&str] =
-    &["coming-from-consul-k8s.md", "comparison.md", "concepts.md", "credentials.md", "liveness.md"];
+const PROSE: &[&str] = &["comparison.md", "concepts.md"];
+
+/// Further examples in the format of the manual, for behaviour that its guides do not show.
+const FURTHER_EXAMPLES: &str = "testing/blackbox/examples";
 
 /// The sorted names in a directory of the workspace that `selects` accepts.
 fn names(directory: &str, selects: fn(&Path) -> bool) -> Result<Vec<String>> {
@@ -128,6 +153,9 @@ fn texts() -> Result<BTreeMap<String, String>> {
     for name in manual()? {
         let text = read(&format!("docs/manual/{name}"))?;
         texts.insert(name, text);
+    }
+    for name in names(FURTHER_EXAMPLES, Path::is_file)? {
+        texts.insert(format!("further/{name}"), read(&format!("{FURTHER_EXAMPLES}/{name}"))?);
     }
     for name in names("examples", Path::is_dir)? {
         texts.insert(format!("examples/{name}"), read(&format!("examples/{name}/README.md"))?);

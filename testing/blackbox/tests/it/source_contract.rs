@@ -1,4 +1,4 @@
-//! The rules of `docs/manual/sources.md`, which every source keeps. A new one needs a system in `fakes::systems`, and its
+//! The rules of `docs/protocols/sources.md`, which every source keeps. A new one needs a system in `fakes::systems`, and its
 //! name in `contract!`.
 
 mod leases;

@@ -18,6 +18,7 @@ use catalog::Silence;
 use catalog::{Authorizer, View};
 use consul_api::autopilot::Server;
 use consul_api::members;
+use model::Tenant;
 use rutter_core::{BoxFuture, Credential, Finding, FindingKind, LeaseReport, Member, MemberStatus};
 use rutter_http::Context;
 use rutter_http::call::{Call, HttpState};
@@ -93,11 +94,12 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     let departed = seen.extract_if(.., |finding| finding.kind == FindingKind::MemberDeparted);
     let departed = BTreeSet::from_iter(departed.map(|finding| finding.subject.node));
 
-    let mut findings = servers::findings(&servers, &members, has_leader, seen);
-    findings.extend(of_failed_members(&members, &servers, &departed));
+    let view = context.datacenters.here().reader.view();
+    let mut findings = servers::findings(&view, &servers, &members, has_leader, seen);
+    findings.extend(of_failed_members(&view, &members, &servers, &departed));
     findings.extend(of_removed_voters(&members, &servers));
     drop_false_failures(&mut findings, context.identity.node_name.as_str(), &servers);
-    findings.extend(of_restore(&context.datacenters.here().reader.view()));
+    findings.extend(of_restore(&view));
     add_leases(&mut findings, &leases);
     findings.extend(context.datacenters.wan().iter().flat_map(|wan| wan.problems()));
 
@@ -178,6 +180,7 @@ fn has_several_observers(kind: FindingKind) -> bool {
 
 /// The failed members that are neither servers of the log nor among the `departed` machines of a group.
 fn of_failed_members(
+    view: &View,
     members: &[Member],
     servers: &[Server],
     departed: &BTreeSet<String>,
@@ -192,15 +195,20 @@ fn of_failed_members(
 
     // Several members share the advice of the kind, so that a lost rack is one entry.
     match failed[..] {
-        [only] => {
-            let remedy = format!(
-                "start it, or if it is gone for good run `rutter force-leave {}`",
-                only.name
-            );
-            vec![finding(only).with_remedy(remedy)]
-        }
+        [only] => vec![finding(only).with_remedy(start_or_remove(view, &only.name))],
         _ => failed.into_iter().map(finding).collect(),
     }
+}
+
+/// The remedy for a node that has failed.
+fn start_or_remove(view: &View, node: &str) -> String {
+    // `force-leave` would leave the tokens of an invited machine valid.
+    let command = match view.acl(Tenant::DEFAULT).admission(node) {
+        Some(_) => "nodes remove",
+        None => "force-leave",
+    };
+
+    format!("start it, or if it is gone for good run `rutter {command} {node}`")
 }
 
 /// Reports that autopilot has shrunk the cluster. The remaining servers look healthy, but tolerate fewer failures.

@@ -31,7 +31,7 @@ impl Recover {
         .map_err(|error| format!("Error recovering {}: {error:#}", self.data_dir.display()))?;
         output::print(
             "This server is now the only one of a new cluster. Start it, and then the others with empty data \
-             directories",
+             directories. In a cluster from `rutter init`, each of them needs a new invitation.",
         );
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The findings about the servers of the log: their majority, their contact with the leader, and their disks.
 
-use super::Viewer;
+use super::{Viewer, start_or_remove};
+use catalog::View;
 use consul_api::autopilot::{Server, judge, tolerance};
 use consul_api::members::{self, is_server};
 use model::Autopilot;
@@ -67,6 +68,7 @@ fn is_alive(server: &Server) -> bool {
 
 /// The findings about the servers, together with those of the faults `seen` by nodes that are not their cause.
 pub(super) fn findings(
+    view: &View,
     servers: &[Server],
     members: &[Member],
     has_leader: bool,
@@ -78,8 +80,9 @@ pub(super) fn findings(
     });
 
     for server in servers {
-        findings
-            .extend(of_server(server, has_leader).map(|finding| with_cause(finding, &mut seen)));
+        findings.extend(
+            of_server(view, server, has_leader).map(|finding| with_cause(finding, &mut seen)),
+        );
         findings.extend(of_disk(server));
     }
 
@@ -136,7 +139,7 @@ fn of_no_leader(servers: &[Server], seen: &[Finding]) -> Finding {
     finding("")
 }
 
-fn of_server(server: &Server, has_leader: bool) -> Option<Finding> {
+fn of_server(view: &View, server: &Server, has_leader: bool) -> Option<Finding> {
     let name = name(server);
     let address = &server.known.server.address;
     let finding = |kind: FindingKind, what: &str| kind.about(name, format!("server {name} {what}"));
@@ -148,7 +151,7 @@ fn of_server(server: &Server, has_leader: bool) -> Option<Finding> {
     }
 
     if !is_alive(server) {
-        let remedy = format!("start it, or if it is gone for good run `rutter force-leave {name}`");
+        let remedy = start_or_remove(view, name);
         return Some(finding(FindingKind::ServerDown, "is down").with_remedy(remedy));
     }
 

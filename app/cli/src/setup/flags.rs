@@ -81,6 +81,11 @@ impl SetupFlags {
             || !settings(&inputs).is_null()
     }
 
+    /// The value of `-node`.
+    pub(super) fn node_name(&self) -> Option<String> {
+        self.agent.clone().into_inputs().flags.node_name
+    }
+
     /// The place that `-dir` or the image selects. `command` is shown in the advice if there is none.
     pub(super) fn place(&self, command: &str) -> anyhow::Result<Place> {
         if self.dir.is_some() || !self.is_in_image {

@@ -20,9 +20,13 @@ pub(super) fn join(invitation: &Invitation, flags: &SetupFlags) -> anyhow::Resul
 
     let store = Store::of_user().context("the invitation was not used")?;
     let directory = store.file().with_file_name("");
-    let host = net::host::name().context("cannot read the host name")?;
+    let name = match flags.node_name() {
+        Some(name) => name,
+        None => net::host::name().context("cannot read the host name")?,
+    };
+
     let welcome = redeem(invitation, &directory, |secret| Applicant {
-        node: host,
+        node: name,
         secret,
         patience: flags.patience,
         ..Applicant::default()

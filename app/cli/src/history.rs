@@ -6,10 +6,11 @@ mod text;
 
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
+use super::instance_name::{self, Meaning, OnNode};
 use super::output::{self, Format};
 use super::{local_time, status};
 use clap::Args;
-use client::{Query, path};
+use client::{Client, Query, Typed, path};
 use jiff::Zoned;
 use jiff::tz::TimeZone;
 use rutter_http::{At, InvalidAt};
@@ -21,7 +22,7 @@ const DIFFERS: u8 = 2;
 /// What the three commands have in common.
 #[derive(Args)]
 struct Common {
-    /// A service, SERVICE@NODE, a node, a key, a prefix of keys or a route
+    /// A service, SERVICE@NODE, ID@NODE, a node, a key, a prefix of keys or a route
     #[arg(value_name = "NAME", conflicts_with_all = ["service", "node", "key", "prefix"])]
     name: Option<String>,
     /// This service, if a name has several meanings
@@ -155,18 +156,49 @@ impl Common {
         text: fn(&api::History<Row>, &TimeZone) -> String,
     ) -> Result<usize, CommandFailure> {
         let client = self.connection.client()?;
-        let path =
-            path(&format!("/v1/rutter/{endpoint}/"), self.name.as_deref().unwrap_or_default());
-        let found = client.get(&path, query).await.and_then(|response| {
-            response.print_warning();
-            response.typed()
-        });
-        let found = found.map_err(|why| {
-            format!("Error reading the history: {}", local_time::sentence(&status::reason(why)))
-        })?;
+        let route = format!("/v1/rutter/{endpoint}/");
+        let name = self.name.as_deref().unwrap_or_default();
+
+        let mut found = fetch::<Row>(&client, &path(&route, name), query).await?;
+        if found.body.is_unknown
+            && let Some(wider) = self.service_of_instance(&client, name).await
+        {
+            output::eprint(&format!(
+                "Note: this shows all instances of {}",
+                output::escaped(&wider)
+            ));
+            found = fetch(&client, &path(&route, &wider), query).await?;
+        }
+
         self.format
             .print(&found.json, || text(&found.body, &TimeZone::system()).trim_end().to_owned())?;
         output::eprint(&text::unknown(&found.body).unwrap_or_default());
         Ok(found.body.rows.len())
     }
+
+    /// Turns the `ID@NODE` of a registered instance into `SERVICE@NODE`, because the history selects by service.
+    async fn service_of_instance(&self, client: &Client, name: &str) -> Option<String> {
+        match instance_name::resolve(client, &self.connection.query(), name).await {
+            Ok(Meaning::OnNode(OnNode { service, node, id: Some(_) })) => {
+                Some(format!("{service}@{node}"))
+            }
+            // The agent's response already says that nothing has this name.
+            Ok(_) | Err(_) => None,
+        }
+    }
+}
+
+async fn fetch<Row: DeserializeOwned + Default>(
+    client: &Client,
+    path: &str,
+    query: &Query,
+) -> Result<Typed<api::History<Row>>, CommandFailure> {
+    let found = client.get(path, query).await.and_then(|response| {
+        response.print_warning();
+        response.typed()
+    });
+
+    Ok(found.map_err(|why| {
+        format!("Error reading the history: {}", local_time::sentence(&status::reason(why)))
+    })?)
 }

@@ -79,6 +79,15 @@ pub async fn own_id(client: &Client, name: &str) -> Result<String, CommandFailur
     .into())
 }
 
+/// Whether a name is the word `list` or `ls`, and no service of that name has instances.
+pub async fn asks_for_list(client: &Client, name: &str) -> bool {
+    if !matches!(name, "list" | "ls") {
+        return false;
+    }
+
+    is_service(client, &Query::new(), name).await.is_ok_and(|exists| !exists)
+}
+
 /// Whether a service with exactly this name has instances.
 pub async fn is_service(client: &Client, query: &Query, name: &str) -> Result<bool, ClientError> {
     let found = client.get_json(&path("/v1/catalog/service/", name), query).await?;

@@ -338,7 +338,7 @@ pub fn run(
 
     let is_known_command = !line.path.is_empty();
     let warnings = slips::warnings(&line, &arguments);
-    let hint = convention::hint(&line);
+    let hint = convention::hint(&line).or_else(|| slips::duration_after_wait(&line, &arguments));
     let rewritten = line.into_arguments();
 
     let matches = match tree.try_get_matches_from(rewritten) {

@@ -3,6 +3,7 @@
 //! Scripts may rely on such lines, so the command still runs, and nothing is asked.
 
 use crate::line::{Flag, Line};
+use crate::status;
 use std::ffi::OsString;
 
 /// The flags of a command that narrow its selection, and are ignored if they are empty.
@@ -36,13 +37,26 @@ const SELECTORS: &[Selectors] = &[
     Selectors { command: "why", flags: "tag", consequence: UNRESTRICTED },
 ];
 
-/// The commands that list everything without an argument, and take `list` for a name.
-const TAKE_LIST_AS_NAME: &[&str] = &["route domains", "services port", "weight"];
+/// A command that takes `list` for a name.
+struct TakesListAsName {
+    command: &'static str,
+    /// What its user can do instead.
+    advice: &'static str,
+}
+
+const TAKE_LIST_AS_NAME: &[TakesListAsName] = &[
+    TakesListAsName { command: "route domains", advice: "leave it out to list all domains" },
+    TakesListAsName {
+        command: "services min-healthy",
+        advice: "`status` lists the services that are below their minimum",
+    },
+];
 
 /// The warnings about a line. `typed` is the line before its translation.
 pub fn warnings(line: &Line<'_>, typed: &[OsString]) -> Vec<String> {
     let mut warnings = empty_selectors(line);
     warnings.extend(list_taken_as_name(line));
+    warnings.extend(duration_after_wait(line, typed));
 
     // Whoever types `--` knows that data follows.
     if !typed.iter().any(|word| word == "--") {
@@ -59,17 +73,32 @@ pub fn warnings(line: &Line<'_>, typed: &[OsString]) -> Vec<String> {
 }
 
 fn list_taken_as_name(line: &Line<'_>) -> Option<String> {
-    let command = TAKE_LIST_AS_NAME.iter().find(|command| line.is(command))?;
+    let TakesListAsName { advice, .. } = TAKE_LIST_AS_NAME.iter().find(|it| line.is(it.command))?;
     let arguments = Vec::from_iter(line.words.iter().filter(|word| Flag::parse(word).is_none()));
 
     match arguments[..] {
-        [word] if word == "list" || word == "ls" => Some(format!(
-            "{} is taken as a name; to list everything, run `{} {command}`",
-            word.display(),
-            line.root.get_name()
-        )),
+        [word] if word == "list" || word == "ls" => {
+            Some(format!("{} is taken as a name; {advice}", word.display()))
+        }
         _ => None,
     }
+}
+
+/// The warning about `-wait 30s`. The flag's value is optional, so the next word is an argument.
+pub fn duration_after_wait(line: &Line<'_>, typed: &[OsString]) -> Option<String> {
+    line.definition("wait")?;
+
+    let flags = typed.split(|word| word == "--").next()?;
+    let position = flags.iter().position(|word| word == "-wait" || word == "--wait")?;
+    let next = flags.get(position + 1)?.to_str()?;
+
+    // A bare number, such as a port or a weight, may well follow the flag.
+    let is_duration = next.ends_with(char::is_alphabetic) && status::duration(next).is_ok();
+    if !is_duration {
+        return None;
+    }
+
+    Some(format!("{next} is taken as an argument; to limit the wait, write -wait={next}"))
 }
 
 /// An empty value is usually a variable that was not set.
@@ -122,8 +151,12 @@ mod tests {
             ("maint -enable", None),
             ("weight web 3 -tag=", Some("-tag is empty")),
             ("services register -name=web -id=", None),
-            ("weight list", Some("run `rutter weight`")),
-            ("weight list 3", None),
+            ("route domains list", Some("leave it out")),
+            ("services min-healthy ls", Some("ls is taken as a name")),
+            ("services min-healthy list 3", None),
+            ("lock -wait 2s job ls", Some("write -wait=2s")),
+            ("drain web@n1 -wait 1m30s", Some("write -wait=1m30s")),
+            ("drain -wait web@n1", None),
             ("kv put mode --help", Some("--help is taken as a value")),
             ("kv put mode -flags=3", Some("-flags=3 is taken as a value")),
             ("kv put -- mode --help", None),

@@ -5,7 +5,7 @@
 
 use client::watch::{Plan, Subject, Watcher};
 
-use super::child::{self, Forwarded};
+use super::child::{self, Forwarded, ProcessTree};
 use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::output;
@@ -13,6 +13,8 @@ use bytes::Bytes;
 use clap::{ArgAction, Args};
 use client::Client;
 use http::Method;
+use nix::sys::signal::Signal;
+use nix::unistd::Pid;
 use serde_json::Value;
 use std::process::Stdio;
 use std::time::Duration;
@@ -56,13 +58,27 @@ impl Watch {
         let client = self.connection.client()?;
         let mut shutdown = child::listen_for_stop()?;
         client.check_agent().await?;
+
+        let mut handler = None;
         tokio::select! {
-            done = self.follow(&client, plan) => done,
-            _ = shutdown.next() => Ok(()),
+            done = self.follow(&client, plan, &mut handler) => return done,
+            _ = shutdown.next() => {}
         }
+
+        // Nobody would wait for the program any more, and it could overlap with that of a restarted watch.
+        if let Some(mut handler) = handler {
+            handler.signal(Signal::SIGTERM);
+        }
+        Ok(())
     }
 
-    async fn follow(&self, client: &Client, plan: Plan) -> Outcome {
+    /// While the program runs, `handler` has its processes.
+    async fn follow(
+        &self,
+        client: &Client,
+        plan: Plan,
+        handler: &mut Option<ProcessTree>,
+    ) -> Outcome {
         let path = plan.path.clone();
         let mut follower = Watcher::new(plan);
         let mut failures = 0;
@@ -90,11 +106,16 @@ impl Watch {
             if self.program.is_empty() {
                 return output::print_json(result, "    ");
             }
-            self.run_program(&index, result).await?;
+            self.run_program(&index, result, handler).await?;
         }
     }
 
-    async fn run_program(&self, index: &str, result: &Value) -> Outcome {
+    async fn run_program(
+        &self,
+        index: &str,
+        result: &Value,
+        handler: &mut Option<ProcessTree>,
+    ) -> Outcome {
         let mut forwarded = Forwarded::listen()?;
         let mut command =
             child::command(&self.program, self.shell).map_err(|error| error.to_string())?;
@@ -102,6 +123,8 @@ impl Watch {
         command.stdin(Stdio::piped());
         let spawned = command.spawn();
         let mut child = spawned.map_err(|error| format!("Error starting handler: {error}"))?;
+        *handler = child.id().map(|id| ProcessTree::of(Pid::from_raw(id.cast_signed())));
+
         let stdin = child.stdin.take();
         let text = format!("{result}\n");
         let written = async {
@@ -111,6 +134,8 @@ impl Watch {
             }
         };
         let (_, ended) = tokio::join!(written, child::wait(&mut child, &mut forwarded));
+        *handler = None;
+
         Ok(ended.map_err(|error| format!("Error executing handler: {error}"))?)
     }
 }

@@ -58,15 +58,25 @@ impl Weight {
             return self.format.print(&was_set.json, || text.to_owned());
         }
 
-        let Some(weight) = self.weight else {
-            let rules = self.send::<Vec<WeightRule>>(Method::GET).await?;
-            return self.format.print(&rules.json, || table(&rules.body));
-        };
+        let Some(weight) = self.weight else { return self.list().await };
 
         let response = self.send::<WeightEffect>(Method::PUT).await?;
         self.format.print(&response.json, || {
             format!("Set the weight {weight}; instances selected now: {}", response.body.instances)
         })
+    }
+
+    async fn list(mut self) -> Outcome {
+        let mut rules = self.send::<Vec<WeightRule>>(Method::GET).await?;
+
+        let name = self.service.as_deref().unwrap_or_default();
+        if rules.body.is_empty() && instance_name::asks_for_list(&self.client.client()?, name).await
+        {
+            self.service = None;
+            rules = self.send(Method::GET).await?;
+        }
+
+        self.format.print(&rules.json, || table(&rules.body))
     }
 
     /// Moves the node and the id that the name contains into the flags.

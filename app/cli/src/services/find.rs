@@ -108,9 +108,10 @@ impl Find {
         if instances.is_empty() {
             let id = self.id.as_ref().map(|id| format!(" {id}")).unwrap_or_default();
             let node = self.node.as_ref().map(|node| format!(" on {node}")).unwrap_or_default();
+            let tags = String::from_iter(self.tag.iter().map(|tag| format!(" with the tag {tag}")));
             let which = if may_hide_instances { " that this token may read" } else { "" };
             let text = format!(
-                "{name} has no healthy instance{id}{node}{which}; `rutter why` shows the cause"
+                "{name} has no healthy instance{id}{node}{tags}{which}; `rutter why` shows the cause"
             );
             return Err(CommandFailure { text, code: status::HAS_DIAGNOSTICS });
         }

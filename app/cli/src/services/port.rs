@@ -2,6 +2,7 @@
 
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
+use crate::instance_name;
 use crate::output::{self, Format};
 use crate::{progress, status};
 use api::{PortProtocol, PortReservation, ServicePort};
@@ -115,18 +116,29 @@ impl Port {
         let service_port = self.port.or(self.protocol.and(Some(0)));
         ServicePortFlags { service_port, protocol: self.protocol }.reserve(&client, name).await?;
 
+        if name.is_empty() {
+            return self.list(&client).await;
+        }
+
         let found = client
             .get_typed::<Vec<ServicePort>>(&path(ROUTE, name), &Query::new())
             .await
             .map_err(status::reason)?;
         match found.body.as_slice() {
-            all if name.is_empty() => self.format.print(&found.json, || table(all)),
             [own, ..] => self.format.print(&found.json[0], || own.port.to_string()),
+            [] if instance_name::asks_for_list(&client, name).await => self.list(&client).await,
             [] => Err(CommandFailure {
                 text: format!("{name} has no service port"),
                 code: status::HAS_DIAGNOSTICS,
             }),
         }
+    }
+
+    async fn list(&self, client: &Client) -> Outcome {
+        let found = client.get_typed::<Vec<ServicePort>>(ROUTE, &Query::new()).await;
+        let found = found.map_err(status::reason)?;
+
+        self.format.print(&found.json, || table(&found.body))
     }
 }
 

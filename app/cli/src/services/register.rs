@@ -71,7 +71,7 @@ impl Register {
             (false, false) => {
                 return Err("Service registration requires arguments or -id, not both.".into());
             }
-            (true, false) => vec![from_flags],
+            (true, false) => vec![from_flags.clone()],
             (false, true) => {
                 let read = files::read(&self.files).map_err(|error| format!("Error: {error}"))?;
                 read.into_iter().map(|service| files::complete(service, &from_flags)).collect()
@@ -80,6 +80,7 @@ impl Register {
         let client = self.connection.client()?;
         for mut service in services {
             progress::warn(&warnings::of_definition(&service));
+            progress::warn(&warnings::of_ignored_flags(&service, &from_flags));
 
             if !self.checks.is_empty() || self.checks.check_failures.is_some() {
                 service = self.with_checks(&client, service).await?;

@@ -29,6 +29,26 @@ pub fn of_definition(service: &Map<String, Value>) -> Vec<String> {
     warnings
 }
 
+/// The warnings about flags that have no effect, because a file gives its service another value.
+pub fn of_ignored_flags(service: &Map<String, Value>, flags: &Map<String, Value>) -> Vec<String> {
+    let mut warnings = Vec::new();
+
+    for (key, given) in flags {
+        // Lists and maps are merged.
+        let is_single = !given.is_array() && !given.is_object();
+
+        if is_single
+            && let Some(kept) = service.get(key)
+            && kept != given
+        {
+            warnings
+                .push(format!("the file's {key} {kept} applies, and not {given} from the flag"));
+        }
+    }
+
+    warnings
+}
+
 /// Files may spell a key in any case, and with underscores.
 pub fn field<'v>(object: &'v Value, name: &str) -> &'v Value {
     let mut members = object.as_object().into_iter().flatten();

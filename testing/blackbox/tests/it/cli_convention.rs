@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use blackbox::addresses::ClosedPort;
 use blackbox::commands::{Cli, dev_agent};
+use blackbox::expect::contains;
 
 /// The replaced programs, which keep their own conventions.
 const FOREIGN: &[&str] = &["haproxy-marathon-bridge", "marathon-lb", "servicerouter"];
@@ -149,7 +150,11 @@ fn commands_name_an_instance_alike() -> Result<()> {
 
     cli.prints(&["services", "find", &second], "10.0.0.2:1\n")?;
     cli.prints(&["weight", &second, "3"], "Set the weight 3; instances selected now: 1\n")?;
+    contains(&cli.output(&["weight", "list"])?, &["db-2"])?;
     cli.prints(&["weight", &second, "-undo"], "Removed the weight\n")?;
+
+    let history = cli.run(&["history", &second])?;
+    ensure!(history.out.contains("db-2") && history.err.contains("all instances"), "{history:?}");
 
     cli.output(&["drain", &second, "-wait=1m"])?;
     let why = cli.run(&["why", "-as=dns", &second])?;
@@ -165,6 +170,33 @@ fn commands_name_an_instance_alike() -> Result<()> {
 
     cli.output(&["services", "register", "-name=mail", "-id=mail@home"])?;
     cli.prints(&["services", "deregister", "-id=mail@home"], "Deregistered service: mail@home\n")?;
+
+    server.stop()
+}
+
+#[test]
+fn list_names_a_service_only_if_there_is_one() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    cli.output(&["services", "port", "web", "10001"])?;
+    contains(&cli.output(&["services", "port", "ls"])?, &["web", "10001"])?;
+
+    cli.output(&["services", "port", "ls", "10002"])?;
+    cli.prints(&["services", "port", "ls"], "10002\n")?;
+
+    server.stop()
+}
+
+#[test]
+fn a_flag_that_a_file_overrides_gets_a_warning() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("web.json");
+    std::fs::write(&file, r#"{ "service": { "name": "web", "port": 80 } }"#)?;
+
+    let file = file.display().to_string();
+    let registered = cli.run(&["services", "register", "-port=81", "-address=10.0.0.1", &file])?;
+    contains(&registered.err, &["the file's port 80 applies, and not 81"])?;
+    ensure!(registered.code == 0 && !registered.err.contains("address"), "{registered:?}");
 
     server.stop()
 }

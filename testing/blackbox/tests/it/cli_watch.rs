@@ -7,6 +7,7 @@ use blackbox::addresses::own_loopback;
 use blackbox::commands::{Cli, dev_agent};
 use blackbox::server::{Launch, Process};
 use blackbox::wait::{SOON, until};
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 fn seen(cli: &Cli, words: &[&str]) -> Result<Value> {
@@ -122,6 +123,25 @@ fn a_program_runs_for_the_first_result_and_for_each_change() -> Result<()> {
     ensure!(watching.ran(3)?.1["Value"] == "Mg==", "the second value");
     cli.output(&["kv", "delete", "a"])?;
     ensure!(watching.ran(4)?.1 == Value::Null, "gone again");
+    server.stop()
+}
+
+#[test]
+fn a_watch_that_is_stopped_also_stops_its_program() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("pid");
+    let program = format!("sleep 600 & echo $! > {}; wait", file.display());
+    let mut watch = Process::capture(&mut cli.command(&["watch", "-type=services", &program]))?;
+    let pid = until("a running program", SOON, || lines(&file).pop().context("no process id"))?;
+
+    watch.signal(Signal::SIGTERM)?;
+    until("the end of the program", SOON, || {
+        ensure!(!testkit::process::is_running(pid.trim()), "{pid} runs");
+        Ok(())
+    })?;
+    ensure!(watch.wait_end(SOON)?.success());
+
     server.stop()
 }
 

@@ -33,7 +33,7 @@ fn an_archive_has_the_program_its_unit_and_the_licences_of_its_components() -> R
     let members = sh("tar -xvzf *.tar.gz | grep -v -e /examples/. -e /docs/. -e /packaging/.")?
         .replace(&format!("{name}/"), "");
     let expected = "\nARCHITECTURE.md\nCONTRIBUTING.md\nLICENSE-APACHE\nLICENSE-MIT\nREADME.md\nSECURITY.md\nTHIRD-PARTY-LICENSES.txt\n\
-        bench/\nbench/FURTHER.md\nbench/RESULTS.md\ndocs/\nexamples/\npackaging/\nrutter\nrutter-run@.service\nrutter.hcl\nrutter.service\n";
+        bench/\nbench/RESULTS.md\ndocs/\nexamples/\npackaging/\nrutter\nrutter-run@.service\nrutter.hcl\nrutter.service\n";
     ensure!(members == expected, "{members}");
     sh(&format!("cd {name}; cmp rutter \"$1\"; ./rutter validate rutter.hcl"))?;
     sh(&format!("grep -q '^ExecStart=/usr/local/bin/rutter agent' {name}/rutter.service"))?;

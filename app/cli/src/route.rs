@@ -70,7 +70,7 @@ pub struct Set {
     /// Use the instances' port with this name; '*' uses their default port again
     #[arg(long, value_name = "NAME")]
     port: Option<String>,
-    /// Get a certificate for the host, and redirect port 80 to HTTPS; repeat it to retry a failed order
+    /// Get a certificate for the host, and redirect port 80 to HTTPS; repeat it to retry a failed order, and turn it off with -https=false
     #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = go_bool)]
     https: Option<bool>,
     /// Remove the route's path from each request

@@ -268,11 +268,11 @@ kinds! {
 
     /// The leader has removed failed servers, so that fewer servers store each write.
     VotersRemoved = "voters-removed", Note,
-        "start the servers, or remove each with `rutter force-leave NODE`";
+        "start the servers, or remove each with `rutter force-leave NODE`, or with `rutter nodes remove NODE` if it was invited";
 
     /// Client agents or former servers have failed.
     MembersFailed = "members-failed", Note,
-        "start them, or remove each with `rutter force-leave NODE`";
+        "start them, or remove each with `rutter force-leave NODE`, or with `rutter nodes remove NODE` if it was invited";
 
     /// A certificate of a node, or its CA, expires soon.
     CertificateExpires = "certificate-expires", Note,

@@ -157,7 +157,11 @@ fn found(
         .context("the cluster is not complete yet; rerun the command to continue")?;
 
     output::print(match founding.backup {
-        Some(_) => "Restored the cluster, with its certificate authority, gossip keys and tokens.",
+        Some(_) => {
+            "Restored the cluster, with its certificate authority, gossip keys and tokens.\n\
+             Routes and access are now as they were at the time of the backup. Check `rutter route list` for old tags,\n\
+             and `rutter nodes list` and `rutter acl token list` for access that you have revoked since."
+        }
         None => "Created a cluster with TLS, a gossip key, and ACLs that deny by default.",
     });
     installation.start(state)

@@ -80,7 +80,7 @@ const NFT: (&str, &str) = ("nft", "nftables");
 const WRK: (&str, &str) = ("wrk", "wrk");
 const ETCD: (&str, &str) = ("etcd", "etcd-server");
 
-/// All benchmarks. To add one: a file next to this one, a line here, and its figures in `bench/FURTHER.md`.
+/// All benchmarks. To add one: a file next to this one, a line here, and a row in `bench/RESULTS.md`.
 const BENCHES: &[Bench] = &[
     Bench { name: "dns", run: dns::run, seconds: 130, needs: &[KNOT] },
     Bench { name: "dns-large", run: dns_large::run, seconds: 60, needs: &[] },

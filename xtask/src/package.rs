@@ -93,14 +93,8 @@ const DOCUMENT_DIRECTORIES: [&str; 4] =
     ["examples", "docs", "packaging/helm", "packaging/kubernetes"];
 
 /// The pages outside these directories to which the manual links.
-const LINKED_PAGES: [&str; 6] = [
-    "README.md",
-    "ARCHITECTURE.md",
-    "CONTRIBUTING.md",
-    "SECURITY.md",
-    "bench/RESULTS.md",
-    "bench/FURTHER.md",
-];
+const LINKED_PAGES: [&str; 5] =
+    ["README.md", "ARCHITECTURE.md", "CONTRIBUTING.md", "SECURITY.md", "bench/RESULTS.md"];
 
 /// Copies the examples and the manual into `destination`, with the files to which they refer.
 pub fn copy_examples_and_docs(destination: &Path) -> Result<()> {

@@ -11,7 +11,7 @@ use crate::tables::{Before, apps};
 use crate::{Interest, Interests, ServiceKey, View};
 use imbl::ordset::DiffItem;
 use model::acl::{Key, Kind, SecretDigest};
-use model::{Owner, Tenant};
+use model::{Owner, ServiceName, Tenant};
 
 /// Something that changes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -158,6 +158,7 @@ impl View {
                 PastRow::Row(row) => {
                     of_row(self.state(), row, &mut changed);
                     of_addresses_and_owners(self.state(), row, &mut changed);
+                    of_new_owner(self.state(), row, &mut changed);
                 }
             }
         }
@@ -197,6 +198,32 @@ fn of_addresses_and_owners(state: &State, row: &Before, changed: &mut impl FnMut
             for check in old.iter().chain(state.check(key)) {
                 report(key.tenant, &check.owner, "");
             }
+        }
+        _ => {}
+    }
+}
+
+/// The services whose agents hold a row that has got another owner. That change alone does not write their indexes.
+fn of_new_owner(state: &State, row: &Before, changed: &mut impl FnMut(Topic)) {
+    let mut report = |tenant, service: &ServiceName| {
+        changed(Topic::Rows(Interest::Service(ServiceKey::new(tenant, service))));
+    };
+
+    match (row, state.row_now(row)) {
+        (Before::Instance(key, Some(old)), Before::Instance(_, Some(new)))
+            if old.owner != new.owner =>
+        {
+            report(key.tenant, &new.service);
+        }
+        (Before::Check(key, Some(old)), Before::Check(_, Some(new))) if old.owner != new.owner => {
+            if new.instance.is_empty() {
+                state.instances_of(&key.node_key()).for_each(|it| report(key.tenant, &it.service));
+            } else {
+                report(key.tenant, &new.service);
+            }
+        }
+        (Before::Node(key, Some(old)), Before::Node(_, Some(new))) if old.owner != new.owner => {
+            state.instances_of(key).for_each(|it| report(key.tenant, &it.service));
         }
         _ => {}
     }

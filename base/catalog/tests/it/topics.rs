@@ -92,6 +92,11 @@ fn a_change_without_a_topic_of_an_agent_has_nothing_for_it() {
 }
 
 #[test]
+fn that_holds_for_an_entry_that_changes_an_owner_and_ends_a_session() {
+    assert!(check(3_312_367_324) > 0);
+}
+
+#[test]
 #[ignore = "full tier: slow"]
 fn that_holds_for_many_seeds() {
     assert!(scheduled::seeds(3..6, 50).map(check).sum::<usize>() > scheduled::size(2000, 20_000));

@@ -177,10 +177,11 @@ impl Replica {
         released.iter().for_each(|interest| self.interests.remove(interest));
         if let Some(omitted) = self.omitted.as_mut().map(Arc::make_mut) {
             released.iter().for_each(|interest| omitted.incomplete.remove(interest));
-            // Its keys would be kept for a shorter prefix, for which the server may not update them.
-            let is_kept =
-                |it| matches!(it, &Interest::Key(_) | &Interest::Kv(_)) && self.interests.cover(it);
-            if omitted.hides_unlisted_keys && released.iter().any(is_kept) {
+
+            // A token may have been allowed to list keys only by a released interest. The server no longer updates them.
+            if omitted.hides_unlisted_keys
+                && released.iter().any(|it| shares_keys(it, &self.interests))
+            {
                 self.forget_position();
             }
         }
@@ -304,5 +305,16 @@ impl<'w> Writing<'w> {
             let key = NodeKey::new(tenant, &other.node).instance(&other.id);
             self.changes.touch_instance(&key, Some(Arc::clone(other)));
         }
+    }
+}
+
+/// Whether some keys of an interest also belong to a shorter or a longer prefix among the others.
+fn shares_keys(interest: &Interest, others: &Interests) -> bool {
+    match interest {
+        Interest::Key(_) => others.cover(interest),
+        Interest::Kv(prefix) => {
+            others.cover(interest) || others.prefixes().any(|other| other.is_below(prefix))
+        }
+        _ => false,
     }
 }

@@ -392,6 +392,11 @@ fn an_agent_has_exactly_what_its_tokens_may_read() {
 }
 
 #[test]
+fn that_holds_when_the_prefix_that_allowed_a_list_is_released() {
+    assert!(check(3_312_367_337) > 0);
+}
+
+#[test]
 #[ignore = "full tier: slow"]
 fn that_holds_for_many_seeds() {
     assert!(scheduled::seeds(6..14, 120).map(check).sum::<usize>() > scheduled::size(400, 5000));

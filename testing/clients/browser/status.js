@@ -146,7 +146,7 @@ module.exports = {
       "Virtual host shop.example/cart HAProxy group external",
       "xDS xds:///web",
     ]);
-    await sees(page, "serves 2 of 2");
+    await sees(page, "lists 2 of 2");
     await inspect(page, "names");
 
     await tab(page, "Instances");

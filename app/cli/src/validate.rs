@@ -3,7 +3,8 @@
 use super::failure::Outcome;
 use super::output;
 use clap::Args;
-use config::{Format, Inputs, Raw};
+use config::{Format, Inputs, Loaded, Raw};
+use serde::Serialize;
 use std::path::PathBuf;
 
 /// Flags of `rutter validate`.
@@ -23,9 +24,21 @@ pub struct ValidateFlags {
     /// Print nothing if the files are valid
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     quiet: Option<bool>,
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: output::Format,
     /// Configuration files, or directories of them
     #[arg(value_name = "PATH")]
     paths: Vec<PathBuf>,
+}
+
+/// The output of `-format=json`.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Report {
+    is_valid: bool,
+    errors: Vec<String>,
+    warnings: Vec<String>,
 }
 
 impl ValidateFlags {
@@ -34,6 +47,7 @@ impl ValidateFlags {
         if self.paths.is_empty() {
             return Err("Must specify at least one config file or directory".into());
         }
+
         let inputs = Inputs {
             paths: self.paths,
             format: self.config_format,
@@ -41,23 +55,48 @@ impl ValidateFlags {
             only_checked: true,
             ..Inputs::default()
         };
-        let loaded =
-            inputs.load().map_err(|error| format!("Config validation failed: {error:#}"))?;
-        if self.quiet != Some(true) {
+        let loaded = inputs.load();
+        let is_quiet = self.quiet == Some(true);
+
+        if self.format == output::Format::Json {
+            let report = Report::of(&loaded);
+            if !report.is_valid || !is_quiet {
+                output::print_json(&serde_json::json!(report), "    ")?;
+            }
+        }
+
+        let loaded = loaded.map_err(|error| format!("Config validation failed: {error:#}"))?;
+        let prints_text = !is_quiet && self.format == output::Format::Pretty;
+        if prints_text {
             for warning in &loaded.warnings {
                 output::eprint(warning);
             }
         }
+
         if !loaded.config.errors.is_empty() {
-            return Err(format!(
-                "Config validation failed: error: {}",
-                loaded.config.errors.join("\n")
-            )
-            .into());
+            let errors = loaded.config.errors.join("\n");
+            return Err(format!("Config validation failed: error: {errors}").into());
         }
-        if self.quiet != Some(true) {
+        if prints_text {
             output::print("Configuration is valid!");
         }
         Ok(())
+    }
+}
+
+impl Report {
+    fn of(loaded: &anyhow::Result<Loaded>) -> Report {
+        match loaded {
+            Ok(loaded) => Report {
+                is_valid: loaded.config.errors.is_empty(),
+                errors: loaded.config.errors.clone(),
+                warnings: loaded.warnings.clone(),
+            },
+            Err(error) => Report {
+                is_valid: false,
+                errors: format!("{error:#}").lines().map(str::to_owned).collect(),
+                warnings: Vec::new(),
+            },
+        }
     }
 }

@@ -13,7 +13,7 @@ const ACTIONS: &str = "\
     agent allow-join bootstrap completion create debug delete deregister dev event force-leave import init install \
     join keygen leave lock login logout mesos-dns-config monitor put recover recovery-secret register \
     register-ecs-task reload remove remove-peer render reset reset-time restart restore revoke rotate run save secure \
-    set-agent-token set-config shut-out template transfer-leader uninstall validate write";
+    set-agent-token set-config shut-out template transfer-leader uninstall write";
 
 /// The help of a command.
 struct Help {

@@ -1,6 +1,7 @@
 //! `rutter validate`, and an agent's messages about invalid configuration.
 
 use anyhow::{Result, ensure};
+use blackbox::commands::Cli;
 use blackbox::server::Launch;
 
 #[test]
@@ -20,6 +21,38 @@ fn valid_files_are_accepted() -> Result<()> {
     let (status, output) = launch.clone().args(&["-config-format=json"]).args(&[&other]).run()?;
     ensure!(status.success() && output == "Configuration is valid!\n", "{output}");
     Ok(())
+}
+
+#[test]
+fn a_script_gets_errors_and_warnings_as_json() -> Result<()> {
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("a.hcl");
+    let path = file.display().to_string();
+
+    for Case { extra, code, errors, warnings } in [
+        Case { extra: "", code: 0, errors: 0, warnings: 0 },
+        Case { extra: "enable_script_checks = true", code: 0, errors: 0, warnings: 1 },
+        Case { extra: "datacentre = \"x\"\nlog_level = \"loud\"", code: 1, errors: 2, warnings: 0 },
+    ] {
+        let valid = "node_name = \"n\"\ndata_dir = \"/x\"\nbind_addr = \"10.0.0.1\"";
+        std::fs::write(&file, format!("{valid}\n{extra}"))?;
+
+        let ran = Cli::new().run(&["validate", "-json", &path])?;
+        let report: serde_json::Value = serde_json::from_str(&ran.out)?;
+
+        ensure!(ran.code == code && report["IsValid"] == (code == 0), "{ran:?}");
+        ensure!(report["Errors"].as_array().map(Vec::len) == Some(errors), "{ran:?}");
+        ensure!(report["Warnings"].as_array().map(Vec::len) == Some(warnings), "{ran:?}");
+    }
+    Ok(())
+}
+
+/// Settings beside a valid configuration, the exit status, and the numbers of messages.
+struct Case {
+    extra: &'static str,
+    code: i32,
+    errors: usize,
+    warnings: usize,
 }
 
 #[test]

@@ -5,6 +5,7 @@
 
 use super::selection::{Ids, Selection};
 use super::{check, check_id};
+use crate::assessment::CheckRole;
 use crate::steering::{Change, Selector, Steer};
 use crate::{Command, InstanceKey, NodeKey, ServiceKey, View};
 use model::{Check, Folded, Instance, ServiceName, Tenant, Text, Timestamp, empty_tags};
@@ -217,6 +218,26 @@ fn completed(drain: &KeptDrain) -> KeptDrain {
 /// On a server: the kept drains of a service, the oldest first.
 pub fn of_service(view: &View, service: &ServiceName) -> Vec<KeptDrain> {
     stored(view, service).iter().map(completed).collect()
+}
+
+/// On a server: the drains that are only a check and so end with their registrations, in the form of kept drains.
+pub fn of_registrations(view: &View) -> Vec<KeptDrain> {
+    let mut drains = Vec::new();
+
+    for check in view.failing_checks(Tenant::DEFAULT).into_iter().flatten() {
+        if CheckRole::of(check) != CheckRole::Drain {
+            continue;
+        }
+
+        let own = Selector::of_check(check);
+        let is_kept = stored(view, &check.service).iter().any(|drain| drain.is_of_instance(&own));
+        if !is_kept {
+            let drain = InstanceDrain { check: check.claim.clone(), selections: Vec::new() };
+            drains.push(completed(&KeptDrain::Instance(drain)));
+        }
+    }
+
+    drains
 }
 
 /// On a server: the kept drain of an instance.

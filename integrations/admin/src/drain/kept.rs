@@ -165,12 +165,23 @@ pub(super) async fn end_absent(call: &mut Call) -> Result<Option<Answer>, Proble
 }
 
 /// `GET drains`: the selections of a service, or without a name those of all services.
+///
+/// A drain that ends with its registration is listed too, as the selection of its one instance.
 pub async fn list(call: Call) -> Result<Answer, Problem> {
     let view = call.here().reader.current(Consistency::Default).await?;
     let permissions = call.authorizer();
-    let mut rules = BTreeMap::new();
+    let service = call.name();
 
-    for drain in readable(&view, &permissions, &call.name()) {
+    let mut drains = readable(&view, &permissions, &service);
+    for drain in kept::of_registrations(&view) {
+        let is_selected = service.is_empty() || Folded::same(drain.service().as_str(), &service);
+        if is_selected && may_read(&permissions, &drain) {
+            drains.push(drain);
+        }
+    }
+
+    let mut rules = BTreeMap::new();
+    for drain in drains {
         for selection in &drain.selections() {
             if !selection.node.is_empty() && !permissions.node_read(selection.node.as_str()) {
                 continue;
@@ -213,11 +224,13 @@ fn readable(view: &View, permissions: &Authorizer, service: &str) -> Vec<KeptDra
         kept::of_service(view, &service.into())
     };
 
-    drains.retain(|drain| {
-        permissions.service_read(drain.service().as_str())
-            && drain.of_instance().is_none_or(|it| permissions.node_read(it.check.node.as_str()))
-    });
+    drains.retain(|drain| may_read(permissions, drain));
     drains
+}
+
+fn may_read(permissions: &Authorizer, drain: &KeptDrain) -> bool {
+    permissions.service_read(drain.service().as_str())
+        && drain.of_instance().is_none_or(|it| permissions.node_read(it.check.node.as_str()))
 }
 
 /// `NAME@NODE` in the path of a request.

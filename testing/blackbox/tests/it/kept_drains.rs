@@ -91,10 +91,14 @@ fn a_setting_makes_a_drain_end_with_its_registration() -> Result<()> {
     play_at_an_agent(
         r#"drain_scope = "registration""#,
         "services register -name=web -port=81 | 0
-         drain web@a1 -force -wait            | 0
+         drain web@a1 -force -wait -reason=fs | 0
+         drain list                           | 0 | fs
+         drain list web                       | 0 | fs
+         drain list db                        | 0 | No drain
          services deregister -id=web          | 0
          services register -name=web -port=82 | 0
-         services find web                    | 0 | :82",
+         services find web                    | 0 | :82
+         drain list                           | 0 | No drain",
     )
 }
 

@@ -330,9 +330,16 @@ fn lines(texts: &[String]) -> String {
 
 fn print_states(instances: &[DrainedInstance]) {
     for instance in instances {
-        let name = format!("{} on {}", escaped(&instance.id), escaped(&instance.node));
+        let id = escaped(&instance.id);
+        let node = escaped(&instance.node);
+        let name = format!("{id} on {node}");
+
         if instance.is_draining {
             output::print(&format!("{name} is draining: {}", escaped(&instance.reason)));
+        } else if instance.is_unhealthy {
+            output::print(&format!(
+                "{name} is no longer drained, but a check or maintenance withholds it; see `rutter why {id}@{node}`"
+            ));
         } else {
             output::print(&format!("{name} is in use"));
         }

@@ -37,6 +37,9 @@ pub struct DrainedInstance {
     pub is_draining: bool,
     /// The operator's note, or empty.
     pub reason: String,
+    /// Whether a critical check or maintenance withholds it, although it is not draining. Older agents omit it.
+    #[serde(skip_serializing_if = "crate::is_default")]
+    pub is_unhealthy: bool,
 }
 
 /// Something that still uses an instance.

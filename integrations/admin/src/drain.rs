@@ -19,7 +19,7 @@ use api::{Drain, DrainedInstance};
 use catalog::assessment::CheckRole;
 use catalog::drain::Scope;
 use catalog::why::{Judge, Terms};
-use catalog::{Command, ServiceKey, View, drain};
+use catalog::{Command, Health, ServiceKey, View, drain};
 use consul_api::params;
 use model::{Check, Instance, Row, Tenant};
 use rutter_http::answer::Answer;
@@ -166,6 +166,7 @@ fn describe_instance(view: &View, instance: &Instance) -> DrainedInstance {
         service: instance.service.to_string(),
         is_draining: check.is_some(),
         reason: check.map(|check| check.output.to_string()).unwrap_or_default(),
+        is_unhealthy: check.is_none() && view.health(Tenant::DEFAULT, instance) == Health::Critical,
     }
 }
 

@@ -157,6 +157,7 @@ declare namespace Api {
     Service: string;
     IsDraining: boolean;
     Reason: string;
+    IsUnhealthy?: boolean;
   }
   export interface DrainUse {
     By: string;

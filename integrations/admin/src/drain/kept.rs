@@ -159,6 +159,7 @@ pub(super) async fn end_absent(call: &mut Call) -> Result<Option<Answer>, Proble
         service: check.service.to_string(),
         is_draining,
         reason: check.output.to_string(),
+        is_unhealthy: false,
     });
     let drain = Drain { instances: instances.collect(), are_last: Some(false), ..Drain::default() };
     Ok(Some(Answer::json(&drain)))

@@ -103,6 +103,21 @@ fn a_setting_makes_a_drain_end_with_its_registration() -> Result<()> {
 }
 
 #[test]
+fn ending_a_drain_does_not_call_a_withheld_instance_in_use() -> Result<()> {
+    play_at_an_agent(
+        "",
+        "services register -name=web -port=81 | 0
+         maint -enable -service=web           | 0
+         drain web@a1 -force                  | 0
+         drain web@a1 -undo                   | 0 | maintenance withholds it; see `rutter why web@a1`
+         maint -disable -service=web          | 0
+         services find web -wait              | 0 | :81
+         drain web@a1 -force                  | 0
+         drain web@a1 -undo                   | 0 | web on a1 is in use",
+    )
+}
+
+#[test]
 fn a_registration_in_the_catalog_overwrites_no_drain() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let body = r#"{"Node": "n2", "Address": "10.0.0.6", "Service": {"Service": "web"},

@@ -45,6 +45,7 @@ const WRITES_ON_SOME_NODES: &str =
 fn proxies_route_the_same_instances_everywhere() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let mut stage = Stage::start()?;
+        let _programs = listen_as_instances(&stage)?;
 
         // The sink for virtual IPs adds its range as an operator. The test reads the agent with the same token.
         let extra = r#"operator = "write" agent_prefix "" { policy = "read" }"#;
@@ -126,6 +127,30 @@ fn kubernetes_gets_the_same_endpoints_from_everywhere_and_keeps_those_of_a_hidde
         stage.change_catalog()?;
         comes_to(&stage, &kubernetes, &["10.1.0.1:9002", "10.1.0.2:6379"], &["9001"]).map(drop)
     })
+}
+
+/// Accepts connections at the addresses of the instances, on each machine.
+///
+/// HAProxy's sink enables a server that it adds at run time only when it accepts a connection, whereas a reload enables
+/// all. Without listeners, the sinks would differ by the moments of their reloads.
+fn listen_as_instances(stage: &Stage) -> Result<Vec<Background>> {
+    let mut listeners = Vec::new();
+
+    for node in [&stage.server, &stage.joined, &stage.narrow] {
+        let host = &node.machine.host;
+
+        for address in ["10.1.0.1", "10.1.0.2", "10.2.0.1"] {
+            host.run(&["ip", "address", "add", address, "dev", "lo"])?;
+
+            for port in [5432, 6379, 8000, 8080, 8443, 9001, 9002] {
+                let address = SocketAddr::new(address.parse()?, port);
+                let listen = || Background::answering(address, |_| response("200 OK", ""));
+                listeners.push(host.in_its_network(listen)?);
+            }
+        }
+    }
+
+    Ok(listeners)
 }
 
 fn start_cold(stage: &mut Stage, targets: &[&dyn Target], token: &Token) -> Result<()> {

@@ -259,7 +259,8 @@ impl Stage {
         let labels = json!({
             "HAPROXY_GROUP": "parity",
             "HAPROXY_0_VHOST": format!("{service}.example"),
-            "VIP": format!("{service}:80"),
+            // At port 80, the sink for virtual IPs and HAProxy would race for the port.
+            "VIP": format!("{service}:7000"),
         });
         let tags = [format!("on-{node}"), format!("round-{}", self.changes)];
 

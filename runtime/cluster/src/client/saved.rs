@@ -3,10 +3,12 @@
 //! Each change is appended to a journal. All rows are saved again only when the journal has outgrown them, or cannot
 //! describe a change. `files` reads and writes both. Decision 0101.
 
+mod disk;
 mod files;
 
 use super::ClientState;
 use super::cache::Cache;
+use disk::Disk;
 use files::{SavedFiles, Snapshot};
 use rutter_core::{FindingKind, Reporter};
 use std::fs::File;
@@ -46,6 +48,7 @@ pub(super) struct Saved {
 
 #[derive(Default)]
 struct FileState {
+    disk: Disk,
     /// The [`Cache::version`] on the disk; `None` if it is not known.
     version: Option<u64>,
     /// The files, if this process has written them and may append to the journal.
@@ -188,7 +191,7 @@ impl FileState {
         let Some(entries) = cache.journal.take_unwritten() else { return false };
         drop(cache);
 
-        match blocking(move || files.append(&entries).map(|()| files)).await {
+        match self.disk.run(move || files.append(&entries).map(|()| files)).await {
             Ok(files) => {
                 self.version = Some(version);
                 self.files = Some(files);
@@ -211,7 +214,7 @@ impl FileState {
         });
         let must_note = !is_noted || files.as_ref().is_some_and(SavedFiles::has_unsynced);
 
-        let synced = blocking(move || {
+        let synced = self.disk.run(move || {
             if let Some(files) = &mut files {
                 files.sync()?;
             }
@@ -256,17 +259,13 @@ impl FileState {
         drop(cache);
 
         let path = path.to_owned();
-        self.files = Some(blocking(move || SavedFiles::write(path, snapshot, current_at)).await?);
+        let files = self.disk.run(move || SavedFiles::write(path, snapshot, current_at)).await?;
+
+        self.files = Some(files);
         self.current_at = Some(current_at);
         self.version = Some(version);
         Ok(())
     }
-}
-
-async fn blocking<T: Send + 'static>(
-    work: impl FnOnce() -> io::Result<T> + Send + 'static,
-) -> io::Result<T> {
-    tokio::task::spawn_blocking(work).await?
 }
 
 #[cfg(test)]

@@ -6,10 +6,10 @@
 
 use crate::tls::issued;
 use anyhow::Context;
-use os::files::{self, OF_OTHERS};
+use os::files::{self, Draft, OF_OTHERS};
 use rutter_core::{FindingKind, Reporter};
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 use tracing::warn;
@@ -18,6 +18,10 @@ use tracing::warn;
 const OWN: &str = "acl-tokens.json admission.json adopting agent ca clone cluster held held-changes identity incomplete \
                    joinable left lock log members node-id node-secret raft recovery.generation recovery.secret removed \
                    reserve secure.json serf servers services.token snapshots synced wan-members zones.json";
+
+/// Operators often keep their own certificates in a directory of this name, beside the one file that rutter creates.
+const TLS: &str = "tls";
+const OWN_IN_TLS: &str = "node.json";
 
 /// The bit of a directory that several users share.
 const STICKY: u32 = 0o1000;
@@ -54,6 +58,27 @@ fn own_entries(data: &Path) -> impl Iterator<Item = &'static str> {
     OWN.split(' ').chain([issued::FILE]).filter(|name| data.join(name).exists())
 }
 
+fn is_listed(name: &str, own: &str) -> bool {
+    own.split(' ').any(|own| own == name)
+}
+
+/// Whether a process that ended in a write has left this file. It may contain secrets, like the finished one.
+fn is_draft(name: &str, own: &str) -> bool {
+    let final_name = name.strip_suffix(".new").or_else(|| name.strip_suffix(".tmp"));
+
+    Draft::is_unique_name(name) || final_name.is_some_and(|name| is_listed(name, own))
+}
+
+/// The drafts in a part of the data directory, as paths relative to `data`.
+fn drafts_in(data: &Path, part: &str, own: &str) -> Vec<PathBuf> {
+    // The directory may be missing, or be the operator's and closed to the agent.
+    let entries = fs::read_dir(data.join(part)).into_iter().flatten().flatten();
+    let names = entries.map(|entry| entry.file_name());
+    let drafts = names.filter(|name| is_draft(&name.to_string_lossy(), own));
+
+    drafts.map(|name| Path::new(part).join(name)).collect()
+}
+
 /// Whether a node has left anything in this directory.
 pub fn has_data(data: &Path) -> bool {
     own_entries(data).next().is_some()
@@ -63,9 +88,13 @@ pub fn has_data(data: &Path) -> bool {
 pub fn move_data(data: &Path, destination: &Path) -> io::Result<()> {
     files::create_directory(destination)?;
 
-    for name in own_entries(data) {
-        let from = data.join(name);
-        let to = destination.join(name);
+    // The drafts go first, because a repeated command does not take them for a node's data.
+    let mut drafts = drafts_in(data, "", OWN);
+    drafts.extend(drafts_in(data, TLS, OWN_IN_TLS));
+
+    for name in drafts.into_iter().chain(own_entries(data).map(PathBuf::from)) {
+        let from = data.join(&name);
+        let to = destination.join(&name);
 
         files::create_directory(to.parent().unwrap_or(destination))?;
         fs::rename(&from, &to)?;
@@ -86,9 +115,8 @@ pub fn roots(data: &Path) -> anyhow::Result<String> {
 }
 
 fn restrict_own_files(data: &Path) -> io::Result<()> {
-    // Operators often keep their own certificates in a directory of this name.
-    let tls = data.join("tls");
-    let of_tls = if tls.is_dir() { restrict(&tls, "node.json") } else { Ok(()) };
+    let tls = data.join(TLS);
+    let of_tls = if tls.is_dir() { restrict(&tls, OWN_IN_TLS) } else { Ok(()) };
 
     of_tls.and(restrict(data, OWN))
 }
@@ -98,8 +126,7 @@ fn restrict(directory: &Path, own: &str) -> io::Result<()> {
     let mut result = Ok(());
     for entry in fs::read_dir(directory)?.flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();
-        let name = name.trim_end_matches(".new").trim_end_matches(".tmp");
-        if own.split(' ').any(|own| own == name) {
+        if is_listed(&name, own) || is_draft(&name, own) {
             result = result.and(files::restrict_all(&entry.path()));
         } else {
             is_shared |= entry.metadata().is_ok_and(|found| found.mode() & OF_OTHERS != 0);
@@ -147,6 +174,34 @@ mod tests {
         check(&[("", 0o755, 0o700), ("log", 0o755, 0o700), ("log/r-1.wal", 0o644, 0o600)]);
         check(&[("", 0o755, 0o700), ("tls", 0o755, 0o700), ("tls/node.json", 0o644, 0o600)]);
         check(&[("", 0o750, 0o700), ("lost+found", 0o700, 0o700), ("synced.tmp", 0o644, 0o600)]);
+    }
+
+    #[test]
+    fn drafts_move_with_the_data_and_files_of_others_stay() {
+        let moved = [
+            "held",
+            "held.new",
+            "synced.tmp",
+            ".rutter-00000000000000ab.new",
+            "tls/node.json",
+            "tls/.rutter-00000000000000cd.new",
+        ];
+        let kept = ["nginx.conf.new", ".nginx.conf.rutter-new", "tls/ca.pem"];
+
+        let data = tempfile::tempdir().unwrap();
+        for name in moved.iter().chain(&kept) {
+            files::replace(&data.path().join(name), "").unwrap();
+        }
+
+        let destination = data.path().join("aside");
+        move_data(data.path(), &destination).unwrap();
+
+        for name in moved {
+            assert!(destination.join(name).exists(), "{name}");
+        }
+        for name in kept {
+            assert!(data.path().join(name).exists(), "{name}");
+        }
     }
 
     #[test]

@@ -11,6 +11,9 @@ use std::path::{Path, PathBuf};
 /// The bits of a mode for the group and for other users.
 pub const OF_OTHERS: u32 = 0o077;
 
+const DRAFT_PREFIX: &str = ".rutter-";
+const DRAFT_SUFFIX: &str = ".new";
+
 /// Replaces or creates a file with mode 600, and creates its directory if that is missing.
 ///
 /// # Errors
@@ -44,7 +47,14 @@ impl Draft {
     /// Creates one with a unique name in the directory of `destination`, so that several writers do not interfere.
     pub fn beside(destination: &Path) -> io::Result<Draft> {
         let unique = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
-        Draft::at(directory_of(destination).join(format!(".rutter-{unique:016x}.new")))
+        let name = format!("{DRAFT_PREFIX}{unique:016x}{DRAFT_SUFFIX}");
+
+        Draft::at(directory_of(destination).join(name))
+    }
+
+    /// Whether [`Draft::beside`] gives a file this name. A killed process can leave one behind.
+    pub fn is_unique_name(name: &str) -> bool {
+        name.starts_with(DRAFT_PREFIX) && name.ends_with(DRAFT_SUFFIX)
     }
 
     /// Creates one at this path, in place of what a killed process has left there. A link is not followed.

@@ -165,7 +165,7 @@ impl Store {
     pub fn keep_only(&self, kept: &BTreeSet<Fingerprint>) -> io::Result<()> {
         self.delete(|name| match fingerprint_of(name) {
             Some(fingerprint) => !kept.contains(&fingerprint),
-            None => name.starts_with(".rutter-"),
+            None => os::files::Draft::is_unique_name(name),
         })
     }
 

@@ -29,6 +29,13 @@ fn names_in(directory: &Path) -> Result<String> {
     Ok(names.join(" "))
 }
 
+fn has_only(directory: &Path, expected: &str) -> Result<()> {
+    let names = names_in(directory)?;
+
+    ensure!(names == expected, "{} has `{names}` instead of `{expected}`", directory.display());
+    Ok(())
+}
+
 fn has_status(server: &Machine, node: &str, status: &str) -> Result<()> {
     eventually(&format!("{node} is {status}"), || {
         let members = server.rutter(&["members"])?;
@@ -71,9 +78,9 @@ fn a_reset_machine_joins_another_cluster_in_another_role() -> Result<()> {
 
     contains(&said(&machine, RESET, 0)?, &["m has left", "Stopped HAProxy", "own.hcl"])?;
     ensure!(haproxy().is_err() && rules()?.is_empty(), "a sink is still in effect");
-    ensure!(names_in(&machine.dir())? == "config data reset.1", "{}", names_in(&machine.dir())?);
-    ensure!(names_in(&machine.dir().join("config"))? == "own.hcl");
-    ensure!(names_in(&machine.dir().join("data"))? == "reset.1");
+    has_only(&machine.dir(), "config data reset.1")?;
+    has_only(&machine.dir().join("config"), "own.hcl")?;
+    has_only(&machine.dir().join("data"), "reset.1")?;
     contains(&said(&machine, &["credentials"], 1)?, &["No credentials"])?;
     contains(&said(&machine, RESET, 0)?, &["Nothing was changed"])?;
     has_status(&old, "m ", "left")?;
@@ -88,11 +95,8 @@ fn a_reset_machine_joins_another_cluster_in_another_role() -> Result<()> {
 
     machine.init(&[])?;
     contains(&said(&machine, &[RESET, &["-delete"]].concat(), 0)?, &["last server"])?;
-    ensure!(
-        names_in(&machine.dir())? == "config data"
-            && names_in(&machine.dir().join("data"))?.is_empty()
-    );
-    Ok(())
+    has_only(&machine.dir(), "config data")?;
+    has_only(&machine.dir().join("data"), "")
 }
 
 #[test]

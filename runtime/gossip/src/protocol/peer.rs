@@ -88,6 +88,13 @@ impl Peer {
         if self.state.is_none() || self.is_up() != claim.is_up() {
             self.changed_ns = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         }
+
+        // Unanswered probes are evidence about an address, and say nothing about the next one.
+        let has_moved = self.run().is_some_and(|run| run.address != claim.run.address);
+        if has_moved && let Some(contact) = &mut self.contact {
+            contact.udp = fallback::Udp::default();
+        }
+
         (self.ip, self.is_ipv4) = match claim.run.address.ip() {
             IpAddr::V4(ip) => (ip.to_ipv6_mapped(), true),
             IpAddr::V6(ip) => (ip, false),

@@ -115,6 +115,30 @@ fn a_port_that_is_closed_only_inbound_is_noticed_until_it_opens() {
 }
 
 #[test]
+fn probes_that_failed_at_a_former_address_are_not_reported_for_the_new_one() {
+    let reported = |world: &World| -> Vec<SocketAddr> {
+        world.nodes[0].protocol.without_udp().iter().map(|notice| notice.address).collect()
+    };
+
+    let mut world = World::cluster(1, 4);
+    world.cut_udp.extend([(0, 3), (1, 3), (2, 3)]);
+    world.closed_tcp.insert(3);
+    world.run_until("noticed", 60, |world| reported(world) == [address(3)]);
+
+    world.kill(3);
+    world.run_until("failed", 30, |world| world.all_see(3, Status::Failed));
+
+    world.nodes[3].options.advertise = address(100);
+    world.restart(3);
+    world.join(3, 0);
+    world.run_until("returned", 2, |world| world.status(0, 3) == Some(Status::Alive));
+    assert_eq!(reported(&world), []);
+
+    // The new address is closed too, which its own probes must show.
+    world.run_until("noticed again", 60, |world| reported(world) == [address(100)]);
+}
+
+#[test]
 fn one_broken_path_is_no_failure() {
     let mut world = World::cluster(1, 4);
     world.cut.insert((0, 1));

@@ -4,7 +4,6 @@ use anyhow::Result;
 use blackbox::wait::let_pass;
 
 use super::{Mishap, Scene};
-use crate::cast::Node;
 use crate::chronicle::Trouble;
 
 // These mishaps admit the same machine again, or take the cluster back to a time before its new admission.
@@ -20,11 +19,7 @@ pub(super) static MISHAP: Mishap = Mishap::with_protection("removal", befall).ne
 
 fn befall(scene: &mut Scene) -> Result<()> {
     let site = scene.site;
-    let node = match scene.node_that_may_lose_data() {
-        // The operator's token belongs to the first server, and would end with it.
-        Node::S1 => scene.dice.pick(&Node::AGENTS),
-        other => other,
-    };
+    let node = scene.node_that_may_lose_data();
 
     let _trouble = scene.begin(Trouble::Left(node));
     let death = if scene.dice.one_in(2) { Some(site.machine(node).kill()?) } else { None };

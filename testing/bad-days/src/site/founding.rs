@@ -5,7 +5,7 @@ use blackbox::commands::Cli;
 use blackbox::tools::printed;
 use serde_json::Value;
 
-use super::Site;
+use super::{Site, Token};
 use crate::cast::{Node, Protection};
 
 impl Site {
@@ -29,6 +29,7 @@ impl Site {
         if self.protection != Protection::None {
             self.operate(&["operator", "agents", "-require-tokens=true"])?;
             self.issue_all_tokens()?;
+            self.use_management_token(&Token::Operator.secret());
         }
 
         for agent in Node::AGENTS {

@@ -1,4 +1,4 @@
-//! The narrow tokens of the site's programs. Their secrets are fixed, so a deleted token can be issued again.
+//! The tokens of the site's operator and programs. Their secrets are fixed, so a deleted token can be issued again.
 
 use anyhow::Result;
 use serde_json::{Value, json};
@@ -17,6 +17,8 @@ const POLICIES: [(&str, &str); 4] = [
 /// A token, named after its user.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Token {
+    /// The operator's own management token. The token that `init` saves ends with the first server.
+    Operator,
     Dns,
     /// Clients and sinks, which find services.
     Reader,
@@ -35,6 +37,7 @@ pub enum Token {
 impl Token {
     fn all() -> impl Iterator<Item = Token> {
         let shared = [
+            Token::Operator,
             Token::Dns,
             Token::Reader,
             Token::VirtualIps,
@@ -62,6 +65,7 @@ impl Token {
 
     fn permissions(self) -> Value {
         match self {
+            Token::Operator => json!({ "Policies": [{ "Name": "global-management" }] }),
             Token::Dns => json!({ "TemplatedPolicies": [{ "TemplateName": "builtin/dns" }] }),
             Token::Reader => json!({ "Policies": [{ "Name": "find" }] }),
             Token::VirtualIps => {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::reach::{self, Situation};
 use super::{CALM_BOUND, Finding, History, Rule, TROUBLED_BOUND, emptiness};
 use crate::cast::Node;
-use crate::chronicle::{Answer, Chronicle, Observation, Span, Trouble, Way, Write};
+use crate::chronicle::{Answer, Chronicle, Instance, Observation, Span, Trouble, Way, Write};
 
 /// How long a process may take to open its ports, and a client to notice that.
 const START_BOUND: Duration = Duration::from_secs(5);
@@ -89,9 +89,11 @@ fn may_time_out(history: &History<'_>, request: Span) -> bool {
 
         let recently = request.preceded(TROUBLED_BOUND);
         let may_be_used = history.instances().any(|instance| {
-            // `traffic.md`: the tasks of a dead agent are a last resort.
+            // `traffic.md`: the tasks of a dead agent are a last resort. Only their orchestrator knows that they have ended.
             let is_last_resort = reach::outlives_its_agent(instance, observer)
-                && instance.ended.is_none_or(|ended| ended > recently.from);
+                && instance
+                    .ended
+                    .is_none_or(|ended| request.from < end_known_by(history, instance, ended));
 
             instance.host == Some(machine)
                 && (is_last_resort
@@ -100,6 +102,13 @@ fn may_time_out(history: &History<'_>, request: Span) -> bool {
 
         observer.node == Some(machine) || may_be_used
     })
+}
+
+/// When the client must have heard that an instance has ended at this time.
+fn end_known_by(history: &History<'_>, instance: &Instance, ended: Duration) -> Duration {
+    let can_relay = |situation: &Situation| situation.can_relay(instance, history.observer);
+
+    reach::settled(history.chronicle, ended, TROUBLED_BOUND, can_relay)
 }
 
 /// Whether HAProxy need not have heard of the end of an instance yet, and an empty answer would be right too.
@@ -112,9 +121,7 @@ fn may_know_only_the_dead(history: &History<'_>, error: &Observation) -> bool {
 
     history.instances().any(|instance| {
         let Some(ended) = instance.ended else { return false };
-        let learned = reach::settled(history.chronicle, ended, TROUBLED_BOUND, |situation| {
-            situation.can_relay(instance, history.observer)
-        });
+        let learned = end_known_by(history, instance, ended);
 
         let mut earlier =
             history.observations.iter().filter(|seen| seen.span.to <= error.span.from);

@@ -105,6 +105,21 @@ fn haproxy_may_time_out_until_it_hears_that_its_last_instance_has_ended() {
 
 #[test]
 #[ignore = "full tier: bad days"]
+fn a_virtual_ip_may_use_the_task_of_a_lost_machine_until_it_can_have_heard_of_its_end() {
+    let failing_at = |second| {
+        let day = Day::of(Service::Wiki).by(Way::VirtualIp).losing(Node::A1, 20);
+        day.serving(20..END, &[]).failing(second..second + 1)
+    };
+    let without_orchestrators = |second| failing_at(second).with(Trouble::SiteDnsDown, 21..45);
+
+    failing_at(40).breaks(&[]);
+    failing_at(41).breaks(REFUSED);
+    without_orchestrators(65).breaks(&[]);
+    without_orchestrators(66).breaks(REFUSED);
+}
+
+#[test]
+#[ignore = "full tier: bad days"]
 fn an_instance_that_is_withdrawn_cannot_replace_one_that_has_ended() {
     let failing = || Day::of(Service::Shop).by(Way::HaProxy).failing(ENDED + 1..ENDED + 2);
     let drain = Instruction::Drain(endpoint(STEADY));

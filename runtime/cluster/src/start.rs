@@ -536,6 +536,11 @@ impl Cluster {
         self.members.gossip.clone()
     }
 
+    /// Its gossip with the servers of all datacenters; `None` if it has no port for that.
+    pub fn wan_gossip(&self) -> Option<gossip::Gossip> {
+        self.members.wan.clone()
+    }
+
     /// Replaces the metadata of this node.
     pub fn set_node_meta(&self, meta: Option<model::TextMap>) {
         own_node::set_meta(&self.own_node, meta);

@@ -5,6 +5,7 @@ use super::{Role, Running};
 use crate::process::Process;
 use client::signals;
 use config::Config;
+use futures_util::future::join_all;
 use rutter_core::{Credential, LEAVE_LIMIT, Lifecycle};
 use std::time::Duration;
 use supervisor::Supervision;
@@ -182,7 +183,6 @@ async fn announce_downtime(cluster: &Role, grace_s: u8) {
         debug!(?result, "tried to hand over the leader's role");
     }
 
-    if let Some(gossip) = cluster.gossip() {
-        gossip.announce_downtime(grace_s).await;
-    }
+    let pools = cluster.gossip_pools();
+    join_all(pools.iter().map(|pool| pool.announce_downtime(grace_s))).await;
 }

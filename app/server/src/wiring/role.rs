@@ -372,6 +372,16 @@ impl Role {
         }
     }
 
+    /// Each gossip pool of this node: that of its datacenter and, on a server, the WAN pool.
+    pub fn gossip_pools(&self) -> Vec<gossip::Gossip> {
+        let wan = match self {
+            Role::Server(server) => server.wan_gossip(),
+            Role::Client(_) => None,
+        };
+
+        self.gossip().into_iter().chain(wan).collect()
+    }
+
     /// What the HTTP API needs of the gossip of this node.
     pub fn pool(&self, node: &model::NodeName) -> Option<Arc<dyn rutter_core::GossipPool>> {
         let reader = Arc::clone(&self.access().reader);

@@ -123,3 +123,27 @@ fn agents_follow_their_only_server_and_an_address_behind_nat_is_not_lost() -> Re
     ensure!(!behind_nat.log().contains("withdrawing"), "{}", behind_nat.log());
     Ok(())
 }
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn other_datacenters_do_not_take_a_moved_server_for_a_clone() -> Result<()> {
+    let site = Site::new()?;
+    let mut primary = site.machine("s1", 1)?;
+    primary.init(&[])?;
+
+    let mut moving = site.machine("t1", 2)?;
+    moving.join(&primary.rutter(&["invite", "-datacenter=dc2"])?, &[])?;
+
+    let is_listed = |address: &str| {
+        until(address, MOVE_TIMEOUT, || {
+            contains(&primary.rutter(&["members", "-wan", "-status=alive"])?, &[address])
+        })
+    };
+    is_listed("10.0.0.2:8302")?;
+
+    moving.change_address(22)?;
+    is_listed("10.0.0.22:8302")?;
+
+    ensure!(!primary.log().contains("not allowed to join"), "{}", primary.log());
+    Ok(())
+}

@@ -382,8 +382,8 @@ impl Shell {
     }
 
     pub(crate) fn notices(&self) -> Vec<Notice> {
-        let mut notices = self.notices.recent();
         let protocol = self.lock();
+        let mut notices = self.notices.recent(|run| protocol.living(run.id) == Some(run));
         notices.extend(protocol.without_udp());
         notices.extend(protocol.lack_of_room().cloned());
         notices.extend(self.rejections.refusals.lasting(Instant::now()));

@@ -123,7 +123,8 @@ impl Shell {
         let refusal = meeting.check().map_err(|it| meeting.explain(it)).and_then(|()| {
             self.admit(&caller.name, caller.id)?;
             [caller, &head.callee].into_iter().try_for_each(|node| {
-                check_reachable(node, from).inspect_err(|_| self.notice(NoticeKind::Loopback, node))
+                check_reachable(node, from)
+                    .inspect_err(|_| self.notice(NoticeKind::Loopback, node, None))
             })
         });
         if let Err(reason) = &refusal {
@@ -132,9 +133,9 @@ impl Shell {
         (head, refusal.err())
     }
 
-    /// Remembers a fault of a node, for the operator.
-    pub(super) fn notice(&self, kind: NoticeKind, node: &Introduction) {
-        self.notices.add(Notice { kind, node: node.name.clone(), address: node.address });
+    /// Remembers a fault of a node, for the operator. `holder` is another member that has the node's ID.
+    pub(super) fn notice(&self, kind: NoticeKind, node: &Introduction, holder: Option<Identity>) {
+        self.notices.add(Notice { kind, node: node.name.clone(), address: node.address }, holder);
     }
 
     fn meeting<'m>(&self, request: &'m RequestHead, response: &'m ResponseHead) -> Meeting<'m> {

@@ -284,11 +284,13 @@ impl Shell {
             self.notices.end(&caller.name, caller.address);
             return Ok((own.wrap(&response), ring));
         }
-        own.holder =
-            self.lock().living(caller.id).map(|run| run.address).filter(|it| *it != caller.address);
-        if own.holder.is_some() || caller.id == own.callee.id {
-            self.notice(NoticeKind::DuplicateId, caller);
+
+        let holder = self.lock().living(caller.id).filter(|run| run.address != caller.address);
+        own.holder = holder.map(|run| run.address);
+        if holder.is_some() || caller.id == own.callee.id {
+            self.notice(NoticeKind::DuplicateId, caller, holder);
         }
+
         Ok((own.wrap(&response), ring))
     }
 

@@ -4,6 +4,7 @@ use super::refusals::Refusals;
 use crate::introduction::Expected;
 use crate::notice::Notice;
 use crate::protocol::Report;
+use crate::wire::Identity;
 use algorithms::sync::lock;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
@@ -19,13 +20,21 @@ const NOTICE_TIME: Duration = Duration::from_secs(65);
 
 /// The faults of the nodes that were rejected recently, by name.
 #[derive(Debug, Default)]
-pub(super) struct Notices(Mutex<BTreeMap<String, (Instant, Notice)>>);
+pub(super) struct Notices(Mutex<BTreeMap<String, Noticed>>);
+
+#[derive(Debug)]
+struct Noticed {
+    notice: Notice,
+    at: Instant,
+    /// The run of another member that had the rejected node's ID.
+    holder: Option<Identity>,
+}
 
 impl Notices {
-    pub(super) fn add(&self, notice: Notice) {
+    pub(super) fn add(&self, notice: Notice, holder: Option<Identity>) {
         let mut all = self.lock();
         if all.len() < REJECTIONS_MAX {
-            all.insert(notice.node.clone(), (Instant::now(), notice));
+            all.insert(notice.node.clone(), Noticed { notice, at: Instant::now(), holder });
         }
     }
 
@@ -33,16 +42,21 @@ impl Notices {
     pub(super) fn end(&self, name: &str, address: SocketAddr) {
         let is_it =
             |it: &Notice| it.address == address || it.node == name && it.address.ip().is_loopback();
-        self.lock().retain(|_, (_, notice)| !is_it(notice));
+        self.lock().retain(|_, noticed| !is_it(&noticed.notice));
     }
 
-    pub(super) fn recent(&self) -> Vec<Notice> {
-        self.lock().values().map(|(_, notice)| notice.clone()).collect()
+    /// The faults that still hold. A conflict ends with the holder of the ID, which may have been the same node at its
+    /// former address.
+    pub(super) fn recent(&self, is_living: impl Fn(Identity) -> bool) -> Vec<Notice> {
+        let all = self.lock();
+        let lasting = all.values().filter(|noticed| noticed.holder.is_none_or(&is_living));
+
+        lasting.map(|noticed| noticed.notice.clone()).collect()
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, Notice)>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Noticed>> {
         let mut all = lock(&self.0);
-        all.retain(|_, (at, _)| at.elapsed() < NOTICE_TIME);
+        all.retain(|_, noticed| noticed.at.elapsed() < NOTICE_TIME);
         all
     }
 }

@@ -265,3 +265,18 @@ async fn two_nodes_with_one_id_learn_of_each_other_through_a_third() {
     }
     assert_eq!(third.notices()[0].kind, NoticeKind::DuplicateId);
 }
+
+#[tokio::test]
+async fn a_node_is_reported_as_a_clone_only_while_the_holder_of_its_id_lives() {
+    let (observer, at) = start("a");
+    let (holder, _) = start("b");
+    let (successor, _) = start("b");
+
+    holder.join(at).await.unwrap();
+    successor.join(at).await.unwrap_err();
+    assert_eq!(observer.notices()[0].kind, NoticeKind::DuplicateId);
+
+    holder.announce_downtime(0).await;
+    until(&observer, |members| statuses(members)[1] == ("b", Status::Failed)).await;
+    assert_eq!(observer.notices(), []);
+}

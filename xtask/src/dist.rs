@@ -53,9 +53,13 @@ pub fn build_static(architecture: Architecture, profile: Option<&str>) -> Result
         _ => Build { profile: profile.unwrap_or(DIST), ..Build::new(platform) }.run()?,
     };
 
-    // Unlike `strip`, the compiler's own tool reads all architectures.
+    // Unlike `strip`, the compiler's own tool reads all architectures. Without rustup's component
+    // llvm-tools, it does not find LLVM's library by itself.
+    let libraries = Path::new(&print("sysroot")?).join("lib");
     let stripped = built.with_extension("stripped");
+
     run(Command::new(compilers_tool("rust-objcopy")?)
+        .env("LD_LIBRARY_PATH", libraries)
         .arg("--strip-all")
         .arg(&built)
         .arg(&stripped))?;

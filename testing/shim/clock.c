@@ -16,16 +16,16 @@
 
 static const volatile int64_t *moved;
 
-__attribute__((constructor)) static void begin(void) {
+[[gnu::constructor]] static void begin() {
     const char *path = getenv("SHIM_CLOCK");
     int fd = path ? open(path, O_RDONLY | O_CLOEXEC) : -1;
     if (fd < 0) return;
-    void *page = mmap(NULL, sizeof *moved, PROT_READ, MAP_SHARED, fd, 0);
+    void *page = mmap(nullptr, sizeof *moved, PROT_READ, MAP_SHARED, fd, 0);
     close(fd);
     if (page != MAP_FAILED) moved = page;
 }
 
-static int64_t seconds(void) { return moved ? *moved : 0; }
+static int64_t seconds() { return moved ? *moved : 0; }
 
 int clock_gettime(clockid_t clock, struct timespec *at) {
     static int (*next)(clockid_t, struct timespec *);
@@ -35,9 +35,8 @@ int clock_gettime(clockid_t clock, struct timespec *at) {
     return result;
 }
 
-int gettimeofday(struct timeval *restrict at, void *restrict zone) {
+int gettimeofday(struct timeval *restrict at, [[maybe_unused]] void *restrict zone) {
     struct timespec now;
-    (void)zone;
     int result = clock_gettime(CLOCK_REALTIME, &now);
     if (result == 0) *at = (struct timeval){ .tv_sec = now.tv_sec, .tv_usec = now.tv_nsec / 1000 };
     return result;

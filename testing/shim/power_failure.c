@@ -46,14 +46,14 @@ static atomic_long synced[FDS];
     static ret (*next_##name)(__VA_ARGS__); \
     if (!next_##name) next_##name = (ret (*)(__VA_ARGS__))dlsym(RTLD_NEXT, #name)
 
-__attribute__((constructor)) static void begin(void) {
+[[gnu::constructor]] static void begin() {
     const char *journal = getenv("SHIM_JOURNAL"), *text;
     watch_dir = getenv("SHIM_WATCH");
     saved_dir = getenv("SHIM_SAVED");
-    if (!watch_dir || !journal || !saved_dir) { watch_dir = NULL; return; }
+    if (!watch_dir || !journal || !saved_dir) { watch_dir = nullptr; return; }
     watch_len = strlen(watch_dir);
     int fd = syscall(SYS_openat, AT_FDCWD, journal, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0644);
-    if (fd < 0) { watch_dir = NULL; return; }
+    if (fd < 0) { watch_dir = nullptr; return; }
     journal_fd = syscall(SYS_fcntl, fd, F_DUPFD_CLOEXEC, 1000);
     if (journal_fd < 0) journal_fd = fd; else syscall(SYS_close, fd);
     sync_us = (text = getenv("SHIM_SYNC_US")) ? atol(text) : 0;
@@ -80,8 +80,8 @@ static void tick(atomic_long *left) {
         for (;;) pause();
     }
 }
-static void op(void) { tick(&ops_left); }
-static void meta(void) { tick(&ops_left); tick(&meta_left); }
+static void op() { tick(&ops_left); }
+static void meta() { tick(&ops_left); tick(&meta_left); }
 
 /* Writes the absolute path of `path` relative to `dirfd` to `out`. Returns whether it is recorded. */
 static int place(int dirfd, const char *path, char *out) {

@@ -11,10 +11,11 @@ use crate::shell;
 use crate::tools::NEXTEST;
 
 /// The programs that the tests call, each with its Debian package. Docker is only unpacked, among the clients.
+///
+/// Debian's compilers and runtimes are too old, so `docs/testing.md` asks the user for them.
 const PROGRAMS: &str = "
     dig=bind9-dnsutils curl=curl openssl=openssl wrk=wrk chromium-headless-shell=chromium-headless-shell
-    python3=python3 /usr/bin/python3=python3 pip3=python3-pip node=nodejs npm=npm go=golang-go c++=g++
-    javac=default-jdk-headless mvn=maven dh=debhelper strip=binutils
+    /usr/bin/python3=python3 dh=debhelper strip=binutils
     ip=iproute2 nft=nftables setcap=libcap2-bin sysctl=procps dbus-daemon=dbus-daemon systemd-analyze=systemd
     haproxy=haproxy nginx=nginx dnsmasq=dnsmasq-base named=bind9 unbound=unbound prometheus=prometheus etcd=etcd-server
     gunicorn=gunicorn supervisord=supervisor pebble=pebble

@@ -15,7 +15,7 @@ use crate::tools::ACTIONLINT;
 use crate::{docs, tidy};
 
 /// The programs that are not installed into `target`, each with its Debian package.
-const TOOLS: &[&str] = &["python3=python3", "pip3=python3-pip", "npm=npm", "shellcheck=shellcheck"];
+const TOOLS: &[&str] = &["shellcheck=shellcheck"];
 
 /// The directory with the pinned versions and the settings of the linters.
 const PINNED_IN: &str = "xtask/linters";

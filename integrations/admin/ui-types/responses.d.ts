@@ -11,7 +11,7 @@ declare namespace Api {
     "acl/tokens": Token[];
     "agent/members": Member[];
     "catalog/datacenters": string[];
-    "kv/": (KeyEntry[] | string[]) | null;
+    "kv/": KeyEntry[] | string[] | null;
     "rutter/doctor": Doctor;
     "rutter/drain/": Drain | null;
     "rutter/entry-points/": EntryPointList;
@@ -382,8 +382,12 @@ declare namespace Api {
     Weights?: Weights;
     EnableTagOverride?: boolean;
     Locality?: Locality;
-    Proxy?: {};
-    Connect?: {};
+    Proxy?: {
+      [k: string]: unknown;
+    };
+    Connect?: {
+      [k: string]: unknown;
+    };
   }
   export interface NamedPort {
     Name?: string;

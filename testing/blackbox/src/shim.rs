@@ -54,7 +54,10 @@ fn compile(name: &str) -> Result<PathBuf> {
     let scratch = tempfile::TempDir::new_in(&dir)?;
     let own = scratch.path().join(name);
     let mut cc = Command::new("cc");
-    cc.args(["-O1", "-Wall", "-fPIC", "-shared", "-o"]).arg(&own).arg(source).arg("-ldl");
+    cc.args(["-std=c23", "-O1", "-Wall", "-fPIC", "-shared", "-o"])
+        .arg(&own)
+        .arg(source)
+        .arg("-ldl");
     tools::printed(cc)?;
 
     std::fs::rename(own, &shared)?;

@@ -301,7 +301,7 @@ func checksChange(w *walker) {
 		ok(err)
 		equal("by id", []any{status, info.AggregatedStatus, info.Service.ID}, []any{one.status, one.status, "c-1"})
 	}
-	ok(w.Agent().CheckRegister(&consul.AgentCheckRegistration{ID: "disk", Name: "disk", AgentServiceCheck: consul.AgentServiceCheck{TTL: "10m"}}))
+	ok(w.Agent().CheckRegister(&consul.AgentCheckRegistration{ID: "disk", Name: "disk", TTL: "10m"}))
 	critical := read(w.Health().State(consul.HealthCritical, nil))
 	equal("the node's", []any{len(critical), critical[0].CheckID}, []any{1, "disk"})
 	ok(w.Agent().CheckDeregister("disk"))

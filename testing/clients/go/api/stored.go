@@ -167,12 +167,10 @@ func intentions(w *walker) {
 	ids := make([]string, 8)
 	var writers sync.WaitGroup
 	for number := range ids {
-		writers.Add(1)
-		go func() {
-			defer writers.Done()
+		writers.Go(func() {
 			ids[number], _, _ = connect.IntentionCreate(&consul.Intention{SourceName: fmt.Sprint("from-", number),
 				DestinationName: "vault", Action: "deny", Meta: map[string]string{"by": "id"}}, nil)
-		}()
+		})
 	}
 	writers.Wait()
 	equal("all are kept", len(read(connect.Intentions(nil))), len(ids))

@@ -18,7 +18,7 @@ permissions:
 
 env:
   # This overrides rust-toolchain.toml, so that a new compiler cannot fail an unrelated change.
-  RUSTUP_TOOLCHAIN: "1.95.0"
+  RUSTUP_TOOLCHAIN: "1.100.1"
   # A test that cannot run fails the job.
   REQUIRE_ALL: "1"
 

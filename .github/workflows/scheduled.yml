@@ -11,7 +11,7 @@ permissions:
 
 env:
   # This overrides rust-toolchain.toml, so that a new compiler cannot fail an unrelated change.
-  RUSTUP_TOOLCHAIN: "1.95.0"
+  RUSTUP_TOOLCHAIN: "1.100.1"
   # A test that cannot run fails the job.
   REQUIRE_ALL: "1"
 
@@ -45,8 +45,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/prepare
-      - uses: mamba-org/setup-micromamba@v2
-        with: { init-shell: none }
+      - uses: ./.github/actions/languages
       - run: make test-scheduled
 
   # The HAProxy sink with the newest HAProxy in Debian. The job `tests` has the oldest, which is that of this container.
@@ -59,8 +58,7 @@ jobs:
       - uses: actions/checkout@v5
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/prepare
-      - uses: mamba-org/setup-micromamba@v2
-        with: { init-shell: none }
+      - uses: ./.github/actions/languages
       # The container comes without apt's lists, from which the mirror is taken.
       - run: apt-get update
       - run: make test-haproxy

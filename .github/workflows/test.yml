@@ -10,7 +10,7 @@ permissions:
 
 env:
   # This overrides rust-toolchain.toml, so that a new compiler cannot fail an unrelated change.
-  RUSTUP_TOOLCHAIN: "1.95.0"
+  RUSTUP_TOOLCHAIN: "1.100.1"
   # A test that cannot run fails the job.
   REQUIRE_ALL: "1"
 
@@ -24,6 +24,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
       - uses: ./.github/actions/prepare
+      - uses: ./.github/actions/languages
       - run: make check
       - run: make docs
 
@@ -51,8 +52,7 @@ jobs:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: ./.github/actions/prepare
-      - uses: mamba-org/setup-micromamba@v2
-        with: { init-shell: none }
+      - uses: ./.github/actions/languages
       - run: make test-full
       - name: Keep the times of the tests
         if: always()

@@ -11,7 +11,7 @@ use super::output::{self, Format};
 use super::{local_time, status};
 use clap::Args;
 use client::{Client, Query, Typed, path};
-use jiff::Zoned;
+use jiff::ZonedDateTime;
 use jiff::tz::TimeZone;
 use rutter_http::{At, InvalidAt};
 use serde::de::DeserializeOwned;
@@ -104,7 +104,7 @@ pub struct Blame {
 
 /// A duration stays relative to the clock of this machine, which is the one that the user looks at.
 pub fn when(text: &str) -> Result<At, InvalidAt> {
-    At::parse(text, &Zoned::now())
+    At::parse(text, &ZonedDateTime::now())
 }
 
 impl History {

@@ -17,7 +17,13 @@ static IN_SENTENCE: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Formats a time of RFC 3339 with a pattern of `strftime`; `None` for other texts.
 pub fn formatted(time: &str, pattern: &str, zone: &TimeZone) -> Option<String> {
-    Some(time.parse::<Timestamp>().ok()?.to_zoned(zone.clone()).strftime(pattern).to_string())
+    Some(
+        time.parse::<Timestamp>()
+            .ok()?
+            .to_zoned_datetime(zone.clone())
+            .strftime(pattern)
+            .to_string(),
+    )
 }
 
 /// A time of a response; any other text is only escaped.

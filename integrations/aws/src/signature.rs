@@ -229,8 +229,9 @@ impl<'h> Authorization<'h> {
         // By default the signer skips headers such as `User-Agent`, but the client may have signed them.
         settings.excluded_headers = None;
         let identity = Credentials::new(self.key, &key.secret, None, None, "configuration").into();
+        let time = at.try_into().ok()?;
         let params = SigningParams::builder().identity(&identity).settings(settings);
-        let params = params.region(self.region).name(self.service).time(at.into()).build().ok()?;
+        let params = params.region(self.region).name(self.service).time(time).build().ok()?;
 
         let method = head.method.as_str();
         let body = SignableBody::Bytes(body);

@@ -91,10 +91,10 @@ impl Apex {
         }
         let name = Name::parse(&wire).map_err(|_| bad())?;
         let mut soa_tail = [0; 16];
-        for (to, number) in
-            soa_tail.chunks_exact_mut(4).zip([soa.refresh, soa.retry, soa.expire, soa.min_ttl])
+        let (fields, _) = soa_tail.as_chunks_mut::<4>();
+        for (to, number) in fields.iter_mut().zip([soa.refresh, soa.retry, soa.expire, soa.min_ttl])
         {
-            to.copy_from_slice(&number.to_be_bytes());
+            *to = number.to_be_bytes();
         }
         Ok(Apex {
             dotted: name.joined(0, name.labels()).into(),

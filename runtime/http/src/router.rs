@@ -562,7 +562,8 @@ impl RequestIds {
 
         // Both halves as 32 hexadecimal digits.
         let mut text = [0; 32];
-        for (half, text) in halves.into_iter().zip(text.chunks_exact_mut(16)) {
+        let (texts, _) = text.as_chunks_mut::<16>();
+        for (half, text) in halves.into_iter().zip(texts) {
             for (digit, shift) in text.iter_mut().zip((0..16).rev()) {
                 *digit = b"0123456789abcdef"[usize::from((half >> (4 * shift)) as u8 & 15)];
             }

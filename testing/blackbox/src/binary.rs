@@ -1,7 +1,7 @@
 //! Finds the `rutter` binary under test, and builds it first if it is stale. `RUTTER_BIN` names another one, used as it
 //! is.
 //!
-//! Cargo gives the binary's path only to tests of the same package, so it is searched next to this test executable.
+//! Cargo gives the binary's path only to tests of the same package, so it is found from the path of this test executable.
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -40,10 +40,20 @@ pub fn workspace() -> PathBuf {
         .to_path_buf()
 }
 
+/// The directory of the profile that this test was built with, such as `target/debug`.
+pub(crate) fn profile_directory() -> PathBuf {
+    let here = std::env::current_exe().expect("a running test has an executable");
+    let build = here.ancestors().find(|directory| directory.ends_with("build"));
+
+    build
+        .and_then(Path::parent)
+        .expect("test executables are below target/PROFILE/build")
+        .to_owned()
+}
+
 /// Builds as `make dev` does; for tests of the full tier, with the default features.
 fn build() -> PathBuf {
-    let here = std::env::current_exe().expect("a running test has an executable");
-    let profile_dir = here.ancestors().nth(2).expect("test executables are in target/PROFILE/deps");
+    let profile_dir = profile_directory();
     let is_full_tier =
         std::env::args().any(|word| word == "--ignored" || word == "--include-ignored");
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));

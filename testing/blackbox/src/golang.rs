@@ -8,7 +8,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
-use crate::binary::workspace;
+use crate::binary::{profile_directory, workspace};
 use crate::tools::{printed, require, skip};
 
 /// Without optimisation and debug information: the programs run for seconds, and their build takes minutes.
@@ -62,8 +62,7 @@ fn lock() -> Result<File> {
 
 /// The directory of all Go files: `target/go`.
 fn root() -> PathBuf {
-    let here = std::env::current_exe().expect("a running test has an executable");
-    here.ancestors().nth(3).expect("test executables are in target/PROFILE/deps").join("go")
+    profile_directory().with_file_name("go")
 }
 
 /// Runs `go` with its directories in ours, independent of the user's settings. It compiles only two packages at a time,

@@ -4,6 +4,7 @@
 
 pub mod alloc;
 pub mod dns;
+mod message;
 pub mod process;
 pub mod rng;
 pub mod scheduled;

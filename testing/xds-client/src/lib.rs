@@ -18,6 +18,7 @@ use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service
 use envoy_types::pb::envoy::service::discovery::v3::{DiscoveryRequest, DiscoveryResponse};
 use envoy_types::pb::google::rpc;
 use prost::{Message, Name};
+use testkit::message;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 use tonic::transport::Channel;
@@ -52,7 +53,7 @@ impl Stream {
         let mut client = runtime
             .block_on(AggregatedDiscoveryServiceClient::connect(format!("http://{address}")))?;
         let responses = runtime.block_on(client.stream_aggregated_resources(request))?.into_inner();
-        let node = Node { id: id.to_owned(), ..Node::default() };
+        let node = message!(Node { id: id.to_owned() });
         Ok(Stream {
             node,
             version: String::new(),
@@ -66,10 +67,11 @@ impl Stream {
 
     /// Requests the resources of a type with these names.
     pub fn subscribe<R: Name>(&mut self, names: &[&str]) -> Result<()> {
-        let first = || DiscoveryRequest {
-            type_url: R::type_url(),
-            version_info: self.version.clone(),
-            ..DiscoveryRequest::default()
+        let first = || {
+            message!(DiscoveryRequest {
+                type_url: R::type_url(),
+                version_info: self.version.clone()
+            })
         };
         let request = self.last.entry(R::type_url()).or_insert_with(first);
 
@@ -85,11 +87,12 @@ impl Stream {
 
     /// Answers the last response with endpoints.
     pub fn answer(&mut self, error: Option<&str>) -> Result<()> {
-        let request =
+        let last =
             self.last.get(&ClusterLoadAssignment::type_url()).context("nothing was requested")?;
-        let error_detail =
-            error.map(|it| rpc::Status { message: it.to_owned(), ..rpc::Status::default() });
-        Ok(self.requests.send(DiscoveryRequest { error_detail, ..request.clone() })?)
+
+        let mut request = last.clone();
+        request.error_detail = error.map(|it| message!(rpc::Status { message: it.to_owned() }));
+        Ok(self.requests.send(request)?)
     }
 
     fn message(&mut self) -> Result<Result<Option<DiscoveryResponse>, tonic::Status>> {

@@ -106,7 +106,10 @@ pub(super) fn lints_are_the_workspaces(checkout: &Checkout) -> Vec<Diagnostic> {
     for krate in &checkout.crates {
         let manifest = krate.manifest();
         let text = checkout.texts.get(&manifest).map_or("", String::as_str);
-        if !text.contains("[lints]\nworkspace = true") {
+        // `one-build` has no code, and cargo lets a crate either inherit its lints or name them.
+        let is_exempt = manifest == "testing/one-build/Cargo.toml";
+
+        if !is_exempt && !text.contains("[lints]\nworkspace = true") {
             diagnostics.push(Diagnostic {
                 rule: "lints",
                 ..diagnostic_at(&manifest, 1, "add `[lints] workspace = true`")

@@ -43,7 +43,7 @@ impl Syslog {
             Level::TRACE => 7,
         };
         let priority = self.facility * 8 + severity;
-        let time = jiff::Zoned::now();
+        let time = jiff::ZonedDateTime::now();
         let line = line[..line.floor_char_boundary(MAX_LINE)].trim_end();
         let _dropped = self.lines.try_send(format!(
             "<{priority}>{} {}[{}]: {line}\n",

@@ -103,6 +103,7 @@ fn invalid_yaml_with_an_obvious_meaning_is_read() {
     check(&template("@a: [-, @b]"), "map[@a:[- @b]]");
     check(&template("- 'a'# c\n- [b]# c"), "[a [b]]");
     check(&template(r#"a: "\u00e9\ud83d\ude00\ud83d\ude00""#), "map[a:é😀😀]");
+    check(&template("a: \u{1b}[1m"), "map[a:\u{1b}[1m]");
     fails(&template("a: 1\n- b"), "line 2 of the YAML");
     fails(&template("a: [1"), "of the YAML");
 }

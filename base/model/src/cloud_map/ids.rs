@@ -3,7 +3,9 @@
 /// Bytes in lower-case base 32 (RFC 4648). Five bytes make eight characters; a rest is ignored.
 pub fn base32(bytes: &[u8]) -> String {
     const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
-    let characters = bytes.chunks_exact(5).flat_map(|group| {
+
+    let (groups, _) = bytes.as_chunks::<5>();
+    let characters = groups.iter().flat_map(|group| {
         let bits = group.iter().fold(0, |bits, byte| bits << 8 | u64::from(*byte));
         (0..8).rev().map(move |at| char::from(ALPHABET[(bits >> (5 * at)) as usize & 31]))
     });

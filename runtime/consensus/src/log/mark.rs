@@ -54,8 +54,9 @@ impl Mark {
     /// Reads the mark; without a file it is at position 0.
     pub(crate) fn load(disk: Arc<dyn Disk>, wake: Arc<Notify>) -> io::Result<Mark> {
         let bytes = disk::read_small(disk.as_ref(), FILE)?.unwrap_or_default();
-        let marked = bytes.chunks_exact(RECORD).filter_map(decode).max().unwrap_or(0);
-        let torn = !bytes.len().is_multiple_of(RECORD);
+        let (records, rest) = bytes.as_chunks::<RECORD>();
+        let marked = records.iter().filter_map(|record| decode(record)).max().unwrap_or(0);
+        let torn = !rest.is_empty();
         let writer = Writer { marked, length: bytes.len(), torn, ..Writer::default() };
         let file = Mutex::new(writer);
         Ok(Mark { disk, wake, synced: AtomicU64::new(marked), file })

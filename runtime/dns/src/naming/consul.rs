@@ -175,7 +175,8 @@ pub(crate) fn address_label(address: IpAddr, out: &mut [u8; 33]) -> &[u8] {
     };
 
     out[0] = bytes.len() as u8 * 2;
-    for (to, byte) in out[1..].chunks_exact_mut(2).zip(bytes) {
+    let (pairs, _) = out[1..].as_chunks_mut::<2>();
+    for (to, byte) in pairs.iter_mut().zip(bytes) {
         const DIGITS: &[u8; 16] = b"0123456789abcdef";
         to[0] = DIGITS[usize::from(byte >> 4)];
         to[1] = DIGITS[usize::from(byte & 15)];

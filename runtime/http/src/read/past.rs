@@ -9,7 +9,7 @@ use catalog::{Interest, View};
 use http::HeaderName;
 use jiff::civil::{DateTime, Time};
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Span, Zoned};
+use jiff::{SignedDuration, Span, ZonedDateTime};
 use model::{Index, Timestamp};
 use rutter_core::CatalogReader;
 use std::fmt;
@@ -47,7 +47,7 @@ impl std::error::Error for InvalidAt {}
 impl At {
     /// Parses an index, a duration before `now`, a time, or `@` with seconds since 1970. A time without an offset is in
     /// the zone of `now`, and one without a date is the last such time. The error lists the forms.
-    pub fn parse(text: &str, now: &Zoned) -> Result<At, InvalidAt> {
+    pub fn parse(text: &str, now: &ZonedDateTime) -> Result<At, InvalidAt> {
         let text = text.trim();
         if let Ok(index) = text.parse() {
             return Ok(At::Index(Index(index)));
@@ -58,7 +58,7 @@ impl At {
 
     /// Parses the value of a parameter, in which times without an offset are UTC.
     pub fn of_parameter(call: &crate::call::Call, name: &str, text: &str) -> Result<At, Problem> {
-        let now = call.now().to_zoned(TimeZone::UTC);
+        let now = call.now().to_zoned_datetime(TimeZone::UTC);
         At::parse(text, &now).map_err(|why| Problem::Bad(format!("Invalid {name}: {why}")))
     }
 
@@ -106,7 +106,7 @@ pub fn time_text(time: Timestamp) -> String {
     jiff::Timestamp::from_millisecond(ms).unwrap_or_default().to_string()
 }
 
-fn time_of(text: &str, now: &Zoned) -> Option<jiff::Timestamp> {
+fn time_of(text: &str, now: &ZonedDateTime) -> Option<jiff::Timestamp> {
     if let Some(seconds) = text.strip_prefix('@') {
         return jiff::Timestamp::from_second(seconds.parse().ok()?).ok();
     }
@@ -132,7 +132,7 @@ fn time_of(text: &str, now: &Zoned) -> Option<jiff::Timestamp> {
         return Some(time);
     }
     if let Ok(civil) = text.parse::<DateTime>() {
-        return Some(civil.to_zoned(now.time_zone().clone()).ok()?.timestamp());
+        return Some(civil.to_zoned_datetime(now.time_zone().clone()).ok()?.timestamp());
     }
     let padded = if text.find(':') == Some(1) { format!("0{text}") } else { text.to_owned() };
     // jiff would ignore an offset after a time.
@@ -149,8 +149,8 @@ fn time_of(text: &str, now: &Zoned) -> Option<jiff::Timestamp> {
 fn with_name_of_zone(text: &str, zone: &TimeZone) -> Option<jiff::Timestamp> {
     let (civil, name) = text.rsplit_once(' ')?;
     let civil = civil.parse::<DateTime>().ok()?;
-    let local = zone.to_ambiguous_zoned(civil);
-    let meanings = [local.clone().earlier(), local.later(), civil.to_zoned(TimeZone::UTC)];
+    let local = zone.to_ambiguous_zoned_datetime(civil);
+    let meanings = [local.clone().earlier(), local.later(), civil.to_zoned_datetime(TimeZone::UTC)];
     let mut meanings = meanings.into_iter().flatten();
     Some(meanings.find(|it| it.strftime("%Z").to_string() == name)?.timestamp())
 }
@@ -181,7 +181,7 @@ mod tests {
     #[track_caller]
     fn check(text: &str, expected: Option<&str>) {
         let now: jiff::Timestamp = "2026-03-02T12:00:00Z".parse().expect("a time");
-        let parsed = At::parse(text, &now.to_zoned(TimeZone::fixed(offset(1))));
+        let parsed = At::parse(text, &now.to_zoned_datetime(TimeZone::fixed(offset(1))));
         assert_eq!(parsed.ok().map(|at| at.to_string()).as_deref(), expected, "{text}");
     }
 

@@ -10,6 +10,7 @@ use envoy_types::pb::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use envoy_types::pb::envoy::service::discovery::v3::DiscoveryRequest;
 use envoy_types::pb::envoy::service::discovery::v3::aggregated_discovery_service_client::AggregatedDiscoveryServiceClient;
 use prost::{Message, Name};
+use testkit::message;
 use tokio::sync::mpsc::unbounded_channel;
 use tonic::transport::Endpoint;
 use xds_client::socket;
@@ -85,14 +86,13 @@ impl Client<'_> {
     }
 
     fn request(&self, response_nonce: String) -> DiscoveryRequest {
-        DiscoveryRequest {
-            node: Some(ClientNode { id: "observer".to_owned(), ..ClientNode::default() }),
+        message!(DiscoveryRequest {
+            node: Some(message!(ClientNode { id: "observer".to_owned() })),
             type_url: ClusterLoadAssignment::type_url(),
             resource_names: self.held.services.iter().map(ToString::to_string).collect(),
             version_info: self.version.clone(),
-            response_nonce,
-            ..DiscoveryRequest::default()
-        }
+            response_nonce
+        })
     }
 
     fn accept(&self, assignment: &ClusterLoadAssignment) {

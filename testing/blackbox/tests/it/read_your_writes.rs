@@ -18,7 +18,7 @@ fn pairs(server: &Server, writer: usize, left: &AtomicUsize) -> Result<()> {
     let socket = packet::udp(server.dns, SOON)?;
     let question = packet::question(1, &format!("own{writer}.service.consul"), 1);
     let take = |n: usize| n.checked_sub(1);
-    while let Ok(n) = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, take) {
+    while let Ok(n) = left.try_update(Ordering::SeqCst, Ordering::SeqCst, take) {
         let high = n / 250;
         let low = n % 250 + 1;
         let row = json!({

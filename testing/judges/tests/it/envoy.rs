@@ -32,16 +32,17 @@ use envoy_types::pb::google::protobuf::{self, Any, Struct, UInt32Value, Value, v
 use envoy_types::pb::google::rpc;
 use model::Tenant;
 use prost::{Message, Name};
+use testkit::message;
 use xds::judged::{self as ours, Kind, Protocol, Resource, RouteSettings, Settings};
 
 fn any<M: Name>(message: &M) -> Any {
-    Any { type_url: M::type_url(), value: message.encode_to_vec() }
+    message!(Any { type_url: M::type_url(), value: message.encode_to_vec() })
 }
 
 /// Compares the bytes, because a decoder would skip a field with a wrong number.
 #[track_caller]
 fn assert_same<M: Name>(kind: Kind, resource: &Resource, expected: &M) {
-    let response = DiscoveryResponse { resources: vec![any(expected)], ..Default::default() };
+    let response = message!(DiscoveryResponse { resources: vec![any(expected)] });
 
     assert_eq!(kind.type_url(), M::type_url());
     assert_eq!(resource.bytes, response.encode_to_vec());
@@ -60,55 +61,49 @@ fn settings(protocol: Protocol) -> Settings {
     Settings { protocol, connect_timeout, request_timeout: None, routes: vec![route] }
 }
 
-fn route(path: route_match::PathSpecifier, action: RouteAction) -> Route {
-    let cluster_specifier = Some(route_action::ClusterSpecifier::Cluster("web".into()));
+fn route(path: route_match::PathSpecifier, mut action: RouteAction) -> Route {
+    action.cluster_specifier = Some(route_action::ClusterSpecifier::Cluster("web".into()));
 
-    Route {
-        r#match: Some(RouteMatch { path_specifier: Some(path), ..Default::default() }),
-        action: Some(route::Action::Route(RouteAction { cluster_specifier, ..action })),
-        ..Default::default()
-    }
+    message!(Route {
+        r#match: Some(message!(RouteMatch { path_specifier: Some(path) })),
+        action: Some(route::Action::Route(action))
+    })
 }
 
 #[test]
 #[ignore = "full tier: Envoy's generated code"]
 fn a_listener_has_the_bytes_of_the_generated_code() {
-    let with_settings = RouteAction {
-        retry_policy: Some(RetryPolicy {
+    let with_settings = message!(RouteAction {
+        retry_policy: Some(message!(RetryPolicy {
             retry_on: "unavailable,internal".into(),
-            num_retries: Some(UInt32Value { value: 3 }),
-            ..Default::default()
-        }),
-        max_stream_duration: Some(route_action::MaxStreamDuration {
-            max_stream_duration: Some(protobuf::Duration { seconds: 1, nanos: 500_000_000 }),
-            ..Default::default()
-        }),
-        ..Default::default()
-    };
+            num_retries: Some(message!(UInt32Value { value: 3 }))
+        })),
+        max_stream_duration: Some(message!(route_action::MaxStreamDuration {
+            max_stream_duration: Some(message!(protobuf::Duration {
+                seconds: 1,
+                nanos: 500_000_000
+            }))
+        }))
+    });
     let routes = vec![
         route(route_match::PathSpecifier::Path("/a/b".into()), with_settings),
         route(route_match::PathSpecifier::Prefix(String::new()), RouteAction::default()),
     ];
-    let host =
-        VirtualHost { name: "all".into(), domains: vec!["*".into()], routes, ..Default::default() };
-    let routes =
-        RouteConfiguration { name: "web".into(), virtual_hosts: vec![host], ..Default::default() };
-    let router = HttpFilter {
+    let host = message!(VirtualHost { name: "all".into(), domains: vec!["*".into()], routes });
+    let routes = message!(RouteConfiguration { name: "web".into(), virtual_hosts: vec![host] });
+    let router = message!(HttpFilter {
         name: "router".into(),
-        config_type: Some(http_filter::ConfigType::TypedConfig(any(&Router::default()))),
-        ..Default::default()
-    };
-    let manager = HttpConnectionManager {
+        config_type: Some(http_filter::ConfigType::TypedConfig(any(&Router::default())))
+    });
+    let manager = message!(HttpConnectionManager {
         stat_prefix: "rutter".into(),
         http_filters: vec![router],
-        route_specifier: Some(RouteSpecifier::RouteConfig(routes)),
-        ..Default::default()
-    };
-    let expected = Listener {
+        route_specifier: Some(RouteSpecifier::RouteConfig(routes))
+    });
+    let expected = message!(Listener {
         name: "web".into(),
-        api_listener: Some(ApiListener { api_listener: Some(any(&manager)) }),
-        ..Default::default()
-    };
+        api_listener: Some(message!(ApiListener { api_listener: Some(any(&manager)) }))
+    });
 
     assert_same(
         Kind::Listener,
@@ -126,15 +121,14 @@ fn a_cluster_has_the_bytes_of_the_generated_code() {
     };
 
     let explicit = |version| {
-        UpstreamProtocolOptions::ExplicitHttpConfig(ExplicitHttpConfig {
+        UpstreamProtocolOptions::ExplicitHttpConfig(message!(ExplicitHttpConfig {
             protocol_config: Some(version),
-        })
+        }))
     };
-    let both = UseDownstreamHttpConfig {
+    let both = message!(UseDownstreamHttpConfig {
         http_protocol_options: Some(Default::default()),
-        http2_protocol_options: Some(Default::default()),
-        ..Default::default()
-    };
+        http2_protocol_options: Some(Default::default())
+    });
 
     check_cluster(
         Protocol::Http1,
@@ -149,36 +143,29 @@ fn a_cluster_has_the_bytes_of_the_generated_code() {
 
 #[track_caller]
 fn check_cluster(protocol: Protocol, expected: http_protocol_options::UpstreamProtocolOptions) {
-    let options =
-        HttpProtocolOptions { upstream_protocol_options: Some(expected), ..Default::default() };
-    let unlimited = Some(UInt32Value { value: i32::MAX as u32 });
-    let thresholds = vec![circuit_breakers::Thresholds {
+    let options = message!(HttpProtocolOptions { upstream_protocol_options: Some(expected) });
+    let unlimited = Some(message!(UInt32Value { value: i32::MAX as u32 }));
+    let thresholds = vec![message!(circuit_breakers::Thresholds {
         max_connections: unlimited,
         max_pending_requests: unlimited,
-        max_requests: unlimited,
-        ..Default::default()
-    }];
+        max_requests: unlimited
+    })];
 
-    let ads = config_source::ConfigSourceSpecifier::Ads(AggregatedConfigSource {});
-    let source = ConfigSource {
+    let ads = config_source::ConfigSourceSpecifier::Ads(AggregatedConfigSource::default());
+    let source = message!(ConfigSource {
         config_source_specifier: Some(ads),
-        resource_api_version: ApiVersion::V3.into(),
-        ..Default::default()
-    };
+        resource_api_version: ApiVersion::V3.into()
+    });
     let by_eds = cluster::ClusterDiscoveryType::Type(cluster::DiscoveryType::Eds.into());
-    let expected = Cluster {
+    let expected = message!(Cluster {
         name: "web".into(),
         cluster_discovery_type: Some(by_eds),
-        eds_cluster_config: Some(cluster::EdsClusterConfig {
-            eds_config: Some(source),
-            ..Default::default()
-        }),
-        connect_timeout: Some(protobuf::Duration { seconds: 2, nanos: 0 }),
-        circuit_breakers: Some(CircuitBreakers { thresholds, ..Default::default() }),
+        eds_cluster_config: Some(message!(cluster::EdsClusterConfig { eds_config: Some(source) })),
+        connect_timeout: Some(message!(protobuf::Duration { seconds: 2, nanos: 0 })),
+        circuit_breakers: Some(message!(CircuitBreakers { thresholds })),
         typed_extension_protocol_options: [(HttpProtocolOptions::full_name(), any(&options))]
-            .into(),
-        ..Default::default()
-    };
+            .into()
+    });
 
     // The generated code writes a `oneof` at the place of its lowest number, so the order of the bytes differs here.
     let encoded = Resource::of([ours::cluster("web", &settings(protocol))]);
@@ -191,35 +178,31 @@ fn check_cluster(protocol: Protocol, expected: http_protocol_options::UpstreamPr
 }
 
 fn address(ip: &str) -> Option<Address> {
-    let socket = SocketAddress {
+    let socket = message!(SocketAddress {
         address: ip.into(),
-        port_specifier: Some(socket_address::PortSpecifier::PortValue(80)),
-        ..Default::default()
-    };
-    Some(Address { address: Some(address::Address::SocketAddress(socket)) })
+        port_specifier: Some(socket_address::PortSpecifier::PortValue(80))
+    });
+    Some(message!(Address { address: Some(address::Address::SocketAddress(socket)) }))
 }
 
 /// A locality with one endpoint of the weight 7.
 fn locality(zone: &str, priority: u32, addresses: &[&str]) -> LocalityLbEndpoints {
-    let weight = Some(UInt32Value { value: 7 });
-    let additional = |ip: &&str| endpoint::AdditionalAddress { address: address(ip) };
-    let endpoint = Endpoint {
+    let weight = Some(message!(UInt32Value { value: 7 }));
+    let additional = |ip: &&str| message!(endpoint::AdditionalAddress { address: address(ip) });
+    let endpoint = message!(Endpoint {
         address: address(addresses[0]),
-        additional_addresses: addresses[1..].iter().map(additional).collect(),
-        ..Default::default()
-    };
+        additional_addresses: addresses[1..].iter().map(additional).collect()
+    });
 
-    LocalityLbEndpoints {
-        locality: Some(Locality { zone: zone.into(), sub_zone: "7".into(), ..Default::default() }),
-        lb_endpoints: vec![LbEndpoint {
+    message!(LocalityLbEndpoints {
+        locality: Some(message!(Locality { zone: zone.into(), sub_zone: "7".into() })),
+        lb_endpoints: vec![message!(LbEndpoint {
             host_identifier: Some(lb_endpoint::HostIdentifier::Endpoint(endpoint)),
-            load_balancing_weight: weight,
-            ..Default::default()
-        }],
+            load_balancing_weight: weight
+        })],
         load_balancing_weight: weight,
-        priority,
-        ..Default::default()
-    }
+        priority
+    })
 }
 
 #[test]
@@ -238,11 +221,10 @@ fn endpoints_have_the_bytes_of_the_generated_code() {
     let all = [instance("near", &near), instance("far", &far)];
     let resource = Resource::of([ours::assignment("web", &all, Some(("near", 1)))]);
 
-    let expected = ClusterLoadAssignment {
+    let expected = message!(ClusterLoadAssignment {
         cluster_name: "web".into(),
-        endpoints: vec![locality("near", 0, &near), locality("far", 1, &far)],
-        ..Default::default()
-    };
+        endpoints: vec![locality("near", 0, &near), locality("far", 1, &far)]
+    });
     assert_same(Kind::Endpoints, &resource, &expected);
 }
 
@@ -255,12 +237,11 @@ fn the_head_of_a_response_has_the_bytes_of_the_generated_code() {
         nonce: "nonce".into(),
         resources: Vec::new(),
     };
-    let expected = DiscoveryResponse {
+    let expected = message!(DiscoveryResponse {
         version_info: "version".into(),
         type_url: "type".into(),
-        nonce: "nonce".into(),
-        ..Default::default()
-    };
+        nonce: "nonce".into()
+    });
 
     assert_eq!(head.encode_to_vec(), expected.encode_to_vec());
 }
@@ -268,30 +249,36 @@ fn the_head_of_a_response_has_the_bytes_of_the_generated_code() {
 #[test]
 #[ignore = "full tier: Envoy's generated code"]
 fn a_request_is_read_among_fields_that_we_do_not_know() -> Result<()> {
-    let member = |name: &str, kind| (name.to_owned(), Value { kind: Some(kind) });
+    let member = |name: &str, kind| (name.to_owned(), message!(Value { kind: Some(kind) }));
     let fields = HashMap::from([
         member("token", value::Kind::StringValue("secret".into())),
         member("number", value::Kind::NumberValue(1.5)),
         member("object", value::Kind::StructValue(Struct::default())),
     ]);
-    let node = Node {
+    let node = message!(Node {
         id: "client".into(),
         cluster: "unknown to us".into(),
-        metadata: Some(Struct { fields }),
-        locality: Some(Locality { region: "r".into(), zone: "z".into(), sub_zone: "s".into() }),
+        metadata: Some(message!(Struct { fields })),
+        locality: Some(message!(Locality {
+            region: "r".into(),
+            zone: "z".into(),
+            sub_zone: "s".into()
+        })),
         user_agent_name: "gRPC Java".into(),
-        client_features: vec!["unknown to us".into()],
-        ..Default::default()
-    };
-    let sent = DiscoveryRequest {
+        client_features: vec!["unknown to us".into()]
+    });
+    let sent = message!(DiscoveryRequest {
         version_info: "12".into(),
         node: Some(node),
         resource_names: vec!["web".into(), "db".into()],
         type_url: "type".into(),
         response_nonce: "nonce".into(),
-        error_detail: Some(rpc::Status { code: 3, message: "why".into(), details: Vec::new() }),
-        ..Default::default()
-    };
+        error_detail: Some(message!(rpc::Status {
+            code: 3,
+            message: "why".into(),
+            details: Vec::new()
+        }))
+    });
 
     let read = ours::DiscoveryRequest::decode(&*sent.encode_to_vec())?;
 

@@ -17,6 +17,7 @@ use envoy_types::pb::envoy::config::endpoint::v3::ClusterLoadAssignment;
 use envoy_types::pb::envoy::config::listener::v3::Listener;
 use envoy_types::pb::google::protobuf::{Struct, Value as Field, value::Kind};
 use serde_json::{Value, json};
+use testkit::message;
 use tonic::Code;
 use xds_client::Stream;
 
@@ -250,8 +251,9 @@ fn a_stream_at_a_client_agent_has_the_permissions_of_its_token_now() -> Result<(
         .map(|it| it.as_str().unwrap_or_default());
     let with = |headers: &[(&'static str, &str)], in_node: &str| {
         let mut stream = Stream::open(agent.address_of("xds")?, "client", headers)?;
-        let field = Field { kind: Some(Kind::StringValue(in_node.to_owned())) };
-        stream.node.metadata = Some(Struct { fields: [("token".to_owned(), field)].into() });
+        let field = message!(Field { kind: Some(Kind::StringValue(in_node.to_owned())) });
+        stream.node.metadata =
+            Some(message!(Struct { fields: [("token".to_owned(), field)].into() }));
         stream.follow(&["web"]).map(|()| stream)
     };
     let mut streams = [
@@ -335,7 +337,7 @@ fn the_zone_of_a_client_is_preferred_after_a_reload_and_other_datacenters_are_fo
         register(&server, "web", number, json!({ "Locality": { "Region": "r", "Zone": zone } }))?;
     }
     let mut stream = Stream::open(server.address_of("xds")?, "client", &[])?;
-    stream.node.locality = Some(Locality { zone: "b".to_owned(), ..Locality::default() });
+    stream.node.locality = Some(message!(Locality { zone: "b".to_owned() }));
     stream.follow(&["web"])?;
     gets(&mut stream, "web: 10.0.0.1:80 10.0.0.2:80")?;
     std::fs::write(

@@ -223,8 +223,8 @@ fn the_leader_finds_dead_machines_without_waiting_for_gossip() -> Result<()> {
 
     on_own_machine(TOOLS, || {
         with_site(1, 9, rare_probes, |cluster| {
-            for lost in 2..10 {
-                cluster.nodes[lost].host.run(&["ip", "link", "set", "eth0", "down"])?;
+            for lost in &cluster.nodes[2..10] {
+                lost.host.run(&["ip", "link", "set", "eth0", "down"])?;
             }
 
             blackbox::wait::until("the survivor alone", Duration::from_secs(25), || {

@@ -98,15 +98,14 @@ pub fn client(address: SocketAddr) -> SocketAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use std::net::TcpStream;
 
     #[test]
     fn a_second_listener_on_a_port_fails() {
         let first = listen(SocketAddr::from(([127, 0, 0, 1], 0))).unwrap();
         let address = first.local_addr().unwrap();
-        assert!(
-            matches!(listen(address), Err(BindError::InUse { address: busy, .. }) if busy == address)
-        );
+        assert_matches!(listen(address), Err(BindError::InUse { address: busy, .. }) if busy == address);
         drop(first);
         listen(address).unwrap();
     }

@@ -112,6 +112,7 @@ fn port_on_all_addresses(bind: &str) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use std::os::unix::fs::PermissionsExt;
 
     fn settings(keys: &str) -> Settings {
@@ -156,12 +157,12 @@ mod tests {
             check_machine(&settings(&format!("program = {program:?}")))
         };
 
-        assert!(matches!(fitness_with("HAProxy version 2.4.22"), Fitness::Unfit(_)));
+        assert_matches!(fitness_with("HAProxy version 2.4.22"), Fitness::Unfit(_));
         assert_eq!(fitness_with("HAProxy version 2.6.12"), Fitness::Fit);
-        assert!(matches!(fitness_with("HAProxy version 9.0.1"), Fitness::Doubtful(_)));
-        assert!(matches!(fitness_with("nginx"), Fitness::Doubtful(_)));
+        assert_matches!(fitness_with("HAProxy version 9.0.1"), Fitness::Doubtful(_));
+        assert_matches!(fitness_with("nginx"), Fitness::Doubtful(_));
 
         let missing = check_machine(&settings(r#"program = "/no/haproxy""#));
-        assert!(matches!(missing, Fitness::Doubtful(text) if text.contains("not installed")));
+        assert_matches!(missing, Fitness::Doubtful(text) if text.contains("not installed"));
     }
 }

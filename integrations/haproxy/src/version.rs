@@ -92,6 +92,7 @@ impl fmt::Display for Version {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn the_branch_is_read_from_the_banner() {
@@ -110,9 +111,9 @@ mod tests {
 
     #[test]
     fn only_the_tested_branches_are_supported() {
-        assert!(matches!(Version::new(2, 4).support(), Support::TooOld(_)));
+        assert_matches!(Version::new(2, 4).support(), Support::TooOld(_));
         assert_eq!(Version::new(2, 6).support(), Support::Supported);
         assert_eq!(Version::new(3, 4).support(), Support::Supported);
-        assert!(matches!(Version::new(3, 10).support(), Support::Untested(_)));
+        assert_matches!(Version::new(3, 10).support(), Support::Untested(_));
     }
 }

@@ -267,6 +267,7 @@ mod tests {
     use super::*;
     use crate::samples::DIRECTORY;
     use serde_json::json;
+    use std::assert_matches;
 
     #[test]
     fn the_account_is_kept_unless_its_ca_or_its_binding_changes() {
@@ -308,10 +309,7 @@ mod tests {
         ] {
             let result = merged(&serde_json::from_value(request).unwrap(), None);
 
-            assert!(
-                matches!(&result, Err(Problem::Bad(it)) if it.contains(expected)),
-                "{result:?}"
-            );
+            assert_matches!(&result, Err(Problem::Bad(it)) if it.contains(expected));
         }
     }
 }

@@ -4,6 +4,7 @@
 
 mod slow_disks;
 
+use std::assert_matches;
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::path::Path;
@@ -221,7 +222,7 @@ fn a_leader_with_a_full_disk_makes_another_server_the_leader() {
             until("a leader", || fleet.leader().is_some()).await;
         }
         let last = fleet.leader().expect("just seen").0.propose(Bytes::new()).await;
-        assert!(matches!(last, Err(ProposeError::DiskFull { .. })), "{last:?}");
+        assert_matches!(last, Err(ProposeError::DiskFull { .. }));
     });
 }
 
@@ -331,7 +332,7 @@ fn waiting_servers_become_a_cluster_although_they_have_voted_before() {
             assert!(clusters[0].is_some_and(|id| id != 7));
             assert!(clusters.iter().all(|id| *id == clusters[0]), "{clusters:x?}");
             let again = all[1].found(addresses).await;
-            assert!(matches!(again, Err(ChangeError::Refused(_))), "{again:?}");
+            assert_matches!(again, Err(ChangeError::Refused(_)));
             fleet.leader().unwrap().0.propose(Bytes::new()).await.unwrap();
         };
         run(&mut Random(5), Duration::from_secs(60), world).expect("it takes less than a minute");

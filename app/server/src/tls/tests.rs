@@ -5,6 +5,7 @@ use super::{Own, ends, now};
 use config::steps::{Step, Steps};
 use net::tls::{Presented, Refusal, Role, Tls};
 use pki::{Algorithm, Issuer, Key, Purpose, Terms};
+use std::assert_matches;
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 
@@ -126,7 +127,7 @@ async fn a_server_is_no_applicant_if_certificates_become_required_during_its_han
     let [.., requiring] = settings(&node(&root, SERVER, 60, 4), now());
     tls.set(requiring.prepare().unwrap());
 
-    assert!(matches!(tls.role(&presented.unwrap()), Err(Refusal::NoCertificate)));
+    assert_matches!(tls.role(&presented.unwrap()), Err(Refusal::NoCertificate));
 }
 
 #[test]

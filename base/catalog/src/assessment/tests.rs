@@ -7,6 +7,7 @@ use crate::tables::rig::{Rig, put_check, put_instance, put_node};
 use crate::unconfirmed::{self, Doubt};
 use crate::{Command, Outcome};
 use model::Owner;
+use std::assert_matches;
 
 const SOURCE: &str = "source/marathon/main";
 
@@ -24,7 +25,7 @@ fn reasons(rig: &Rig) -> Vec<Reason> {
 
 fn write_as_leader(rig: &mut Rig, commands: Vec<Command>) {
     for command in commands {
-        assert!(matches!(rig.run_fenced(Owner::leader(), None, command), Outcome::Done(_)));
+        assert_matches!(rig.run_fenced(Owner::leader(), None, command), Outcome::Done(_));
     }
 }
 

@@ -7,6 +7,7 @@ use crate::tables::rig::{Rig, put_check, put_node};
 use crate::why::{Judge, Terms};
 use crate::{apply, drain};
 use model::{Author, Index, Mesos, Origin, Owner, Phase, Tenant, TextMap, Timestamp};
+use std::assert_matches;
 use std::sync::Arc;
 
 const ON: Settings = Settings { is_enabled: true, ..Settings::OFF };
@@ -53,7 +54,7 @@ impl World {
     /// Writes one entry a second after the last one, and lets the leader act.
     fn write(&mut self, commands: impl IntoIterator<Item = Command>) {
         self.rig.now += 1_000;
-        assert!(matches!(self.rig.run(commands), Outcome::Done(_)));
+        assert_matches!(self.rig.run(commands), Outcome::Done(_));
         self.wait(0);
     }
 

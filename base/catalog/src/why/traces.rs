@@ -85,6 +85,7 @@ mod tests {
     use crate::HistoryLimits;
     use crate::entry::Command;
     use crate::tables::rig::{Rig, put_instance, put_node, service_key};
+    use std::assert_matches;
 
     #[test]
     fn removed_instances_are_found_as_long_as_the_history_has_them() {
@@ -110,6 +111,6 @@ mod tests {
             ..HistoryLimits::default()
         }));
         assert!(rig.view.gone(&service_key("web"), 10, |_| true).is_empty());
-        assert!(matches!(rig.view.trace(removed), Trace::Beyond(at, _) if at == removed));
+        assert_matches!(rig.view.trace(removed), Trace::Beyond(at, _) if at == removed);
     }
 }

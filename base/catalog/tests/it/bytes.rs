@@ -8,6 +8,7 @@ use catalog::format::{
 };
 use catalog::{Command, Operation, State, View, apply};
 use model::KvKey;
+use std::assert_matches;
 
 pub fn save(view: &View) -> Vec<u8> {
     let mut bytes = Vec::new();
@@ -111,7 +112,7 @@ fn an_io_error_is_distinguished_from_damaged_data() {
             Err(std::io::Error::other("the disk is on fire"))
         }
     }
-    assert!(matches!(read_snapshot(&mut Broken), Err(SnapshotError::Read(_))));
+    assert_matches!(read_snapshot(&mut Broken), Err(SnapshotError::Read(_)));
 }
 
 #[test]
@@ -205,13 +206,13 @@ fn errors_for_unknown_commands_and_newer_formats_say_what_to_do() {
             catalog::format::FORMAT
         )
     );
-    assert!(matches!(decode_entry(&none), Err(FormatError::Damaged { .. })));
-    assert!(matches!(decode_outcome(&[8, 1]), Err(FormatError::Unknown { .. })));
-    assert!(matches!(decode_outcome(&newer), Err(FormatError::Newer { found: 100, .. })));
+    assert_matches!(decode_entry(&none), Err(FormatError::Damaged { .. }));
+    assert_matches!(decode_outcome(&[8, 1]), Err(FormatError::Unknown { .. }));
+    assert_matches!(decode_outcome(&newer), Err(FormatError::Newer { found: 100, .. }));
     let mut snapshot = save(&View::default());
     snapshot[8] = 101;
-    assert!(matches!(
+    assert_matches!(
         load(&snapshot),
         Err(SnapshotError::Format(FormatError::Newer { found: 101, .. }))
-    ));
+    );
 }

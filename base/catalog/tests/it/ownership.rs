@@ -10,6 +10,7 @@ use model::{
     Tenant, Text, Timestamp,
 };
 use reconcile::{Conflict, Desired, DesiredNode, Difference, reconcile};
+use std::assert_matches;
 
 const AGENT: &str = "agent/n1";
 const SOURCE: &str = "source/marathon/main";
@@ -132,7 +133,7 @@ fn check_removal(owner: &str, remover: &str, claim: Claim, expected: [bool; 3]) 
         Command::RemoveNode(name()),
     ];
     let applied = step(&owned_by(owner), entry(remover, claim, commands));
-    assert!(matches!(applied.outcomes[0], Outcome::Done(_)));
+    assert_matches!(applied.outcomes[0], Outcome::Done(_));
     assert_eq!(owners(&applied.view).map(|owner| owner.is_some()), expected);
 }
 

@@ -18,6 +18,7 @@ use flate2::write::DeflateEncoder;
 use model::acl::{Object, Policy};
 use model::authority::{Authority, Root};
 use model::{Index, KvKey, Owner, Tenant, Timestamp};
+use std::assert_matches;
 use std::io::Write;
 use uuid::Uuid;
 
@@ -67,14 +68,14 @@ fn run(view: &View, entries: impl IntoIterator<Item = Entry>) -> (View, Outcome)
 
 pub fn restore(view: &View, backup: &View) -> View {
     let (restored, outcome) = run(view, steps(1, &save(&backup.for_backup())));
-    assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    assert_matches!(outcome, Outcome::Done(_));
     restored
 }
 
 /// Restores a backup with entries of a higher format than its own, as a cluster of newer servers does.
 pub fn restore_in_format(view: &View, backup: &View, format: u32) -> View {
     let (restored, outcome) = run(view, steps_in_format(1, &save(&backup.for_backup()), format));
-    assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+    assert_matches!(outcome, Outcome::Done(_));
     restored
 }
 
@@ -161,10 +162,7 @@ fn a_restore_that_is_damaged_overtaken_or_abandoned_changes_no_row() {
         (vec![with_others], "other commands"),
     ] {
         let (after, outcome) = run(&before, entries);
-        assert!(
-            matches!(&outcome, Outcome::Refused(it) if it.to_string().contains(why)),
-            "{outcome:?}"
-        );
+        assert_matches!(&outcome, Outcome::Refused(it) if it.to_string().contains(why));
         assert_eq!((indexes(&after), after.tables()), (indexes(&before), before.tables()));
     }
 }
@@ -193,7 +191,7 @@ fn entries_and_snapshots_keep_their_bytes() {
     assert!(!table(&bytes, 254).is_empty());
     let loaded = view.replaced_by(load(&bytes).expect("read"));
     assert_eq!(loaded.state(), view.state());
-    assert!(matches!(run(&loaded, steps[2..].to_vec()).1, Outcome::Done(_)));
+    assert_matches!(run(&loaded, steps[2..].to_vec()).1, Outcome::Done(_));
 }
 
 /// A catalog whose authority has roots with these names, the active one last.

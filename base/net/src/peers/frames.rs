@@ -297,6 +297,7 @@ impl Incoming {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     fn message(request: u64, length: usize) -> Frame {
         let body: Vec<u8> = (0..length).map(|at| (at as u64 * 31 + request) as u8).collect();
@@ -410,6 +411,6 @@ mod tests {
         ] {
             assert_eq!(decode(&bytes, bytes.len()), Err(expected), "{:?}", &bytes[..18]);
         }
-        assert!(matches!(decode(&[b'G'; 100], 100), Err(Violation::TooLong(_))));
+        assert_matches!(decode(&[b'G'; 100], 100), Err(Violation::TooLong(_)));
     }
 }

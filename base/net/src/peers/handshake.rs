@@ -226,6 +226,7 @@ fn statement(role: &str, client: &Greeting, server: &Greeting) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
     use tokio::io::duplex;
 
     #[test]
@@ -290,7 +291,7 @@ mod tests {
         let mut proof = [0; PROOF_BYTES];
         far.read_exact(&mut proof).await.unwrap();
         far.write_all(&[&[1], &proof[..]].concat()).await.unwrap();
-        assert!(matches!(client.await.unwrap(), Err(Rejection::OtherKey)));
+        assert_matches!(client.await.unwrap(), Err(Rejection::OtherKey));
     }
 
     #[tokio::test]

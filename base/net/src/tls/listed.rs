@@ -106,6 +106,7 @@ mod tests {
     use super::*;
     use rustls::crypto::aws_lc_rs;
     use rustls::pki_types::pem::PemObject;
+    use std::assert_matches;
     use std::time::Duration;
 
     /// For `localhost`, from 2026 to 2126. Nobody has its key.
@@ -148,8 +149,8 @@ BuCy+arGzexxcIvEOlCVnDYyKy5prewJe6w=
             other => panic!("{other:?}"),
         };
         let other = why(verify(SELF_SIGNED, "example.com", in_2033));
-        assert!(matches!(other, CertificateError::NotValidForNameContext { .. }), "{other:?}");
+        assert_matches!(other, CertificateError::NotValidForNameContext { .. });
         let early = why(verify(SELF_SIGNED, "localhost", in_2001));
-        assert!(matches!(early, CertificateError::NotValidYetContext { .. }), "{early:?}");
+        assert_matches!(early, CertificateError::NotValidYetContext { .. });
     }
 }

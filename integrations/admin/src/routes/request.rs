@@ -86,6 +86,7 @@ fn timeout(given: &str) -> Result<Option<Duration>, Problem> {
 mod tests {
     use super::*;
     use serde_json::{Value, json};
+    use std::assert_matches;
 
     fn merge(before: Option<&Route>, name: &str, request: Value) -> Result<Route, Problem> {
         merged(&serde_json::from_value(request).unwrap(), &name.parse().unwrap(), before)
@@ -143,10 +144,7 @@ mod tests {
 
         for (field, value, expected) in cases {
             let result = merge(None, "a.example", json!({ "Service": "web", field: value }));
-            assert!(
-                matches!(&result, Err(Problem::Bad(it)) if it.contains(expected)),
-                "{result:?}"
-            );
+            assert_matches!(&result, Err(Problem::Bad(it)) if it.contains(expected));
         }
     }
 }

@@ -12,6 +12,7 @@ use model::cloud_map::{
 use model::{Tenant, Text};
 use rutter_core::{CatalogReader, NameServers};
 use rutter_http::Listener;
+use std::assert_matches;
 use std::sync::Arc;
 
 struct Api(TestServer);
@@ -40,7 +41,7 @@ fn vpc_request(operation: &str, vpc: &str) -> String {
 impl Api {
     fn change(&self, change: Change) {
         let outcome = self.0.catalog.write(vec![change.into()]).outcome;
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     }
 
     /// Creates a namespace, which is private if it has a VPC. Its ids sort as `number` does.

@@ -177,6 +177,7 @@ fn operation(kind: Kind, token: Option<Secret>) -> Option<Operation> {
 mod tests {
     use super::*;
     use model::{Check, Instance, NamedPort};
+    use std::assert_matches;
 
     #[test]
     fn definitions_from_files_differ_from_registrations_by_clients() {
@@ -211,14 +212,11 @@ mod tests {
             let name = "http".into();
             vec![NamedPort { name, number: 80, is_default: true, ..NamedPort::default() }]
         };
-        assert!(matches!(kinds(register(Vec::new())), Some(Kind::Register(_))));
-        assert!(matches!(kinds(register(http())), Some(Kind::RegisterWithPorts(_))));
-        assert!(matches!(
-            kinds(Operation::Define(registration(Vec::new()))),
-            Some(Kind::Define(_))
-        ));
+        assert_matches!(kinds(register(Vec::new())), Some(Kind::Register(_)));
+        assert_matches!(kinds(register(http())), Some(Kind::RegisterWithPorts(_)));
+        assert_matches!(kinds(Operation::Define(registration(Vec::new()))), Some(Kind::Define(_)));
         let define = Operation::Define(registration(http()));
-        assert!(matches!(kinds(define.clone()), Some(Kind::DefineWithPorts(_))));
+        assert_matches!(kinds(define.clone()), Some(Kind::DefineWithPorts(_)));
         let operations = vec![register(http()), define];
         assert_eq!(decode(&encode(&operations)), Some(operations));
     }

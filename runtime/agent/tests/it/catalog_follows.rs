@@ -8,6 +8,7 @@ use model::{Author, Check, Instance, InstanceDetails, Registration, Status, Tena
 use rutter_core::{
     CatalogReader, ExistingChecks, Leadership, Proposal, RegisterError, WriteError, Writer,
 };
+use std::assert_matches;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -330,7 +331,7 @@ async fn concurrent_registrations_cannot_exceed_the_limit_on_copies_together() {
     );
 
     assert_eq!(with_checks, Ok(()));
-    assert!(matches!(with_tags, Err(RegisterError::TooManyCopies(_))), "{with_tags:?}");
+    assert_matches!(with_tags, Err(RegisterError::TooManyCopies(_)));
 }
 
 #[tokio::test]

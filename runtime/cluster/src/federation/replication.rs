@@ -344,15 +344,14 @@ mod tests {
     use catalog::Acl;
     use doubles::FakeCatalog;
     use model::acl::{GLOBAL_MANAGEMENT, Links, Policy, Secret};
+    use std::assert_matches;
     use uuid::Uuid;
 
     async fn apply(catalog: &Arc<FakeCatalog>, changes: Vec<Change>) {
         let commands = changes.into_iter().map(|it| Command::Acl(Box::new(it))).collect();
         let proposal = Proposal::reconcile(Author::default(), Owner::leader(), commands);
         let outcome = catalog.access().writer.propose(proposal).await.unwrap().outcome;
-        assert!(
-            matches!(outcome, Outcome::Done(replies) if !replies.contains(&Reply::ConditionFailed))
-        );
+        assert_matches!(outcome, Outcome::Done(replies) if !replies.contains(&Reply::ConditionFailed));
     }
 
     fn policy(id: u128, name: &str) -> Change {

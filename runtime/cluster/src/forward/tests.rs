@@ -7,6 +7,7 @@ use catalog::{Command, KvCondition, KvRowKey, KvWrite, Outcome, Reply};
 use consensus::ProposeError;
 use model::{Index, KvKey, Nanos, Node, NodeName, Session, SessionId, Tenant};
 use rutter_core::{CatalogReader, Consistency, Credential, LeaderContact, ReadError, WriteError};
+use std::assert_matches;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -107,7 +108,7 @@ async fn the_outcome_is_unknown_only_if_the_write_may_have_happened() {
     assert_eq!(write().await, Err(WriteError::NoLeader), "the leader is not reachable");
     lock(&network.faults).clear();
     lock(&network.faults).extend([Fault::ResponseLost; 1000]);
-    assert!(matches!(write().await, Err(WriteError::Unknown(_))));
+    assert_matches!(write().await, Err(WriteError::Unknown(_)));
     lock(&network.faults).clear();
     assert_eq!(write().await, Ok(Outcome::Done(vec![Reply::ConditionFailed])), "it happened");
 }
@@ -131,7 +132,7 @@ async fn the_errors_of_the_leader_reach_the_client_of_a_follower() {
     *lock(&network.refuses) = None;
     let large = create(&"k".repeat(2 << 20));
     let refused = network.server(1).propose(vec![large]).await;
-    assert!(matches!(refused, Err(WriteError::TooLarge { limit: 1_048_576, .. })), "{refused:?}");
+    assert_matches!(refused, Err(WriteError::TooLarge { limit: 1_048_576, .. }));
 }
 
 #[tokio::test(start_paused = true)]
@@ -177,7 +178,7 @@ async fn a_write_that_is_repeated_after_its_outcome_was_forgotten_is_not_applied
     assert!(network.server(0).propose(vec![create("other")]).await.is_ok());
     network.elect(Some(2));
     let outcome = write.await.expect("no panic");
-    assert!(matches!(outcome, Err(WriteError::Unknown(_))), "{outcome:?}");
+    assert_matches!(outcome, Err(WriteError::Unknown(_)));
 }
 
 #[tokio::test(start_paused = true)]

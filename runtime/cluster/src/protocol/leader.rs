@@ -155,6 +155,7 @@ pub(crate) fn result(mut response: Bytes) -> Result<Done, LeaderFailure> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn every_response_is_read_as_it_was_sent() {
@@ -189,7 +190,7 @@ mod tests {
         let mut newer = sent.to_vec();
         newer[0] = VERSION + 1;
         for request in [newer, vec![VERSION], Vec::new()] {
-            assert!(matches!(body(request.into(), 7), Err(LeaderFailure::Unreadable(_))));
+            assert_matches!(body(request.into(), 7), Err(LeaderFailure::Unreadable(_)));
         }
     }
 
@@ -197,6 +198,6 @@ mod tests {
     fn a_session_has_sixteen_bytes() {
         let id = SessionId::from_u128(7);
         assert_eq!(session(id.as_bytes()), Ok(id));
-        assert!(matches!(session(b"short"), Err(LeaderFailure::Unreadable(_))));
+        assert_matches!(session(b"short"), Err(LeaderFailure::Unreadable(_)));
     }
 }

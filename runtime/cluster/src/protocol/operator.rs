@@ -139,6 +139,7 @@ fn pair(word: &str) -> Option<(&str, u64, u64)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::assert_matches;
 
     #[test]
     fn a_state_is_read_as_it_was_written() {
@@ -177,6 +178,6 @@ mod tests {
         ] {
             assert_eq!(decode(&encode(result.clone())), result);
         }
-        assert!(matches!(decode(b"unknown lost"), Err(MembershipError::Unknown(_))));
+        assert_matches!(decode(b"unknown lost"), Err(MembershipError::Unknown(_)));
     }
 }

@@ -11,6 +11,7 @@ use catalog::{Acl, Claim, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outc
 use consensus::{Applied, Fsm, Leadership, Priority, ReadError};
 use model::{Author, Instance, InstanceId, KvKey, Node, NodeName, Owner, Session, Tenant};
 use rutter_core::{LogPosition, Waiters};
+use std::assert_matches;
 use std::sync::Mutex;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -217,7 +218,7 @@ async fn a_retried_registration_does_not_overwrite_a_later_one() {
 async fn a_write_without_any_response_is_reported_as_unknown() {
     let bench = Bench::new(u64::MAX - 1);
     let lost = bench.write(vec![put("a", KvCondition::Always)]).await;
-    assert!(matches!(lost, Err(WriteError::Unknown(_))), "{lost:?}");
+    assert_matches!(lost, Err(WriteError::Unknown(_)));
     let attempts = bench.log.appended.load(Ordering::Relaxed);
     assert!((10..100).contains(&attempts), "{attempts}");
 }
@@ -226,7 +227,7 @@ async fn a_write_without_any_response_is_reported_as_unknown() {
 async fn a_rejection_after_a_lost_response_is_reported_as_unknown() {
     let bench = Bench::with(5, 1, false);
     let lost = bench.write(vec![put("a", KvCondition::Always)]).await;
-    assert!(matches!(lost, Err(WriteError::Unknown(_))), "{lost:?}");
+    assert_matches!(lost, Err(WriteError::Unknown(_)));
     let refused = bench.write(vec![put("b", KvCondition::Always)]).await;
     assert_eq!(refused, Err(WriteError::Stopped));
 }

@@ -6,6 +6,7 @@ use catalog::{Acl, Command, NodeKey};
 use cluster::{Cluster, Expect, Join, Network, Options, ServerRow};
 use model::{Author, Check, Node, NodeId, Owner, Status, Tenant};
 use rutter_core::{Consistency, Credential, MemberStatus, MembershipError, Proposal, ServerRef};
+use std::assert_matches;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -291,7 +292,7 @@ async fn one_server_grows_to_three_and_shrinks_again() {
     write(&c.cluster, vec![put("after", "1")]).await;
     let unknown = ServerRef::Id("none".into());
     let refused = a.cluster.membership().remove_server(Credential::OWN, unknown).await;
-    assert!(matches!(refused, Err(MembershipError::NotFound(_))), "{refused:?}");
+    assert_matches!(refused, Err(MembershipError::NotFound(_)));
     a.stop().await;
     c.stop().await;
 }
@@ -352,7 +353,7 @@ async fn data_of_an_older_version_accepts_others_only_after_permission() {
     a.ready().await;
     let b = start("b", &data("b"), Expect::Unknown, Some(a.gossip)).await;
     let refused = b.cluster.membership().join(a.gossip).await;
-    assert!(matches!(refused, Err(MembershipError::Refused(_))), "{refused:?}");
+    assert_matches!(refused, Err(MembershipError::Refused(_)));
     assert_eq!((a.members(), b.members()), ("a Alive".into(), "b Alive".into()));
     a.cluster.membership().allow_joining().await.expect("it is allowed");
     b.ready().await;

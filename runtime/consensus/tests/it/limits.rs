@@ -1,5 +1,6 @@
 //! Tests of the limits, and of failures of the state machine and the disk.
 
+use std::assert_matches;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -52,7 +53,7 @@ async fn below_the_reserve_writes_are_rejected_and_reads_still_work() {
     let limits = Limits { disk_reserve_bytes: u64::MAX / 4, ..limits() };
     let (server, _) = start(Some(directory.path()), limits).await.unwrap();
     let refused = server.propose(Bytes::from_static(b"a=1")).await.unwrap_err();
-    assert!(matches!(refused, ProposeError::DiskFull { free, needed } if free < needed));
+    assert_matches!(refused, ProposeError::DiskFull { free, needed } if free < needed);
     assert!(refused.to_string().contains("bytes free, and writes need"), "{refused}");
     assert!(server.consistent().await.is_ok());
     server.shutdown().await;

@@ -3,6 +3,7 @@
 use crate::{start_with, until};
 use gossip::KeyChange::{Install, Remove, Use};
 use gossip::{Gossip, JoinError, Key, KeyChange, Keyring, Keys};
+use std::assert_matches;
 use std::net::SocketAddr;
 
 fn key(byte: u8) -> Key {
@@ -60,7 +61,7 @@ async fn a_key_is_replaced_at_all_members() {
     nodes[1].gossip.fire(b"after".to_vec()).unwrap();
     assert_eq!(nodes[0].gossip.events().await[0].content, b"after");
     let old = Node::start("old", &[1], 0);
-    assert!(matches!(old.gossip.join(nodes[0].address).await, Err(JoinError::Refused(_))));
+    assert_matches!(old.gossip.join(nodes[0].address).await, Err(JoinError::Refused(_)));
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ use gossip::{
     Affiliation, Expected, Gossip, JoinError, Key, Member, NoticeKind, Options, Sockets, Status,
     Tags, Timing,
 };
+use std::assert_matches;
 use std::net::{SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
@@ -220,14 +221,14 @@ async fn a_newcomer_with_a_name_in_use_is_rejected_unless_the_old_node_has_ended
     b.shutdown().await;
     other.join(at).await.unwrap();
     until(&a, |members| members.iter().any(|member| member.id == 5)).await;
-    assert!(matches!(a.join(at).await, Err(JoinError::Itself)));
+    assert_matches!(a.join(at).await, Err(JoinError::Itself));
 }
 
 #[tokio::test]
 async fn a_node_without_a_listener_is_not_joined() {
     let (a, _) = start("a");
     let free = sockets("127.0.0.1").tcp.local_addr().unwrap();
-    assert!(matches!(a.join(free).await, Err(JoinError::Io(_))));
+    assert_matches!(a.join(free).await, Err(JoinError::Io(_)));
 }
 
 #[tokio::test]
@@ -239,7 +240,7 @@ async fn nodes_of_two_clusters_stay_apart_unless_an_operator_joins_them() {
     }
     for expected in [Expected::Configured, Expected::Remembered, Expected::Member(1, "a".into())] {
         let joined = b.join_expecting(at, &expected).await;
-        assert!(matches!(joined, Err(JoinError::OtherCluster(7, _))), "{joined:?}");
+        assert_matches!(joined, Err(JoinError::OtherCluster(7, _)));
     }
     assert_eq!([&a, &b].map(|node| node.members().borrow().len()), [1, 1]);
     b.join(at).await.unwrap();

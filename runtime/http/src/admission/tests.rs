@@ -2,6 +2,7 @@
 
 use super::*;
 use proptest::prelude::*;
+use std::assert_matches;
 use std::collections::BTreeMap;
 
 fn bounds(permits: usize, waiting: usize, backlog: usize) -> Bounds {
@@ -89,7 +90,7 @@ fn usage_without_competition_is_not_held_against_a_flow() {
     }
     queue.acquire(request(B, 1), "b");
     for (flow, name) in [(B, "b"), (B, "b"), (B, "b"), (A, "a")] {
-        assert!(matches!(queue.acquire(request(flow, 1), name), Decision::Queued(_)));
+        assert_matches!(queue.acquire(request(flow, 1), name), Decision::Queued(_));
     }
     let order: Vec<_> = (0..3).filter_map(|_| queue.release(&B, 1000)).collect();
     assert!(order.contains(&"a"), "{order:?}");

@@ -4,6 +4,7 @@ use super::*;
 use catalog::routes::Change;
 use model::route::{Options as RouteOptions, Route};
 use rutter_core::RouteState;
+use std::assert_matches;
 
 /// A load balancer with its shared ports, and the history of its catalog.
 pub(super) struct Site {
@@ -253,7 +254,7 @@ async fn a_port_is_reported_as_it_is_served() {
 
     for port in [busy, site.http] {
         let state = site.state(&format!(":{port}"));
-        assert!(matches!(state, Some((RouteState::Refused(_), true))), "{state:?}");
+        assert_matches!(state, Some((RouteState::Refused(_), true)));
     }
 
     site.set(&format!(":{tagged}"), "web@none");

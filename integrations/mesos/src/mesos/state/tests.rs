@@ -4,6 +4,7 @@ use super::super::cluster::Cluster;
 use super::super::records::{Received, Records};
 use super::*;
 use model::{AddressSource, PortScope};
+use std::assert_matches;
 use std::time::Duration;
 
 const MESOS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../testing/fixtures/mesos");
@@ -147,7 +148,7 @@ fn json_that_is_no_state_is_rejected() {
     assert!(read(empty.as_bytes(), &Arc::default()).is_ok());
     let record = r#"{"type":"SUBSCRIBED","subscribed":{"heartbeat_interval_seconds":15}}"#;
     let received = Records::default().push(format!("{}\n{record}", record.len()).as_bytes());
-    assert!(matches!(received.expect("valid")[..], [Received::Event(_)]));
+    assert_matches!(received.expect("valid")[..], [Received::Event(_)]);
 }
 
 #[test]

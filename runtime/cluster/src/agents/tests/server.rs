@@ -12,6 +12,7 @@ use model::{
 use net::peers::{Identity, Peers, Secrets, Target};
 use prost::Message;
 use rutter_core::{Credential, Proposal};
+use std::assert_matches;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -161,7 +162,7 @@ impl Server {
     pub async fn write(&self, commands: Vec<Command>) {
         let proposal = Proposal::explicit(Author::default(), Owner::http(), commands);
         let outcome = self.cluster.access().writer.propose(proposal).await.unwrap().outcome;
-        assert!(matches!(outcome, Outcome::Done(_)), "{outcome:?}");
+        assert_matches!(outcome, Outcome::Done(_));
     }
 
     /// Sends a request; without a statement as an older version does.

@@ -4,6 +4,7 @@ use super::super::message::Query;
 use super::super::message::tests::{address, asked, response};
 use super::*;
 use dnswire::rtype;
+use std::assert_matches;
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -40,17 +41,17 @@ fn a_failure_is_remembered_for_a_second_and_keeps_the_expired_response() {
     let start = Instant::now();
     let reason: Arc<str> = "silent".into();
     cache.fail(&key, &reason, start);
-    assert!(matches!(cache.find(&key, start), Found::Failed(_, None)));
-    assert!(matches!(cache.find(&key, start + SECOND), Found::Nothing(None)));
+    assert_matches!(cache.find(&key, start), Found::Failed(_, None));
+    assert_matches!(cache.find(&key, start + SECOND), Found::Nothing(None));
     cache.keep(&key, &kept(60), start);
-    assert!(matches!(cache.find(&key, start), Found::Fresh(..)));
+    assert_matches!(cache.find(&key, start), Found::Fresh(..));
     cache.fail(&key, &reason, start + 70 * SECOND);
-    assert!(matches!(cache.find(&key, start + 70 * SECOND), Found::Failed(_, Some(_))));
-    assert!(matches!(cache.find(&key, start + 71 * SECOND), Found::Nothing(Some(_))));
+    assert_matches!(cache.find(&key, start + 70 * SECOND), Found::Failed(_, Some(_)));
+    assert_matches!(cache.find(&key, start + 71 * SECOND), Found::Nothing(Some(_)));
     cache.retain(|kept| *kept == key);
-    assert!(matches!(cache.find(&key, start + 71 * SECOND), Found::Nothing(Some(_))));
+    assert_matches!(cache.find(&key, start + 71 * SECOND), Found::Nothing(Some(_)));
     cache.retain(|_| false);
-    assert!(matches!(cache.find(&key, start), Found::Nothing(None)));
+    assert_matches!(cache.find(&key, start), Found::Nothing(None));
 }
 
 #[test]
@@ -70,5 +71,5 @@ fn the_memory_is_bounded_and_what_is_used_stays() {
     assert!(bytes <= 100_000 && entries.count() > 100, "{bytes}");
     let young: usize = cache.young.iter().map(|(key, entry)| size(key, entry)).sum();
     assert_eq!(young, cache.bytes);
-    assert!(matches!(cache.find(&key(1), start), Found::Nothing(None)));
+    assert_matches!(cache.find(&key(1), start), Found::Nothing(None));
 }

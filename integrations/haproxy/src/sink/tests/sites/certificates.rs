@@ -5,6 +5,7 @@ use super::*;
 use model::acl::Secret;
 use pki::Algorithm;
 use rutter_core::DeliveryError;
+use std::assert_matches;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::AtomicBool;
 
@@ -31,7 +32,7 @@ async fn certificates_come_and_go_without_a_reload_or_a_failed_request() {
     let client = std::thread::spawn(move || {
         while !end.load(Ordering::Relaxed) {
             let visit = visit(port, "shop.test");
-            assert!(matches!(visit, Visit::Served(_)), "{visit:?}");
+            assert_matches!(visit, Visit::Served(_));
         }
     });
 

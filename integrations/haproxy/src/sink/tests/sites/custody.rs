@@ -3,6 +3,7 @@
 use super::*;
 use algorithms::sync::lock;
 use rutter_core::KeyGrant;
+use std::assert_matches;
 
 async fn with_certificate() -> (Shop, DeliveredCertificate) {
     let mut shop = Shop::new(HARDENED, &["shop.test"]).await;
@@ -35,7 +36,7 @@ async fn only_a_hardened_sink_has_keys() {
 
     shop.site.apply().await;
     shop.reports("shop.test: this load balancer is not hardened").await;
-    assert!(matches!(shop.visit("shop.test").await, Visit::Failed(_)));
+    assert_matches!(shop.visit("shop.test").await, Visit::Failed(_));
     shop.site.expect("shop.test", Some(&shop.origin)).await;
 
     shop.servers.fail(None);

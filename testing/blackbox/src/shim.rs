@@ -54,7 +54,8 @@ fn compile(name: &str) -> Result<PathBuf> {
     let scratch = tempfile::TempDir::new_in(&dir)?;
     let own = scratch.path().join(name);
     let mut cc = Command::new("cc");
-    cc.args(["-std=c23", "-O1", "-Wall", "-fPIC", "-shared", "-o"])
+    // This name of C23 is also known to the compilers of long-term distributions, which can so run the quick tier.
+    cc.args(["-std=c2x", "-O1", "-Wall", "-fPIC", "-shared", "-o"])
         .arg(&own)
         .arg(source)
         .arg("-ldl");

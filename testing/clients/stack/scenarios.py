@@ -183,11 +183,13 @@ def tasks() -> None:
     examples, url = Path(__file__).parents[3] / "examples/ecs", f"http://{LOCAL}:5000"
     os.environ.update(AWS_ACCESS_KEY_ID="a", AWS_SECRET_ACCESS_KEY="b", AWS_ENDPOINT_URL=url)
     os.environ.update(AWS_DEFAULT_REGION="us-east-1")
-    start(sys.executable, str(Path(__file__).parents[1] / "aws/moto_ecs.py"), "5000")
-    until("moto", lambda: "moto listens" in Path("python3.log").read_text())
+
+    python = os.environ["AWS_PYTHON"]
+    start(python, str(Path(__file__).parents[1] / "aws/moto_ecs.py"), "5000")
+    until("moto", lambda: "moto listens" in Path(f"{Path(python).name}.log").read_text())
 
     def aws(words: str) -> str:
-        return run(sys.executable, "-Wignore", "-m", "awscli", "--output=text", *words.split()).strip()
+        return run(python, "-Wignore", "-m", "awscli", "--output=text", *words.split()).strip()
 
     subnet = aws("ec2 describe-subnets --query Subnets[0].SubnetId")
     group = aws("ec2 describe-security-groups --query SecurityGroups[0].GroupId")

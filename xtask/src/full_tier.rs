@@ -12,7 +12,7 @@ use crate::tools::NEXTEST;
 
 /// The programs that the tests call, each with its Debian package. Docker is only unpacked, among the clients.
 ///
-/// Debian's compilers and runtimes are too old, so `docs/testing.md` asks the user for them.
+/// Compilers and runtimes are not listed, because Debian's are too old. `docs/testing.md` names the versions to install.
 const PROGRAMS: &str = "
     dig=bind9-dnsutils curl=curl openssl=openssl wrk=wrk chromium-headless-shell=chromium-headless-shell
     /usr/bin/python3=python3 dh=debhelper strip=binutils

@@ -17,13 +17,10 @@ static IN_SENTENCE: LazyLock<Regex> = LazyLock::new(|| {
 
 /// Formats a time of RFC 3339 with a pattern of `strftime`; `None` for other texts.
 pub fn formatted(time: &str, pattern: &str, zone: &TimeZone) -> Option<String> {
-    Some(
-        time.parse::<Timestamp>()
-            .ok()?
-            .to_zoned_datetime(zone.clone())
-            .strftime(pattern)
-            .to_string(),
-    )
+    let time: Timestamp = time.parse().ok()?;
+    let local = time.to_zoned_datetime(zone.clone());
+
+    Some(local.strftime(pattern).to_string())
 }
 
 /// A time of a response; any other text is only escaped.

@@ -30,9 +30,14 @@ pub fn endpoint(server: &Server) -> Result<SocketAddr> {
     server.address_of("cloud_map")
 }
 
+/// The path of the Python for which the clients were installed. Their compiled modules do not work with another version.
+pub fn python() -> Result<String> {
+    run(&["python3", "-c", "import sys; print(sys.executable, end='')"])
+}
+
 /// Writes a program that runs the `aws` command, for shell scripts. It does not depend on their `PATH` and `HOME`.
 pub fn write_command(to: &Path) -> Result<()> {
-    let python = run(&["python3", "-c", "import sys; print(sys.executable, end='')"])?;
+    let python = python()?;
     let packages = std::path::absolute(clients("aws"))?;
     let script = format!(
         "#!/bin/sh\nPYTHONPATH='{}' AWS_EC2_METADATA_DISABLED=true exec '{python}' -m awscli \"$@\"\n",

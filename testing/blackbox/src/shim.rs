@@ -53,12 +53,11 @@ fn compile(name: &str) -> Result<PathBuf> {
     // not unique among tests on machines of their own.
     let scratch = tempfile::TempDir::new_in(&dir)?;
     let own = scratch.path().join(name);
+
+    // The shims are C23. GCC 13, which runs the quick tier in the workflows, knows that standard only as `c2x`.
     let mut cc = Command::new("cc");
-    // This name of C23 is also known to the compilers of long-term distributions, which can so run the quick tier.
-    cc.args(["-std=c2x", "-O1", "-Wall", "-fPIC", "-shared", "-o"])
-        .arg(&own)
-        .arg(source)
-        .arg("-ldl");
+    cc.args(["-std=c2x", "-O1", "-Wall", "-fPIC", "-shared"]);
+    cc.arg("-o").arg(&own).arg(source).arg("-ldl");
     tools::printed(cc)?;
 
     std::fs::rename(own, &shared)?;

@@ -55,7 +55,7 @@ impl Mark {
     pub(crate) fn load(disk: Arc<dyn Disk>, wake: Arc<Notify>) -> io::Result<Mark> {
         let bytes = disk::read_small(disk.as_ref(), FILE)?.unwrap_or_default();
         let (records, rest) = bytes.as_chunks::<RECORD>();
-        let marked = records.iter().filter_map(|record| decode(record)).max().unwrap_or(0);
+        let marked = records.iter().filter_map(decode).max().unwrap_or(0);
         let torn = !rest.is_empty();
         let writer = Writer { marked, length: bytes.len(), torn, ..Writer::default() };
         let file = Mutex::new(writer);
@@ -149,7 +149,7 @@ fn encode(position: u64) -> [u8; RECORD] {
     record
 }
 
-fn decode(record: &[u8]) -> Option<u64> {
+fn decode(record: &[u8; RECORD]) -> Option<u64> {
     let (position, sum) = record.split_at(8);
     let sum = u32::from_be_bytes(sum.try_into().ok()?);
     (crc32fast::hash(position) == sum)

@@ -1,18 +1,11 @@
 //! Consul, Nomad, Vault, OpenTofu and Traefik with the configurations of the manual, by `testing/clients/stack`.
 
 use anyhow::Result;
+use blackbox::aws;
 use blackbox::binary::{rutter, workspace};
 use blackbox::tools::{clients, installed, printed, require, skip};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
-
-/// The interpreter for which pip has installed the clients. Their compiled modules do not work with Debian's.
-fn users_python() -> Result<String> {
-    let mut python = Command::new("python3");
-    python.args(["-c", "import sys; print(sys.executable)"]);
-
-    Ok(printed(python)?.trim().to_owned())
-}
 
 /// Runs a scenario with loopback only. All its processes end with it.
 fn run(scenario: &str) -> Result<()> {
@@ -47,7 +40,7 @@ fn run(scenario: &str) -> Result<()> {
     let own = format!("{}/bin:{}/bin", programs.display(), prometheus.display());
     command.env("PATH", format!("{own}:/usr/sbin:/usr/bin:/sbin:/bin"));
     command.env("PYTHONPATH", installed("aws"));
-    command.env("AWS_PYTHON", users_python()?);
+    command.env("AWS_PYTHON", aws::python()?);
     command.env("CHECKPOINT_DISABLE", "1").env("AWS_EC2_METADATA_DISABLED", "true");
     command.env("RABBITMQ_ROOT", clients("rabbitmq").join("root"));
     for name in ["RUTTER_SEED", "RUTTER_POLICIES"] {

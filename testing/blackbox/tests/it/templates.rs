@@ -1,5 +1,6 @@
 //! `sink "template"` and `rutter template`.
 
+mod builtin;
 mod faults;
 mod following;
 mod originals;

@@ -182,7 +182,8 @@ fn h8_nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
     )?;
     let streams = Cli::of(server.http).run(&["template", "builtin:nginx-streams"])?.out;
     ensure!(
-        streams.contains("listen *:10053 udp;") && streams.contains("listen *:10003;"),
+        streams.contains("listen 127.0.0.1:10053 udp;")
+            && streams.contains("listen 127.0.0.1:10003;"),
         "{streams}"
     );
 

@@ -4,7 +4,7 @@ services:
     image: rutter
     command: -server -bootstrap -node=n1
     environment:
-      CONSUL_LOCAL_CONFIG: '{"source": {"docker": {"local": {"explicit": true}}}}'
+      CONSUL_LOCAL_CONFIG: '{"source": {"docker": {"local": {}}}}'
     volumes:
       - data:/consul/data
       - /var/run/docker.sock:/var/run/docker.sock

@@ -18,6 +18,8 @@ const STARTING: &str = "starting";
 pub struct Container {
     pub id: String,
     pub name: String,
+    /// The id of its image.
+    pub image: String,
     /// In RFC 3339 and UTC.
     pub created: String,
     #[serde(deserialize_with = "or_default")]
@@ -68,11 +70,44 @@ pub struct Config {
     pub healthcheck: Option<HealthDefinition>,
     #[serde(deserialize_with = "or_default")]
     pub env: Vec<String>,
+    /// What its image has contributed to `env`. The daemon reports that only for the image.
+    #[serde(skip)]
+    pub image_env: ImageVariables,
     #[serde(deserialize_with = "or_default")]
     pub labels: BTreeMap<String, String>,
     /// By `80/tcp`.
     #[serde(deserialize_with = "or_default")]
     pub exposed_ports: BTreeMap<String, serde_json::Value>,
+}
+
+/// The variables of a container's image.
+#[derive(Debug, Clone, PartialEq)]
+pub enum ImageVariables {
+    /// Those that may be attributes, as `NAME=VALUE`. They are read only if that makes a difference.
+    Known(Vec<String>),
+    /// The daemon does not show the image.
+    Hidden,
+}
+
+impl Default for ImageVariables {
+    fn default() -> ImageVariables {
+        ImageVariables::Known(Vec::new())
+    }
+}
+
+impl ImageVariables {
+    /// Parses the inspection of an image.
+    pub fn parse(json: &[u8]) -> serde_json::Result<ImageVariables> {
+        #[derive(Deserialize)]
+        struct Image {
+            #[serde(rename = "Config", default, deserialize_with = "or_default")]
+            config: Config,
+        }
+
+        let mut variables = serde_json::from_slice::<Image>(json)?.config.env;
+        variables.retain(|variable| variable.starts_with(super::attributes::PREFIX));
+        Ok(ImageVariables::Known(variables))
+    }
 }
 
 /// Its `HEALTHCHECK`.

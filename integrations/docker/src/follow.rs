@@ -4,7 +4,8 @@
 //! last set stays.
 
 use super::Rules;
-use super::container::Container;
+use super::attributes;
+use super::container::{Container, ImageVariables};
 use super::events::{self, StreamEvent};
 use super::known::Known;
 use futures_util::StreamExt;
@@ -198,7 +199,26 @@ impl Containers {
                 Err(DockerError::Status { status: 404, .. }) => return Ok(None),
                 response => response?,
             };
-        Container::parse(&response.body.read(MAX_OBJECT).await?).map(Some).map_err(unparsed)
+        let mut container =
+            Container::parse(&response.body.read(MAX_OBJECT).await?).map_err(unparsed)?;
+
+        if !container.image.is_empty() && attributes::depend_on_image(&container.config) {
+            container.config.image_env = self.image_variables(&container.image).await?;
+        }
+        Ok(Some(container))
+    }
+
+    async fn image_variables(&self, image: &str) -> Result<ImageVariables, DockerError> {
+        let mut response =
+            match self.daemon.get(&["images", image, "json"], &[], self.limits()).await {
+                // A proxy in front of the socket may allow only containers. That must not cost the whole instance.
+                Err(DockerError::Status { status: 400..=499, .. }) => {
+                    return Ok(ImageVariables::Hidden);
+                }
+                response => response?,
+            };
+
+        ImageVariables::parse(&response.body.read(MAX_OBJECT).await?).map_err(unparsed)
     }
 }
 

@@ -2,8 +2,8 @@
 //!
 //! Names and ids are Registrator's, so that clients find the same services after a move from it.
 
-use super::attributes::{Attributes, OfPort};
-use super::container::Container;
+use super::attributes::{Attributes, OfPort, is_setting};
+use super::container::{Container, ImageVariables};
 use super::endpoints::{Port, endpoint};
 use super::{Rules, checks};
 use model::{Instance, Registration, Text, TextMap, is_sink_label};
@@ -188,11 +188,18 @@ impl Service<'_> {
 
     /// The other attributes, and the labels for HAProxy and virtual IPs.
     fn meta(&self, errors: &mut BTreeSet<String>) -> TextMap {
-        // A container that was not written for this convention may have a secret in `SERVICE_ACCOUNT_KEY`.
+        if self.container.config.image_env == ImageVariables::Hidden {
+            errors.insert(
+                "its variables are omitted from the metadata, because the daemon does not show which of them come from \
+                 its image; allow `GET /images`, or use labels"
+                    .to_owned(),
+            );
+        }
+
+        // A port that nobody has named gets nothing from the environment.
         let takes_variables = self.attributes.contains_key("name");
         let others = self.attributes.iter().filter(|(name, attribute)| {
-            let is_known = matches!(name.as_str(), "name" | "id" | "tags" | "ignore");
-            !is_known && !name.starts_with("check_") && (attribute.is_label || takes_variables)
+            !is_setting(name) && (attribute.is_label || takes_variables)
         });
         let others = others.map(|(name, attribute)| (name.as_str(), attribute.value));
         let labels = self.container.config.labels.iter().filter(|(name, _)| is_sink_label(name));

@@ -49,7 +49,7 @@ const NETWORKS: Key = Key::texts_or(
     &[],
 );
 const EXPLICIT: Key =
-    Key::truth("explicit", "whether only ports with a `SERVICE_NAME` become instances", false);
+    Key::truth("explicit", "whether only ports with a `SERVICE_NAME` become instances", true);
 const TAGS: Key = Key::texts_or("tags", "tags that all instances get", &[]);
 const HOST_SCRIPTS: Key = Key::truth(
     "host_scripts",

@@ -1,6 +1,6 @@
 //! Containers become instances, and a stand-in for a daemon has faults.
 
-use super::container::Container;
+use super::container::{Container, ImageVariables};
 use super::follow::Containers;
 use super::known::Known;
 use super::*;
@@ -224,6 +224,63 @@ fn labels_override_variables_and_other_attributes_are_metadata() {
 }
 
 #[test]
+fn only_named_containers_are_registered_by_default() {
+    let rules = Rules::new(&Settings::defaults(FACTORY.keys), "n1".into(), [10, 0, 0, 1].into());
+    let containers = [inspection("a", "80/tcp>:1"), inspection("b", "80/tcp>:2 @SERVICE_NAME=x")];
+
+    check_all(&rules, &containers, &["x n1:b:80 :2"]);
+}
+
+#[test]
+fn a_label_opens_only_the_variables_that_rutter_defines() {
+    let secrets = "SERVICE_KEY=secret SERVICE_80_TOKEN=secret SERVICE_HAPROXY_PASSWORD=secret";
+    for name in [
+        "@SERVICE_NAME=a",
+        "@rutter.80.name=a",
+        "SERVICE_NAME=b @rutter.name=a",
+        "SERVICE_80_NAME=a @SERVICE_NAME=b",
+    ] {
+        check(&format!("80/tcp>:1 {name} {secrets} @SERVICE_TEAM=x"), &["a n1:c:80 :1 team=x"]);
+    }
+
+    check(
+        "80/tcp>:1 @SERVICE_NAME=a SERVICE_TAGS=v1 SERVICE_CHECK_TCP=1 SERVICE_HAPROXY_0_AUTH=x SERVICE_VIP_0=/a:80",
+        &["a n1:c:80 :1 #v1 haproxy_0_auth=x vip_0=/a:80 [critical 10.0.0.1:1 10s]"],
+    );
+
+    let error = "variable SERVICE_CHECK_TOKEN: checks have no such attribute";
+    check(
+        "80/tcp>:1 @SERVICE_NAME=a SERVICE_CHECK_TOKEN=secret",
+        &[&format!("a n1:c:80 :1 [critical {error}]"), &format!("!container c: {error}")],
+    );
+}
+
+#[test]
+fn a_name_in_a_variable_opens_only_the_variables_of_its_author() {
+    for (of_image, of_creator, expected) in [
+        ("SERVICE_NAME=a SERVICE_KIND=db", "SERVICE_KEY=secret", "a n1:c:80 :1 kind=db"),
+        ("SERVICE_NAME=a SERVICE_KEY=", "SERVICE_KEY=secret", "a n1:c:80 :1"),
+        ("SERVICE_KEY=secret", "SERVICE_NAME=b SERVICE_ZONE=eu", "b n1:c:80 :1 zone=eu"),
+        (
+            "SERVICE_NAME=a SERVICE_KIND=db",
+            "SERVICE_NAME=b SERVICE_ZONE=eu",
+            "b n1:c:80 :1 kind=db zone=eu",
+        ),
+    ] {
+        let inspected = inspection("c", &format!("80/tcp>:1 {of_image} {of_creator}"));
+        let mut container = Container::parse(inspected.to_string().as_bytes()).unwrap();
+        let image = inspection("image", of_image).to_string();
+        container.config.image_env = ImageVariables::parse(image.as_bytes()).unwrap();
+
+        let mut known = Known::default();
+        known.update("id-c", Some(container));
+        let set = known.set(&rules(), Duration::ZERO);
+
+        assert_eq!(Vec::from_iter(set.instances().map(shown)), [expected]);
+    }
+}
+
+#[test]
 fn the_address_is_in_a_shared_network_or_where_the_port_is_published() {
     check("80/tcp>:::2>0.0.0.0:1", &["app n1:c:80 :1"]);
     check("80/tcp>127.0.0.1:1>10.0.0.9:2", &["app n1:c:80 10.0.0.9:2"]);
@@ -288,20 +345,25 @@ fn attributes_define_a_check() {
 #[test]
 fn an_invalid_check_is_critical_and_reported() {
     for (words, written) in [
-        ("SERVICE_CHECK_HTTP=health", "SERVICE_CHECK_HTTP"),
-        ("SERVICE_CHECK_HTPP=/", "SERVICE_CHECK_HTPP"),
-        ("SERVICE_CHECK_TCP=1 @rutter.check.interval=10", "rutter.check.interval"),
-        ("SERVICE_CHECK_TCP=1 SERVICE_CHECK_INITIAL_STATUS=ok", "SERVICE_CHECK_INITIAL_STATUS"),
-        ("SERVICE_CHECK_SCRIPT=reboot", "SERVICE_CHECK_SCRIPT"),
-        ("SERVICE_CHECK_TTL=10s", "SERVICE_CHECK_TTL"),
+        ("SERVICE_CHECK_HTTP=health", "variable SERVICE_CHECK_HTTP: the path"),
+        ("SERVICE_CHECK_HTPP=/", "variable SERVICE_CHECK_HTPP: checks have no"),
+        ("SERVICE_CHECK_TCP=1 @rutter.check.interval=10", "rutter.check.interval=\"10\": use"),
+        (
+            "SERVICE_CHECK_TCP=1 SERVICE_CHECK_INITIAL_STATUS=ok",
+            "variable SERVICE_CHECK_INITIAL_STATUS: use",
+        ),
+        ("SERVICE_CHECK_SCRIPT=reboot", "variable SERVICE_CHECK_SCRIPT: use"),
+        ("SERVICE_CHECK_TTL=10s", "variable SERVICE_CHECK_TTL: only"),
     ] {
         let expected =
-            [format!("app n1:c:80 :1 [critical {written}=…"), format!("!container c: {written}=…")];
+            [format!("app n1:c:80 :1 [critical {written}…"), format!("!container c: {written}…")];
         check(&format!("80/tcp>:1 {words}"), &[&expected[0], &expected[1]]);
     }
     let elsewhere = Rules { is_daemon_of_checks: false, ..rules() };
-    let expected =
-        ["app n1:c:80 :1 [critical SERVICE_CHECK_CMD=…", "!container c: SERVICE_CHECK_CMD=…"];
+    let expected = [
+        "app n1:c:80 :1 [critical variable SERVICE_CHECK_CMD: …",
+        "!container c: variable SERVICE_CHECK_CMD: …",
+    ];
     check_all(&elsewhere, &[inspection("c", "80/tcp>:1 SERVICE_CHECK_CMD=ok")], &expected);
 }
 
@@ -396,6 +458,45 @@ async fn becomes(
         published.wait_for(|now| now.set.as_ref().is_some_and(|set| has(set) && holds(now, set)));
     let is_in_time = timeout(Duration::from_secs(60), desired).await.is_ok();
     assert!(is_in_time, "{:#?}", published.borrow());
+}
+
+/// A daemon whose containers have the same variables. The image of `a` has the name, and that of `b` is not shown.
+async fn serve_images(mut exchange: Exchange) {
+    let container = |name: &str| {
+        let mut container = inspection(name, "80/tcp>:1 SERVICE_NAME=web SERVICE_KEY=secret");
+        container["Image"] = format!("of-{name}").into();
+        container
+    };
+
+    let body = match exchange.path.as_str() {
+        "/containers/json" => {
+            json!([{ "Id": "id-a", "Names": ["/a"] }, { "Id": "id-b", "Names": ["/b"] }])
+        }
+        "/containers/id-a/json" => container("a"),
+        "/containers/id-b/json" => container("b"),
+        "/images/of-a/json" => json!({ "Config": { "Env": ["SERVICE_NAME=web"] } }),
+        "/images/of-b/json" => return exchange.respond("403 Forbidden", "", "{}").await,
+        _ => return exchange.closed().await,
+    };
+    exchange.respond("200 OK", "", &body.to_string()).await;
+}
+
+#[tokio::test]
+async fn variables_stay_private_if_the_image_has_the_name_or_cannot_be_read() {
+    let server = StandIn::start(serve_images).await;
+    let daemon = Daemon::Tcp("127.0.0.1".to_owned(), server.url.port().unwrap());
+    let limit = Duration::from_secs(30);
+    let (publisher, mut published) = publishing();
+    let source = Box::new(Containers { daemon, rules: rules(), interval: limit, timeout: limit });
+    let _running = tokio_util::task::AbortOnDropHandle::new(tokio::spawn(source.run(publisher)));
+
+    becomes(&mut published, &["n1:a:80", "n1:b:80"], |_, set| {
+        let is_private = set.instances().all(|it| it.registration.instance.meta.is_none());
+        let is_reported =
+            set.diagnostics().iter().any(|it| it.detail.starts_with("container b: its variables"));
+        is_private && is_reported
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -54,7 +54,8 @@ fn instances_follow_the_events_of_containers() -> Result<()> {
             "--name one -p 8081:80 -e SERVICE_NAME=web -e SERVICE_TAGS=v1 -e SERVICE_CHECK_HTTP=/ -e SERVICE_CHECK_INTERVAL=1s",
         )?;
         // After the first list only events report changes.
-        let launch = agent(r#"interval = "1h" timeout = "60s" networks = ["back"]"#);
+        let launch =
+            agent(r#"explicit = false interval = "1h" timeout = "60s" networks = ["back"]"#);
         let server = launch.args(&["-enable-local-script-checks"]).start()?;
         let one = "n1:one:80 on n1 at 192.168.59.1:8081";
         serves(&server, "web", &[one])?;

@@ -89,9 +89,9 @@ fn kernel() -> Result<()> {
     changes::run(&endpoint)
 }
 
-/// The argument for a sink with these keys.
+/// The argument for a sink with these keys. The labels of this benchmark name their addresses.
 fn sink(keys: &str) -> String {
-    format!(r#"-hcl=sink "vip" "l4lb" {{ {keys} }}"#)
+    format!(r#"-hcl=sink "vip" "l4lb" {{ {keys} explicit_ranges = ["0.0.0.0/0"] }}"#)
 }
 
 /// A server whose sink has these keys, and leads `front` to `endpoint`.

@@ -197,7 +197,7 @@ impl Planner {
                 } else if is_explicit
                     && !self.options.explicit_ranges.iter().any(|it| it.contains(ip))
                 {
-                    refuse("address is not allowed", "it is outside of explicit_ranges".to_owned());
+                    refuse("address is not allowed", "it is outside of explicit_ranges; put a name in the label, or add its network there".to_owned());
                 } else if is_explicit && !ip.is_loopback() && of_machines.contains(&ip) {
                     refuse(
                         "address is not allowed",

@@ -1,6 +1,6 @@
 //! The routes of ports, service ports included, with the instances that each of them selects. Pure.
 //!
-//! A route with a group is meant for the load balancers of that group, and this proxy belongs to no group.
+//! A route's group only says which load balancers open the port to the network, so this proxy serves the port regardless.
 
 use crate::endpoints::Endpoint;
 use catalog::routes::StoredRoute;
@@ -36,9 +36,6 @@ impl RoutedPorts {
         let mut before = std::mem::take(&mut self.selections);
 
         for (&port, stored) in self.routes.by_port() {
-            if stored.route.options.group.is_some() {
-                continue;
-            }
             let mark = view.service_mark(&ServiceKey::new(TENANT, &stored.route.service)).ok();
 
             let selection = match before.remove(&port) {
@@ -60,7 +57,7 @@ impl RoutedPorts {
         &self.selections
     }
 
-    /// Whether a port has a route, even one that is meant for other proxies.
+    /// Whether a port has a route.
     pub fn is_taken(&self, port: u16) -> bool {
         self.routes.by_port().contains_key(&port)
     }

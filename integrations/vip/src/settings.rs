@@ -40,8 +40,8 @@ const ADDRESS_HOLD: Key = Key::duration(
 );
 const EXPLICIT_RANGES: Key = Key::texts_or(
     "explicit_ranges",
-    "where the addresses that labels give may be",
-    &["0.0.0.0/0", "::/0"],
+    "the networks in which a label may name an address; any service can divert this node's connections to them",
+    &[],
 );
 const PREFER: Key = Key::text_or(
     "prefer",
@@ -56,7 +56,7 @@ const SERVICE_PORTS: Key = Key::truth(
     false,
 );
 const SERVICE_PORT_ADDRESS: Key =
-    Key::text_or("service_port_address", "the address at which they are opened", "0.0.0.0");
+    Key::text_or("service_port_address", "the address at which they are opened", "127.0.0.1");
 const DRAIN_TIMEOUT: Key = Key::duration(
     "drain_timeout",
     "how long TCP connections go on after an endpoint that was drained or stopped gracefully is removed",

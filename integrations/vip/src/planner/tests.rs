@@ -185,6 +185,20 @@ fn only_a_drained_endpoint_keeps_its_connections_after_its_removal() {
 }
 
 #[test]
+fn by_default_no_label_diverts_an_address() {
+    let mut rig = rig("");
+
+    for (service, label) in [("a", "192.0.2.7:443"), ("b", "127.0.0.1:6379"), ("c", "11.0.0.9:80")]
+    {
+        rig.put(instance("n2", service, label));
+    }
+
+    let planned = rig.planned();
+    assert!(planned.plan.is_empty() && planned.addresses.is_empty(), "{planned:?}");
+    assert_eq!(planned.refused.len(), 3);
+}
+
+#[test]
 fn an_explicit_address_that_cannot_be_served_costs_only_itself() {
     let mut rig = rig(r#"explicit_ranges = ["10.0.0.0/7"]"#);
     rig.put(instance("n1", "named", "web:80"));

@@ -24,7 +24,7 @@ pub fn add_proxy(stage: Stage, worker: Node) -> Result<()> {
     let token = stage.site.secret(Token::VirtualIps);
     let settings = format!(
         r#"sink "vip" "proxy" {{
-          token = "{token}" service_ports = true service_port_address = "127.0.0.1" explicit_ranges = []
+          token = "{token}" service_ports = true
         }}"#
     );
 

@@ -75,8 +75,9 @@ impl Cluster {
                     token,
                 ])?;
 
-                let keys =
-                    format!(r#"range = "127.1.0.0/16" service_ports = true token = "{token}""#);
+                let keys = format!(
+                    r#"range = "127.1.0.0/16" service_ports = true service_port_address = "0.0.0.0" token = "{token}""#
+                );
                 let sink = format!(r#"-hcl=sink "vip" "tcp" {{ {keys} }}"#);
                 balancer.join(&server.rutter(&["invite"])?, &[&sink])?;
             }

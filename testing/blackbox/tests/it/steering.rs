@@ -125,7 +125,7 @@ fn weights_of_1_and_9_give_that_share_through_each_way_out() -> Result<()> {
         let home = launch.dir().display().to_string();
         let blocks = format!(
             r#"sink "haproxy" "edge" {{ groups = ["external"] config = "{home}/haproxy.cfg" run_dir = "{home}/run" }}
-               sink "vip" "tcp" {{ range = "127.1.0.0/16" service_ports = true service_port_address = "127.0.0.6" }}
+               sink "vip" "tcp" {{ range = "127.1.0.0/16" service_ports = true service_port_address = "127.0.0.6" explicit_ranges = ["127.0.0.7/32"] }}
                sink "template" "nginx" {{ source = "builtin:nginx-services" destination = "{home}/nginx.conf" }}"#
         );
         let server = launch.hcl(&blocks).start()?;

@@ -164,7 +164,7 @@ fn a_service_port_is_a_route_and_can_get_a_tag() {
 }
 
 #[test]
-fn a_route_outranks_an_app_also_without_instances_or_for_another_group() {
+fn a_route_outranks_an_app_also_without_instances() {
     let mut rig = database();
     rig.put(task_of_app("shop"));
     assert_eq!(rig.shares(), ["10.0.0.1:31001=1"]);
@@ -174,11 +174,22 @@ fn a_route_outranks_an_app_also_without_instances_or_for_another_group() {
 
     rig.set(closing("shop", "task"));
     assert_eq!(rig.shares(), ["10.0.0.1:31001=1"], "the task's port for this service port");
+}
 
-    let mut of_group = route("pg", "primary");
-    of_group.options.group = Some("external".parse().unwrap());
-    rig.set(of_group);
-    assert!(rig.planned().plan.is_empty() && rig.route_states().is_empty());
+#[test]
+fn a_port_opens_on_loopback_whatever_its_group() {
+    for group in [None, Some("external")] {
+        let mut rig = database();
+        let mut route = route("pg", "primary");
+        route.options.group = group.map(|name| name.parse().unwrap());
+
+        rig.set(route);
+
+        let fronts = Vec::from_iter(rig.planned().plan.keys().map(|it| it.address.to_string()));
+        assert_eq!(fronts, ["127.0.0.1:5432"]);
+        assert_eq!(rig.shares(), ["10.0.0.2:80=1"]);
+        assert_eq!(rig.route_states(), [RouteState::Serving(1)]);
+    }
 }
 
 #[test]

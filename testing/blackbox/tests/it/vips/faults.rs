@@ -3,6 +3,9 @@
 use super::*;
 use blackbox::tools::run;
 
+/// Allows the addresses that the labels of these tests name.
+const EXPLICIT_RANGES: &str = r#"explicit_ranges = ["127.9.0.0/16"]"#;
+
 /// Waits until `rutter sinks` has all these words.
 pub fn wait_for_diagnostic(server: &Server, words: &[&str]) -> Result<()> {
     until(&format!("a diagnostic of {words:?}"), SOON, || {
@@ -48,6 +51,7 @@ fn without_permissions_only_loopback_addresses_are_served_and_the_cause_is_repor
             (r#"datapath = "kernel""#, "kernel datapath cannot be used"),
             ("", "address cannot be added"),
         ] {
+            let keys = &format!("{keys} {EXPLICIT_RANGES}");
             let server = with_sink(Launch::dev().under(&without), keys).start()?;
             endpoints::<1>(&server)?;
             let endpoint = Endpoint::start(Duration::ZERO)?;
@@ -70,7 +74,8 @@ fn without_permissions_only_loopback_addresses_are_served_and_the_cause_is_repor
 #[ignore = "full tier: other programs"]
 fn bad_labels_ports_in_use_and_dead_endpoints_cost_only_themselves() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let server = on_path("user").start()?;
+        let keys = format!(r#"datapath = "user" {EXPLICIT_RANGES}"#);
+        let server = with_sink(Launch::dev(), &keys).start()?;
         let [endpoint] = endpoints(&server)?;
         let taken = TcpListener::bind("127.9.0.1:81")?;
         let later = Endpoint::start(Duration::ZERO)?;

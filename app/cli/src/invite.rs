@@ -21,7 +21,7 @@ const PATH: &str = "/v1/rutter/invitations";
                   admits one client agent within an hour. Treat it like a password.",
     after_help = "Examples:\n  $ rutter invite -server -uses=2\n  $ rutter invite -service=web -proxy\n  \
                   $ rutter invite -service=web -uses=unlimited -ttl=2160h\n  $ rutter invite -datacenter=paris\n  \
-                  $ rutter invite -load-balancer -hardened\n  $ rutter invite -user -policy=settings -access-ttl=8h\n  \
+                  $ rutter invite -load-balancer\n  $ rutter invite -user -policy=settings -access-ttl=8h\n  \
                   $ rutter invite list"
 )]
 pub struct Invite {
@@ -62,13 +62,12 @@ struct Create {
     /// Give the machines this ACL policy; repeatable
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     policy: Vec<String>,
-    /// Set up the HAProxy sink on the machines, with a token that reads all services
+    /// Run HAProxy on the machines, and give them the private keys of their group's sites
     #[arg(long)]
     load_balancer: bool,
-    /// With -load-balancer: receive the certificates of sites, trust neither forwarding headers nor HAProxy syntax in
-    /// labels, ask for passwords on every port, and keep ports 9090 and 9091 on loopback
-    #[arg(long)]
-    hardened: bool,
+    /// With -load-balancer: the group that the machines serve; default: external
+    #[arg(long, value_name = "GROUP")]
+    group: Option<String>,
     /// Let programs on the machines reach every service port on 127.0.0.1, and the named virtual IPs
     #[arg(long, conflicts_with_all = ["operator", "user", "datacenter"])]
     proxy: bool,
@@ -137,8 +136,8 @@ impl Invite {
 
 impl Create {
     async fn run(self) -> Outcome {
-        if self.hardened && !self.load_balancer {
-            return Err("-hardened applies only to a load balancer; add -load-balancer".into());
+        if self.group.is_some() && !self.load_balancer {
+            return Err("-group applies only to a load balancer; add -load-balancer".into());
         }
 
         let role = if self.datacenter.is_some() {
@@ -152,7 +151,7 @@ impl Create {
         } else {
             InvitationRole::Agent
         };
-        let is_of_newer_version = self.hardened
+        let is_of_newer_version = self.load_balancer
             || self.proxy
             || self.user
             || self.access_ttl.is_some()
@@ -164,7 +163,9 @@ impl Create {
             policies: self.policy,
             access_ttl: self.access_ttl,
             load_balancer: self.load_balancer,
-            hardened: self.hardened,
+            // A server of version 0.3 grants the default group, but refuses the field that names it.
+            group: self.group.filter(|group| group != api::INVITED_GROUP),
+            hardened: self.load_balancer,
             proxy: self.proxy,
             max_uses: if let Uses::AtMost(count) = self.uses { Some(count) } else { None },
             unlimited_uses: self.uses == Uses::Unlimited,
@@ -188,11 +189,8 @@ impl Create {
             Err(error) => return Err(failure("creating the invitation", error)),
         };
 
-        let CreatedInvitation { text, hardened, proxy, invitation } = &created.body;
+        let CreatedInvitation { text, proxy, invitation } = &created.body;
         let mut granted = grants(invitation);
-        if *hardened {
-            granted += ",hardened";
-        }
         if *proxy {
             granted += ",proxy";
         }
@@ -287,6 +285,7 @@ fn grants(invitation: &api::Invitation) -> String {
     if invitation.load_balancer {
         parts.push("load-balancer".to_owned());
     }
+    parts.extend(invitation.groups.iter().map(|name| format!("group={}", output::escaped(name))));
     parts.extend(invitation.access_ttl.iter().map(|ttl| format!("access-ttl={ttl}")));
     parts.join(",")
 }

@@ -47,7 +47,7 @@ pub struct ChangeRights {
     /// An ACL policy for the machine's user and its services; repeatable
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     policy: Vec<String>,
-    /// For a hardened load balancer: the private keys of this group's sites; repeatable
+    /// For a load balancer: the private keys of this group's sites; repeatable
     #[arg(long, value_name = "GROUP", value_delimiter = ',')]
     group: Vec<String>,
     /// Only explains what to do instead, because `rutter nodes list` shows this among the grants

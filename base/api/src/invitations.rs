@@ -3,7 +3,7 @@
 use crate::words::words;
 use serde::{Deserialize, Serialize};
 
-/// The group to which an invited load balancer belongs. A hardened one gets the keys of this group's sites.
+/// The group of an invited load balancer, unless its invitation names another one.
 pub const INVITED_GROUP: &str = "external";
 
 words! {
@@ -48,7 +48,11 @@ pub struct InvitationRequest {
     pub access_ttl: Option<String>,
     /// Whether the machines get a token for a load balancer.
     pub load_balancer: bool,
-    /// With `LoadBalancer`: whether the load balancers get the stricter settings. Older servers refuse this field.
+    /// With `LoadBalancer`: the group that the machines serve, and whose private keys they get. The default is
+    /// `external`. Older servers refuse this field.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub group: Option<String>,
+    /// Has no effect. Only a server of version 0.3 needs it to give load balancers their group and safe settings.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub hardened: bool,
     /// Whether the machines open all service ports on loopback, and serve the named virtual IPs. Older servers refuse
@@ -93,6 +97,9 @@ pub struct Invitation {
     pub access_ttl: Option<String>,
     /// Whether the machines get a token for a load balancer.
     pub load_balancer: bool,
+    /// The groups of load balancers whose private keys the machines get; absent if there are none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<String>,
     /// How many machines have redeemed it.
     pub uses: u32,
     /// How many machines may redeem it; `null` for any number.
@@ -117,10 +124,7 @@ pub struct Invitation {
 pub struct CreatedInvitation {
     /// The argument for `rutter join`. It contains the secret, and cannot be read again.
     pub text: String,
-    /// Whether the load balancers get the stricter settings. Only the text records that, so the list does not show it.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub hardened: bool,
-    /// Whether the machines get a local proxy. The list does not show that either.
+    /// Whether the machines get a local proxy. Only the text records that, so the list does not show it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub proxy: bool,
     /// Its terms.

@@ -3,6 +3,7 @@
 use crate::{BoxFuture, Credential};
 use catalog::View;
 use model::acl::{Invitation, Secret};
+use model::route::Group;
 
 /// How far the cluster is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,13 +19,13 @@ pub struct Progress {
 #[error("{0}")]
 pub struct SecuringError(pub String);
 
-/// The terms of an invitation that concern only the joining machine. They are part of its text, and no server stores them.
+/// What the text of an invitation tells the joining machine about its own settings. None of it grants anything.
 #[derive(Debug, Clone, Default)]
 pub struct JoinInstructions {
     /// Where the machine reaches the servers; empty for the addresses of the present servers.
     pub addresses: Vec<String>,
-    /// Whether its load balancer gets the stricter settings.
-    pub is_hardened: bool,
+    /// The group that its load balancer serves; `None` for the default group.
+    pub group: Option<Group>,
     /// Whether it gets a local proxy for service ports and virtual IPs.
     pub is_proxy: bool,
 }

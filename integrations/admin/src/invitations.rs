@@ -6,6 +6,7 @@ use api::{CreatedInvitation, InvitationRequest, InvitationRole, InvitationStatus
 use catalog::acl::{Change, InvitationChange};
 use catalog::{Command, View};
 use model::acl::{Grant, Invitation, InvitationState, InvitedRole, Kind, Object, Right};
+use model::route::Group;
 use model::{Nanos, Tenant, Text, Timestamp};
 use rutter_core::{Consistency, JoinInstructions};
 use rutter_http::answer::Answer;
@@ -48,8 +49,9 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     let now = log_time(&call, &view);
     let terms = terms(&view, &request, now)?;
     let instructions = JoinInstructions {
+        // A program of version 0.3 can join only if the text names no group.
+        group: group(&request)?.filter(|group| group.as_str() != api::INVITED_GROUP),
         addresses: request.addresses,
-        is_hardened: request.hardened,
         is_proxy: request.proxy,
     };
     let draft = securing(&call)?.draft_invitation(&view, terms, instructions).await;
@@ -66,12 +68,7 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
     }
 
     let text = draft.text.0.to_string();
-    Ok(Answer::json(&CreatedInvitation {
-        text,
-        hardened: request.hardened,
-        proxy: request.proxy,
-        invitation,
-    }))
+    Ok(Answer::json(&CreatedInvitation { text, proxy: request.proxy, invitation }))
 }
 
 /// `DELETE :id`. The machines that have already joined keep their access.
@@ -155,11 +152,6 @@ fn grant(view: &View, request: &InvitationRequest) -> Result<Grant, Problem> {
             "an operator's machine runs no agent, and so no service or load balancer",
         ));
     }
-    if request.hardened && !request.load_balancer {
-        return Err(Problem::bad(
-            "Hardened applies only to a load balancer; also set LoadBalancer",
-        ));
-    }
     if role == InvitedRole::User && request.load_balancer {
         return Err(Problem::bad("a user's machine runs no agent, and so no load balancer"));
     }
@@ -185,10 +177,22 @@ fn grant(view: &View, request: &InvitationRequest) -> Result<Grant, Problem> {
     for right in rights::parse(view, &request.services, &request.policies)? {
         grant.add(right);
     }
-    if request.hardened {
-        grant.add(Right::Group(crate::routes::parse(api::INVITED_GROUP)?));
+    if let Some(group) = group(request)? {
+        grant.add(Right::Group(group));
     }
     Ok(grant)
+}
+
+/// The group of the invited load balancers; `None` for other machines.
+fn group(request: &InvitationRequest) -> Result<Option<Group>, Problem> {
+    match (&request.group, request.load_balancer) {
+        (Some(name), true) => crate::routes::parse(name).map(Some),
+        (None, true) => crate::routes::parse(api::INVITED_GROUP).map(Some),
+        (Some(_), false) => {
+            Err(Problem::bad("Group applies only to a load balancer; also set LoadBalancer"))
+        }
+        (None, false) => Ok(None),
+    }
 }
 
 /// The datacenter that the invited machine founds; empty for the other roles.
@@ -249,6 +253,7 @@ fn describe(view: &View, invitation: &Invitation, now: Timestamp) -> api::Invita
         policies: rights::policy_names(view, invitation.grant.rights()),
         access_ttl: invitation.grant.access_ttl.map(|ttl| gocompat::duration::format(ttl.0)),
         load_balancer: invitation.grant.is_load_balancer,
+        groups: invitation.grant.groups.iter().map(Group::to_string).collect(),
         uses: invitation.uses,
         max_uses: invitation.max_uses,
         created: time_text(invitation.created),

@@ -108,7 +108,7 @@ fn draft(
         id: InvitationId(pki::random_serial().map_err(no_randomness)? as u64),
         role: terms.grant.role,
         is_load_balancer: terms.grant.is_load_balancer,
-        is_hardened: instructions.is_hardened,
+        group: instructions.group.clone(),
         is_proxy: instructions.is_proxy,
         servers,
         root_hash: root.key_hash(),

@@ -181,7 +181,7 @@ fn federation(membership: &Membership) -> String {
 pub struct LoadBalancer<'t> {
     pub token: &'t str,
     pub opens_web_ports: bool,
-    pub is_hardened: bool,
+    pub group: &'t str,
 }
 
 /// The HAProxy sink of an invitation with `-load-balancer`.
@@ -208,13 +208,12 @@ sink \"haproxy\" \"edge\" {{
 {run_dir}
   # Whether HAProxy also opens ports 80 and 443, which needs privileges.
   bind_http_https = {opens_web_ports}
-{TRAFFIC}{access}}}
+{TRAFFIC}{HARDENED_ACCESS}}}
 ",
-        group = api::INVITED_GROUP,
+        group = balancer.group,
         token = json!(balancer.token),
         config = quoted(&place.writable("haproxy.cfg")),
         opens_web_ports = balancer.opens_web_ports,
-        access = if balancer.is_hardened { HARDENED_ACCESS } else { "" },
     )
 }
 
@@ -240,7 +239,7 @@ const TRAFFIC: &str = r#"
   auth_on_appid = true
 "#;
 
-/// The further settings with `-hardened`.
+/// The further settings for access.
 const HARDENED_ACCESS: &str = r#"
   # The networks of the proxies in front of this one. Forwarding headers from other clients are not believed.
   trusted_proxies = []
@@ -333,7 +332,8 @@ mod tests {
 
     #[test]
     fn the_manual_has_exactly_the_defaults_of_a_load_balancer() {
-        let balancer = LoadBalancer { token: "SECRET", opens_web_ports: true, is_hardened: true };
+        let balancer =
+            LoadBalancer { token: "SECRET", opens_web_ports: true, group: api::INVITED_GROUP };
 
         assert_eq!(
             settings_in_manual("\n### On a load balancer\n"),

@@ -196,7 +196,7 @@ fn configure(
     load_balancer::set_token(installation, invitation, welcome)?;
 
     let loaded = installation.configure(machine, &membership(invitation, welcome))?;
-    load_balancer::warn_unless_hardened(installation, invitation, &loaded);
+    load_balancer::warn_of_other_group(installation, invitation, &loaded);
 
     let state = State {
         node: loaded.config.node.name.to_string(),

@@ -8,11 +8,20 @@ use super::place::Place;
 use crate::output;
 use anyhow::{Context, bail};
 use config::Loaded;
-use integration::sink_review::{self, Fitness, Topic};
+use gocompat::settings::Key;
+use integration::sink_review::{self, Fitness};
+use model::route::Group;
 use server::joining::{Invitation, Welcome};
 use std::fs;
 use std::net::{Ipv4Addr, TcpListener};
 use std::path::PathBuf;
+
+/// The key of the HAProxy sink, on whose crate the commands do not depend.
+const GROUPS: Key = Key::texts("groups", "the groups that the load balancer serves");
+
+fn group(invitation: &Invitation) -> &str {
+    invitation.group.as_ref().map_or(api::INVITED_GROUP, Group::as_str)
+}
 
 fn file(installation: &Installation) -> PathBuf {
     installation.place.config().join(LOAD_BALANCER)
@@ -28,7 +37,7 @@ pub fn draft(installation: &mut Installation, invitation: &Invitation, token: &s
         token,
         // The service has the capability for low ports.
         opens_web_ports: TcpListener::bind((Ipv4Addr::UNSPECIFIED, 80)).is_ok(),
-        is_hardened: invitation.is_hardened,
+        group: group(invitation),
     };
     let text = configuration::load_balancer(&installation.place, &balancer);
     installation.files.insert(LOAD_BALANCER, text);
@@ -39,7 +48,7 @@ pub fn draft(installation: &mut Installation, invitation: &Invitation, token: &s
 pub fn deleted_block(place: &Place) -> Option<String> {
     let is_deleted =
         place.writable("haproxy.cfg").exists() && !place.config().join(LOAD_BALANCER).exists();
-    let balancer = LoadBalancer { token: "", opens_web_ports: false, is_hardened: false };
+    let balancer = LoadBalancer { token: "", opens_web_ports: false, group: api::INVITED_GROUP };
 
     is_deleted.then(|| configuration::load_balancer(place, &balancer))
 }
@@ -108,23 +117,20 @@ pub fn check_machine(
     Ok(())
 }
 
-/// Says what to add if the invitation asks for a hardened load balancer, but the machine keeps other settings.
-pub fn warn_unless_hardened(installation: &Installation, invitation: &Invitation, loaded: &Loaded) {
-    if !invitation.is_hardened {
+/// Says what to edit if the machine keeps a load balancer that does not serve the invitation's group.
+pub fn warn_of_other_group(installation: &Installation, invitation: &Invitation, loaded: &Loaded) {
+    let group = group(invitation);
+    let sinks = loaded.own.sinks.iter().filter(|sink| sink.factory.kind == "haproxy");
+    let served = Vec::from_iter(sinks.flat_map(|sink| sink.settings.texts(&GROUPS)));
+
+    let is_served = served.iter().any(|own| *own == "*" || *own == group);
+    if !invitation.is_load_balancer || served.is_empty() || is_served {
         return;
     }
 
-    for sink in &loaded.own.sinks {
-        let advice = sink_review::advice(sink);
-        let Some(missing) = advice.iter().find(|it| it.topic == Topic::Hardening) else { continue };
-
-        output::eprint(&format!(
-            "Warning: the load balancer is not hardened, because it keeps its existing settings. To harden it, set these \
-             keys in the block `sink {:?} {:?}`, usually in {}, and run `rutter reload`:\n  {}",
-            sink.factory.kind,
-            sink.name,
-            file(installation).display(),
-            missing.lines.join("\n  ")
-        ));
-    }
+    output::eprint(&format!(
+        "Warning: the invitation is for the group {group}, but the load balancer keeps its `groups = {served:?}`. To \
+         serve {group}, add it to that key, usually in {}, and run `rutter reload`.",
+        file(installation).display()
+    ));
 }

@@ -170,7 +170,7 @@ fn apply(
 
     let loaded = installation.load_as(&state)?;
     if state.origin != join::origin(invitation) {
-        load_balancer::warn_unless_hardened(installation, invitation, &loaded);
+        load_balancer::warn_of_other_group(installation, invitation, &loaded);
     }
 
     if is_cut_off {

@@ -157,7 +157,7 @@ fn check_grant(machine: Machine<'_>, rights: &[Right]) -> Result<(), Problem> {
     if names_group && machine.token(TokenPurpose::LoadBalancer).is_none() {
         return Err(Problem::Bad(format!(
             "{name} is no load balancer, so it needs no keys of sites; nothing changed. To make it one, run `rutter \
-             invite -load-balancer -hardened`, and `rutter join` there"
+             invite -load-balancer`, and `rutter join` there"
         )));
     }
 

@@ -2,15 +2,16 @@
 //!
 //! ```text
 //! "rutterinvite1_", and then in base 32 (RFC 4648, lower case, no padding):
-//! length 2, role 1, flags 1, ID 8, secret 16, hash of the root's key 32, addresses with commas, CRC-32 4
+//! length 2, role 1, flags 1, [length 1, group], ID 8, secret 16, hash of the root's key 32, addresses with commas, CRC-32 4
 //! ```
 //!
 //! The length tells a truncated invitation from a mistyped one. The role and the flags only let `join` check the
-//! machine before it takes a use: a server grants what it has stored. A hardened load balancer and a local proxy are no
-//! grants, but settings of the machine, so only the text records them.
+//! machine before it takes a use: a server grants what it has stored. The group and the local proxy tell `join` which
+//! settings to write.
 
 use bytes::{Buf, BufMut};
 use model::acl::{InvitationId, InvitedRole};
+use model::route::Group;
 use std::fmt;
 use std::io::Read;
 use std::net::{IpAddr, SocketAddr};
@@ -22,14 +23,20 @@ const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 /// The flag of an invitation for load balancers.
 const LOAD_BALANCER: u8 = 1;
 
-/// The bit in the role's byte that asks for a hardened load balancer.
+/// The bit in the role's byte without which version 0.3 sets up a load balancer that trusts every client and label.
 ///
-/// It is no flag, because older programs ignore unknown flags, and would set up a load balancer without the stricter
-/// settings. They refuse an unknown role, and ask for an upgrade.
-const HARDENED: u8 = 0x80;
+/// Every invitation for a load balancer has it, and this version ignores it.
+const SAFE_SETTINGS: u8 = 0x80;
 
-/// The bit in the role's byte that asks for a local proxy. Older programs must not ignore it either.
+/// The bit in the role's byte that asks for a local proxy.
+///
+/// It is no flag, because older programs ignore unknown flags. They refuse an unknown role, and ask for an upgrade.
 const PROXY: u8 = 0x40;
+
+/// The bit in the role's byte that says that a group follows the flags.
+///
+/// Version 0.3 must refuse such an invitation, because it would serve the default group instead.
+const NAMES_GROUP: u8 = 0x20;
 
 /// The bytes of the length and the checksum.
 const ENVELOPE_BYTES: usize = 2 + 4;
@@ -53,8 +60,8 @@ pub struct Invitation {
     pub role: InvitedRole,
     /// Whether the machine gets a token for a load balancer.
     pub is_load_balancer: bool,
-    /// Whether that load balancer gets the stricter settings.
-    pub is_hardened: bool,
+    /// The group that this load balancer serves; `None` for the default group.
+    pub group: Option<Group>,
     /// Whether the machine opens the service ports on loopback, and serves the named virtual IPs.
     pub is_proxy: bool,
     /// The servers' port of each server, as `host:port`.
@@ -152,11 +159,14 @@ impl Invitation {
 
     fn from_fields(mut fields: &[u8]) -> Option<Invitation> {
         let role_byte = fields.try_get_u8().ok()?;
-        let role = InvitedRole::from_number((role_byte & !(HARDENED | PROXY)).into())?;
-        let is_hardened = role_byte & HARDENED != 0;
+        let role_number = role_byte & !(SAFE_SETTINGS | PROXY | NAMES_GROUP);
+        let role = InvitedRole::from_number(role_number.into())?;
         let is_proxy = role_byte & PROXY != 0;
 
         let is_load_balancer = fields.try_get_u8().ok()? & LOAD_BALANCER != 0;
+        let group =
+            if role_byte & NAMES_GROUP == 0 { None } else { Some(take_group(&mut fields)?) };
+
         let id = InvitationId(fields.try_get_u64().ok()?);
         let secret = fields.try_get_u128().ok()?;
         let (root_hash, addresses) = fields.split_first_chunk()?;
@@ -171,7 +181,7 @@ impl Invitation {
             id,
             role,
             is_load_balancer,
-            is_hardened,
+            group,
             is_proxy,
             servers,
             root_hash: *root_hash,
@@ -182,10 +192,17 @@ impl Invitation {
     /// The text, which contains the secret.
     pub(super) fn encode(&self) -> String {
         let flags = if self.is_load_balancer { LOAD_BALANCER } else { 0 };
-        let hardened = if self.is_hardened { HARDENED } else { 0 };
+        let safe_settings = if self.is_load_balancer { SAFE_SETTINGS } else { 0 };
         let proxy = if self.is_proxy { PROXY } else { 0 };
+        let names_group = if self.group.is_some() { NAMES_GROUP } else { 0 };
 
-        let mut fields = vec![self.role.number() | hardened | proxy, flags];
+        let mut fields = vec![self.role.number() | safe_settings | proxy | names_group, flags];
+        if let Some(group) = &self.group {
+            fields
+                .put_u8(u8::try_from(group.as_str().len()).expect("the name of a group is short"));
+            fields.put_slice(group.as_str().as_bytes());
+        }
+
         fields.put_u64(self.id.0);
         fields.put_u128(self.secret);
         fields.put_slice(&self.root_hash);
@@ -208,6 +225,14 @@ impl fmt::Debug for Invitation {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(out, "Invitation({})", self.id)
     }
+}
+
+/// Reads a group with its length, and advances past it.
+fn take_group(fields: &mut &[u8]) -> Option<Group> {
+    let length = fields.try_get_u8().ok()?;
+    let name = fields.split_off(..usize::from(length))?;
+
+    str::from_utf8(name).ok()?.parse().ok()
 }
 
 /// Checks the addresses that an operator has given, and adds this port where they have none.
@@ -296,15 +321,19 @@ mod tests {
     use super::*;
 
     /// Encoded by Python's `base64` and `zlib`. Invitations may last for years, so it must stay readable.
-    const TEXT: &str = "rutterinvite1_abhqeaiaaaaaaaaaaadqaaaaaaaaaaaaaaaaaaaaaaaaqcijbeeqscijbeeqscijbe\
+    const EARLIER_TEXT: &str = "rutterinvite1_abhqeaiaaaaaaaaaaadqaaaaaaaaaaaaaaaaaaaaaaaaqcijbeeqscijbeeqscijbe\
                         eqscijbeeqscijbeeqscijbeeqscijgeyc4mbogaxdcorygmydalc3hi5dcxj2ggkmvyoq";
+
+    /// The same with the bit for safe settings, which is what version 0.3 wrote for `-hardened`.
+    const TEXT: &str = "rutterinvite1_abhyeaiaaaaaaaaaaadqaaaaaaaaaaaaaaaaaaaaaaaaqcijbeeqscijbeeqscijbe\
+                        eqscijbeeqscijbeeqscijbeeqscijgeyc4mbogaxdcorygmydalc3hi5dcxj2ged2h2pc";
 
     fn sample() -> Invitation {
         Invitation {
             id: InvitationId(7),
             role: InvitedRole::Server,
             is_load_balancer: true,
-            is_hardened: false,
+            group: None,
             is_proxy: false,
             servers: vec!["10.0.0.1:8300".into(), "[::1]:1".into()],
             root_hash: [9; 32],
@@ -314,21 +343,29 @@ mod tests {
 
     #[test]
     fn the_settings_of_the_machine_are_independent() {
-        for (is_hardened, is_proxy) in [(false, true), (true, true)] {
-            let invitation = Invitation { is_hardened, is_proxy, ..sample() };
+        let longest = "g".repeat(model::route::MAX_WORD);
+
+        for (group, is_proxy) in [(None, true), (Some("inner"), false), (Some(&*longest), true)] {
+            let group = group.map(|name| name.parse().unwrap());
+            let invitation = Invitation { group, is_proxy, ..sample() };
+
             assert_eq!(Invitation::parse(&invitation.encode()), Ok(invitation));
         }
     }
 
     #[test]
-    fn a_hardened_invitation_has_a_role_that_older_programs_refuse() {
-        let hardened = Invitation { is_hardened: true, ..sample() };
-        let text = hardened.encode();
-        assert_eq!(Invitation::parse(&text), Ok(hardened));
+    fn an_earlier_invitation_for_a_load_balancer_stays_readable() {
+        assert_eq!(Invitation::parse(EARLIER_TEXT), Ok(sample()));
+    }
+
+    #[test]
+    fn an_invitation_with_a_group_has_a_role_that_older_programs_refuse() {
+        let text = Invitation { group: "inner".parse().ok(), ..sample() }.encode();
 
         let digits = &text[MARK.len() + VERSION.len()..];
         let role_byte = from_base32(digits).unwrap()[2];
-        assert_eq!(InvitedRole::from_number(role_byte.into()), None);
+        let as_version_0_3_reads_it = role_byte & !(SAFE_SETTINGS | PROXY);
+        assert_eq!(InvitedRole::from_number(as_version_0_3_reads_it.into()), None);
     }
 
     #[test]

@@ -454,7 +454,7 @@ fn a_load_balancer_joins_without_root() -> Result<()> {
 
         server.run("./rutter init -dir=node > rutter.log 2>&1 &")?;
         eventually("the server", || contains(&server.logs(), &["is ready as"]))?;
-        let invitation = server.run("./rutter invite -load-balancer -hardened 2> errors")?;
+        let invitation = server.run("./rutter invite -load-balancer 2> errors")?;
         server.run(
             "mkdir site; echo hello > site/index.html
              ./rutter run -name=web -port=8080 -service-port=10000 -- python3 -m http.server -d site 8080 > errors 2>&1 &",
@@ -465,6 +465,6 @@ fn a_load_balancer_joins_without_root() -> Result<()> {
         contains(&balancer.run(&format!("{join} -dir=/node"))?, &["cannot write", "(status 1)"])?;
 
         balancer.run(&format!("{join} -dir=node > rutter.log 2>&1 &"))?;
-        eventually("an answer", || contains(&balancer.run("curl -sS 10.0.0.2:10000")?, &["hello"]))
+        eventually("an answer", || contains(&balancer.run("curl -sS 127.0.0.1:10000")?, &["hello"]))
     })
 }

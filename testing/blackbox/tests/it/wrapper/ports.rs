@@ -76,15 +76,17 @@ fn a_route_and_prometheus_each_select_a_port() -> Result<()> {
         let mut host = site.machine("a1", 2)?;
         host.join(&server.rutter(&["invite", "-service=web", "-proxy"])?, &["-dns-port=53"])?;
         let mut edge = site.machine("edge", 5)?;
-        edge.join(&server.rutter(&["invite", "-load-balancer", "-hardened"])?, &[])?;
+        edge.join(&server.rutter(&["invite", "-load-balancer"])?, &[])?;
 
         let _program = start_program(&host)?;
         host.rutter(&["services", "find", "web", "-wait=2m"])?;
         let _prometheus = start_prometheus(&host)?;
 
-        for route in
-            ["shop.example web", "stats.example web -port=metrics", ":7000 web -port=metrics"]
-        {
+        for route in [
+            "shop.example web",
+            "stats.example web -port=metrics",
+            ":7000 web -port=metrics -group=external",
+        ] {
             host.rutter(
                 &[&["route", "set", "-wait=2m"], &Vec::from_iter(route.split(' '))[..]].concat(),
             )?;

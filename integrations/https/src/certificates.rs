@@ -197,7 +197,11 @@ fn rights<'n>(
             }
             NameHolder::Owner(service) if permissions.service_read(service.as_str()) => {
                 let denied = Problem::denied("service:write", service.as_str());
-                return Err(denied.because(format!("{name} belongs to that service")));
+                // A grant of that service would also hand over its instances and its routes.
+                let advice = "ask the owner of that service or an operator to run this command";
+                return Err(denied
+                    .because(format!("{name} belongs to that service"))
+                    .advising(advice.to_owned()));
             }
             NameHolder::Owner(_) => {
                 return Err(needs_operator(format!("{name} belongs to another service")));

@@ -123,7 +123,7 @@ impl Ranges {
                 "the catalog has {MAX_RANGES} ranges; use one of them, see `rutter vip list -format=json`"
             ),
             Failure::Denied(denied) => {
-                format!("permission denied: {denied}; {}", self.remedy(&denied))
+                format!("permission denied: {denied}; {}", self.remedy())
             }
             Failure::Other(detail) => detail,
         };
@@ -131,16 +131,12 @@ impl Ranges {
         Finding::failure("range cannot be added to the catalog", detail)
     }
 
-    /// The grant comes last, because `operator:write` also lets a machine remove servers.
-    fn remedy(&self, denied: &Denied) -> String {
+    /// No grant is advised, because `operator:write` also lets a machine remove servers.
+    fn remedy(&self) -> String {
         let mut remedy = "give a server a sink with the same `range` and `address_hold`".to_owned();
 
         if self.has_default_hold() && self.own.iter().all(Range::is_standard) {
             remedy += ", or upgrade the servers";
-        } else if let Denied::Lacks(missing) = denied
-            && let Some(grant) = self.tools.tokens.how_to_grant(missing)
-        {
-            remedy += &format!(", or else {grant}");
         }
         remedy
     }

@@ -8,7 +8,7 @@
 //! | which tokens a machine has, and which rights each carries | `tokens` |
 //! | what an invitation adds to a machine | `redemption` |
 //! | grants, revocations and the end of a machine's access | `amendments` |
-//! | the commands that give a machine a missing permission | `advice` |
+//! | what to do about a permission that a machine lacks | `advice` |
 //! | the records for machines that versions before format 19 have admitted | `adoption` |
 //!
 //! Decision 0089.

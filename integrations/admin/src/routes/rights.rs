@@ -7,6 +7,9 @@ use rutter_http::call::Call;
 use rutter_http::problem::Problem;
 use std::time::Duration;
 
+/// A grant of the other service would also hand over its instances and all its routes.
+const ASK_OWNER: &str = "ask the owner of that service or an operator to run this command";
+
 /// The command for a change of the route `name`, if the caller may make it.
 pub(crate) fn command(
     call: &Call,
@@ -40,12 +43,13 @@ fn refusal(name: &RouteName, requirement: &Requirement) -> Problem {
 
     match requirement {
         Requirement::Owner(service) => Problem::denied("service:write", service.as_str())
-            .because(format!("{root} belongs to that service")),
-        Requirement::Label(service) => {
-            Problem::denied("service:write", service.as_str()).because(format!(
+            .because(format!("{root} belongs to that service"))
+            .advising(ASK_OWNER.to_owned()),
+        Requirement::Label(service) => Problem::denied("service:write", service.as_str())
+            .because(format!(
                 "a label of that service serves {root}, or did so in the last {minutes} minutes"
             ))
-        }
+            .advising(ASK_OWNER.to_owned()),
         Requirement::Wildcard => {
             let domain = name.host().map(|host| host.without_wildcard().to_string());
             needs_operator(format!("{root} is a wildcard"))

@@ -1,5 +1,7 @@
 //! `rutter nodes`, and `rutter join` on a machine that is a member already.
 
+mod advice;
+mod groups;
 mod lent_tokens;
 mod lives;
 mod proxy;

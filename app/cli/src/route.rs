@@ -82,7 +82,7 @@ pub struct Set {
     /// Keep each client with one instance
     #[arg(long, value_name = "BOOL", default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = go_bool)]
     sticky: Option<bool>,
-    /// Use only the load balancers of this group; '*' uses all again
+    /// Serve a host only at this group's load balancers, or let them open a port to the network; '*' removes the group
     #[arg(long, value_name = "GROUP")]
     group: Option<String>,
     /// Close the connections to an instance when it loses the tag

@@ -29,8 +29,10 @@ pub struct RouteAtProxies {
     pub service: String,
     /// Only instances with this tag get traffic; empty for all instances.
     pub tag: String,
-    /// Only the load balancers of this group serve the route; empty for all.
+    /// The group of load balancers that offers the route to the network; empty if it names none.
     pub group: String,
+    /// Whether no load balancer belongs to that group. Local proxies may serve a port nevertheless, on loopback.
+    pub is_group_empty: bool,
     /// The name of the instances' port that gets the traffic; empty for their default port.
     pub target_port: String,
     /// Whether the route needs a certificate.

@@ -198,8 +198,8 @@ pub(crate) async fn has_group(context: &Context, name: &RouteName, group: &Group
 
     let replies = ask(context, hosts, &[Wanted { name: name.clone(), stored: None }]).await;
 
-    let proxies = replies.into_iter().filter_map(|reply| reply.answer).flat_map(|it| it.routes);
-    proxies.flat_map(|proxy| proxy.groups).any(|own| own == "*" || own == group.as_str())
+    let mut answers = replies.iter().filter_map(|reply| reply.answer.as_ref());
+    answers.any(|answer| verdict::is_in_group(answer, group))
 }
 
 /// The replies in the order of the hosts.
@@ -241,6 +241,12 @@ fn describe(
             route.options.target_port.as_ref().map(ToString::to_string).unwrap_or_default();
         described.https = route.options.is_https;
         described.group = route.options.group.as_ref().map(ToString::to_string).unwrap_or_default();
+
+        if let Some(group) = &route.options.group {
+            described.is_group_empty = !replies
+                .iter()
+                .any(|reply| verdict::may_be_in_group(&reply.host, reply.answer.as_ref(), group));
+        }
     }
 
     for Reply { host, answer } in replies {

@@ -454,6 +454,7 @@ declare namespace Api {
     Service: string;
     Tag: string;
     Group: string;
+    IsGroupEmpty: boolean;
     TargetPort: string;
     HTTPS: boolean;
     Proxies: RouteAtProxy[];

@@ -179,6 +179,11 @@ fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
         return Some("no load balancer is meant to serve the route".to_owned());
     }
 
+    // Local proxies serve a port whatever its group, but its clients in the network need a load balancer.
+    if route.is_group_empty {
+        return Some(format!("no load balancer of the group {} serves the route", route.group));
+    }
+
     let has_instances = outcome.after.as_ref().is_some_and(|own| own.healthy_instances > 0);
     let behind = members.iter().filter(|proxy| !is_ready(proxy, has_instances));
     listed(behind.map(|proxy| proxy.text.clone()).collect())
@@ -233,5 +238,18 @@ mod tests {
 
             assert_eq!(obstacle(&outcome, &states).as_deref(), expected, "{at_proxies:?}");
         }
+    }
+
+    #[test]
+    fn local_proxies_do_not_end_the_wait_for_a_port_with_a_group() {
+        let present = json!({
+            "Service": "db", "Group": "inner", "IsGroupEmpty": true, "Proxies": [{ "State": "serving" }],
+        });
+
+        let outcome = from_value(json!({ "After": { "Service": "db" } })).unwrap();
+        let states = from_value(json!({ "Routes": [present] })).unwrap();
+
+        let expected = "no load balancer of the group inner serves the route";
+        assert_eq!(obstacle(&outcome, &states).as_deref(), Some(expected));
     }
 }

@@ -61,11 +61,12 @@ impl Way {
         }
     }
 
-    /// Whether a proxy leads the request to an instance; `None` if it takes no route.
+    /// Whether a proxy leads the request to an instance, and the route's group exists; `None` if it takes no route.
     pub fn is_served(&self) -> Option<bool> {
         let route = self.states.body.routes.first()?;
 
-        Some(route.proxies.iter().any(|proxy| proxy.state == RouteCondition::Serving))
+        let has_proxy = route.proxies.iter().any(|proxy| proxy.state == RouteCondition::Serving);
+        Some(has_proxy && !route.is_group_empty)
     }
 
     /// The text for people. It contains colour codes, and its other parts are escaped.
@@ -123,15 +124,13 @@ fn of_route(route: &RouteAtProxies, colours: Colours) -> String {
         text += &format!(", at the port {}", escaped(&route.target_port));
     }
 
-    if route.proxies.is_empty() {
-        let of_group = if route.group.is_empty() {
-            String::new()
-        } else {
-            format!(" of the group {}", route.group)
+    if route.proxies.is_empty() || route.is_group_empty {
+        let (of_group, flag) = match &*escaped(&route.group) {
+            "" => (String::new(), String::new()),
+            group => (format!(" of the group {group}"), format!(" -group={group}")),
         };
-        let verdict = format!("no load balancer{} serves it", escaped(&of_group));
-        text +=
-            &format!("\n  {}; add one with `rutter invite -load-balancer`", colours.bad(verdict));
+        let verdict = colours.bad(format!("no load balancer{of_group} serves it"));
+        text += &format!("\n  {verdict}; add one with `rutter invite -load-balancer{flag}`");
     }
 
     // The proxies with a problem must not be among those that are left out.

@@ -109,16 +109,21 @@ async fn without_proxy(
 
     let mut findings = Vec::new();
     for (alike, state) in groups.iter().zip(states.routes) {
-        if state.proxies.iter().any(|proxy| proxy.state != RouteCondition::Left) {
+        let has_proxy = state.proxies.iter().any(|proxy| proxy.state != RouteCondition::Left);
+        if has_proxy && !state.is_group_empty {
             continue;
         }
 
         let route = &alike[0].route;
-        let of_group = route.options.group.as_ref().map(|group| format!(" of the group {group}"));
-        let detail =
-            format!("no load balancer{} serves {}", of_group.unwrap_or_default(), names(alike));
-
-        let finding = FindingKind::RouteUnserved.finding(detail);
+        let names = names(alike);
+        let finding = match &route.options.group {
+            None => FindingKind::RouteUnserved.finding(format!("no load balancer serves {names}")),
+            Some(group) => FindingKind::RouteUnserved
+                .finding(format!("no load balancer of the group {group} serves {names}"))
+                .with_remedy(format!(
+                    "add one with `rutter invite -load-balancer -group={group}`, or change the route's group"
+                )),
+        };
         findings.push(finding.about_service(route.service.as_str()));
     }
     findings

@@ -4,7 +4,7 @@ use super::Wanted;
 use crate::routes::selection;
 use api::{RouteAtProxy, RouteCondition};
 use model::Timestamp;
-use model::route::RouteName;
+use model::route::{Group, RouteName};
 use rutter_core::{
     HttpsState, ProxyAnswer, ProxyHost, ProxyReach, ProxyRoutes, RouteState, RouteSupport,
 };
@@ -23,6 +23,25 @@ pub(super) fn concerns(host: &ProxyHost, name: &RouteName) -> bool {
             RouteSupport::Ports => host.serves_service_ports && name.port().is_some(),
             RouteSupport::Outdated => host.serves_service_ports,
         },
+    }
+}
+
+/// Whether a node says that one of its load balancers belongs to a group.
+pub(super) fn is_in_group(answer: &ProxyAnswer, group: &Group) -> bool {
+    let mut groups = answer.routes.iter().flat_map(|proxy| &proxy.groups);
+
+    groups.any(|own| own == "*" || own == group.as_str())
+}
+
+/// Whether a node belongs to a group, or is a load balancer that has not told its groups.
+pub(super) fn may_be_in_group(
+    host: &ProxyHost,
+    answer: Option<&ProxyAnswer>,
+    group: &Group,
+) -> bool {
+    match answer {
+        Some(answer) => is_in_group(answer, group),
+        None => host.route_support != RouteSupport::Ports && host.reach != ProxyReach::Left,
     }
 }
 
@@ -227,6 +246,40 @@ mod tests {
             add_https(&mut at_proxy, https.as_ref(), is_needed, Timestamp(10));
 
             assert_eq!(at_proxy.state, expected, "{https:?}");
+        }
+    }
+
+    #[test]
+    fn a_local_proxy_never_stands_in_for_the_load_balancers_of_a_group() {
+        use ProxyReach::{Alive, Failed, Left};
+        use RouteSupport::{HostsAndPorts, Ports};
+
+        for (route_support, reach, own_groups, expected) in [
+            (HostsAndPorts, Alive, Some(vec!["inner"]), true),
+            (HostsAndPorts, Alive, Some(vec!["*"]), true),
+            (HostsAndPorts, Alive, Some(vec!["external"]), false),
+            (HostsAndPorts, Failed, None, true),
+            (HostsAndPorts, Left, None, false),
+            (Ports, Alive, Some(vec![]), false),
+            (Ports, Alive, None, false),
+        ] {
+            let host =
+                ProxyHost { node: "n1".into(), reach, serves_service_ports: true, route_support };
+            let answer = own_groups.map(|groups| ProxyAnswer {
+                routes: vec![ProxyRoutes {
+                    sink: "any/one".into(),
+                    is_load_balancer: route_support == HostsAndPorts,
+                    groups: groups.into_iter().map(str::to_owned).collect(),
+                    is_applied: true,
+                    routes: Vec::new(),
+                    hosts: Vec::new(),
+                }],
+                ..ProxyAnswer::default()
+            });
+
+            let found = may_be_in_group(&host, answer.as_ref(), &"inner".parse().unwrap());
+
+            assert_eq!(found, expected, "{host:?} {answer:?}");
         }
     }
 

@@ -38,10 +38,15 @@ async fn check_group(call: &Call, before: &Route, route: &Route) -> Result<(), P
         return Ok(());
     }
 
+    let name = &route.name;
+    let consequence = match name.port() {
+        // The proxies of other machines go on serving it on loopback.
+        Some(_) => format!("{name} would not be open to the network"),
+        None => format!("the change would take {name} down"),
+    };
     Err(conflict(format!(
-        "no load balancer of the group {group} responds, so the change would take {} down; nothing changed. \
-         Use -force to change it anyway",
-        route.name
+        "no load balancer of the group {group} responds, so {consequence}; nothing changed. Use -force to change it \
+         anyway"
     )))
 }
 

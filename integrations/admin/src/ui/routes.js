@@ -79,13 +79,20 @@ function states(proxies) {
   });
 }
 
-/** @type {(names: string[], signal: AbortSignal) => Promise<Map<string, Api.RouteAtProxy[]>>} */
+/** Local proxies serve a port on loopback even if its group has no load balancer. @type {(route: Api.RouteAtProxies) => Child} */
+function reach({ Proxies, Group, IsGroupEmpty }) {
+  if (!IsGroupEmpty || !Proxies.length) return states(Proxies);
+
+  return [h("div", {}, badge("critical", `no load balancer of ${short(Group)}`)), states(Proxies)];
+}
+
+/** @type {(names: string[], signal: AbortSignal) => Promise<Map<string, Api.RouteAtProxies>>} */
 async function readStates(names, signal) {
   const found = new Map();
 
   for (let first = 0; first < names.length; first += BATCH) {
     const { data } = await read("rutter/route-states", "", { route: names.slice(first, first + BATCH) }, signal);
-    for (const route of data.Routes) found.set(route.Route, route.Proxies);
+    for (const route of data.Routes) found.set(route.Route, route);
   }
   return found;
 }
@@ -94,7 +101,7 @@ async function readStates(names, signal) {
 export function routes(parameters) {
   /** The names of the routes in the table. @type {string[]} */
   let shown = [];
-  /** @type {Map<string, Api.RouteAtProxy[]>} */
+  /** @type {Map<string, Api.RouteAtProxies>} */
   let atProxies = new Map();
   const remark = h("div");
 
@@ -110,7 +117,7 @@ export function routes(parameters) {
       route.Tag ? chips([route.Tag]) : muted("any"),
       instances(route),
       certificate(route),
-      proxies ? states(proxies) : muted("unknown"),
+      proxies ? reach(proxies) : muted("unknown"),
     ];
   };
 

@@ -7,7 +7,7 @@ use blackbox::cluster::eventually;
 use blackbox::expect::contains;
 use blackbox::setup::{Machine, Site};
 
-use super::{join_again, refused, starts};
+use super::{join_again, refused, shows, starts};
 
 /// Offers the server's own HTTP API as the service `api`.
 fn offer_api(server: &mut Machine) -> Result<()> {
@@ -69,6 +69,30 @@ fn an_invited_proxy_serves_service_ports_on_loopback_and_named_virtual_ips() -> 
 
 #[test]
 #[ignore = "full tier: namespaces"]
+fn a_proxy_serves_a_port_with_a_group_but_does_not_replace_its_load_balancer() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let mut agent = site.machine("a1", 2)?;
+    offer_api(&mut server)?;
+    agent.join(&server.rutter(&["invite", "-proxy"])?, &[])?;
+
+    let wait = server.rutter(&["route", "set", ":7000", "api", "-group=inner", "-wait=3s"]);
+    let lack = "no load balancer of the group inner serves";
+    contains(&format!("{:?}", wait.err()), &[lack])?;
+
+    eventually("the port", || ask(&agent, "127.0.0.1:7000"))?;
+    ensure!(ask(&server, "10.0.0.2:7000").is_err(), "other machines reach the port");
+
+    let remedy = "invite -load-balancer -group=inner";
+    shows(&server, &["why", ":7000"], &[lack, remedy, "vip/proxy on a1 leads to 1 instance"])?;
+    ensure!(server.rutter(&["why", ":7000"]).is_err());
+    shows(&server, &["status"], &[lack, remedy])?;
+
+    server.rutter(&["route", "set", ":7000", "api", "-group=*", "-wait=1m"]).map(drop)
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
 fn a_reset_ends_the_generated_sinks_also_after_their_files_were_deleted() -> Result<()> {
     blackbox::tools::require(&["haproxy", "nft", "curl"]);
     let site = Site::new()?;
@@ -120,6 +144,7 @@ fn a_running_machine_gains_a_proxy_that_keeps_the_operators_hold_time() -> Resul
     agent.rutter(&["reload"])?;
     eventually("the refusal", || {
         let said = String::from_utf8(agent.command(&["sinks"]).output()?.stdout)?;
-        contains(&said, &["operator:write", "rutter nodes grant a1"])
+        ensure!(!said.contains("nodes grant"), "{said}");
+        contains(&said, &["operator:write", "give a server a sink with the same `range`"])
     })
 }

@@ -400,7 +400,7 @@ fn a_faulty_container_is_reported_by_name() {
     check("SERVICE_IGNORE=true", &[]);
     check("80/tcp 81/tcp", &["!container c: port 80, 81: publish it…"]);
     check("80/tcp>:1 SERVICE_81_NAME=a", &["app n1:c:80 :1", "!container c: port 81: publish it…"]);
-    check("80/tcp>:1 81/tcp>:2 SERVICE_NAME=a/b", &["!container c: SERVICE_NAME=\"a/b\": use…"]);
+    check("80/tcp>:1 81/tcp>:2 SERVICE_NAME=a/b", &["!container c: variable SERVICE_NAME: use…"]);
     check(
         &format!("80/tcp>:1 @SERVICE_A={}", "x".repeat(513)),
         &["app n1:c:80 :1", "!container c: \"a\" is omitted…"],

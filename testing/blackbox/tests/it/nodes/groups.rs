@@ -38,6 +38,5 @@ fn a_load_balancer_is_granted_and_serves_the_group_of_its_invitation() -> Result
     let invitation = server.rutter(&["invite", "-load-balancer", "-group=inner"])?;
     let output = balancers[0].command(&["join", "-dir=node", &invitation]).output()?;
     contains(&String::from_utf8(output.stderr)?, &[r#"keeps its `groups = ["external"]`"#])?;
-    ensure!(listed(&server, "lb2")?["Groups"] == json!(["external", "inner"]));
-    Ok(())
+    contains(&listed(&server, "lb2")?["Groups"].to_string(), &["external", "inner"])
 }

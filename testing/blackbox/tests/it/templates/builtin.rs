@@ -1,7 +1,7 @@
 //! The built-in templates for nginx.
 
 use super::*;
-use blackbox::cli::Cli;
+use blackbox::commands::Cli;
 
 #[test]
 fn a_built_in_template_listens_on_loopback_unless_it_is_given_an_address() -> Result<()> {

@@ -73,7 +73,7 @@ fn v8_an_assigned_port_works_and_a_taken_one_is_a_diagnostic_for_the_later_app()
         post(&apps, "duplicate", port.try_into()?)?;
         faults::wait_for_diagnostic(
             &server,
-            &["app /blocked at 0.0.0.0:15000", "app /duplicate: /first has"],
+            &["app /blocked at 127.0.0.1:15000", "app /duplicate: /first has"],
         )?;
         for _ in 0..4 {
             ensure!(page(port)?.contains(&first[0].id));

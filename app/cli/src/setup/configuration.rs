@@ -97,17 +97,13 @@ addresses {{ https = {address} }}
 ports {{ https = {port} }}
 ui_config {{ enabled = true }}
 
-# A drain of SERVICE@NODE also covers the instances that start there later.
-drain_scope = \"service\"
-
 # A new server gets its vote when it has been healthy for this long.
 autopilot {{ server_stabilization_time = \"2s\" }}
 
 # Copy these backups to another machine. `rutter init -restore` needs one of them, and the recovery secret.
 snapshot {{
-  path     = {backups}
-  interval = \"1h\"
-  keep     = 48
+  path = {backups}
+  keep = 48
 }}
 ",
         address = json!(machine.https_address),
@@ -185,8 +181,6 @@ pub struct LoadBalancer<'t> {
 }
 
 /// The HAProxy sink of an invitation with `-load-balancer`.
-///
-/// The keys' own defaults are Marathon-LB's, which existing sinks must keep. So the better values are written here.
 pub fn load_balancer(place: &Place, balancer: &LoadBalancer<'_>) -> String {
     /// HAProxy's sockets are in `run_dir`, and the path of a socket has at most 107 bytes.
     const MAX_RUN_DIR_BYTES: usize = 64;
@@ -198,7 +192,7 @@ pub fn load_balancer(place: &Place, balancer: &LoadBalancer<'_>) -> String {
     }
 
     format!(
-        "# From `rutter join`. The agent runs HAProxy, which opens the -service-port of every service.
+        "# From `rutter join`. The agent runs HAProxy, which serves the routes and the labels of its groups.
 # Edit this file, and run `rutter reload`. Joining again keeps your edits.
 
 sink \"haproxy\" \"edge\" {{
@@ -208,7 +202,7 @@ sink \"haproxy\" \"edge\" {{
 {run_dir}
   # Whether HAProxy also opens ports 80 and 443, which needs privileges.
   bind_http_https = {opens_web_ports}
-{TRAFFIC}{HARDENED_ACCESS}}}
+}}
 ",
         group = balancer.group,
         token = json!(balancer.token),
@@ -216,44 +210,6 @@ sink \"haproxy\" \"edge\" {{
         opens_web_ports = balancer.opens_web_ports,
     )
 }
-
-/// The settings of every new load balancer.
-const TRAFFIC: &str = r#"
-  # Listen on IPv6 as well as IPv4.
-  dual_stack = true
-
-  # Keep connections to instances open for further requests.
-  reuse_connections = true
-
-  # Pass each part of a response on at once, as event streams need.
-  stream_responses = true
-
-  # How long a client or an instance may be silent during a request.
-  timeout_client = "10m"
-  timeout_server = "10m"
-
-  # Log only the requests that fail.
-  log_requests = false
-
-  # Ask for a site's password at port 9091 too.
-  auth_on_appid = true
-"#;
-
-/// The further settings for access.
-const HARDENED_ACCESS: &str = r#"
-  # The networks of the proxies in front of this one. Forwarding headers from other clients are not believed.
-  trusted_proxies = []
-
-  # The services whose labels may contain HAProxy's syntax or file paths.
-  trusted_services = []
-
-  # Ask for a site's password at its service port too.
-  auth_on_all = true
-
-  # Only this machine reaches the statistics, and the port that routes by X-Marathon-App-Id.
-  admin_bind = "127.0.0.1:9090"
-  appid_bind = "127.0.0.1:9091"
-"#;
 
 /// The file of a load balancer with another token, and otherwise as its user has left it.
 ///

@@ -37,9 +37,7 @@ const HEADER: &str = "# From `-docker` of `rutter init` or `rutter join`. You ma
 
 const SOURCE: &str = r#"
 # Registers the containers that have the label or the variable SERVICE_NAME.
-source "docker" "local" {
-  explicit = true
-}
+source "docker" "local" {}
 "#;
 
 /// Drafts the file unless the machine has one, and lets the service use Docker's socket.

@@ -28,10 +28,10 @@ AmbientCapabilities=CAP_NET_ADMIN
 const CAP_NET_ADMIN: u32 = 12;
 
 /// The line that opens the service ports.
-const OPENS_PORTS: &str = "service_ports        = true";
+const OPENS_PORTS: &str = "service_ports = true";
 
-/// That line on a machine with a load balancer, whose ports on all addresses would conflict with those on loopback.
-const LEAVES_PORTS: &str = "service_ports        = false # HAProxy opens them on this machine.";
+/// That line on a machine with a load balancer, which opens the same ports on loopback.
+const LEAVES_PORTS: &str = "service_ports = false # HAProxy opens them on this machine.";
 
 /// Drafts the proxy's file, unless the machine already has a sink for virtual IPs.
 pub fn draft(installation: &mut Installation, loaded: &Loaded) {
@@ -57,7 +57,21 @@ pub fn draft(installation: &mut Installation, loaded: &Loaded) {
 pub fn yield_ports(installation: &mut Installation) {
     let Ok(text) = fs::read_to_string(installation.place.config().join(FILE)) else { return };
 
-    installation.files.insert(FILE, text.replace(OPENS_PORTS, LEAVES_PORTS));
+    installation.files.insert(FILE, without_ports(&text));
+}
+
+fn without_ports(text: &str) -> String {
+    let mut edited = String::new();
+
+    for line in text.split_inclusive('\n') {
+        // Earlier versions aligned the line with others.
+        if line.split_whitespace().eq(OPENS_PORTS.split(' ')) {
+            edited += &line.replace(line.trim(), LEAVES_PORTS);
+        } else {
+            edited += line;
+        }
+    }
+    edited
 }
 
 /// Gives the system service the capability that a newly drafted proxy needs, and records the proxy for `reset`.
@@ -103,13 +117,6 @@ fn text(ports: &str, is_privileged: bool) -> String {
 
 sink \"vip\" \"proxy\" {{
   {ports}
-  service_port_address = \"127.0.0.1\"
-
-  # Serve only named virtual IPs. With an explicit address, any service could divert this machine's traffic.
-  explicit_ranges = []
-
-  # Read all services, whatever the anonymous token may read.
-  prefer_machine_token = true
 {range}}}
 "
     )
@@ -122,4 +129,16 @@ fn may_change_network() -> bool {
     let effective = effective.and_then(|bits| u64::from_str_radix(bits.trim(), 16).ok());
 
     effective.is_some_and(|bits| bits & (1 << CAP_NET_ADMIN) != 0)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_proxy_of_any_version_leaves_its_ports_to_a_new_load_balancer() {
+        for written in [OPENS_PORTS, "service_ports        = true", LEAVES_PORTS] {
+            assert_eq!(without_ports(&text(written, false)), text(LEAVES_PORTS, false));
+        }
+    }
 }

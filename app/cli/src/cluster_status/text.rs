@@ -12,7 +12,7 @@ const MAX_SERVICES: usize = 10;
 const MAX_FINDINGS: usize = 6;
 
 /// The most characters of a finding's causes. Its remedy is never shortened.
-const MAX_CAUSE: usize = 230;
+const MAX_CAUSE: usize = 400;
 
 const NOT_SEEN: &str = "not seen";
 

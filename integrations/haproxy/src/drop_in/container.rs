@@ -6,7 +6,7 @@ use crate::standalone::{find_program, replace_file};
 use client::flags::variable;
 use net::client::{Client, Request};
 use net::secret::{SecretUrl, UrlText, header_value};
-use net::tls::Trust;
+use net::tls::{self, Trust};
 use serde_json::Value;
 use std::os::unix::fs::FileTypeExt;
 use std::os::unix::net::UnixDatagram;
@@ -166,15 +166,34 @@ pub async fn credentials() -> Result<Option<String>, String> {
     from_vault(&url, &token).await.map(Some).map_err(|why| format!("Vault cannot be read: {why}"))
 }
 
-/// The image accepts any certificate of Vault.
+/// Which certificates of Vault are accepted, by the variables of Vault's own client.
+fn vault_trust() -> Result<Trust, String> {
+    let skips = variable("VAULT_SKIP_VERIFY");
+    if skips.is_some_and(|value| matches!(&*value.to_ascii_lowercase(), "1" | "t" | "true")) {
+        return Ok(Trust::Anybody);
+    }
+
+    match variable("VAULT_CACERT") {
+        Some(file) => tls::authorities(Path::new(&file))
+            .map(Trust::Authorities)
+            .map_err(|error| format!("VAULT_CACERT: {error}")),
+        None => Ok(Trust::Authorities(tls::system_authorities())),
+    }
+}
+
 async fn from_vault(url: &str, token: &str) -> Result<String, String> {
     let url = Url::parse(url).map_err(|error| format!("{}: {error}", UrlText(url)))?;
     let url = SecretUrl::from(url);
     let mut request = Request::new(http::Method::GET, url.clone());
     let token = header_value(token).map_err(|_| "VAULT_TOKEN is no token")?;
     request.headers.insert("x-vault-token", token);
-    let client = Client::new(std::slice::from_ref(url.expose()), Trust::Anybody);
-    let mut response = client.send(request).await.map_err(|error| error.to_string())?;
+    let client = Client::new(std::slice::from_ref(url.expose()), vault_trust()?);
+    let mut response = client.send(request).await.map_err(|error| match url.expose().scheme() {
+        "https" => format!(
+            "{error}; if a private CA has issued Vault's certificate, name its file in VAULT_CACERT"
+        ),
+        _ => error.to_string(),
+    })?;
     if !response.status.is_success() {
         return Err(format!("{url}: {}", response.status));
     }

@@ -116,6 +116,9 @@ pub struct Flags {
     /// The authorities of Marathon's certificate; without them it is not checked
     #[arg(long, value_name = "FILE")]
     marathon_ca_cert: Option<PathBuf>,
+    /// Leave the passwords and their hashes in the configuration that port 9090 shows to everyone
+    #[arg(long)]
+    show_passwords: bool,
     #[command(flatten)]
     own: OwnFlags,
 }
@@ -276,7 +279,10 @@ impl Flags {
         let router = Router::new(setup, destination).with_handover();
         let mut updates = Updates::new(marathon, AppsConfigured::ByLabels, router);
         let shared = updates.shared.clone();
-        ports::serve(port, ports::Admin { config, shared: shared.clone() })?;
+        ports::serve(
+            port,
+            ports::Admin { config, shared: shared.clone(), shows_passwords: self.show_passwords },
+        )?;
         let following = async {
             if !is_polling {
                 shared.follow(events, Duration::from_secs(self.max_backoff.max(1).into())).await;

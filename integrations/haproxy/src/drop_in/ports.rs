@@ -2,6 +2,7 @@
 
 use super::updates::{Request, UpdateState};
 use crate::standalone::processes;
+use crate::templates::lines::first_word;
 use http::StatusCode;
 use http::header::{CONTENT_TYPE, HeaderValue};
 use net::http::{Body, Limits, Response, ResponseFuture, Service, Traffic};
@@ -21,6 +22,8 @@ const MAX_EVENT: usize = 1 << 20;
 pub struct Admin {
     pub config: PathBuf,
     pub shared: Arc<UpdateState>,
+    /// The flag `--show-passwords`.
+    pub shows_passwords: bool,
 }
 
 /// Receives the events that Marathon posts.
@@ -54,7 +57,8 @@ impl Service for Admin {
                 self.shared.request(Request::Reload);
                 "HAProxy is reloaded.\n".to_owned()
             }
-            "/_haproxy_getconfig" => file(&self.config),
+            "/_haproxy_getconfig" if self.shows_passwords => file(&self.config),
+            "/_haproxy_getconfig" => without_passwords(&file(&self.config)),
             "/_haproxy_getvhostmap" => file(&self.config.with_file_name("domain2backend.map")),
             "/_haproxy_getappmap" => file(&self.config.with_file_name("app2backend.map")),
             "/_haproxy_getpids" => {
@@ -84,9 +88,45 @@ impl Service for Callback {
     }
 }
 
+/// A configuration in which the lines with a password or its hash end before their arguments.
+fn without_passwords(configuration: &str) -> String {
+    let mut shown = String::with_capacity(configuration.len());
+
+    for line in configuration.split_inclusive('\n') {
+        // A line that is commented out can have a password too.
+        let (directive, arguments) = first_word(line.trim_start_matches([' ', '\t', '#']));
+        match (directive, first_word(arguments).0) {
+            ("user", _) if arguments.contains("password") => shown.push_str("  user <hidden>\n"),
+            ("stats", "auth") => shown.push_str("  stats auth <hidden>\n"),
+            _ => shown.push_str(line),
+        }
+    }
+    shown
+}
+
 fn text(status: StatusCode, text: String) -> Response {
     let mut response = Response::new(Body::whole(text));
     *response.status_mut() = status;
     response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain"));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_lines_with_passwords_are_hidden() {
+        for (line, expected) in [
+            ("  user ops password $5$salt$hash\n", "  user <hidden>\n"),
+            ("\tuser ops groups a insecure-password secret\n", "  user <hidden>\n"),
+            ("  # user old password $5$salt$hash\n", "  user <hidden>\n"),
+            ("  stats  auth ops:secret\n", "  stats auth <hidden>\n"),
+            ("  user haproxy\n", "  user haproxy\n"),
+            ("  stats enable\n", "  stats enable\n"),
+            ("backend password_10000\n", "backend password_10000\n"),
+        ] {
+            assert_eq!(without_passwords(line), expected);
+        }
+    }
 }

@@ -140,6 +140,81 @@ fn credentials_come_from_flags_files_urls_variables_and_vault() -> Result<()> {
     Ok(())
 }
 
+/// A Vault with HTTPS at port 8200. Its argument is the directory with its certificate.
+const VAULT: &str = r#"
+import http.server, socketserver, ssl, sys
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    def do_GET(self):
+        self.send_response(200)
+        body = b'{"data": {"user": "me", "pass": "secret"}}'
+        self.send_header("Content-Length", str(len(body)))
+        self.end_headers()
+        self.wfile.write(body)
+
+tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+tls.load_cert_chain(sys.argv[1] + "/cert", sys.argv[1] + "/key")
+server = socketserver.TCPServer(("127.0.0.1", 8200), Handler)
+server.socket = tls.wrap_socket(server.socket, server_side=True)
+print("listening")
+server.serve_forever()
+"#;
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn vault_gets_its_token_only_with_a_trusted_certificate() -> Result<()> {
+    on_own_machine(&["openssl", "python3"], || {
+        let files = tempfile::tempdir()?;
+        let dir = files.path().display();
+        let certificate = format!(
+            "openssl req -x509 -newkey ed25519 -nodes -subj /CN=vault -keyout {dir}/key -out {dir}/cert
+             -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE"
+        );
+        run(&Vec::from_iter(certificate.split_whitespace()))?;
+
+        let python = Launch::bare(&["-u", "-c", VAULT]).program(Path::new("python3"));
+        let vault = python.args(&[files.path()]).spawn()?;
+        vault.wait_for_output(&["listening"])?;
+
+        let site = Site::new(&[web(31000)])?;
+        site.marathon.http.require("Basic bWU6c2VjcmV0");
+        let lb = site
+            .marathon_lb(&["--dry"])
+            .env("VAULT_TOKEN", "t")
+            .env("VAULT_HOST", "127.0.0.1")
+            .env("VAULT_PORT", "8200")
+            .env("VAULT_PATH", "secret/lb");
+
+        contains(&ends(&lb, 1)?, &["Vault cannot be read", "VAULT_CACERT"])?;
+        ends(&lb.clone().env("VAULT_CACERT", files.path().join("cert")), 0)?;
+        ends(&lb.env("VAULT_SKIP_VERIFY", "true"), 0).map(drop)
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn port_9090_shows_passwords_only_on_request() -> Result<()> {
+    on_own_machine(&["haproxy"], || {
+        let hash = "$5$rutter$TGhqHXjMGerWElyeAlVd/Klr2mwHTAFL4xs23nPEa9A";
+        let labels = json!({ "HAPROXY_0_VHOST": "a", "HAPROXY_0_AUTH": format!("r:ops:{hash}") });
+        let site = Site::new(&[app("/web", 10000, labels, &[NGINX2])])?;
+        site.with_haproxy()?;
+
+        for flag in [None, Some("--show-passwords")] {
+            let flags = Vec::from_iter(["--sse", "--dont-bind"].into_iter().chain(flag));
+            let mut lb = site.marathon_lb(&flags).spawn()?;
+
+            let shown = until("port 9090", SOON, || admin("/_haproxy_getconfig"))?;
+            contains(&shown, &["userlist user_web_10000"])?;
+            ensure!(shown.contains("TGhqHXjM") == flag.is_some(), "{shown}");
+
+            lb.signal(Signal::SIGTERM)?;
+            lb.wait_end(SOON)?;
+        }
+        Ok(())
+    })
+}
+
 #[test]
 fn apps_that_share_a_port_or_host_are_published_and_reported() -> Result<()> {
     let task = ["10.0.0.1:31000".parse()?];

@@ -238,6 +238,8 @@ pub struct RouteAtEdge {
     pub modified: Index,
     /// Where its traffic ends.
     pub state: RouteState,
+    /// Whether a load balancer keeps the route's port from the network. Other proxies do not report it.
+    pub is_loopback_only: bool,
 }
 
 /// Where the traffic of a route ends at one proxy.

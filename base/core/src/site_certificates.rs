@@ -20,8 +20,9 @@ pub trait SiteCertificates: Send + Sync {
 /// What a load balancer asks for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeliveryRequest {
-    /// Whether no label can read its files. Otherwise it gets only challenges.
-    pub is_hardened: bool,
+    /// Whether it trusts no service with HAProxy's syntax, so that no label can read its files. Otherwise it gets only
+    /// challenges.
+    pub may_have_keys: bool,
     /// The groups in its settings; `*` stands for all. It gets keys for those that its machine was also granted.
     pub groups: Vec<String>,
     /// The certificates that it has, whose keys are not sent again.

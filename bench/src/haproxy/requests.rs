@@ -14,7 +14,7 @@ use testkit::wait::until_every;
 
 use super::router::Router;
 use crate::contest::{Contest, Side};
-use crate::entrants::{self, Entrant};
+use crate::entrants;
 use crate::http::{self, Connection, Pusher};
 use crate::load::Pool;
 use crate::measure::CpuClock;
@@ -32,43 +32,18 @@ const HTTP_PORT: u16 = 80;
 /// The host name that [`http::get`] sends.
 const HOST: &str = "bench";
 
-/// The keys that `rutter invite -load-balancer` gives a sink. A sink without keys has the defaults of Marathon-LB.
-const INVITED: &str = r#"
-    reuse_connections = true
-    stream_responses = true
-    log_requests = false
-    dual_stack = true
-    auth_on_appid = true
-    timeout_client = "10m"
-    timeout_server = "10m"
-"#;
-
-/// The keys that `-hardened` adds.
-const HARDENED: &str = "
-    trusted_proxies = []
-    trusted_services = []
-    auth_on_all = true
-";
-
 /// How long HAProxy may take to serve both ports, and to end its workers from before the last reload.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The pause between two probes of a HAProxy that is not ready.
 const PROBE_PAUSE: Duration = Duration::from_millis(20);
 
-/// Compares the three sets of keys with the hand-written configuration, at a service port and at a host name.
+/// Compares the sink's defaults with the hand-written configuration, at a service port and at a host name.
 pub fn run() -> Result<()> {
-    let mut sinks = entrants::rutters(|| Balancer::of_sink(INVITED))?;
-    sinks.push(Entrant {
-        name: "hardened".to_owned(),
-        process: Balancer::of_sink(&format!("{INVITED}{HARDENED}"))?,
-    });
-    sinks.push(Entrant { name: "without keys".to_owned(), process: Balancer::of_sink("")? });
+    let sinks = entrants::rutters(Balancer::of_sink)?;
     let by_hand = Balancer::by_hand()?;
 
-    println!(
-        "  the CPU time is HAProxy's; \"rutter\" has the keys of a newly invited load balancer"
-    );
+    println!("  the CPU time is HAProxy's");
     for (operation, port) in
         [("a request to a service port", SERVICE_PORT), ("a request to a host name", HTTP_PORT)]
     {
@@ -96,10 +71,10 @@ enum Author {
 }
 
 impl Balancer {
-    /// A HAProxy that a sink with these keys controls.
-    fn of_sink(keys: &str) -> Result<Balancer> {
+    /// A HAProxy that a sink with its defaults controls.
+    fn of_sink() -> Result<Balancer> {
         Balancer::start(|origin_port| {
-            let router = Router::at_default_ports(keys)?;
+            let router = Router::at_default_ports("")?;
 
             let service_port = format!("-service-port={SERVICE_PORT}");
             register(&router, origin_port, &["-name=by-port", &service_port, "-protocol=http"])?;

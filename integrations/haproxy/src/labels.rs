@@ -7,7 +7,7 @@ mod syntax;
 mod table;
 mod values;
 
-pub use syntax::without_syntax;
+pub use syntax::{needing_trust, needs_trust};
 pub use table::{LABELS, Label};
 pub use values::host_doubt;
 
@@ -83,8 +83,6 @@ pub enum Ignored {
     Pointless(String),
     /// The value was probably not meant so.
     Doubtful(String),
-    /// The label has HAProxy's syntax or a file's path, and the operator has not allowed that for its app.
-    Untrusted(Text),
 }
 
 impl Ignored {
@@ -162,14 +160,6 @@ impl fmt::Display for Ignored {
             Ignored::NoPort(name, index) => {
                 return write!(f, "label {}: the app has no port {index}", escaped(name));
             }
-            Ignored::Untrusted(name) => {
-                return write!(
-                    f,
-                    "label {}: it is ignored, because it has HAProxy's syntax or the path of a file; to allow it, add \
-                     the service to the sink's `trusted_services`",
-                    escaped(name)
-                );
-            }
             Ignored::Unknown(name) => name,
         };
         write!(f, "label {}: there is no such label", escaped(name))?;
@@ -204,7 +194,8 @@ fn shown(value: &str) -> String {
     if short.len() < value.len() { format!("{short:?}…") } else { format!("{short:?}") }
 }
 
-fn escaped(name: &str) -> String {
+/// The name of a label in a message.
+pub fn escaped(name: &str) -> String {
     name.chars().take(MAX_SHOWN).flat_map(char::escape_debug).collect()
 }
 

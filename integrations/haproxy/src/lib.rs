@@ -3,7 +3,7 @@
 //! | step | module | pure |
 //! |---|---|---|
 //! | settings of the block | `settings` | yes |
-//! | settings → what `join` and `doctor` say of them | `review` | no |
+//! | settings → whether this machine can run them, for `join` | `review` | no |
 //! | settings → the end of their HAProxy, for `reset` | `cleanup` | no |
 //! | view → apps with their tasks | `apps` | yes |
 //! | apps, labels and the routes of the catalog → routes | `routes` | yes |
@@ -44,6 +44,7 @@ mod standalone;
 mod templates;
 mod version;
 
+pub use labels::needs_trust;
 #[doc(hidden)] // For the tests of sources.
 pub use served::{ready_servers, ready_servers_of};
 
@@ -54,7 +55,6 @@ use sinks::SinkFactory;
 pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     check_machine: review::check_machine,
-    advise: review::advise,
     clean_up: cleanup::clean_up,
     programs: drop_in::PROGRAMS,
     commands: &[Command::of::<cli::Haproxy>(

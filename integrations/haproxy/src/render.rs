@@ -99,7 +99,7 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
         push_binds(&mut binds, text, None);
     }
     for (text, route) in texts.into_iter().map(|text| (text, None)).chain(frontends) {
-        let text = frontend::completed(text, &options.traffic);
+        let text = frontend::completed(text, route, &options.traffic);
         push_binds(&mut binds, &text, route);
         sections.push(Section { text, backend: None });
     }

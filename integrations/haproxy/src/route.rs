@@ -5,7 +5,7 @@ use catalog::InstanceKey;
 use model::route::RouteName;
 use model::{AppCheck, Text};
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 /// The backend without servers, for the names of routes that lead nowhere on this load balancer.
@@ -51,8 +51,10 @@ pub struct Route {
     pub certificate: Option<String>,
     /// `HAPROXY_{n}_BIND_OPTIONS`.
     pub bind_options: Option<String>,
-    /// `HAPROXY_{n}_BIND_ADDR`.
+    /// `HAPROXY_{n}_BIND_ADDR`, or the sink's `service_port_address`.
     pub bind_address: String,
+    /// Whether no group publishes its port here, so that the port opens at `service_port_address`.
+    pub is_unpublished: bool,
     /// `HAPROXY_{n}_AUTH`.
     pub auth: Option<Auth>,
     /// `HAPROXY_{n}_HTTP_BACKEND_PROXYPASS_PATH`.
@@ -164,6 +166,29 @@ impl Route {
     /// See [`Lane::keys`]; none for the route of a label.
     pub fn lookup_keys(&self) -> &[String] {
         self.lane.as_ref().map_or(&[], |lane| &lane.keys)
+    }
+
+    /// Moves its port to the sink's `service_port_address`, because no group publishes the port here.
+    pub fn unpublish(&mut self, address: IpAddr) {
+        self.is_unpublished = true;
+        self.bind_address = match address {
+            IpAddr::V4(ip) if ip.is_unspecified() => "*".to_owned(),
+            IpAddr::V4(ip) => ip.to_string(),
+            IpAddr::V6(ip) => format!("[{ip}]"),
+        };
+    }
+
+    /// Whether only this machine reaches its port.
+    pub fn is_on_loopback(&self) -> bool {
+        sinks::outside::hosts::address(&self.bind_address).is_some_and(|ip| ip.is_loopback())
+    }
+
+    /// The address at which nobody else may have its port.
+    ///
+    /// An unpublished port claims all addresses. So it can be published at any time, and it never takes loopback from a
+    /// local instance that listens on all addresses.
+    pub fn claimed_address(&self) -> &str {
+        if self.is_unpublished { "*" } else { &self.bind_address }
     }
 
     /// Removes its own frontend. The backend keeps its name, and is still reached by host, path or app id.

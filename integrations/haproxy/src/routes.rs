@@ -6,7 +6,8 @@
 //! then those that are not suspended, then those with the older definition.
 //!
 //! An app that does not get everything is published with its last good definition, or not at all if it has none. The
-//! same happens if its labels are wrong, or if HAProxy refuses them.
+//! same happens if its labels are wrong, or if HAProxy refuses them. An app with a label that is not trusted is
+//! withheld instead, whatever it had before.
 //!
 //! `variants` adds what only some tasks of an app declare, and `vacancies` keeps the routes that have lost their tasks.
 //!
@@ -35,11 +36,12 @@ use super::app::{App, Definition};
 use super::route::Route;
 use super::settings::Options;
 use crate::diagnostic::EdgeDiagnostic;
+use crate::labels;
 use assigned::assign;
 use claims::{Claim, Holders, claims_of};
 use memory::Held;
 use model::{Owner, Text};
-use plan::{Plan, may_choose_ports, plan};
+use plan::{Plan, Rejection, is_withheld, may_choose_ports, plan};
 use rutter_core::Finding;
 use sinks::ports::Owners;
 use std::borrow::Cow;
@@ -48,6 +50,9 @@ use std::sync::Arc;
 
 /// The most labels without effect that are reported, because each message suggests a similar name.
 const MAX_IGNORED: usize = 100;
+
+/// The most labels that the report of a withheld app names.
+const MAX_UNTRUSTED: usize = 10;
 
 /// How often the distribution is repeated for apps that cannot move. If one would still be left out, no app gets what
 /// another has.
@@ -101,7 +106,10 @@ pub fn routes_on_machine(
     owners: &Owners,
     domains: &Domains,
 ) -> Routed {
-    let absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
+    let mut absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
+    // Nobody could correct the labels of an app that is gone.
+    absent.retain(|app| !is_withheld(app, &app.definition, options));
+
     let disagreeing = apps.iter().filter(|app| !app.variants.is_empty());
     let split: Vec<App> = disagreeing.flat_map(|app| variants::split(app, options)).collect();
 
@@ -205,7 +213,7 @@ impl Routed {
             used.held.claims.iter().any(|claim| claim.denial(name, owners).is_some())
         };
         let gives_way = |route: &Route| {
-            let port = Claim::Port(route.port, route.bind_address.clone());
+            let port = Claim::Port(route.port, route.claimed_address().to_owned());
             route.is_vacant && port.denial(route.app_name(), owners).is_some()
         };
 
@@ -276,6 +284,25 @@ struct Router<'a> {
     has_conflicts: bool,
 }
 
+/// Why an app is not published with a definition.
+enum Unusable {
+    /// Its labels are wrong, or HAProxy refuses them.
+    Faulty(Finding),
+    /// See [`Rejection::Untrusted`].
+    Untrusted(Vec<Text>),
+}
+
+impl From<Rejection> for Unusable {
+    fn from(rejection: Rejection) -> Unusable {
+        match rejection {
+            Rejection::Mistakes(errors) => {
+                Unusable::Faulty(Finding::bad_input("label cannot be used", errors.join("; ")))
+            }
+            Rejection::Untrusted(labels) => Unusable::Untrusted(labels),
+        }
+    }
+}
+
 /// A plan that gets what it claims.
 type Given<'a> = (Plan<'a>, Vec<(Claim, usize)>);
 
@@ -284,7 +311,11 @@ impl Router<'_> {
     fn plan<'a>(&mut self, app: &'a App) -> Option<Plan<'a>> {
         match self.try_plan(app, &app.definition) {
             Ok(plan) => Some(plan).filter(|plan| !plan.is_empty()),
-            Err(why) => {
+            Err(Unusable::Untrusted(labels)) => {
+                self.withhold(app, &labels);
+                None
+            }
+            Err(Unusable::Faulty(why)) => {
                 let plan = self.last_good(app);
                 self.diagnose(app, why, plan.is_some());
                 plan
@@ -296,15 +327,14 @@ impl Router<'_> {
         &self,
         app: &'a App,
         definition: &Arc<Definition>,
-    ) -> Result<Plan<'a>, Finding> {
+    ) -> Result<Plan<'a>, Unusable> {
         let assigned = self.memory.assigned(&app.id);
-        let mut plan = plan(app, definition, self.options, assigned)
-            .map_err(|errors| Finding::bad_input("label cannot be used", errors.join("; ")))?;
+        let mut plan = plan(app, definition, self.options, assigned)?;
         if let Some(reason) = self.memory.refusal(&app.id, definition)
             && !plan.ports.is_empty()
         {
             let detail = reason.replace(char::is_control, " ");
-            return Err(Finding::bad_input("app is refused", detail));
+            return Err(Unusable::Faulty(Finding::bad_input("app is refused", detail)));
         }
         plan.finish();
 
@@ -339,6 +369,25 @@ impl Router<'_> {
         if !is_published {
             self.left_out.insert(app.id.clone());
         }
+    }
+
+    /// Reports an app whose labels with these names are not trusted.
+    fn withhold(&mut self, app: &App, untrusted: &[Text]) {
+        let names =
+            Vec::from_iter(untrusted.iter().take(MAX_UNTRUSTED).map(|name| labels::escaped(name)));
+        let subject =
+            if app.variant_of.is_some() { "some of its instances are" } else { "the app is" };
+
+        // `rutter status` cuts a long message, so the remedy comes before the explanation.
+        let message = format_args!(
+            "{subject} withheld; remove the label {}, or add {:?} to the sink's `trusted_services`. The label has HAProxy's \
+             syntax or the path of a file, and a load balancer that trusts a service gets no private keys",
+            names.join(", "),
+            app.name().as_str(),
+        );
+
+        self.report(app, "label is not trusted", message);
+        self.left_out.insert(app.id.clone());
     }
 
     fn report(&mut self, app: &App, cause: &'static str, message: impl std::fmt::Display) {

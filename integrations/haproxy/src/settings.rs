@@ -6,7 +6,7 @@ mod options;
 pub mod traffic;
 
 pub use check::check;
-pub use options::{Dialect, Options, Runtime, Shortage, Surroundings};
+pub use options::{Dialect, Options, Runtime, Shortage, Surroundings, has_group};
 pub use traffic::{Traffic, Trusted};
 
 use gocompat::settings::{Key, Settings};
@@ -70,11 +70,6 @@ pub const CHECK_HOST: Key = Key::truth(
     "whether HAProxy's checks send the app's first host name in the `Host` header, instead of the task's address",
     false,
 );
-pub const AUTH_ON_ALL: Key = Key::truth(
-    "auth_on_all",
-    "whether `HAPROXY_{n}_AUTH` also protects the app's own port and port 9091",
-    false,
-);
 pub const ADMIN_ALLOW: Key = Key::texts_or(
     "admin_allow",
     "the networks that may read the configuration and signal a reload on port 9090",
@@ -87,12 +82,17 @@ pub const HTTPS_BIND: Key =
 pub const APPID_BIND: Key = Key::text_or(
     "appid_bind",
     "the address and port at which HAProxy routes requests by their `X-Marathon-App-Id` header",
-    "*:9091",
+    "127.0.0.1:9091",
 );
 pub const ADMIN_BIND: Key = Key::text_or(
     "admin_bind",
     "the address and port at which HAProxy serves its statistics",
-    DEFAULT_ADMIN_BIND,
+    "127.0.0.1:9090",
+);
+pub const SERVICE_PORT_ADDRESS: Key = Key::text_or(
+    "service_port_address",
+    "the address of the service ports and routes to ports that no group publishes; `0.0.0.0` opens all of them to the network",
+    LOOPBACK,
 );
 pub const RUNTIME: Key = Key::text_or(
     "runtime",
@@ -154,8 +154,8 @@ pub const RELOAD_INTERVAL: Key = Key::duration(
 
 /// The default of [`CONFIG`].
 pub const DEFAULT_CONFIG: &str = "/etc/haproxy/haproxy.cfg";
-/// The default of [`ADMIN_BIND`].
-pub const DEFAULT_ADMIN_BIND: &str = "0.0.0.0:9090";
+/// The default of [`SERVICE_PORT_ADDRESS`].
+pub const LOOPBACK: &str = "127.0.0.1";
 /// The default of [`SSL_CERTS`].
 pub const DEFAULT_CERTIFICATE: &str = "/etc/ssl/cert.pem";
 
@@ -177,8 +177,6 @@ pub const KEYS: &[Key] = &[
     KEEP_EMPTY,
     CHECKS,
     CHECK_HOST,
-    AUTH_ON_ALL,
-    traffic::AUTH_ON_APPID,
     traffic::TRUSTED_PROXIES,
     traffic::TRUSTED_SERVICES,
     traffic::REUSE_CONNECTIONS,
@@ -197,6 +195,7 @@ pub const KEYS: &[Key] = &[
     HTTPS_BIND,
     APPID_BIND,
     ADMIN_BIND,
+    SERVICE_PORT_ADDRESS,
     RUNTIME,
     MAXCONN,
     MIN_SERV_PORT_IP_PER_TASK,

@@ -176,6 +176,7 @@ impl Block {
             open_files: Some(process.open_files()),
             has_own_user: process.has_own_user(),
             has_ipv6: ports::is_free((Ipv6Addr::UNSPECIFIED, 0).into()),
+            has_ipv6_loopback: ports::is_free((Ipv6Addr::LOCALHOST, 0).into()),
         };
         Options::new(&self.name, &self.settings, surroundings)
     }

@@ -92,7 +92,7 @@ fn compose(view: &View, granted: KeyGrant, request: &DeliveryRequest) -> Deliver
     let belongs_to =
         |group: &Group| request.groups.iter().any(|own| own == "*" || own == group.as_str());
     let serves = |group: Option<&Group>| {
-        request.is_hardened && granted.covers(group) && group.is_none_or(belongs_to)
+        request.may_have_keys && granted.covers(group) && group.is_none_or(belongs_to)
     };
 
     let mut certificates = Vec::new();

@@ -59,8 +59,6 @@ pub struct Integration {
     pub sinks: &'static [sinks::SinkFactory],
     /// Whether this machine can run its sink with these settings. `join` asks before it uses an invitation.
     pub check_machine: fn(&Settings) -> sink_review::Fitness,
-    /// The better settings that its sink lacks.
-    pub advise: fn(&Settings) -> Vec<sink_review::Advice>,
     /// Removes what its sink with these settings has left running on this machine. `reset` calls it once the agent has
     /// stopped.
     pub clean_up: fn(&Settings) -> Result<sink_review::Cleanup, sink_review::CleanupError>,
@@ -98,7 +96,6 @@ impl Integration {
             sources: &[],
             sinks: &[],
             check_machine: |_| sink_review::Fitness::Fit,
-            advise: |_| Vec::new(),
             clean_up: |_| Ok(sink_review::Cleanup::default()),
             commands: &[],
             join_providers: &[],

@@ -1,7 +1,6 @@
 //! What an integration says about one of its configured sinks, without running it.
 
 use crate::Integration;
-use rutter_core::{Component, Finding, FindingKind};
 use std::path::PathBuf;
 
 pub use sinks::Configured;
@@ -15,24 +14,6 @@ pub enum Fitness {
     Doubtful(String),
     /// It cannot work. The text has the cause, and what to do.
     Unfit(String),
-}
-
-/// Settings that a sink should have, but does not get by default, because that would change existing sinks.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Advice {
-    /// What the settings are for.
-    pub topic: Topic,
-    /// The lines that the sink's block lacks, such as `dual_stack = true`. There is at least one.
-    pub lines: Vec<String>,
-}
-
-/// What the settings of an [`Advice`] are for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Topic {
-    /// They are those of a newly invited load balancer.
-    NewDefaults,
-    /// They are those of `invite -load-balancer -hardened`.
-    Hardening,
 }
 
 /// What was found of a sink whose agent has stopped.
@@ -60,34 +41,6 @@ pub fn clean_up(sink: &Configured) -> Result<Cleanup, CleanupError> {
 /// Checks whether this machine can run a sink. It may run programs, and blocks meanwhile.
 pub fn fitness(sink: &Configured) -> Fitness {
     owner(sink).map_or(Fitness::Fit, |integration| (integration.check_machine)(&sink.settings))
-}
-
-/// The advice for a sink.
-pub fn advice(sink: &Configured) -> Vec<Advice> {
-    owner(sink).map_or_else(Vec::new, |integration| (integration.advise)(&sink.settings))
-}
-
-/// The advice for a sink as findings, which only `doctor` shows.
-pub fn findings(sink: &Configured) -> Vec<Finding> {
-    let component = Component::Sink(format!("{}/{}", sink.factory.kind, sink.name));
-
-    let mut findings = Vec::new();
-    for Advice { topic, lines } in advice(sink) {
-        let detail = match topic {
-            Topic::NewDefaults => {
-                format!("{component} lacks the better defaults of a newly invited load balancer")
-            }
-            Topic::Hardening => format!("{component} is not hardened"),
-        };
-        let remedy = format!(
-            "set `{}` in the sink's block, and run `rutter reload` on that node",
-            lines.join("`, `")
-        );
-
-        let finding = FindingKind::Advice.finding(detail).with_remedy(remedy);
-        findings.push(finding.about_component(component.clone()));
-    }
-    findings
 }
 
 fn owner(sink: &Configured) -> Option<&'static Integration> {

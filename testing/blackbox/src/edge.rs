@@ -25,6 +25,19 @@ pub const TOOLS: &[&str] = &["haproxy", "nginx", "wrk"];
 /// The configuration file of HAProxy.
 pub const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
 
+/// The keys with which the sink writes the same frontends and backends as Marathon-LB, except for passwords.
+pub const AS_MARATHON_LB: &str = r#"
+    trusted_services = ["*"]
+    trusted_proxies = ["*"]
+    stream_responses = false
+    dual_stack = false
+    appid_bind = "*:9091"
+    service_port_address = "0.0.0.0"
+"#;
+
+/// The key that lets the labels of every app carry HAProxy's syntax.
+pub const TRUSTS_ALL: &str = r#"trusted_services = ["*"]"#;
+
 /// The node of the agent and HAProxy, as in the tutorials.
 pub const ROUTER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 168, 59, 1));
 

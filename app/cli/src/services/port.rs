@@ -78,7 +78,8 @@ impl ServicePortFlags {
 #[derive(Args)]
 #[command(
     long_about = "A service port is the fixed port at which the HAProxy sink and the TCP proxy of every host offer a \
-                  service. The command prints the port of a service, and exits with 2 if it has none. With PORT it \
+                  service on loopback. A load balancer opens it to the network if the service's label HAPROXY_GROUP names \
+                  its group. The command prints the port of a service, and exits with 2 if it has none. With PORT it \
                   reserves that port first, and without NAME it lists all service ports.",
     after_help = "Examples:\n  $ rutter services port web 0\n  $ rutter services port web -release"
 )]

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testkit::wait::until_every;
 
-use super::{HARDENED, HOST, HTTP_PORT, INVITED, succeed};
+use super::{HOST, HTTP_PORT, succeed};
 use crate::haproxy::router::Router;
 use crate::http::Connection;
 use crate::load;
@@ -72,7 +72,7 @@ impl Site {
             Server::backends(2)
         })?;
         let router = network.within(|| {
-            let router = Router::at_default_ports(&format!("{INVITED}{HARDENED} maxconn = 2000"))?;
+            let router = Router::at_default_ports("maxconn = 2000")?;
             fill(&router, certificates, ports[0])?;
             Ok(router)
         })?;

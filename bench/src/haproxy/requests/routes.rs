@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail, ensure};
 use testkit::rng::Rng;
 
-use super::{Author, Balancer, CONNECTIONS, HOST, HTTP_PORT, INVITED, SERVICE_PORT, register};
+use super::{Author, Balancer, CONNECTIONS, HOST, HTTP_PORT, SERVICE_PORT, register};
 use crate::contest::{Contest, Side};
 use crate::entrants;
 use crate::haproxy::router::Router;
@@ -66,7 +66,7 @@ pub fn requests() -> Result<()> {
 
 fn balancer(shape: Shape) -> Result<Balancer> {
     Balancer::start(|origin_port| {
-        let router = Router::at_default_ports(&format!("{INVITED} maxconn = 2000"))?;
+        let router = Router::at_default_ports("maxconn = 2000")?;
 
         // A balancer counts as ready when this port responds too.
         let service_port = format!("-service-port={SERVICE_PORT}");

@@ -1,36 +1,34 @@
 //! The labels that carry HAProxy's own syntax or the path of a file.
 //!
-//! With such a label, one service can take another's requests or make HAProxy read any file. So an operator can limit
-//! them to `trusted_services`.
+//! With such a label, one service can take another's requests or make HAProxy read any file. So only the sink's
+//! `trusted_services` may have them.
 
-use super::{Ignored, indexed, values};
+use super::{indexed, values};
 use crate::templates::{self, quote};
-use model::{HAPROXY_PREFIX as PREFIX, TextMap};
+use model::{HAPROXY_PREFIX as PREFIX, Text, TextMap};
 use std::net::IpAddr;
 
-/// The labels without those that carry syntax, each of which is added to `ignored`.
-pub fn without_syntax(labels: &TextMap, ignored: &mut Vec<Ignored>) -> TextMap {
-    let mut removed: Vec<String> = Vec::new();
+/// Whether a label carries HAProxy's syntax or the path of a file, so that a sink withholds its app unless the app is in
+/// `trusted_services`. The case of the name does not count.
+pub fn needs_trust(name: &str, value: &str) -> bool {
+    port_needing_trust(&name.to_ascii_uppercase(), value).is_some()
+}
 
-    for (name, value) in labels {
-        let Some((_, key)) = name.strip_prefix(PREFIX).and_then(indexed) else { continue };
-        if !has_syntax(key, value.trim()) {
-            continue;
-        }
+/// The names of the labels of one port that [need trust](needs_trust). The names must be in capitals.
+pub fn needing_trust(labels: &TextMap, index: usize) -> impl Iterator<Item = &Text> {
+    let of_port = labels
+        .pairs()
+        .iter()
+        .filter(move |(name, value)| port_needing_trust(name, value) == Some(index));
 
-        ignored.push(Ignored::Untrusted(name.clone()));
-        removed.push(name.to_string());
+    of_port.map(|(name, _)| name)
+}
 
-        // Without its path, the app would get all requests for its hosts, which it has not asked for.
-        if key == "PATH"
-            && let Some(port) = name.strip_suffix("_PATH")
-        {
-            removed.push(format!("{port}_VHOST"));
-        }
-    }
+/// The index of the label's port, if the label needs trust.
+fn port_needing_trust(name: &str, value: &str) -> Option<usize> {
+    let (index, key) = indexed(name.strip_prefix(PREFIX)?)?;
 
-    let kept = labels.pairs().iter().filter(|(name, _)| !removed.iter().any(|it| **it == **name));
-    kept.cloned().collect()
+    has_syntax(key, value.trim()).then_some(index)
 }
 
 /// Whether the label `HAPROXY_{n}_KEY` with this value is more than plain data.
@@ -100,18 +98,10 @@ mod tests {
     }
 
     #[test]
-    fn hosts_go_with_the_path_that_limits_them() {
-        let labels = [
-            ("HAPROXY_0_PATH", "-m reg ^/a"),
-            ("HAPROXY_0_VHOST", "a.example"),
-            ("HAPROXY_1_VHOST", "b.example"),
-        ];
-        let labels = labels.into_iter().map(|(name, value)| (name.into(), value.into())).collect();
-        let mut ignored = Vec::new();
-
-        let kept = without_syntax(&labels, &mut ignored);
-
-        assert_eq!(**kept.pairs(), [("HAPROXY_1_VHOST".into(), "b.example".into())]);
-        assert_eq!(ignored, [Ignored::Untrusted("HAPROXY_0_PATH".into())]);
+    fn only_the_label_of_a_port_can_need_trust() {
+        assert!(needs_trust("haproxy_1_ssl_cert", "/a.pem"));
+        assert!(!needs_trust("HAPROXY_1_SSL_CERT", " "));
+        assert!(!needs_trust("HAPROXY_SSL_CERT", "/a.pem"));
+        assert!(!needs_trust("HAPROXY_GROUP", "external"));
     }
 }

@@ -69,7 +69,7 @@ fn truth(port: &mut PortLabels, value: &str) -> bool {
 #[rustfmt::skip]
 pub const LABELS: &[Label] = &[
     of_app("HAPROXY_GROUP", "names, by comma", "none",
-        "the groups of routers that publish the app; without one, only a router with the group `*` does"),
+        "the groups of routers that publish the app, and open its ports to the network"),
     of_port("HAPROXY_{n}_GROUP", "names, by comma", "`HAPROXY_GROUP`",
         "the groups of routers that publish this port",
         |port, value| { port.groups = Some(list(value)); Ok(()) }),
@@ -80,7 +80,7 @@ pub const LABELS: &[Label] = &[
         "the port that HAProxy opens",
         |port, value| { port.port = Some(number(value)?); Ok(()) }),
     of_port("HAPROXY_{n}_BIND_ADDR", "address", "`*`",
-        "the address at which the port is opened",
+        "the address at which a router of the port's groups opens it",
         |port, value| { port.route.bind_address = address(value)?; Ok(()) }),
     of_port("HAPROXY_{n}_BIND_OPTIONS", "text", "none",
         "more words for HAProxy's `bind` line of the port",

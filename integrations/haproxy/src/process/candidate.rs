@@ -190,6 +190,10 @@ impl Candidate {
     pub fn harm(&self, loaded: &[BindLine]) -> Option<Fault> {
         let open = if self.omitted.is_empty() { Vec::new() } else { bind_lines(&self.files.text) };
         let closes_working_port = |omitted: &Omitted| {
+            if self.costs_only_itself(omitted, &open) {
+                return false;
+            }
+
             // A template can give a shared frontend another name.
             let is_shared = self
                 .configuration
@@ -223,6 +227,24 @@ impl Candidate {
         self.configuration
             .has_vacant_port(&self.troubled)
             .then(|| Fault { text, ..Fault::default() })
+    }
+
+    /// Whether a blocked port must not hold up a file, even if it moves from another address.
+    fn costs_only_itself(&self, omitted: &Omitted, open: &[BindLine]) -> bool {
+        // It is only the IPv6 counterpart of a line that opens.
+        let is_counterpart = omitted.address.starts_with("[::")
+            && open.iter().any(|line| line.section == omitted.section);
+
+        // A route of the catalog has no last good version, so it would hold up all other changes.
+        let is_of_route = || {
+            let mut own =
+                self.configuration.frontends.iter().filter(|it| it.name == omitted.section);
+            own.any(|frontend| {
+                self.configuration.backends().any(|it| it.is_lane && it.name == frontend.backend)
+            })
+        };
+
+        matches!(omitted.reason, Obstacle::Port(_)) && (is_counterpart || is_of_route())
     }
 }
 

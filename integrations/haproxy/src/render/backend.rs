@@ -39,8 +39,8 @@ fn http_rules(port: &Port<'_>, values: &Values<'_>, text: &mut String) -> Result
     if port.options.traffic.streams_responses {
         text.push_str("  option http-no-delay\n");
     }
-    if port.options.auth_on_all {
-        text.extend(port.password_rule(None));
+    if port.options.traffic.guards_backends {
+        text.extend(port.password_rule());
     }
     if let Some(path) = &route.proxypass_path {
         let mut values = values.clone();

@@ -1,11 +1,11 @@
 //! The beginning of the file: our own `global` section, the head, and the statistics of port 9090.
 
-use super::frontend::ipv6_bind;
+use super::frontend::{ALL_ADDRESSES, ipv6_bind};
 use super::shared::write;
 use super::sites;
 use crate::configuration::Section;
 use crate::process::user;
-use crate::settings::{DEFAULT_ADMIN_BIND, Options, Traffic};
+use crate::settings::{Options, Traffic};
 use crate::templates::{Templates, Values, lines, quote};
 use std::time::Duration;
 
@@ -20,11 +20,14 @@ defaults http from all
 const LOG_ONLY_FAILURES: &str = "  option httplog\n  option dontlog-normal\n";
 
 /// The line of `global` which says that no label in the file can read another file.
-const HARDENED: &str = "  # Hardened: no label carries HAProxy's syntax.\n";
+///
+/// Keep its words: after an upgrade, the sink must recognise the file of release 0.3, or it would wait for its keys.
+const NO_SYNTAX: &str = "  # Hardened: no label carries HAProxy's syntax.\n";
 
-/// Whether a hardened sink has written a configuration. Only our own section counts, since a label can write any comment.
-pub fn is_hardened(text: &str) -> bool {
-    text.split_once("\n  description rutter ").is_some_and(|(global, _)| global.contains(HARDENED))
+/// Whether a sink that trusts no service has written a configuration. Only our own section counts, since a label can
+/// write any comment.
+pub fn has_only_plain_labels(text: &str) -> bool {
+    text.split_once("\n  description rutter ").is_some_and(|(global, _)| global.contains(NO_SYNTAX))
 }
 
 /// The sections before those of apps. The first is `global`, to which the configuration adds its own description.
@@ -102,12 +105,12 @@ fn global(options: &Options, has_own_user: bool) -> String {
     // No `chroot`: the socket of the system's log would be missing in it.
     let user =
         if has_own_user { format!("  user {0}\n  group {0}\n", user::NAME) } else { String::new() };
-    let hardened = if options.traffic.is_hardened() { HARDENED } else { "" };
+    let marker = if options.traffic.trusts_no_service() { NO_SYNTAX } else { "" };
     format!(
         "\
 # Written by rutter for its sink \"haproxy\" \"{name}\". It replaces this file when the catalog changes.
 global
-{hardened}  stats socket {socket} mode 600 level admin expose-fd listeners
+{marker}  stats socket {socket} mode 600 level admin expose-fd listeners
   stats timeout 60s
   hard-stop-after {hard_stop_after}s
   mworker-max-reloads 100000
@@ -153,9 +156,7 @@ pub fn default_options(templates: &Templates) -> String {
 fn statistics(options: &Options) -> String {
     let mut binds = format!("  bind {}\n", quote::join([options.admin_bind.as_str()]));
     if options.traffic.is_dual_stack {
-        // The default of this key is written as an IPv4 address, but means all addresses.
-        let wildcard = binds.replace(DEFAULT_ADMIN_BIND, "*:9090");
-        binds += &ipv6_bind(&wildcard).unwrap_or_default();
+        binds += &ipv6_bind(&binds, ALL_ADDRESSES).unwrap_or_default();
     }
 
     let name: String = options.name.bytes().map(url_encoded).collect();
@@ -187,5 +188,18 @@ fn url_encoded(byte: u8) -> String {
             char::from(byte).into()
         }
         byte => format!("%%{byte:02X}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_file_of_release_0_3_is_known_to_have_only_plain_labels() {
+        let marker = "  # Hardened: no label carries HAProxy's syntax.\n";
+
+        assert!(has_only_plain_labels(&format!("global\n{marker}\n  description rutter a\n")));
+        assert!(!has_only_plain_labels(&format!("global\n  description rutter a\n{marker}")));
     }
 }

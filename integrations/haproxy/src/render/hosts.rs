@@ -69,11 +69,6 @@ pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
         return Ok(PortRules { https: https(port, &mut values)?, ..rules });
     }
     if is_first {
-        // With `auth_on_all`, the backend asks for the password.
-        if port.options.traffic.auth_on_appid && !port.options.auth_on_all {
-            rules.app.requests.extend(port.password_rule(Some(&port.app_id_condition())));
-        }
-
         let host = port.route.hosts.first().map_or("", String::as_str);
         values.set(Placeholder::Hostname, Value::Word(host));
         // A map file has no quotes.

@@ -220,28 +220,25 @@ impl<'a> Port<'a> {
     }
 
     /// The authentication that the shared frontends require.
+    ///
+    /// Where the backend asks for the password, they ask too only if one of their templates for passwords is replaced,
+    /// because that template may have further restrictions.
     pub fn frontend_auth(&self) -> Option<&Auth> {
-        if self.options.auth_on_all { None } else { self.route.auth.as_ref() }
+        let auth = self.route.auth.as_ref()?;
+
+        let mut replaced =
+            self.own.keys().copied().chain(self.options.templates.keys().map(String::as_str));
+        let is_needed =
+            !self.options.traffic.guards_backends || replaced.any(|name| name.contains("_AUTH"));
+        is_needed.then_some(auth)
     }
 
-    /// The rule that asks for the port's password, if it has one. `condition` limits the rule to some requests.
-    pub fn password_rule(&self, condition: Option<&str>) -> Option<String> {
+    /// The backend's rule that asks for the port's password, if it has one.
+    pub fn password_rule(&self) -> Option<String> {
         let realm = quote::join([self.route.auth.as_ref()?.realm.as_str()]);
-        let is_known = format!("{{ http_auth(user_{}) }}", self.route.backend);
+        let backend = &self.route.backend;
 
-        Some(match condition {
-            Some(condition) => {
-                format!("  http-request auth realm {realm} if {condition} !{is_known}\n")
-            }
-            None => format!("  http-request auth realm {realm} unless {is_known}\n"),
-        })
-    }
-
-    /// The condition that a request names this app in the header for port 9091.
-    pub fn app_id_condition(&self) -> String {
-        let words = self.app_id.flags.iter().chain(&self.app_id.values);
-
-        format!("{{ hdr(x-marathon-app-id) -i {} }}", quote::join(words.map(String::as_str)))
+        Some(format!("  http-request auth realm {realm} unless {{ http_auth(user_{backend}) }}\n"))
     }
 
     /// The values of all placeholders that are the same in all templates.

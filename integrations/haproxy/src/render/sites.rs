@@ -65,7 +65,7 @@ impl SharedPort {
 /// The value of `{sslCerts}` for the hosts of routes. The operator's certificates come first, so one stays the default.
 pub fn all_certificates(options: &Options) -> String {
     let own = certificates(&options.ssl_certs);
-    if !options.traffic.is_hardened() || options.ssl_certs.len() > MAX_BESIDE_LIST {
+    if !options.traffic.trusts_no_service() || options.ssl_certs.len() > MAX_BESIDE_LIST {
         return own;
     }
 
@@ -133,7 +133,7 @@ pub fn redirect_rule(options: &Options) -> String {
 
 /// The rule that fails the health check of a new load balancer until it has all certificates.
 pub fn readiness_rule(options: &Options) -> String {
-    if !options.traffic.is_hardened() || !options.bind_http_https {
+    if !options.traffic.trusts_no_service() || !options.bind_http_https {
         return String::new();
     }
 

@@ -10,7 +10,7 @@ pub fn labels(port: &Port<'_>) -> Vec<EdgeDiagnostic> {
     let is_tcp = !route.is_http;
     let has_no_host = route.hosts.is_empty();
     let is_open = has_no_host
-        && !port.options.auth_on_all
+        && !port.options.traffic.guards_backends
         && !route.templates.values().any(|it| it.contains("http_auth"));
     let mode = "it needs the mode http";
     let host = "it needs the mode http and a host";

@@ -21,7 +21,7 @@ pub fn assign(plan: &mut Plan<'_>, holders: &Holders, options: &Options) {
         let index = port.route.index;
         let endpoint = plan.app.tasks.iter().find_map(|task| task.address(&identities, index));
         let Some(endpoint) = endpoint else { continue };
-        let address = &port.route.bind_address;
+        let address = port.route.claimed_address();
         let is_free =
             |port: &u16| !own.contains(port) && holders.is_free(&plan.app.id, *port, address);
         let is_full = !(first..=last).any(|port| is_free(&port));

@@ -27,13 +27,13 @@ pub enum Claim {
 impl Claim {
     /// The ports that a route opens. HAProxy would share one with another app without a word.
     fn ports(route: &Route) -> Vec<Claim> {
-        let own = format!("{}:{}", route.bind_address, route.port);
+        let own = format!("{}:{}", route.claimed_address(), route.port);
         let mut binds =
             Vec::from_iter((!route.templates.contains_key("FRONTEND_HEAD")).then_some(own));
         // servicerouter's redirect is meant to open port 80 again.
         for (_, text) in route.templates.iter().filter(|(name, _)| !name.contains("REDIRECT")) {
             let text = text
-                .replace("{bindAddr}", &route.bind_address)
+                .replace("{bindAddr}", route.claimed_address())
                 .replace("{servicePort}", &route.port.to_string());
             binds.extend(
                 arguments(&text.replace('{', " {"), "bind")

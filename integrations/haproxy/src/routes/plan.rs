@@ -1,11 +1,12 @@
 //! The ports of an app as its labels publish them, before it is known whether it gets them.
 
 use super::super::app::{App, Definition, Kind};
-use super::super::labels::{self, AppLabels, Ignored, PortLabels};
+use super::super::labels::{self, Ignored, PortLabels};
 use super::super::route::Route;
 use super::super::settings::{Dialect, Options};
 use super::checks;
 use super::claims::Claim;
+use model::Text;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -36,7 +37,17 @@ pub struct PlannedPort {
     pub is_assigned: bool,
 }
 
-/// Reads the labels of an app. An error means that the definition cannot be used.
+/// Why a definition cannot be used.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Rejection {
+    /// What is wrong with its labels. An earlier definition may stand in for it.
+    Mistakes(Vec<String>),
+    /// The names of its labels that need a trust which the app lacks. Such a label may be what protects the app, so no
+    /// other definition may stand in.
+    Untrusted(Vec<Text>),
+}
+
+/// Reads the labels of an app.
 ///
 /// `assigned` has the ports that were chosen for the app before. The plan has no ports if this router publishes none.
 pub fn plan<'a>(
@@ -44,8 +55,9 @@ pub fn plan<'a>(
     definition: &Arc<Definition>,
     options: &Options,
     assigned: &BTreeMap<usize, u16>,
-) -> Result<Plan<'a>, Vec<String>> {
-    let mut labels = read_labels(app, definition, options);
+) -> Result<Plan<'a>, Rejection> {
+    let mut labels = labels::read(&definition.labels, definition.service_ports.len());
+    let is_trusted = options.traffic.trusted_services.includes(app.name());
     let mut plan = Plan {
         app,
         definition: Arc::clone(definition),
@@ -54,25 +66,30 @@ pub fn plan<'a>(
         refused_hosts: Vec::new(),
     };
     let mut errors = Vec::new();
+    let mut untrusted = Vec::new();
+
     for (index, service_port) in definition.service_ports.iter().enumerate() {
         let mut port = labels.ports.remove(&index).unwrap_or_default();
         let groups = port.groups.as_ref().unwrap_or(&labels.groups);
+        let has_group = !groups.is_empty();
 
         // A service with a port of its own needs no label. With a group, it is limited to the routers of that group.
         let has_own_port = definition.kind == Kind::Service && *service_port > 0;
-        let is_for_all = has_own_port && groups.is_empty();
-        if !is_for_all && !is_published(groups, options) {
+        let is_for_all = has_own_port && !has_group;
+        if !is_for_all && !is_selected(groups, options) {
             continue;
         }
+
         plan.ignored.extend(port.doubts.drain(..).map(Ignored::Doubtful));
-        // Before there was a label for it, a port was disabled by empty templates.
-        let is_empty = |name| port.route.templates.get(name).is_some_and(|it| it.trim().is_empty());
-        if !port.is_enabled.unwrap_or(!options.strict)
-            || is_empty("FRONTEND_HEAD") && is_empty("BACKEND_HEAD")
-        {
+        if !is_enabled(&port, options) {
             continue;
         }
+
         errors.append(&mut port.errors);
+        if !is_trusted {
+            untrusted.extend(labels::needing_trust(&definition.labels, index).cloned());
+        }
+
         let number = port.port.unwrap_or(*service_port);
         let chosen = assigned.get(&index).copied().filter(|port| is_in_range(*port, options));
         let may_choose = definition.kind == Kind::App && app.variant_of.is_none();
@@ -81,7 +98,17 @@ pub fn plan<'a>(
         port.route.app = app.id.clone();
         port.route.variant_of = app.variant_of.clone();
         port.route.index = index;
-        plan.add(port, is_assigned, options);
+
+        let Some(mut planned) = plan.complete(port, is_assigned, options) else { continue };
+        errors.extend(unenforced_password(&planned.route, options));
+        if !has_group {
+            plan.ignored.extend(planned.keep_from_network(options));
+        }
+        plan.ports.push(planned);
+    }
+
+    if !untrusted.is_empty() {
+        return Err(Rejection::Untrusted(untrusted));
     }
     if !plan.is_empty() {
         plan.ignored.append(&mut labels.ignored);
@@ -89,31 +116,53 @@ pub fn plan<'a>(
     if errors.is_empty() {
         return Ok(plan);
     }
+
     // All at once, so that they can be corrected at once.
     let others = plan.ignored.iter().chain(&labels.ignored).take(MAX_OTHERS);
     errors.extend(others.map(Ignored::to_string));
-    Err(errors)
+    Err(Rejection::Mistakes(errors))
 }
 
-/// The labels of a definition, as far as the operator trusts its app.
-fn read_labels(app: &App, definition: &Definition, options: &Options) -> AppLabels {
-    let ports = definition.service_ports.len();
-    if options.traffic.trusted_services.includes(app.name()) {
-        return labels::read(&definition.labels, ports);
+/// Whether this router withholds the tasks with this definition, because one of their labels is not trusted.
+pub fn is_withheld(app: &App, definition: &Arc<Definition>, options: &Options) -> bool {
+    // This runs for every app after each change, and few apps have such a label.
+    let mut all = definition.labels.pairs().iter();
+    if !all.any(|(name, value)| labels::needs_trust(name, value)) {
+        return false;
     }
 
-    let mut untrusted = Vec::new();
-    let mut read = labels::read(&labels::without_syntax(&definition.labels, &mut untrusted), ports);
-    read.ignored.append(&mut untrusted);
-    read
+    matches!(plan(app, definition, options, &BTreeMap::new()), Err(Rejection::Untrusted(_)))
 }
 
-/// Whether a router publishes what has these groups.
-fn is_published(groups: &[String], options: &Options) -> bool {
+/// Whether a router serves what has these groups.
+fn is_selected(groups: &[String], options: &Options) -> bool {
     if options.dialect == Dialect::Servicerouter && options.groups.is_empty() {
         return groups.is_empty();
     }
     options.groups.iter().any(|own| own == "*" || groups.contains(own))
+}
+
+fn is_enabled(port: &PortLabels, options: &Options) -> bool {
+    // Before there was a label for it, a port was disabled by empty templates.
+    let is_empty = |name| port.route.templates.get(name).is_some_and(|it| it.trim().is_empty());
+    let has_no_sections = is_empty("FRONTEND_HEAD") && is_empty("BACKEND_HEAD");
+
+    port.is_enabled.unwrap_or(!options.strict) && !has_no_sections
+}
+
+/// The error for a password that HAProxy cannot ask for. A template may use the password itself.
+fn unenforced_password(route: &Route, options: &Options) -> Option<String> {
+    let is_unenforced = route.auth.is_some()
+        && !route.is_http
+        && !route.templates.values().any(|text| text.contains("http_auth"));
+
+    (is_unenforced && options.traffic.guards_backends).then(|| {
+        format!(
+            "label {}: HAProxy cannot ask for a password in mode tcp; set {}=http, or remove the password",
+            route.label("AUTH"),
+            route.label("MODE")
+        )
+    })
 }
 
 /// Whether an app has ports that may be chosen after those of its tasks.
@@ -133,7 +182,13 @@ fn is_in_range(port: u16, options: &Options) -> bool {
 }
 
 impl Plan<'_> {
-    fn add(&mut self, labels: Box<PortLabels>, is_assigned: bool, options: &Options) {
+    /// Decides the mode and the check of a port. Returns `None` if nothing could reach the port.
+    fn complete(
+        &mut self,
+        labels: Box<PortLabels>,
+        is_assigned: bool,
+        options: &Options,
+    ) -> Option<PlannedPort> {
         let PortLabels { is_http, check_index, mut route, .. } = *labels;
         let index = route.index;
         let has_port = route.port > 0 || is_assigned;
@@ -187,9 +242,9 @@ impl Plan<'_> {
             if !route.is_http {
                 self.ignore(index, "MODE", "tcp needs a port; set", "PORT");
             }
-            return;
+            return None;
         }
-        self.ports.push(PlannedPort { route, is_assigned });
+        Some(PlannedPort { route, is_assigned })
     }
 
     /// Removes what has no effect without another label.
@@ -289,6 +344,26 @@ impl PlannedPort {
     /// Whether a port must be chosen for it.
     pub fn needs_port(&self) -> bool {
         self.is_assigned && self.route.port == 0
+    }
+
+    /// Moves a port without a group to the sink's `service_port_address`. Returns a note if that overrules a label.
+    ///
+    /// An address alone does not publish a port, because it does not say on which load balancers.
+    fn keep_from_network(&mut self, options: &Options) -> Option<Ignored> {
+        let address = options.service_port_address?;
+        let route = &mut self.route;
+
+        // The label may narrow what the key allows.
+        let has_label = route.bind_address != "*";
+        if route.is_on_loopback() || (has_label && address.is_unspecified()) {
+            return None;
+        }
+
+        route.unpublish(address);
+        has_label.then(|| {
+            let label = route.label("BIND_ADDR");
+            Ignored::Pointless(format!("label {label}: it has no effect without HAPROXY_GROUP"))
+        })
     }
 }
 

@@ -4,7 +4,7 @@
 
 use super::claims::Holders;
 use super::lanes::{self, Demand, Lanes, Selector, Usage};
-use super::{Domains, checks, servers};
+use super::{Domains, checks, servers, variants};
 use crate::app::{App, Definition, Kind};
 use crate::apps::MAX_UNREACHABLE;
 use crate::apps::datacenters::Place;
@@ -12,14 +12,14 @@ use crate::apps::members::{Members, Selection, lacks_service_port};
 use crate::configuration::hex;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::route::{Lane, NOWHERE, Route, cleaned, lookup_key};
-use crate::settings::Options;
+use crate::settings::{Options, has_group};
 use catalog::routes::StoredRoute;
 use catalog::{IfCached, InstanceKey, View};
 use model::route::{Path, PortName, RouteName};
 use model::{Folded, Index, ServiceName, Tenant, Text};
 use sha1::{Digest, Sha1};
 use sinks::ports::Owners;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -39,6 +39,8 @@ pub struct Stored {
     pub domains: Domains,
     /// The tags of the lanes.
     pub lanes: Lanes,
+    /// The services of which an instance is missing in the lanes, because one of its labels is not trusted.
+    pub withheld: BTreeSet<Text>,
     /// The instances that cannot be reached.
     pub diagnostics: Vec<EdgeDiagnostic>,
 }
@@ -83,6 +85,8 @@ pub struct Context<'a> {
     pub lanes: &'a Lanes,
     /// See [`Demand::busy`].
     pub busy: &'a BTreeSet<String>,
+    /// The groups of this agent's other HAProxy sinks.
+    pub sibling_groups: &'a [String],
 }
 
 /// What the routes of a pool have in common: everything that is in the text of a backend.
@@ -136,7 +140,11 @@ impl Stored {
             }
 
             for (profile, positions) in pools {
-                let pool = Pool::new(service, profile, &members, context.options);
+                let mut pool = Pool::new(service, profile, &members, context.options);
+                // A port has a pool of its own.
+                pool.is_unpublished =
+                    pool.port > 0 && !names_own_group(&rows[positions[0]].route, context.options);
+
                 stored.add_pool(&pool, positions, &rows, context);
             }
             stored.diagnostics.extend(members.unreachable.into_iter().map(EdgeDiagnostic::from));
@@ -225,6 +233,24 @@ impl Stored {
         }
     }
 
+    /// Takes the instances out of the lanes that are withheld for a label. A route must be no way around that label.
+    pub fn withhold(&mut self, apps: &[App], options: &Options) {
+        if self.backends.is_empty() {
+            return;
+        }
+
+        let withheld: HashSet<&InstanceKey> =
+            apps.iter().flat_map(|app| variants::withheld_instances(app, options)).collect();
+        for lane in &mut self.backends {
+            let before = lane.servers.len();
+            lane.servers.retain(|server| !withheld.contains(&server.instance));
+
+            if lane.servers.len() < before {
+                self.withheld.insert(lane.app_name().clone());
+            }
+        }
+    }
+
     /// The backends that have changed since `before`; `None` if more has changed than servers and the lanes of hosts.
     pub fn changed_backends(&self, before: &Stored) -> Option<Vec<Route>> {
         let has_same_names = self.routes.len() == before.routes.len()
@@ -245,7 +271,9 @@ impl Stored {
         {
             // A port is closed with its last instance.
             let opens_alike = new.port == 0 || servers::is_served(old) == servers::is_served(new);
-            if old.backend != new.backend || !opens_alike {
+            let has_same_address =
+                old.bind_address == new.bind_address && old.is_unpublished == new.is_unpublished;
+            if old.backend != new.backend || !opens_alike || !has_same_address {
                 return None;
             }
             changed.push(new.clone());
@@ -270,24 +298,38 @@ impl Placed {
 fn placement_without_lane(
     StoredRoute { route, is_service_port, .. }: &StoredRoute,
     holders: &Holders<'_>,
-    Context { view, options, .. }: &Context<'_>,
+    Context { view, options, sibling_groups, .. }: &Context<'_>,
 ) -> IfCached<Option<Placement>> {
-    let is_in_group =
-        route.options.group.as_ref().is_none_or(|group| {
-            options.groups.iter().any(|own| own == "*" || own == group.as_str())
-        });
-    if !is_in_group || (route.name.host().is_some() && !options.bind_http_https) {
+    let port = route.name.port().map(u16::from);
+
+    if let Some(group) = &route.options.group
+        && !options.is_in_group(group.as_str())
+    {
+        // A group publishes a port, and must not take it from this machine's own programs. But only the load balancers of
+        // that group must serve it, so an obstacle is no failure here.
+        let stays_open = port.is_some_and(|port| holders.obstacle(port).is_none())
+            && !route.is_hidden()
+            && !has_group(sibling_groups, group.as_str());
+        return Ok((!stays_open).then_some(Placement::Elsewhere));
+    }
+
+    if port.is_none() && !options.bind_http_https {
         return Ok(Some(Placement::Elsewhere));
     }
     if route.is_hidden() {
         return Ok(Some(Placement::Hidden));
     }
 
-    let Some(port) = route.name.port().map(u16::from) else { return Ok(None) };
+    let Some(port) = port else { return Ok(None) };
     if *is_service_port && !lacks_service_port(view, &route.service, port)? {
         return Ok(Some(Placement::ServicePort));
     }
     Ok(holders.obstacle(port).map(Placement::Refused))
+}
+
+/// Whether a route's `-group` names a group of this load balancer.
+fn names_own_group(route: &model::route::Route, options: &Options) -> bool {
+    route.options.group.as_ref().is_some_and(|group| options.is_in_group(group.as_str()))
 }
 
 /// The id under which the backends of a pool are planned. No app has it: services are in lower case, and the ids of
@@ -346,6 +388,8 @@ struct Pool<'a> {
     /// The name of the service, with only those characters that mean nothing to HAProxy.
     plain_name: String,
     port: u16,
+    /// See [`Route::is_unpublished`].
+    is_unpublished: bool,
     service: &'a Folded,
     profile: &'a Profile,
     members: &'a Members,
@@ -370,7 +414,17 @@ impl<'a> Pool<'a> {
         let name = if is_unique { plain_name.clone() } else { format!("{plain_name}.{digest}") };
 
         let port = profile.only.as_ref().and_then(RouteName::port).map_or(0, u16::from);
-        Pool { name, digest, plain_name, port, service, profile, members, options }
+        Pool {
+            name,
+            digest,
+            plain_name,
+            port,
+            is_unpublished: false,
+            service,
+            profile,
+            members,
+            options,
+        }
     }
 
     /// The name of the port's frontend, which is that of a service port.
@@ -400,7 +454,7 @@ impl<'a> Pool<'a> {
 
         // A connection has no cookie, so its client is known only by its address.
         let balance = if is_sticky && is_tcp { "source" } else { "roundrobin" };
-        let route = Route {
+        let mut route = Route {
             app: app_id(&self.name),
             variant_of: Some(self.service.text().clone()),
             port: self.port,
@@ -413,6 +467,12 @@ impl<'a> Pool<'a> {
             lane: Some(Box::new(lane)),
             ..Route::default()
         };
+
+        if self.is_unpublished
+            && let Some(address) = self.options.service_port_address
+        {
+            route.unpublish(address);
+        }
 
         let tasks = selector.map(|tag| self.members.tasks(self.selection(tag))).unwrap_or_default();
         let app = App { tasks, ..App::default() };

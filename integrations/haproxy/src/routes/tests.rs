@@ -1,5 +1,6 @@
 //! The rules, each with the apps that show it.
 
+mod defaults;
 mod laws;
 mod ports;
 mod vacancies;

@@ -6,21 +6,30 @@
 
 use super::claims::{Claim, Holders};
 use super::is_for_router;
-use super::plan::Plan;
-use crate::app::{App, Definition};
+use super::plan::{Plan, is_withheld};
+use crate::app::{App, Definition, Kind};
 use crate::configuration::hex;
 use crate::route::Route;
 use crate::settings::Options;
+use catalog::InstanceKey;
 use model::Text;
 use sha1::{Digest, Sha1};
+use std::collections::HashSet;
 use std::sync::Arc;
 
 /// An app whose tasks disagree, as one app for each set of labels that is meant for this router.
 pub fn split(app: &App, options: &Options) -> Vec<App> {
-    let whole = App { variants: Vec::new(), ..app.clone() };
+    let mut whole = App { variants: Vec::new(), ..app.clone() };
 
-    let others = app.variants.iter().map(|variant| &variant.definition);
-    let mut published = [&app.definition].into_iter().chain(others).filter_map(|definition| {
+    // Tasks serve the labels of other tasks too, which would be a way around a label that is not trusted.
+    let withheld = withheld_instances(app, options);
+    whole.tasks.retain(|task| !withheld.contains(&task.instance));
+
+    // The sets that are not trusted come last, and are only reported.
+    let mut definitions = Vec::from_iter(definitions(app));
+    definitions.sort_by_cached_key(|definition| is_withheld(app, definition, options));
+
+    let mut published = definitions.into_iter().filter_map(|definition| {
         let app = App { definition: Arc::clone(definition), ..whole.clone() };
         is_for_router(&app, options).then_some(app)
     });
@@ -29,7 +38,7 @@ pub fn split(app: &App, options: &Options) -> Vec<App> {
     let Some(first) = published.next() else { return vec![whole] };
 
     // The further sets share their tasks: a host that two of them declare must survive the loss of either.
-    let mut tasks = app.tasks.clone();
+    let mut tasks = whole.tasks.clone();
     tasks.retain(|task| app.definition_of(&task.instance) != &first.definition);
 
     let further = published.map(|variant| App {
@@ -42,6 +51,24 @@ pub fn split(app: &App, options: &Options) -> Vec<App> {
     let mut apps: Vec<App> = further.collect();
     apps.push(first);
     apps
+}
+
+/// The rows of the tasks that get no traffic, because a label is not trusted.
+pub fn withheld_instances<'a>(app: &'a App, options: &Options) -> HashSet<&'a InstanceKey> {
+    let withheld = Vec::from_iter(definitions(app).filter(|it| is_withheld(app, it, options)));
+    if withheld.is_empty() {
+        return HashSet::new();
+    }
+
+    // In Marathon, the present labels are meant for the older tasks too.
+    let is_whole_app = app.definition.kind == Kind::App && withheld.contains(&&app.definition);
+
+    let instances = app.tasks.iter().map(|task| &task.instance);
+    instances.filter(|it| is_whole_app || withheld.contains(&app.definition_of(it))).collect()
+}
+
+fn definitions(app: &App) -> impl Iterator<Item = &Arc<Definition>> {
+    [&app.definition].into_iter().chain(app.variants.iter().map(|variant| &variant.definition))
 }
 
 /// The id of a variant, which is the same on every load balancer and after a restart.
@@ -63,7 +90,7 @@ pub fn yield_to_siblings(plan: &mut Plan<'_>, holders: &Holders, options: &Optio
     }
 
     for route in plan.ports.iter_mut().map(|port| &mut port.route) {
-        if holders.sibling_has(app, &Claim::Port(route.port, route.bind_address.clone())) {
+        if holders.sibling_has(app, &Claim::Port(route.port, route.claimed_address().to_owned())) {
             route.close_port();
         }
 

@@ -52,6 +52,11 @@ pub fn check(settings: &Settings) -> Vec<String> {
             refuse(key, text, &format!("is also the value of {}", other.name));
         }
     }
+    let address = settings.text(&SERVICE_PORT_ADDRESS);
+    if address.parse::<IpAddr>().is_err() {
+        let what = "is no IP address; use one of this machine, or \"0.0.0.0\" for all";
+        refuse(&SERVICE_PORT_ADDRESS, address, what);
+    }
     if Runtime::parse(settings.text(&RUNTIME)).is_none() {
         refuse(&RUNTIME, settings.text(&RUNTIME), "must be \"dynamic\", \"slots\" or \"none\"");
     }
@@ -102,6 +107,17 @@ mod tests {
     fn check(line: &str, expected: &[&str]) {
         let block = gocompat::hcl::parse(&format!("groups = [\"external\"]\n{line}")).unwrap();
         assert_eq!(super::check(&Settings::read("sink", block, KEYS).unwrap()), expected);
+    }
+
+    #[test]
+    fn the_address_of_service_ports_has_no_port() {
+        check(r#"service_port_address = "::1""#, &[]);
+        check(
+            r#"service_port_address = "10.0.0.1:80""#,
+            &[
+                "service_port_address: \"10.0.0.1:80\" is no IP address; use one of this machine, or \"0.0.0.0\" for all",
+            ],
+        );
     }
 
     #[test]

@@ -4,7 +4,7 @@ use super::*;
 use crate::templates::{self, Texts};
 use gocompat::settings::Settings;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 
 /// Something that the default settings need, and that many machines lack.
@@ -63,13 +63,14 @@ pub struct Options {
     pub keep_empty: bool,
     pub checks: bool,
     pub check_host: bool,
-    pub auth_on_all: bool,
     pub traffic: Traffic,
     pub admin_allow: Vec<String>,
     pub http_bind: String,
     pub https_bind: String,
     pub appid_bind: String,
     pub admin_bind: String,
+    /// Where the ports open that no group publishes; `None` if Marathon-LB's rule applies, which publishes every port.
+    pub service_port_address: Option<IpAddr>,
     pub runtime: Runtime,
     pub maxconn: usize,
     /// Whether `maxconn` is not the default.
@@ -112,6 +113,8 @@ pub struct Surroundings {
     pub has_own_user: bool,
     /// Whether the kernel can open IPv6 sockets.
     pub has_ipv6: bool,
+    /// Whether the machine has the address `::1`.
+    pub has_ipv6_loopback: bool,
 }
 
 impl Options {
@@ -120,6 +123,8 @@ impl Options {
         let text = |key| settings.text(key).to_owned();
         let texts = |key| settings.texts(key).to_vec();
         let port = |key| u16::try_from(settings.whole(key)).unwrap_or_default();
+
+        let traffic = Traffic::new(settings, &surroundings);
         let Surroundings {
             http,
             environment,
@@ -127,7 +132,7 @@ impl Options {
             socket,
             open_files,
             has_own_user,
-            has_ipv6,
+            ..
         } = surroundings;
 
         let texts_of_templates = templates::replacements(&environment, &template_files);
@@ -152,13 +157,15 @@ impl Options {
             keep_empty: settings.truth(&KEEP_EMPTY),
             checks: settings.truth(&CHECKS),
             check_host: settings.truth(&CHECK_HOST),
-            auth_on_all: settings.truth(&AUTH_ON_ALL),
-            traffic: Traffic::new(settings, has_ipv6),
+            traffic,
             admin_allow: texts(&ADMIN_ALLOW),
             http_bind: text(&HTTP_BIND),
             https_bind: text(&HTTPS_BIND),
             appid_bind: text(&APPID_BIND),
             admin_bind: text(&ADMIN_BIND),
+            service_port_address: Some(
+                settings.text(&SERVICE_PORT_ADDRESS).parse().unwrap_or(Ipv4Addr::LOCALHOST.into()),
+            ),
             runtime: Runtime::parse(settings.text(&RUNTIME)).unwrap_or_default(),
             maxconn: usize::try_from(settings.whole(&MAXCONN)).unwrap_or_default(),
             is_maxconn_set: settings.whole(&MAXCONN) != DEFAULT_MAXCONN,
@@ -182,6 +189,11 @@ impl Options {
         self.dialect != Dialect::Sink
     }
 
+    /// Whether this router belongs to a group.
+    pub fn is_in_group(&self, group: &str) -> bool {
+        has_group(&self.groups, group)
+    }
+
     /// Whether a route stays in the configuration when it loses its last task, and is closed at run time instead.
     pub fn keeps_vacant_routes(&self) -> bool {
         !self.is_standalone() && !self.keep_empty && self.runtime != Runtime::None
@@ -202,6 +214,11 @@ impl Options {
             Shortage::HttpsPort => !self.has_own_certificates && !redirects_to_https,
         }
     }
+}
+
+/// Whether a value of the key `groups` includes a group.
+pub fn has_group(groups: &[String], group: &str) -> bool {
+    groups.iter().any(|own| own == "*" || own == group)
 }
 
 impl Runtime {
@@ -245,6 +262,19 @@ mod tests {
         assert!(!options.has_own_certificates && !options.is_maxconn_set);
         assert_eq!(options.own_app.as_deref(), Some("lb"));
         assert_eq!(options.templates["FRONTEND_BACKEND_GLUE"], "  default_backend {backend}\n");
+    }
+
+    #[test]
+    fn a_block_with_only_its_groups_trusts_nobody_and_opens_only_the_web_ports_to_the_network() {
+        let block = gocompat::hcl::parse(r#"groups = ["external"]"#).unwrap();
+        let settings = Settings::read("sink", block, KEYS).unwrap();
+
+        let options = Options::new("edge", &settings, Surroundings::default());
+
+        assert!(options.traffic.trusts_no_service() && options.traffic.guards_backends);
+        assert_eq!(options.traffic.trusted_proxies, Trusted::Only(Vec::new()));
+        assert_eq!([options.admin_bind, options.appid_bind], ["127.0.0.1:9090", "127.0.0.1:9091"]);
+        assert_eq!(options.service_port_address, Some(Ipv4Addr::LOCALHOST.into()));
     }
 
     #[test]

@@ -1,8 +1,9 @@
 //! The keys for how HAProxy passes requests on, and whom it trusts.
 //!
-//! Each default is Marathon-LB's behaviour, so that existing sinks keep it. `rutter join` writes better values for a new
-//! load balancer (decision 0084).
+//! The keys' defaults are the safe values. The commands that replace other programs have no keys, and behave as
+//! Marathon-LB does (decision 0084).
 
+use super::Surroundings;
 use gocompat::settings::{Key, Settings};
 use std::time::Duration;
 
@@ -15,34 +16,32 @@ const WEEK: Duration = Duration::from_secs(7 * 86_400);
 pub const REUSE_CONNECTIONS: Key = Key::truth(
     "reuse_connections",
     "whether HAProxy keeps its HTTP connections to tasks open for further requests",
-    false,
+    true,
 );
 pub const STREAM_RESPONSES: Key = Key::truth(
     "stream_responses",
     "whether each part of a response is passed on at once, instead of up to 200 ms later",
-    false,
+    true,
 );
 pub const LOG_REQUESTS: Key = Key::truth(
     "log_requests",
     "whether each HTTP request is logged to `/dev/log`, instead of only the failed requests",
-    true,
+    false,
 );
 pub const DUAL_STACK: Key = Key::truth(
     "dual_stack",
-    "whether the address `*` and the default of `admin_bind` stand for IPv6 as well as IPv4",
-    false,
+    "whether the address `*` and the default of `service_port_address` stand for IPv6 as well as IPv4",
+    true,
 );
-pub const AUTH_ON_APPID: Key =
-    Key::truth("auth_on_appid", "whether `HAPROXY_{n}_AUTH` also protects port 9091", false);
 pub const TRUSTED_PROXIES: Key = Key::texts_or(
     "trusted_proxies",
     "the networks from which `Forwarded`, `X-Forwarded-…` and `X-Real-IP` headers are passed on; `*` trusts every client",
-    &[EVERYONE],
+    &[],
 );
 pub const TRUSTED_SERVICES: Key = Key::texts_or(
     "trusted_services",
     "the services and apps whose labels may contain HAProxy's syntax or file paths; `*` trusts all",
-    &[EVERYONE],
+    &[],
 );
 
 // A server is deleted two minutes after its last use, when no request may wait for it any more (`runtime/removals.rs`).
@@ -97,7 +96,7 @@ pub const TIMEOUT_KEEP_ALIVE: Key = Key::duration(
     WEEK,
 );
 
-/// The values of the keys in this file.
+/// The values of the keys in this file. Its `Default` is not that of the keys, but the behaviour of Marathon-LB.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Traffic {
     pub reuses_connections: bool,
@@ -105,7 +104,11 @@ pub struct Traffic {
     pub logs_only_failures: bool,
     /// False on a machine without IPv6, whatever the key says.
     pub is_dual_stack: bool,
-    pub auth_on_appid: bool,
+    /// Whether `[::1]` can be opened. A container can lack that address although its kernel has IPv6.
+    pub has_ipv6_loopback: bool,
+    /// Whether the backend asks for an app's password, which protects every way to the app. Otherwise only the rules for
+    /// its hosts do.
+    pub guards_backends: bool,
     pub trusted_proxies: Trusted,
     pub trusted_services: Trusted,
     pub timeouts: Timeouts,
@@ -132,13 +135,14 @@ pub struct Timeouts {
 }
 
 impl Traffic {
-    pub fn new(settings: &Settings, has_ipv6: bool) -> Traffic {
+    pub fn new(settings: &Settings, machine: &Surroundings) -> Traffic {
         Traffic {
             reuses_connections: settings.truth(&REUSE_CONNECTIONS),
             streams_responses: settings.truth(&STREAM_RESPONSES),
             logs_only_failures: !settings.truth(&LOG_REQUESTS),
-            is_dual_stack: has_ipv6 && settings.truth(&DUAL_STACK),
-            auth_on_appid: settings.truth(&AUTH_ON_APPID),
+            is_dual_stack: machine.has_ipv6 && settings.truth(&DUAL_STACK),
+            has_ipv6_loopback: machine.has_ipv6_loopback,
+            guards_backends: true,
             trusted_proxies: Trusted::new(settings.texts(&TRUSTED_PROXIES)),
             trusted_services: Trusted::new(settings.texts(&TRUSTED_SERVICES)),
             timeouts: Timeouts {
@@ -154,7 +158,7 @@ impl Traffic {
     }
 
     /// Whether no label can make HAProxy read a file, so that the sink may have private keys.
-    pub fn is_hardened(&self) -> bool {
+    pub fn trusts_no_service(&self) -> bool {
         matches!(&self.trusted_services, Trusted::Only(services) if services.is_empty())
     }
 }
@@ -181,8 +185,8 @@ impl Timeouts {
     const DEFAULT: Timeouts = Timeouts {
         connect: Duration::from_secs(3),
         queue: Duration::from_secs(30),
-        client: Duration::from_secs(30),
-        server: Duration::from_secs(30),
+        client: Duration::from_secs(600),
+        server: Duration::from_secs(600),
         tunnel: Duration::from_secs(3600),
         request: Duration::from_secs(15),
         keep_alive: Duration::from_secs(10),

@@ -40,6 +40,8 @@ pub struct Access {
     routes: Mutex<Arc<InEffect>>,
     requests: Mutex<Requests>,
     requested: Notify,
+    /// The groups of this agent's other HAProxy sinks.
+    sibling_groups: Mutex<Vec<String>>,
     /// How many requests there have been.
     total: AtomicU64,
     published: Notify,
@@ -90,6 +92,7 @@ impl Access {
             routes: Mutex::default(),
             requests: Mutex::default(),
             requested: Notify::new(),
+            sibling_groups: Mutex::default(),
             total: AtomicU64::new(0),
             published: Notify::new(),
         }
@@ -106,6 +109,10 @@ impl Access {
 
     pub fn publish_routes(&self, routes: Arc<InEffect>) {
         *lock(&self.routes) = routes;
+    }
+
+    pub fn sibling_groups(&self) -> Vec<String> {
+        lock(&self.sibling_groups).clone()
     }
 
     pub fn take_requests(&self) -> Requests {
@@ -216,8 +223,15 @@ impl SinkAccess for Access {
     fn note_sinks(&self, running: &[Arc<dyn SinkAccess>]) {
         let of_haproxy =
             running.iter().filter_map(|it| (&**it as &dyn Any).downcast_ref::<Access>());
+        let custodies = Vec::from_iter(of_haproxy.map(|access| &access.custody));
+        self.custody.note_sinks(&custodies);
 
-        self.custody.note_sinks(&Vec::from_iter(of_haproxy.map(|access| &access.custody)));
+        let siblings = custodies.iter().filter(|other| !Arc::ptr_eq(other, &self.custody));
+        let groups = Vec::from_iter(siblings.flat_map(|other| other.groups.clone()));
+        let before = std::mem::replace(&mut *lock(&self.sibling_groups), groups.clone());
+        if before != groups {
+            self.request(|requests| requests.read_again = true);
+        }
     }
 
     fn connections(&self, instance: InstanceKey) -> BoxFuture<'_, Result<Option<u64>, Finding>> {

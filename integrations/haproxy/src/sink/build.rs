@@ -58,13 +58,14 @@ impl Inputs {
     /// Reads the apps of these datacenters, beside the routes of the catalog.
     pub fn read(
         views: &[Place],
-        stored: Stored,
+        mut stored: Stored,
         options: Arc<Options>,
         memory: Arc<Memory>,
         owners: Arc<Owners>,
     ) -> IfCached<Inputs> {
         let mut apps = datacenters::apps(views, &options)?;
         namesakes::rename(&mut apps.apps, &options, &memory);
+        stored.withhold(&apps.apps, &options);
 
         let (apps, stored) = (Arc::new(apps), Arc::new(stored));
         Ok(Inputs { apps, stored, options, fallback: None, memory, owners })

@@ -316,6 +316,7 @@ impl Edge {
         let own = Arc::clone(view);
         let lanes = Arc::clone(&self.routing.lanes);
         let busy = Arc::clone(&self.routing.busy);
+        let sibling_groups = self.access.sibling_groups();
         let build = move || {
             let stored = Stored::read(&Context {
                 view: &own,
@@ -324,6 +325,7 @@ impl Edge {
                 owners: &owners,
                 lanes: &lanes,
                 busy: &busy,
+                sibling_groups: &sibling_groups,
             })?;
             let read = Inputs::read(&views, stored, options, memory, owners)?;
 

@@ -21,6 +21,7 @@ struct Version {
     state: RouteState,
     /// The backend that gets its traffic, if there is one.
     backend: Option<String>,
+    is_loopback_only: bool,
 }
 
 /// What the running HAProxy does with the newest version of a route.
@@ -41,6 +42,9 @@ pub struct Comparison<'a> {
     /// The routes of labels that have a port: those that HAProxy should have, and those that it has loaded.
     desired_ports: HashMap<u16, &'a Route>,
     loaded_ports: HashMap<u16, &'a Route>,
+    /// A route for each port, of a label or a lane: as HAProxy should open the port, and as it has opened it.
+    desired_binds: HashMap<u16, &'a Route>,
+    loaded_binds: HashMap<u16, &'a Route>,
     /// The running map of routes.
     entries: Option<&'a BTreeMap<String, String>>,
 }
@@ -52,6 +56,7 @@ impl InEffect {
             name: name.clone(),
             modified: version.modified,
             state: version.state.clone(),
+            is_loopback_only: version.is_loopback_only,
         };
 
         match names {
@@ -110,7 +115,10 @@ impl InEffect {
         for placed in &now.built.inputs.stored.routes {
             match now.progress(placed) {
                 Progress::Done(state, backend) => {
-                    let version = Version { modified: placed.modified, state, backend };
+                    let is_loopback_only =
+                        now.desired_bind(&placed.name).is_some_and(Route::is_on_loopback);
+                    let version =
+                        Version { modified: placed.modified, state, backend, is_loopback_only };
                     routes.insert(placed.name.clone(), version);
                 }
                 Progress::Pending => drop(pending.insert(&placed.name)),
@@ -151,6 +159,8 @@ impl<'a> Comparison<'a> {
             closed,
             desired_ports: by_port(&built.routed),
             loaded_ports: loaded.map(by_port).unwrap_or_default(),
+            desired_binds: binds(&built.routed),
+            loaded_binds: loaded.map(binds).unwrap_or_default(),
             entries: running.route_entries(&built.inputs.options),
         }
     }
@@ -159,8 +169,19 @@ impl<'a> Comparison<'a> {
         let name = &placed.name;
 
         match &placed.placement {
+            // A change of the group changes no backend, and only a reload moves the port.
+            Placement::Lane { .. } | Placement::ServicePort if self.is_moving(name) => {
+                Progress::Pending
+            }
             Placement::Lane { backend, frontend } if self.entry(name) == Some(backend) => {
-                self.of_lane(name, backend, frontend.as_deref())
+                let is_withheld = self.built.inputs.stored.withheld.contains(placed.service.text());
+
+                match self.of_lane(name, backend, frontend.as_deref()) {
+                    Progress::Done(RouteState::Serving(0), _) if is_withheld => refused(
+                        "a label of the service is not trusted; `rutter sinks` has the remedy",
+                    ),
+                    progress => progress,
+                }
             }
             Placement::Lane { .. } => Progress::Pending,
             Placement::ServicePort => self.of_service_port(placed),
@@ -177,8 +198,8 @@ impl<'a> Comparison<'a> {
     fn of_lane(&self, name: &RouteName, backend: &str, frontend: Option<&str>) -> Progress {
         let options = &self.built.inputs.options;
 
-        match name.port().zip(frontend) {
-            Some((port, frontend)) => self.of_port(&format!("*:{port}"), frontend, backend),
+        match self.desired_bind(name).zip(frontend) {
+            Some((route, frontend)) => self.of_port(route, frontend, backend),
             None if [&options.http_bind, &options.https_bind]
                 .iter()
                 .all(|address| self.closed.contains(*address)) =>
@@ -189,8 +210,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    fn of_port(&self, address: &str, frontend: &str, backend: &str) -> Progress {
-        if self.closed.contains(address) {
+    fn of_port(&self, route: &Route, frontend: &str, backend: &str) -> Progress {
+        if self.closed.contains(&format!("{}:{}", route.bind_address, route.port)) {
             return refused("HAProxy cannot open the port; `rutter sinks` has the cause");
         }
 
@@ -217,8 +238,7 @@ impl<'a> Comparison<'a> {
                 return Progress::Pending;
             }
 
-            let address = format!("{}:{port}", route.bind_address);
-            return self.of_port(&address, &route.backend, &route.backend);
+            return self.of_port(route, &route.backend, &route.backend);
         }
 
         if loaded.is_some() || self.entry(&placed.name).is_some() {
@@ -253,6 +273,19 @@ impl<'a> Comparison<'a> {
         self.entry(name).is_some_and(|backend| Some(backend) != desired)
     }
 
+    fn desired_bind(&self, name: &RouteName) -> Option<&'a Route> {
+        self.desired_binds.get(&name.port()?.get()).copied()
+    }
+
+    /// Whether HAProxy still has the port of a route at another address.
+    fn is_moving(&self, name: &RouteName) -> bool {
+        let Some(desired) = self.desired_bind(name) else { return false };
+
+        self.loaded_binds
+            .get(&desired.port)
+            .is_some_and(|loaded| loaded.bind_address != desired.bind_address)
+    }
+
     fn entry(&self, name: &RouteName) -> Option<&'a String> {
         self.entries?.get(&lookup_key(name))
     }
@@ -262,6 +295,10 @@ impl<'a> Comparison<'a> {
 
         RouteState::Serving(servers.filter(|(_, server)| server.is_serving()).count())
     }
+}
+
+fn binds(routed: &Routed) -> HashMap<u16, &Route> {
+    routed.routes.iter().filter(|route| route.port > 0).map(|route| (route.port, route)).collect()
 }
 
 fn refused(reason: &str) -> Progress {

@@ -3,7 +3,7 @@
 use super::store::{self, Store};
 use crate::process::file::is_ours;
 use crate::render::head;
-use crate::settings::{self, Traffic};
+use crate::settings::{self, Surroundings, Traffic};
 use gocompat::settings::Settings;
 use model::NodeName;
 use rutter_core::Finding;
@@ -20,14 +20,14 @@ pub struct Custody {
     pub store: Store,
     config: PathBuf,
     /// Whether the sink's own labels cannot read files.
-    pub is_hardened: bool,
+    pub trusts_no_service: bool,
     /// The key `bind_http_https`.
     pub opens_ports: bool,
     /// The groups whose keys it asks for.
     pub groups: Vec<String>,
     /// The name of this node, for remedies.
     pub node: NodeName,
-    /// Whether another sink is not hardened. Its HAProxy has the same user, so its labels could read this sink's files.
+    /// Whether another sink trusts a service. Its HAProxy has the same user, so its labels could read this sink's files.
     exposure: watch::Sender<bool>,
     has_ended: AtomicBool,
 }
@@ -40,7 +40,7 @@ impl Custody {
         Custody {
             store: Store::beside(&config),
             config,
-            is_hardened: Traffic::new(settings, false).is_hardened(),
+            trusts_no_service: Traffic::new(settings, &Surroundings::default()).trusts_no_service(),
             opens_ports: settings.truth(&settings::BIND_HTTP_HTTPS),
             groups: settings.texts(&settings::GROUPS).to_vec(),
             node,
@@ -50,7 +50,7 @@ impl Custody {
     }
 
     pub fn may_have_keys(&self) -> bool {
-        self.is_hardened && self.opens_ports && !self.is_exposed()
+        self.trusts_no_service && self.opens_ports && !self.is_exposed()
     }
 
     pub fn is_exposed(&self) -> bool {
@@ -102,13 +102,13 @@ impl Custody {
         Ok(self.store.is_waiting())
     }
 
-    /// Whether HAProxy no longer has a file from before the sink was hardened, whose labels could read keys. Blocks.
-    pub fn has_hardened_file(&self) -> bool {
+    /// Whether HAProxy no longer has a file from when the sink trusted a service, whose labels could read keys. Blocks.
+    pub fn has_safe_file(&self) -> bool {
         // During a reload the file is newer than what HAProxy has.
         let _lock = self.store.lock();
 
         match std::fs::read_to_string(&self.config) {
-            Ok(text) => head::is_hardened(&text),
+            Ok(text) => head::has_only_plain_labels(&text),
             Err(error) => error.kind() == io::ErrorKind::NotFound,
         }
     }
@@ -116,7 +116,8 @@ impl Custody {
     /// Follows a change of the agent's sinks. `running` are all HAProxy sinks that run now.
     pub fn note_sinks(self: &Arc<Custody>, running: &[&Arc<Custody>]) {
         let must_delete = if running.iter().any(|other| Arc::ptr_eq(other, self)) {
-            let is_exposed = self.is_hardened && running.iter().any(|other| !other.is_hardened);
+            let is_exposed =
+                self.trusts_no_service && running.iter().any(|other| !other.trusts_no_service);
             if is_exposed == self.is_exposed() {
                 return;
             }

@@ -20,8 +20,8 @@ const RETRIES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from
 /// How long requests must fail before that explains a missing certificate. An election is quicker.
 const LASTING: Duration = Duration::from_secs(30);
 
-/// How often a sink that has just been hardened checks whether HAProxy has loaded its new file.
-const HARDENING_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a sink that has just stopped trusting services checks whether HAProxy has loaded its new file.
+const SAFE_FILE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// What is known from the servers. The certificates themselves are in the store.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -77,7 +77,7 @@ impl Follower {
         loop {
             exposure.mark_unchanged();
             let request = self.request(progress).await;
-            let has_asked_for_keys = request.is_hardened;
+            let has_asked_for_keys = request.may_have_keys;
 
             let response = tokio::select! {
                 response = self.source.next(request) => response,
@@ -107,10 +107,10 @@ impl Follower {
     }
 
     async fn request(&self, progress: Progress) -> DeliveryRequest {
-        let is_hardened = self.custody.may_have_keys();
-        while is_hardened && progress == Progress::Failed && !self.has_hardened_file().await {
-            debug!("no keys are requested until HAProxy has loaded a hardened file");
-            sleep(HARDENING_INTERVAL).await;
+        let may_have_keys = self.custody.may_have_keys();
+        while may_have_keys && progress == Progress::Failed && !self.has_safe_file().await {
+            debug!("no keys are requested until HAProxy has loaded a file without trusted labels");
+            sleep(SAFE_FILE_INTERVAL).await;
         }
 
         let custody = Arc::clone(&self.custody);
@@ -124,13 +124,13 @@ impl Follower {
             Progress::Whole(version) => Some(version),
             Progress::Partial | Progress::Failed => None,
         };
-        DeliveryRequest { is_hardened, groups: self.custody.groups.clone(), held, known }
+        DeliveryRequest { may_have_keys, groups: self.custody.groups.clone(), held, known }
     }
 
-    async fn has_hardened_file(&self) -> bool {
+    async fn has_safe_file(&self) -> bool {
         let custody = Arc::clone(&self.custody);
 
-        spawn_blocking(move || custody.has_hardened_file()).await.unwrap_or(false)
+        spawn_blocking(move || custody.has_safe_file()).await.unwrap_or(false)
     }
 
     async fn accept(&self, delivery: Delivery, has_asked_for_keys: bool) -> Progress {

@@ -52,7 +52,7 @@ pub struct Effect {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Obstacle {
     NoPorts,
-    NotHardened,
+    TrustsServices,
     OtherSink,
 }
 
@@ -64,8 +64,8 @@ impl Obstacle {
     pub fn of(custody: &Custody) -> Option<Obstacle> {
         if !custody.opens_ports {
             Some(Obstacle::NoPorts)
-        } else if !custody.is_hardened {
-            Some(Obstacle::NotHardened)
+        } else if !custody.trusts_no_service {
+            Some(Obstacle::TrustsServices)
         } else if custody.is_exposed() {
             Some(Obstacle::OtherSink)
         } else {
@@ -78,13 +78,13 @@ impl Obstacle {
             Obstacle::NoPorts => {
                 "does not open ports 80 and 443; set `bind_http_https = true` in its sink, and run `rutter reload` there"
             }
-            Obstacle::NotHardened => {
-                "is not hardened, so it gets no private keys; set `trusted_services = []` in its sink, and run `rutter \
-                 reload` there (`rutter doctor` lists all settings)"
+            Obstacle::TrustsServices => {
+                "trusts services with HAProxy's syntax, so it gets no private keys; remove `trusted_services` from its \
+                 sink, and run `rutter reload` there"
             }
             Obstacle::OtherSink => {
-                "has another HAProxy sink that is not hardened, whose labels could read private keys; set \
-                 `trusted_services = []` in every such sink, and run `rutter reload` there"
+                "has another HAProxy sink that trusts services, whose labels could read private keys; remove \
+                 `trusted_services` from every such sink, and run `rutter reload` there"
             }
         }
     }
@@ -220,7 +220,7 @@ impl Effect {
     fn missing_grant(&self, host: &Host, grant: &KeyGrant) -> Option<String> {
         if *grant == KeyGrant::NoRecord {
             let reason = "has not joined with an invitation, so it gets no private keys; let it join with one from \
-                          `rutter invite -load-balancer -hardened`";
+                          `rutter invite -load-balancer`";
             return Some(reason.to_owned());
         }
 

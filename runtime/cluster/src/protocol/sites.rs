@@ -10,7 +10,7 @@ use rutter_core::{DeliveredCertificate, Delivery, DeliveryRequest, KeyGrant};
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Request {
     #[prost(bool, tag = "1")]
-    is_hardened: bool,
+    may_have_keys: bool,
     #[prost(string, repeated, tag = "2")]
     groups: Vec<String>,
     #[prost(bytes = "vec", repeated, tag = "3")]
@@ -73,19 +73,19 @@ impl Request {
 
 impl From<DeliveryRequest> for Request {
     fn from(request: DeliveryRequest) -> Request {
-        let DeliveryRequest { is_hardened, groups, held, known } = request;
+        let DeliveryRequest { may_have_keys, groups, held, known } = request;
         let held = held.iter().map(|fingerprint| fingerprint.0.to_vec()).collect();
 
-        Request { is_hardened, groups, held, known }
+        Request { may_have_keys, groups, held, known }
     }
 }
 
 impl From<Request> for DeliveryRequest {
     fn from(request: Request) -> DeliveryRequest {
-        let Request { is_hardened, groups, held, known } = request;
+        let Request { may_have_keys, groups, held, known } = request;
         let held = held.iter().filter_map(|bytes| Fingerprint::try_from(&bytes[..]).ok()).collect();
 
-        DeliveryRequest { is_hardened, groups, held, known }
+        DeliveryRequest { may_have_keys, groups, held, known }
     }
 }
 

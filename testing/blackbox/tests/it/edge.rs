@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::edge::{
-    CONFIG, Edge, NGINX2, ROUTER, TOOLS, Tutorial, end, frontend_of, refuses, serves,
+    AS_MARATHON_LB, CONFIG, Edge, NGINX2, ROUTER, TOOLS, Tutorial, end, frontend_of, refuses,
+    serves,
 };
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
@@ -105,7 +106,7 @@ fn h5_an_event_is_enough_to_reach_a_crashed_app_again() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn h6_h7_the_sections_of_an_app_are_those_of_the_tutorial() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let tutorial = Tutorial::start("")?;
+        let tutorial = Tutorial::start(AS_MARATHON_LB)?;
         let task = tutorial.nginx2()?;
         // With Marathon's defaults for a check that only has a path: 60 s, 20 s and 3 failures.
         let fragment = fixtures::bytes("haproxy/01-nginx2-seed/fragment.cfg");

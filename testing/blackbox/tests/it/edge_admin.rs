@@ -53,7 +53,7 @@ const AGENTS: &[(&str, &str)] = &[
 #[ignore = "full tier: other programs"]
 fn e9_port_9090_serves_the_paths_of_marathon_lb() -> Result<()> {
     on_own_machine(&[TOOLS, &["curl"]].concat(), || {
-        let tutorial = Tutorial::start("")?;
+        let tutorial = Tutorial::start(r#"admin_bind = "*:9090""#)?;
         tutorial.nginx2()?;
         tutorial.edge.is_current()?;
         let far = NODES[0].to_string();

@@ -3,7 +3,9 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::edge::{CONFIG, Edge, NGINX2, NODES, ROUTER, TOOLS, Tutorial, refuses, serves};
+use blackbox::edge::{
+    CONFIG, Edge, NGINX2, NODES, ROUTER, TOOLS, TRUSTS_ALL, Tutorial, refuses, serves,
+};
 use blackbox::nginx::nginx;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tasks::endpoints;
@@ -159,7 +161,7 @@ fn e4_no_request_fails_while_endpoints_change_and_haproxy_reloads() -> Result<()
 #[ignore = "full tier: other programs"]
 fn e5_an_app_with_a_bad_label_is_reported_and_harms_no_other() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let tutorial = Tutorial::start("")?;
+        let tutorial = Tutorial::start(TRUSTS_ALL)?;
         tutorial.nginx2()?;
         let host = json!({ "HAPROXY_0_VHOST": "shop.example.test" });
         tutorial.nginx("shop", 10001, &host)?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use blackbox::edge::{CONFIG, NGINX2, ROUTER, TOOLS, Tutorial, end, serves};
+use blackbox::edge::{CONFIG, NGINX2, ROUTER, TOOLS, TRUSTS_ALL, Tutorial, end, serves};
 use blackbox::own_machine::on_own_machine;
 use blackbox::rng::Rng;
 use blackbox::tasks::endpoints;
@@ -179,7 +179,7 @@ fn e10_without_its_runtime_socket_haproxy_is_reloaded() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn e10_a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<()> {
     on_own_machine(&[TOOLS, &["curl"]].concat(), || {
-        let tutorial = Tutorial::start("")?;
+        let tutorial = Tutorial::start(TRUSTS_ALL)?;
         tutorial.nginx2()?;
         let missing = json!({ "HAPROXY_0_SSL_CERT": "/etc/ssl/missing.pem" });
         tutorial.nginx("secure", 10001, &missing)?;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::edge::{CONFIG, Edge, TOOLS};
+use blackbox::edge::{AS_MARATHON_LB, CONFIG, Edge, TOOLS};
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::printed;
 use blackbox::traffic::FOLLOWED;
@@ -22,13 +22,14 @@ fn keys(options: &Value) -> String {
         ("strict", "strict"),
         ("ssl_certs", "ssl_certs"),
     ];
-    names.map(|(name, key)| format!("{key} = {}\n", options[name])).concat()
+    names.map(|(name, key)| format!("{key} = {}\n", options[name])).concat() + AS_MARATHON_LB
 }
 
 /// What `verify.py` finds different in the file that is in use.
 fn differences(case: &str) -> Result<()> {
     let mut verify = Command::new("python3");
     verify.arg(fixtures::path("haproxy/verify.py")).args([case, CONFIG, "/etc/haproxy"]);
+    verify.env("PASSWORDS_IN_BACKENDS", "1");
     let verdict = printed(verify)?;
     ensure!(verdict == "same\n", "{verdict}");
     Ok(())

@@ -58,6 +58,10 @@ impl Cluster {
         Ok(fs::write(self.file(), text.replace(old, new))?)
     }
 
+    fn add_key(&self, line: &str) -> Result<()> {
+        self.edit("\"edge\" {\n", &format!("\"edge\" {{\n  {line}\n"))
+    }
+
     /// The secret in the file of the load balancer.
     fn token(&self) -> Result<String> {
         let text = fs::read_to_string(self.file())?;
@@ -128,39 +132,76 @@ fn path_with_haproxy(machine: &Machine, version: &str) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: root"]
-fn a_hardened_load_balancer_keeps_its_own_ports_on_loopback_and_needs_no_advice() -> Result<()> {
+fn a_load_balancer_opens_to_the_network_only_the_ports_that_name_its_group() -> Result<()> {
     let mut cluster = Cluster::start()?;
-    contains(&outcome(&cluster.server, "invite -hardened")?, &["status: 1", "add -load-balancer"])?;
+    cluster.join_balancer("-load-balancer")?;
+    let (app, _program) = cluster.application("-service=web -service=db")?;
+    let listens_at = |present: &[&str], absent: &[&str]| {
+        eventually("HAProxy's ports", || {
+            let sockets =
+                blackbox::tools::printed(cluster.balancer.host.command(&["ss", "-Hltn"]))?;
+            contains(&sockets, present)?;
+            absent.iter().try_for_each(|address| lacks(&sockets, address))
+        })
+    };
 
-    cluster.join_balancer("-load-balancer -hardened")?;
+    publish(&app, "db", "-service-port=10000")?;
+    publish(&app, "web", "-service-port=10001 -meta=HAPROXY_GROUP=external")?;
+    listens_at(
+        &["127.0.0.1:9090", "127.0.0.1:9091", "127.0.0.1:10000", "0.0.0.0:10001"],
+        &["0.0.0.0:909", "[::]:909", "0.0.0.0:10000", "[::]:10000"],
+    )?;
+    comes_to(&app, "why :10000", &["haproxy/edge on lb leads to 1 instance, on loopback only"])?;
 
-    let sockets = eventually("HAProxy's ports", || {
-        let sockets = blackbox::tools::printed(cluster.balancer.host.command(&["ss", "-Hltn"]))?;
-        contains(&sockets, &["127.0.0.1:9090", "127.0.0.1:9091"])?;
-        Ok(sockets)
-    })?;
-    ensure!(sockets.matches(":909").count() == 2, "{sockets}");
-    lacks(&cluster.balancer.rutter(&["doctor"])?, "haproxy/edge")
+    app.rutter(&words("route set :10000 db -group=external -wait"))?;
+    lacks(&app.rutter(&["why", ":10000"])?, "loopback")?;
+    listens_at(&["0.0.0.0:10000"], &["127.0.0.1:10000"])?;
+
+    app.rutter(&words("route set :10000 db -group=* -wait"))?;
+    listens_at(&["127.0.0.1:10000"], &["0.0.0.0:10000", "[::]:10000"])?;
+
+    cluster.add_key(r#"service_port_address = "0.0.0.0""#)?;
+    cluster.balancer.rutter(&["reload"])?;
+    listens_at(&["0.0.0.0:10000"], &["127.0.0.1:10000"])
 }
 
 #[test]
 #[ignore = "full tier: root"]
-fn joining_again_keeps_the_edits_and_says_how_to_harden() -> Result<()> {
+fn the_owner_of_a_withheld_service_learns_the_label_and_the_remedy() -> Result<()> {
     let mut cluster = Cluster::start()?;
     cluster.join_balancer("-load-balancer")?;
-    cluster.edit("reuse_connections = true", "maxconn = 1234")?;
+    let (app, _program) = cluster.application("-service=web")?;
+    publish(&app, "web", SHOP)?;
+
+    let flags = format!("{SHOP} -meta=HAPROXY_0_BACKEND_HTTP_OPTIONS=#");
+    app.rutter(&words(&format!("services register -name=web -port=8080 {flags}")))?;
+
+    let report = ["HAPROXY_0_BACKEND_HTTP_OPTIONS", "withheld", "`trusted_services`"];
+    comes_to(&app, "why web", &report)?;
+    comes_to(&cluster.balancer, "sinks", &report)?;
+    contains(&comes_to(&cluster.server, "status", &report)?, &["status: 2"])?;
+    comes_to(&app, "services find web -served", &["status: 2", "does not publish it"])?;
+
+    cluster.add_key(r#"trusted_services = ["web"]"#)?;
+    cluster.balancer.rutter(&["reload"])?;
+    publish(&app, "web", &flags)
+}
+
+#[test]
+#[ignore = "full tier: root"]
+fn joining_again_keeps_the_edits() -> Result<()> {
+    let mut cluster = Cluster::start()?;
+    cluster.join_balancer("-load-balancer")?;
+    cluster.add_key("maxconn = 1234")?;
     let edited = fs::read_to_string(cluster.file())?;
 
-    cluster.join_balancer("-load-balancer -hardened")?;
+    cluster.join_balancer("-load-balancer")?;
     ensure!(fs::read_to_string(cluster.file())? == edited);
-    contains(&cluster.balancer.log(), &["is not hardened", "\n  trusted_services = []\n"])?;
 
-    let advice = ["status: 0", "`reuse_connections = true`", "`admin_bind = \"127.0.0.1:9090\"`"];
-    comes_to(&cluster.balancer, "doctor", &advice)?;
-    comes_to(&cluster.server, "doctor", &advice)?;
     comes_to(&cluster.server, "status", &["status: 0", "Nothing needs attention"])?;
     contains(&outcome(&cluster.balancer, "status")?, &["status: 0"])?;
     contains(&outcome(&cluster.balancer, "sinks")?, &["status: 0"])?;
+    lacks(&cluster.balancer.rutter(&["doctor"])?, "haproxy/edge")?;
 
     let old_token = cluster.token()?;
     let read = cluster.server.rutter(&[
@@ -200,7 +241,7 @@ fn an_old_haproxy_fails_a_first_join_without_using_the_invitation() -> Result<()
 
     // A member starts nevertheless, with a new invitation or without any.
     let program = cluster.balancer.home().join("haproxy");
-    cluster.edit("dual_stack = true", &format!("program = {program:?}"))?;
+    cluster.add_key(&format!("program = {program:?}"))?;
     cluster.join_balancer("-load-balancer")?;
     contains(&cluster.balancer.log(), &["Warning: HAProxy 2.4 is too old"])?;
 
@@ -298,7 +339,7 @@ fn an_instance_is_not_served_by_a_load_balancer_that_may_not_read_it_or_does_not
     ensure!(cluster.token()? == narrow);
 
     cluster.edit(&narrow, &issued)?;
-    cluster.edit("dual_stack = true", "start = false")?;
+    cluster.add_key("start = false")?;
     cluster.balancer.rutter(&["reload"])?;
 
     // A deploy from before the reload may still run, and HAProxy's master misses a signal while it loads a file.

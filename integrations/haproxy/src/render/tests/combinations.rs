@@ -45,7 +45,7 @@ fn new_traffic() -> Traffic {
         streams_responses: true,
         logs_only_failures: true,
         is_dual_stack: true,
-        auth_on_appid: true,
+        guards_backends: true,
         trusted_proxies: Trusted::Only(vec!["10.0.0.0/8".to_owned()]),
         ..Traffic::default()
     }
@@ -62,7 +62,7 @@ fn haproxy_accepts_all_combinations_without_a_warning() {
         |options| (options.haproxy_map, options.group_https_by_vhost) = (true, true),
         |options| options.bind_http_https = false,
         |options| options.runtime = Runtime::Slots,
-        |options| options.auth_on_all = true,
+        |options| options.traffic.guards_backends = true,
         |options| (options.check_host, options.http) = (true, None),
         |options| options.traffic = new_traffic(),
         |options| (options.traffic, options.group_https_by_vhost) = (new_traffic(), true),
@@ -148,4 +148,20 @@ fn redirects_and_authentication_stand_before_the_choice_of_the_backend() {
             "use_backend nginx2_10000 if { req.hdr(host),field(1,:) -i a.example } path_nginx2_10000",
         ],
     );
+}
+
+#[test]
+fn a_backend_that_asks_for_the_password_leaves_replaced_templates_in_effect() {
+    let traffic = Traffic { guards_backends: true, ..Traffic::default() };
+    let options = Options { traffic, ..options() };
+    let auth = Auth { realm: "r".into(), user: "u".into(), password: "$5$s$h".into() };
+    let mut route = Route { hosts: vec!["a.example".to_owned()], auth: Some(auth), ..nginx2() };
+
+    let plain = render(std::slice::from_ref(&route), &options).configuration.text();
+    assert_eq!(plain.matches("http-request auth").count(), 1, "{plain}");
+
+    route.templates.insert("HTTP_FRONTEND_ACL_WITH_AUTH", "  http-request deny\n".to_owned());
+    let replaced = render(&[route], &options).configuration.text();
+    assert!(replaced.contains("  http-request deny\n"), "{replaced}");
+    assert!(replaced.contains("auth realm r unless"), "{replaced}");
 }

@@ -9,7 +9,7 @@ const SHOP: (&str, &str) = ("HAPROXY_0_VHOST", "shop.example");
 const PREVIEW: (&str, &str) = ("HAPROXY_0_VHOST", "preview.example");
 
 /// The service `web` at port 10000, with an old and a new task.
-fn disagreeing(old: Labels<'_>, new: Labels<'_>) -> App {
+pub(super) fn disagreeing(old: Labels<'_>, new: Labels<'_>) -> App {
     let old_task = task("old", "10.0.0.1", &["10.0.0.1:1"]);
     let new_task = task("new", "10.0.0.2", &["10.0.0.2:2"]);
     let variant = Variant {
@@ -25,7 +25,7 @@ fn disagreeing(old: Labels<'_>, new: Labels<'_>) -> App {
 }
 
 /// Each route that has servers as `PORT HOSTS -> TASKS`.
-fn summary(routed: &Routed) -> Vec<String> {
+pub(super) fn summary(routed: &Routed) -> Vec<String> {
     let describe = |route: &Route| {
         let tasks = Vec::from_iter(route.servers.iter().map(|server| server.instance.id.as_str()));
         format!("{} {} -> {}", route.port, route.hosts.join(","), tasks.join(","))

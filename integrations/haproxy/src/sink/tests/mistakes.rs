@@ -5,7 +5,7 @@ use crate::templates::CAUSE;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
-const KEYS: &str = r#"bind_http_https = false templates = "PLACE/files""#;
+const KEYS: &str = r#"bind_http_https = false templates = "PLACE/files" trusted_services = ["*"]"#;
 
 const GOOD_HEAD: &str =
     "\nbackend {backend}\n  balance {balance}\n  mode {mode}\n  timeout server 77s\n";
@@ -88,7 +88,7 @@ impl Site {
 
     fn keys(http: u16, https: u16, certificate: &str) -> String {
         format!(
-            r#"templates = "PLACE/files" ssl_certs = ["PLACE/files/{certificate}"]
+            r#"templates = "PLACE/files" ssl_certs = ["PLACE/files/{certificate}"] trusted_services = ["*"]
                http_bind = "127.0.0.1:{http}" https_bind = "127.0.0.1:{https}""#
         )
     }
@@ -236,7 +236,7 @@ async fn a_template_that_used_to_work_or_was_never_needed_has_its_line_named_too
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn a_site_outlives_the_file_that_its_label_names_and_its_instances_are_followed() {
-    let mut router = Router::new();
+    let mut router = Router::with(KEYS);
     let [old, new] = [Origin::start().await, Origin::start().await];
     let [port, other_port] = [(); 2].map(|()| testkit::reserve_port());
     let list = router.file("list");

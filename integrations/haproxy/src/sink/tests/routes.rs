@@ -306,3 +306,76 @@ async fn a_label_gets_no_new_host_in_a_reserved_domain() {
     site.apply().await;
     site.expect("pay.shop.test", Some(&staging)).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_port_moves_between_loopback_and_all_addresses_with_its_group() {
+    let mut site = Site::new("");
+    let origin = Origin::start().await;
+    let port = testkit::reserve_port();
+    let name = format!(":{port}");
+    site.register("db", origin.port(), &["primary"]);
+
+    for (group, is_open) in [("", false), ("external", true), ("other", false), ("external", true)]
+    {
+        let options = RouteOptions { group: group.parse().ok(), ..RouteOptions::default() };
+        site.set_with(&name, "db@primary", options);
+        assert_eq!(site.apply().await.diagnostics, [], "{group}");
+
+        assert_eq!(site.state(&name), Some((RouteState::Serving(1), true)), "{group}");
+        assert_eq!(site.router.sink.access().routes(None)[0].is_loopback_only, !is_open);
+        assert_eq!(status_of(&url(port), &[]).await, 200, "{group}");
+
+        // Only a socket on all addresses answers at this one.
+        let elsewhere = status_of(&format!("http://127.0.0.2:{port}/"), &[]).await;
+        assert_eq!(elsewhere, if is_open { 200 } else { 0 }, "{group}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_port_that_cannot_move_holds_up_no_other_route() {
+    let mut site = Site::new("");
+    let origin = Origin::start().await;
+    let port = testkit::reserve_port();
+    let name = format!(":{port}");
+    site.register("db", origin.port(), &["primary"]);
+    site.set(&name, "db@primary");
+    site.apply().await;
+
+    let _other_program = std::net::TcpListener::bind(("127.0.0.2", port)).unwrap();
+    let options = RouteOptions { group: "external".parse().ok(), ..RouteOptions::default() };
+    site.set_with(&name, "db@primary", options);
+    site.set("db.test", "db");
+    site.apply().await;
+
+    assert_matches!(site.state(&name), Some((RouteState::Refused(_), true)));
+    site.expect("db.test", Some(&origin)).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn an_untrusted_label_closes_every_way_to_a_running_app_until_it_is_removed() {
+    let mut site = Site::new("");
+    let origin = Origin::start().await;
+    let plain = ["HAPROXY_GROUP=external", "HAPROXY_0_VHOST=label.test"];
+    let untrusted = [&plain[..], &["HAPROXY_0_BACKEND_HTTP_OPTIONS=http-request deny"]].concat();
+    site.set("route.test", "web");
+
+    for (labels, is_served) in [(&plain[..], true), (&untrusted, false), (&plain, true)] {
+        site.register("web", origin.port(), labels);
+
+        // The second round is that of a new agent, which has the last good version on its disk.
+        for _ in 0..2 {
+            site.apply().await;
+            site.expect("label.test", is_served.then_some(&origin)).await;
+            site.expect("route.test", is_served.then_some(&origin)).await;
+
+            let (state, _) = site.state("route.test").unwrap();
+            let names_cause =
+                matches!(&state, RouteState::Refused(why) if why.contains("not trusted"));
+            assert_eq!(names_cause, !is_served, "{state:?}");
+            site.router.restart();
+        }
+    }
+}

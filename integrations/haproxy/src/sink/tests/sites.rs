@@ -11,8 +11,6 @@ use model::route::Options as RouteOptions;
 use rutter_core::{DeliveredCertificate, HostAtEdge, HttpsState};
 use servers::{Servers, Visit, issue, issue_with, pem, visit};
 
-const HARDENED: &str = "trusted_services = [] trusted_proxies = []";
-
 /// A load balancer with its servers, and the service `web`.
 struct Shop {
     site: Site,

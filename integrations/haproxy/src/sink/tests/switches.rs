@@ -220,7 +220,9 @@ async fn a_former_primary_loses_its_connections_in_every_worker_if_the_route_say
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn switches_and_drains_wait_for_the_idle_connections_of_an_old_worker() {
-    let mut site = Site::new(r#"timeout_keep_alive = "1h" timeout_client = "1h""#);
+    // A kept connection to the instance would count too, until HAProxy purges it.
+    let keys = r#"timeout_keep_alive = "1h" timeout_client = "1h" reuse_connections = false"#;
+    let mut site = Site::new(keys);
     let (blue, green, red) = (Origin::start().await, Origin::start().await, Origin::start().await);
     for (origin, tag) in [(&blue, "blue"), (&green, "green"), (&red, "red")] {
         site.register("web", origin.port(), &[tag]);

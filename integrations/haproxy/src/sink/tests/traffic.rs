@@ -7,10 +7,9 @@ const AUTH: &str = "AUTH=admin:ops:$5$rutter$TGhqHXjMGerWElyeAlVd/Klr2mwHTAFL4xs
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
-async fn connections_to_an_instance_are_reused_only_with_the_key() {
+async fn connections_to_an_instance_are_reused_unless_the_key_is_false() {
     for is_reused in [false, true] {
-        let keys =
-            format!("reuse_connections = {is_reused} stream_responses = true log_requests = false");
+        let keys = if is_reused { "" } else { "reuse_connections = false" };
         let mut router = Router::with(&format!("bind_http_https = false {keys}"));
         let origin = Origin::start().await;
         let port = testkit::reserve_port();
@@ -54,13 +53,8 @@ async fn forwarding_headers_pass_only_from_trusted_proxies() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
-async fn a_password_protects_the_ports_that_the_keys_name() {
-    for (keys, at_app_id, at_own_port) in [
-        ("", 200, 200),
-        ("auth_on_appid = true", 401, 200),
-        ("auth_on_appid = true haproxy_map = true", 401, 200),
-        ("auth_on_all = true", 401, 401),
-    ] {
+async fn a_password_protects_every_way_to_its_app() {
+    for keys in ["", "haproxy_map = true"] {
         let mut router = Router::with(&format!("bind_http_https = false {keys}"));
         let origin = Origin::start().await;
         let [port, open_port] = [(); 2].map(|()| testkit::reserve_port());
@@ -69,10 +63,10 @@ async fn a_password_protects_the_ports_that_the_keys_name() {
 
         let app_id = format!("http://{}/", router.block.settings.text(&settings::APPID_BIND));
         let header = "-HX-Marathon-App-Id: Admin";
-        assert_eq!(status_of(&app_id, &[header]).await, at_app_id, "{keys}");
+        assert_eq!(status_of(&app_id, &[header]).await, 401, "{keys}");
         assert_eq!(status_of(&app_id, &[header, "-uops:example"]).await, 200, "{keys}");
         assert_eq!(status_of(&app_id, &["-HX-Marathon-App-Id: open"]).await, 200, "{keys}");
-        assert_eq!(status_of(&url(port), &[]).await, at_own_port, "{keys}");
+        assert_eq!(status_of(&url(port), &[]).await, 401, "{keys}");
     }
 }
 
@@ -91,7 +85,8 @@ async fn only_a_trusted_service_can_write_haproxys_syntax() {
     let [finding] = &router.apply(&view).await.diagnostics[..] else { panic!("not one finding") };
 
     assert_eq!(status_of(&url(ours), &[]).await, 418);
-    assert_eq!(status_of(&url(theirs), &[]).await, 200);
+    assert_eq!(status_of(&url(theirs), &[]).await, 0);
+    assert_eq!(router.obstacles("theirs", &origin), ["not published"]);
     assert_eq!(finding.subject.service, "theirs");
     assert!(finding.detail.contains("`trusted_services`"), "{finding:?}");
 }
@@ -103,7 +98,7 @@ async fn a_dual_stack_port_shows_each_client_with_its_own_address() {
         testkit::skip("this machine has no IPv6");
     }
 
-    let mut router = Router::with("bind_http_https = false dual_stack = true");
+    let mut router = Router::with("bind_http_https = false");
     let origin = Origin::start().await;
     let port = testkit::reserve_port();
     router.apply(&view_of(&[&member("web", &origin, port, &[])])).await;

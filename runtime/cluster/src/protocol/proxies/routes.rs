@@ -46,6 +46,8 @@ struct ServedRoute {
     modified: u64,
     #[prost(oneof = "State", tags = "3, 4, 5")]
     state: Option<State>,
+    #[prost(bool, tag = "6")]
+    is_loopback_only: bool,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -86,7 +88,12 @@ impl ServedRoute {
             RouteState::Refused(reason) => State::Refused(reason),
         };
 
-        ServedRoute { name: route.name.to_string(), modified: route.modified.0, state: Some(state) }
+        ServedRoute {
+            name: route.name.to_string(),
+            modified: route.modified.0,
+            state: Some(state),
+            is_loopback_only: route.is_loopback_only,
+        }
     }
 
     fn read(self) -> Option<RouteAtEdge> {
@@ -98,7 +105,12 @@ impl ServedRoute {
             None => RouteState::Refused("it reports a state of a newer version".to_owned()),
         };
 
-        Some(RouteAtEdge { name: self.name.parse().ok()?, modified: Index(self.modified), state })
+        Some(RouteAtEdge {
+            name: self.name.parse().ok()?,
+            modified: Index(self.modified),
+            state,
+            is_loopback_only: self.is_loopback_only,
+        })
     }
 }
 
@@ -146,7 +158,7 @@ mod tests {
         let states = [
             (serving, Some(vec!["token".to_owned()])),
             (HttpsState::Missing, Some(Vec::new())),
-            (HttpsState::Barred("is not hardened".into()), None),
+            (HttpsState::Barred("trusts a service".into()), None),
         ];
 
         let host = || "shop.example".parse().unwrap();
@@ -170,6 +182,7 @@ mod tests {
                     name: name.parse().unwrap(),
                     modified: Index(7),
                     state,
+                    is_loopback_only: name.starts_with(':'),
                 }],
                 hosts: hosts(),
             };

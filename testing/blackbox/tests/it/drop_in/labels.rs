@@ -5,7 +5,7 @@ mod properties;
 use super::{Site, ends};
 use anyhow::{Context, Result, ensure};
 use blackbox::commands::Cli;
-use blackbox::edge::Edge;
+use blackbox::edge::{AS_MARATHON_LB, Edge};
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
@@ -122,7 +122,7 @@ fn sink(site: &Site, keys: &str) -> Result<Edge> {
         "source \"marathon\" \"main\" {{ urls = [{:?}] resync = \"5s\" }}",
         site.marathon.url()
     );
-    Edge::start(&format!("reload_interval = \"100ms\" {keys}"), &source)
+    Edge::start(&format!("reload_interval = \"100ms\" {AS_MARATHON_LB} {keys}"), &source)
 }
 
 /// Starts tasks, a Marathon, and the sink or the command, which runs until it is dropped.

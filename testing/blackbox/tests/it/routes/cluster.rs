@@ -37,14 +37,15 @@ impl Cluster {
     }
 
     pub fn add_balancer(&mut self, number: u8) -> Result<()> {
-        self.add_balancer_with(number, &["-hardened"])
+        self.add_balancer_with(number, &[])
     }
 
+    /// The `flags` are those of `join`.
     pub fn add_balancer_with(&mut self, number: u8, flags: &[&str]) -> Result<()> {
-        let invitation = self.server.rutter(&[&["invite", "-load-balancer"], flags].concat())?;
+        let invitation = self.server.rutter(&["invite", "-load-balancer"])?;
         let mut balancer = self.site.machine(&format!("lb{number}"), number)?;
 
-        let joined = balancer.join(&invitation, &[]);
+        let joined = balancer.join(&invitation, flags);
         self.balancers.push(balancer);
         joined
     }

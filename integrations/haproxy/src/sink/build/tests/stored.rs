@@ -38,7 +38,11 @@ fn place(datacenter: Option<&str>, commands: &[Command]) -> Place {
 fn read(places: &[Place], before: Option<&Inputs>) -> Inputs {
     let options = match before {
         Some(before) => Arc::clone(&before.options),
-        None => Arc::new(Options { health_check: true, ..options(false, Runtime::Dynamic) }),
+        None => Arc::new(Options {
+            health_check: true,
+            service_port_address: Some([127, 0, 0, 1].into()),
+            ..options(false, Runtime::Dynamic)
+        }),
     };
     let memory = before.map(|it| Arc::clone(&it.memory)).unwrap_or_default();
 
@@ -49,6 +53,7 @@ fn read(places: &[Place], before: Option<&Inputs>) -> Inputs {
         owners: &Owners::default(),
         lanes: &before.map(|it| it.stored.lanes.clone()).unwrap_or_default(),
         busy: &BTreeSet::new(),
+        sibling_groups: &["sibling".to_owned()],
     };
     let stored = Stored::read(&context).unwrap();
     Inputs::read(places, stored, options, memory, Arc::default()).unwrap()
@@ -83,6 +88,32 @@ fn a_task_of_marathon_needs_no_label_for_a_host_or_a_service_port() {
     let built = read(&[place(None, &commands.concat())], None).build();
     assert_eq!(served(&built, "a/"), ["10.0.0.1:31000"]);
     assert_eq!(served(&built, ":2000/"), ["10.0.0.1:31000"]);
+}
+
+#[test]
+fn only_a_group_of_this_load_balancer_opens_the_port_of_a_route_to_the_network() {
+    let mut before: Option<Built> = None;
+
+    for (group, expected) in [
+        (None, Some("127.0.0.1:5432")),
+        (Some("external"), Some("*:5432")),
+        (Some("other"), Some("127.0.0.1:5432")),
+        // The agent's other sink opens it.
+        (Some("sibling"), None),
+    ] {
+        let mut route = StoredRoute::new(":5432".parse().unwrap(), "web".into());
+        route.tag = "blue".parse().ok();
+        route.options.group = group.map(|group| group.parse().unwrap());
+        let commands = [instance("n", 1, "blue"), RouteChange::Set(route, None).by_operator()];
+
+        let mut inputs = read(&[place(None, &commands)], before.as_ref().map(|it| &it.inputs));
+        let built = before.and_then(|it| inputs.update(&it)).unwrap_or_else(|| inputs.build());
+
+        let binds = built.configuration.binds.iter().map(|bind| bind.address.as_str());
+        let own = Vec::from_iter(binds.filter(|address| address.ends_with(":5432")));
+        assert_eq!(own, Vec::from_iter(expected), "{group:?}");
+        before = Some(built);
+    }
 }
 
 #[test]

@@ -12,7 +12,7 @@ use std::sync::atomic::AtomicBool;
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn certificates_come_and_go_without_a_reload_or_a_failed_request() {
-    let mut shop = Shop::new(HARDENED, &["shop.test", "blog.test"]).await;
+    let mut shop = Shop::new("", &["shop.test", "blog.test"]).await;
     assert_eq!(shop.site.apply().await.diagnostics, []);
     assert!(matches!(shop.visit("shop.test").await, Visit::Failed(_)), "the port is still closed");
 
@@ -74,7 +74,7 @@ async fn certificates_come_and_go_without_a_reload_or_a_failed_request() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn a_rejected_certificate_costs_only_its_own_names() {
-    let mut shop = Shop::new(HARDENED, &["shop.test", "blog.test", "new.test"]).await;
+    let mut shop = Shop::new("", &["shop.test", "blog.test", "new.test"]).await;
     let working = issue("shop.test");
     shop.servers.deliver(&[&working]);
     shop.serves("shop.test", &working).await;
@@ -115,8 +115,8 @@ async fn a_rejected_certificate_costs_only_its_own_names() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn a_delivered_certificate_wins_over_the_operators_whatever_their_keys_are() {
-    let keys = format!(r#"{HARDENED} ssl_certs = ["PLACE/files"]"#);
-    let mut shop = Shop::new(&keys, &["shop.test", "own.test", "*.wild.test", "*.own.test"]).await;
+    let keys = r#"ssl_certs = ["PLACE/files"]"#;
+    let mut shop = Shop::new(keys, &["shop.test", "own.test", "*.wild.test", "*.own.test"]).await;
     let own = issue("shop.test own.test *.own.test");
     std::fs::write(shop.site.router.file("own.pem"), pem(&own)).unwrap();
     shop.serves("shop.test", &own).await;
@@ -141,7 +141,7 @@ async fn a_delivered_certificate_wins_over_the_operators_whatever_their_keys_are
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn a_new_load_balancer_waits_for_its_certificates_and_a_restarted_one_does_not() {
-    let mut shop = Shop::new(HARDENED, &["shop.test"]).await;
+    let mut shop = Shop::new("", &["shop.test"]).await;
     let certificate = issue_with("shop.test", Algorithm::P256, -5..1);
     shop.servers.deliver(&[&certificate]);
     shop.servers.go_down();
@@ -179,8 +179,7 @@ async fn a_full_bind_line_keeps_the_operators_certificates_working() {
 
     for count in [29, 30] {
         let files = Vec::from_iter((0..count).map(|number| format!("PLACE/files/{number}.pem")));
-        let keys =
-            format!("{HARDENED} group_https_by_vhost = {} ssl_certs = {files:?}", count == 29);
+        let keys = format!("group_https_by_vhost = {} ssl_certs = {files:?}", count == 29);
         let mut shop = Shop::new(&keys, &["shop.test", "own.test"]).await;
         for number in 0..count {
             std::fs::write(shop.site.router.file(&format!("{number}.pem")), pem(&own)).unwrap();
@@ -198,7 +197,7 @@ async fn a_full_bind_line_keeps_the_operators_certificates_working() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn servers_that_are_too_old_hold_up_no_load_balancer() {
-    let mut shop = Shop::new(HARDENED, &[]).await;
+    let mut shop = Shop::new("", &[]).await;
     shop.servers.fail(Some(DeliveryError::Unsupported));
 
     assert_eq!(shop.site.apply().await.diagnostics, []);
@@ -208,7 +207,7 @@ async fn servers_that_are_too_old_hold_up_no_load_balancer() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn more_certificates_than_fit_a_response_arrive_also_with_grouped_hosts() {
-    let mut shop = Shop::new(&format!("{HARDENED} group_https_by_vhost = true"), &["*.test"]).await;
+    let mut shop = Shop::new("group_https_by_vhost = true", &["*.test"]).await;
     let all = Vec::from_iter((0..130).map(|number| issue(&format!("s{number}.test"))));
     shop.servers.deliver(&Vec::from_iter(&all));
 

@@ -6,7 +6,7 @@ use rutter_core::KeyGrant;
 use std::assert_matches;
 
 async fn with_certificate() -> (Shop, DeliveredCertificate) {
-    let mut shop = Shop::new(HARDENED, &["shop.test"]).await;
+    let mut shop = Shop::new("", &["shop.test"]).await;
     let certificate = issue("shop.test");
     shop.servers.deliver(&[&certificate]);
 
@@ -26,7 +26,7 @@ async fn loses_its_keys(shop: &Shop) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
-async fn only_a_hardened_sink_has_keys() {
+async fn only_a_sink_that_trusts_no_service_has_keys() {
     let (mut shop, certificate) = with_certificate().await;
 
     shop.servers.go_down();
@@ -35,22 +35,22 @@ async fn only_a_hardened_sink_has_keys() {
     assert_eq!(shop.keys(), [] as [PathBuf; 0], "they are gone before a label is rendered");
 
     shop.site.apply().await;
-    shop.reports("shop.test: this load balancer is not hardened").await;
+    shop.reports("shop.test: this load balancer trusts services").await;
     assert_matches!(shop.visit("shop.test").await, Visit::Failed(_));
     shop.site.expect("shop.test", Some(&shop.origin)).await;
 
     shop.servers.fail(None);
     shop.servers.challenge("shop.test", &["token"]);
     shop.until("shop.test", |it| it.challenges == Some(vec!["token".to_owned()])).await;
-    assert!(!lock(&shop.servers.requests).last().unwrap().is_hardened);
+    assert!(!lock(&shop.servers.requests).last().unwrap().may_have_keys);
 
     // The labels in the file that HAProxy still has could read the keys.
-    shop.reconfigure(HARDENED);
-    assert!(!Custody::new(&shop.site.router.block.settings, "lb".into()).has_hardened_file());
+    shop.reconfigure("");
+    assert!(!Custody::new(&shop.site.router.block.settings, "lb".into()).has_safe_file());
     shop.serves("shop.test", &certificate).await;
 
     // So could the labels of another sink.
-    let other = Router::new();
+    let other = Router::with(r#"bind_http_https = false trusted_services = ["*"]"#);
     let own = shop.site.router.sink.access();
     own.note_sinks(&[Arc::clone(&own), other.sink.access()]);
     shop.is_barred("shop.test", "another HAProxy sink").await;
@@ -67,7 +67,7 @@ async fn a_removed_sink_deletes_its_keys_and_a_changed_one_does_not() {
     shop.servers.go_down();
 
     let before = shop.site.router.sink.access();
-    shop.reconfigure(&format!("{HARDENED} log_requests = false"));
+    shop.reconfigure("log_requests = true");
     before.note_sinks(&[shop.site.router.sink.access()]);
     shop.site.apply().await;
     shop.serves("shop.test", &certificate).await;
@@ -105,7 +105,7 @@ async fn no_page_shows_a_key_and_a_reset_deletes_it() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn a_barred_host_has_its_cause_and_remedy() {
-    let mut shop = Shop::new(HARDENED, &["shop.test"]).await;
+    let mut shop = Shop::new("", &["shop.test"]).await;
     let options =
         RouteOptions { is_https: true, group: "external".parse().ok(), ..RouteOptions::default() };
     shop.site.set_with("blog.test", "web", options);

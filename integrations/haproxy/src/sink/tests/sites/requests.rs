@@ -84,7 +84,7 @@ async fn expect_response(connection: &mut TcpStream, token: &str) {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn a_route_redirects_only_while_its_host_has_a_valid_certificate() {
-    let keys = r#"trusted_services = [] trusted_proxies = ["127.0.0.2"]"#;
+    let keys = r#"trusted_proxies = ["127.0.0.2"]"#;
     let mut shop = Shop::new(keys, &["shop.test", "none.test", "old.test", "*.wild.test"]).await;
     shop.site.set("shop.test/open", "web");
     shop.site.set("plain.wild.test", "web");
@@ -135,7 +135,7 @@ async fn a_route_redirects_only_while_its_host_has_a_valid_certificate() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn http2_reaches_the_route_of_its_authority() {
-    let mut shop = Shop::new(HARDENED, &["shop.test"]).await;
+    let mut shop = Shop::new("", &["shop.test"]).await;
     let api = Origin::start().await;
     shop.site.register("api", api.port(), &[]);
     shop.site.set_with(

@@ -147,7 +147,7 @@ impl SiteCertificates for Servers {
                 return Err(error);
             }
 
-            if !request.is_hardened {
+            if !request.may_have_keys {
                 delivery.certificates.clear();
             }
             let mut sent = 0;

@@ -168,7 +168,7 @@ fn two_load_balancers_share_a_certificate_that_renews_under_load_and_outlasts_th
         cluster.operate("route acme -renew-all")?;
         eventually("the removal", || serial(5, root, "old.example").err().context("it stays"))?;
 
-        let invitation = cluster.server.rutter(&["invite", "-load-balancer", "-hardened"])?;
+        let invitation = cluster.server.rutter(&["invite", "-load-balancer"])?;
         pebble.stop();
         cluster.server.kill();
         power_off(&mut cluster.balancers[0]);

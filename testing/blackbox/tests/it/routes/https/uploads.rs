@@ -140,15 +140,18 @@ fn an_upload_replaces_a_certificate_only_if_it_works_and_its_author_owns_all_nam
 
 #[test]
 #[ignore = "full tier: root and other programs"]
-fn a_key_reaches_only_hardened_load_balancers_that_were_granted_its_group() -> Result<()> {
+fn a_key_reaches_only_load_balancers_that_trust_no_service_and_were_granted_its_group() -> Result<()>
+{
     on_own_machine(TOOLS, || {
         let files = Files::make()?;
         let root = &files.path("root.crt");
         let mut cluster = Cluster::start()?;
         let _blue = cluster.deploy("blue")?;
         cluster.add_balancer(5)?;
-        cluster.add_balancer_with(6, &[])?;
-        cluster.operate("nodes grant lb6 -group=external")?;
+        cluster.add_balancer_with(
+            6,
+            &[r#"-hcl=sink "haproxy" "edge" { trusted_services = ["web"] }"#],
+        )?;
 
         // The machine's own settings cannot give it a group's keys.
         let settings = cluster.balancers[0].dir().join("config/load-balancer.hcl");
@@ -163,8 +166,10 @@ fn a_key_reaches_only_hardened_load_balancers_that_were_granted_its_group() -> R
         cluster.succeeds(&files.upload("shop.chain", "shop.key"))?;
         cluster.succeeds(&files.upload("office.chain", "office.key"))?;
 
-        cluster
-            .comes_to("why https://shop.example", &["with a certificate until", "not hardened"])?;
+        cluster.comes_to(
+            "why https://shop.example",
+            &["with a certificate until", "trusts services"],
+        )?;
         cluster.comes_to(
             "why https://office.example",
             &["status: 2", "nodes grant lb5 -group=internal"],

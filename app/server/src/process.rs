@@ -48,8 +48,6 @@ pub struct Process {
     rejection: Reporter,
     /// Reports the keys that wait for a restart.
     pending_restart: Reporter,
-    /// Reports the better settings that the sinks lack.
-    advice: Reporter,
     level: LogLevel,
     leaving: CancellationToken,
     restarting: CancellationToken,
@@ -134,7 +132,6 @@ impl Process {
             version,
             rejection: Reporter::immediate(),
             pending_restart: Reporter::immediate(),
-            advice: Reporter::immediate(),
             last_backup: LastBackup::default(),
             extensions: Extensions::new(setup.clone()),
             zones: Zones::new(zones::Settings { setup, choice: loaded.own.server_zones }),
@@ -204,7 +201,6 @@ impl Process {
     /// Opens and closes sources and sinks as configured, once the catalog is complete.
     pub fn follow(&self, own: &Own) {
         self.adapt(|adapters| adapters.own = own.clone());
-        self.advice.set(own.sinks.iter().flat_map(integration::sink_review::findings));
 
         if let Some(parts) = self.parts.get() {
             parts.role.access().reader.configure_tokens("watches", watches::tokens(&own.watches));

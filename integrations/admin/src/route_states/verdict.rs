@@ -139,6 +139,12 @@ fn of_proxy(
         ..RouteAtProxy::default()
     };
 
+    if at_proxy.state == RouteCondition::Serving
+        && listed.is_some_and(|route| route.is_loopback_only)
+    {
+        at_proxy.text += ", on loopback only";
+    }
+
     if let Some(stored) = &wanted.stored
         && let Some(host) = wanted.name.host()
         && matches!(current, Some(RouteState::Serving(_)))
@@ -211,6 +217,7 @@ mod tests {
                 name: wanted.name.clone(),
                 modified: Index(version),
                 state: RouteState::Serving(2),
+                is_loopback_only: false,
             });
             let proxy = ProxyRoutes {
                 sink: "haproxy/edge".into(),
@@ -228,6 +235,32 @@ mod tests {
     }
 
     #[test]
+    fn a_port_that_the_network_cannot_reach_is_marked() {
+        for (is_loopback_only, expected) in [
+            (true, "haproxy/edge on lb1 leads to 2 instances, on loopback only"),
+            (false, "haproxy/edge on lb1 leads to 2 instances"),
+        ] {
+            let wanted = wanted(":5432", true);
+            let route = RouteAtEdge {
+                name: wanted.name.clone(),
+                modified: Index(10),
+                state: RouteState::Serving(2),
+                is_loopback_only,
+            };
+            let proxy = ProxyRoutes {
+                sink: "haproxy/edge".into(),
+                is_load_balancer: true,
+                groups: Vec::new(),
+                is_applied: true,
+                routes: vec![route],
+                hosts: Vec::new(),
+            };
+
+            assert_eq!(of_proxy(&wanted, &proxy, "lb1", Timestamp(0)).unwrap().text, expected);
+        }
+    }
+
+    #[test]
     fn a_route_with_https_is_served_only_with_a_valid_certificate() {
         use RouteCondition::{NoCertificate, Serving};
         let fingerprint = model::site::Fingerprint([1; 32]);
@@ -237,7 +270,7 @@ mod tests {
             (until(11), true, Serving),
             (until(10), true, NoCertificate),
             (Some(HttpsState::Missing), true, NoCertificate),
-            (Some(HttpsState::Barred("is not hardened".into())), true, NoCertificate),
+            (Some(HttpsState::Barred("trusts a service".into())), true, NoCertificate),
             (None, true, NoCertificate),
             (Some(HttpsState::Missing), false, Serving),
         ] {

@@ -22,6 +22,7 @@ pub(super) async fn check(
 ) -> Result<(), Problem> {
     let permissions = call.authorizer();
     check_switch(view, &permissions, before, route)?;
+    check_publication(view, &permissions, before, route)?;
 
     match before {
         Some(before) => check_group(call, &before.route, route).await,
@@ -69,6 +70,30 @@ fn check_protection(view: &View, permissions: &Authorizer, route: &Route) -> Res
         }
     }
     Ok(())
+}
+
+/// Refuses to open a port to the network whose service asks for a password or limits the clients' networks.
+fn check_publication(
+    view: &View,
+    permissions: &Authorizer,
+    before: Option<&StoredRoute>,
+    route: &Route,
+) -> Result<(), Problem> {
+    let was_published = before.is_some_and(|before| before.route.options.group.is_some());
+    let Some(group) = &route.options.group else { return Ok(()) };
+    if route.name.port().is_none() || was_published {
+        return Ok(());
+    }
+
+    let offers = view.service(&ServiceKey::new(permissions.tenant(), &route.service))?;
+    match offers.iter().find_map(|offer| protecting_label(offer.instance)) {
+        Some(label) => Err(conflict(format!(
+            "{} is protected by {label:?}, and a route with a group would open it to everyone; nothing changed. Give the \
+             service the label HAPROXY_GROUP={group} instead, or use -force",
+            route.service
+        ))),
+        None => Ok(()),
+    }
 }
 
 fn protecting_label(instance: &Instance) -> Option<&str> {

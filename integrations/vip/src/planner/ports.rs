@@ -27,7 +27,12 @@ pub struct PlannedRoute {
 impl PlannedRoute {
     /// Its report, with the state that the datapath has achieved.
     pub fn at_edge(&self, state: RouteState) -> RouteAtEdge {
-        RouteAtEdge { name: self.stored.route.name.clone(), modified: self.stored.modified, state }
+        RouteAtEdge {
+            name: self.stored.route.name.clone(),
+            modified: self.stored.modified,
+            state,
+            is_loopback_only: false,
+        }
     }
 }
 

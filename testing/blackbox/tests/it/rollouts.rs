@@ -63,7 +63,10 @@ impl Cluster {
 
         let mut balancer = site.machine("lb", 3)?;
         match proxy {
-            Proxy::Haproxy => balancer.join(&server.rutter(&["invite", "-load-balancer"])?, &[])?,
+            Proxy::Haproxy => {
+                let internal = r#"-hcl=sink "haproxy" "edge" { service_port_address = "0.0.0.0" }"#;
+                balancer.join(&server.rutter(&["invite", "-load-balancer"])?, &[internal])?;
+            }
             Proxy::VirtualIps => {
                 let token = "0b0c0d0e-0000-4000-8000-000000000004";
                 server.rutter(&[

@@ -185,6 +185,19 @@ fn a_route_does_not_open_a_site_that_labels_protect() -> Result<()> {
 }
 
 #[test]
+fn a_group_does_not_open_a_port_that_labels_protect() -> Result<()> {
+    let (_server, cli) = dev_agent()?;
+
+    play(
+        &cli,
+        "services register -name=admin -port=80 -service-port=10000 -meta=HAPROXY_0_AUTH=a:b:c | 0 | Registered
+         route set :10000 admin -group=external        | 1 | HAPROXY_GROUP=external instead
+         route set :10001 admin -group=external        | 1 | open it to everyone
+         route set :10001 admin -group=external -force | 0 | leads to admin",
+    )
+}
+
+#[test]
 fn a_label_that_a_reserved_domain_refuses_has_no_claim_to_its_host() -> Result<()> {
     let (_server, cli) = dev_agent()?;
 

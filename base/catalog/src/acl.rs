@@ -41,6 +41,9 @@ use model::acl::{self, Key, Object, Secret, SecretDigest, Settings};
 use model::{Index, Text, Timestamp};
 use sha2::{Digest, Sha256};
 
+/// The name of the policy with which `operator secure` lets requests without a token keep their access for a while.
+pub const TRANSITION_POLICY: &str = "before-acls";
+
 /// The access control in the configuration of a node. The leader's applies too, where it is stricter.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum Acl {

@@ -47,6 +47,20 @@ impl<'v> Directory<'v> {
         self.tables.enabled.as_ref()
     }
 
+    /// Whether the anonymous token still has the policy that `operator secure` has given it.
+    pub fn is_in_transition(self) -> bool {
+        let anonymous =
+            self.get(Kind::Token.key(model::acl::ANONYMOUS)).and_then(|row| row.token());
+        let policy = self.named(Kind::Policy, super::TRANSITION_POLICY).map(|row| &row.claim);
+
+        match (anonymous, policy) {
+            (Some(token), Some(Object::Policy(policy))) => {
+                token.links.policies.contains(&policy.id)
+            }
+            _ => false,
+        }
+    }
+
     /// What an operator has set for client agents.
     pub fn agent_rules(self) -> Option<AgentRules> {
         self.tables.agent_rules

@@ -176,7 +176,9 @@ struct Refused {
 
 fn log_refusals(proposed: &Reconciled) {
     if let Some((_, error)) = proposed.denied.first() {
-        warn!(%error, rows = proposed.denied.len(), "server refuses registrations; give them or the agent a token");
+        let remedy = "grant the service to a joined machine; on another agent, give the definition a `token`, or set \
+                      acl.tokens.config_file_service_registration";
+        warn!(%error, rows = proposed.denied.len(), remedy, "server refuses registrations");
     }
     for (_, refusal) in &proposed.refused {
         warn!(error = %refusal, "catalog rejected a row, retrying later");

@@ -220,6 +220,7 @@ impl Findings {
             return findings;
         }
         findings.extend(crate::leader::acl::of_policies(&view));
+        findings.extend(crate::leader::acl::of_transition(&view));
         if rules(&view, cluster).are_trusted {
             let text =
                 "the servers trust client agents, so an intruder on one can change everything";
@@ -323,29 +324,32 @@ impl Subscriber {
             needs.insert(on_own_node, "has no token that may write its node".to_owned());
         }
 
+        // A registration that its token has once allowed stays in the catalog, and an ended token has a finding of its
+        // own. But what an agent has registered without any token is lost when it leaves, so its operator must know.
+        let has_ended_token = self.tokens.iter().any(|it| view.authorizer(&it.token).is_unknown());
+        let may_lack_registration_tokens =
+            on_own_node == FindingKind::AgentWithoutToken && !has_ended_token;
+
         for owner in self.owners(view, &node) {
-            let rows = view.rows_of(Tenant::DEFAULT, &owner).unwrap_or_default();
-            for row in rows.instances {
-                if visibility.permissions().iter().any(|it| it.require_for_instance(row).is_ok()) {
-                    continue;
-                }
-
-                let kind = if node_of(&owner).is_some() && row.node.fold() == node {
-                    on_own_node
-                } else {
-                    in_general
-                };
-
-                // An instance that the agent was once allowed to register stays in the catalog, so a missing token does
-                // no harm.
-                if kind == FindingKind::AgentRefused && owner.as_agent().is_some() {
-                    continue;
-                }
-
-                needs.entry(kind).or_insert_with(|| {
-                    format!("has no token that may write all services of {owner}")
-                });
+            let is_agent = owner.as_agent().is_some();
+            if is_agent && !rules.are_trusted && !may_lack_registration_tokens {
+                continue;
             }
+
+            let rows = view.rows_of(Tenant::DEFAULT, &owner).unwrap_or_default();
+            let is_covered = rows.instances.iter().all(|row| {
+                visibility.permissions().iter().any(|it| it.require_for_instance(row).is_ok())
+            });
+            if is_covered {
+                continue;
+            }
+
+            let mut text = format!("has no token that may write all services of {owner}");
+            if is_agent {
+                text += ", and cannot register them again without one; give their definitions a `token`, or set \
+                         acl.tokens.config_file_service_registration";
+            }
+            needs.entry(in_general).or_insert(text);
         }
 
         let mut nodes = self.interests.iter().filter(|it| matches!(it, Interest::Node(_)));

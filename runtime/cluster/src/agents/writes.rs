@@ -8,7 +8,7 @@
 //! | it may | when |
 //! |---|---|
 //! | remove its own rows, and report the results of its own checks | always: a lost token must neither keep dead instances in use, nor healthy ones out of use |
-//! | write its node with instances and checks | it has no `acl.tokens.agent`, and the cluster does not require one |
+//! | write the row of its node, but no instance or check on it | it has no `acl.tokens.agent`, and the cluster does not require one |
 //! | have a standard range of virtual IPs created | it has a valid token, and the range is missing |
 //! | write all that sources and sinks do | agents are trusted, unless its token is invalid |
 
@@ -71,25 +71,36 @@ pub(super) fn authorize(view: &View, sender: &Sender, entry: &mut Entry) -> Resu
 
 /// Why a write was refused, with the command that allows it if the sender's grants apply to it.
 pub(super) fn refusal_with_advice(view: &View, sender: &Sender, failure: &RpcFailure) -> String {
-    let uses_grants = sender.own.is_some() && Machine::node(view, &sender.name).is_some();
-
     match failure.denied() {
-        Some(Denied::Lacks(missing)) if uses_grants => {
+        Some(Denied::Lacks(missing)) if uses_grants(view, sender) => {
             format!("{}; {}", failure.text, how_to_grant(&sender.name, &missing))
         }
         _ => failure.text.clone(),
     }
 }
 
-/// Why a write of an agent's registrations was refused, with both ways out: a grant, or removing the registration.
+fn uses_grants(view: &View, sender: &Sender) -> bool {
+    sender.own.is_some() && Machine::node(view, &sender.name).is_some()
+}
+
+/// Why a write of an agent's registrations was refused, with both ways out: a grant or a token, or removing the registration.
 pub(super) fn refusal_of_registration(
     view: &View,
     sender: &Sender,
     entry: &Entry,
     failure: &RpcFailure,
 ) -> String {
-    let refusal = refusal_with_advice(view, sender, failure);
+    let mut refusal = refusal_with_advice(view, sender, failure);
     let Some(Denied::Lacks(missing)) = failure.denied() else { return refusal };
+
+    let is_registration = entry
+        .commands
+        .iter()
+        .any(|it| matches!(it, Command::PutInstance(_) | Command::PutCheck(_)));
+    if is_registration && !uses_grants(view, sender) {
+        refusal += "; give its definition a `token` with that permission, or set one as \
+                    acl.tokens.config_file_service_registration, and run `rutter reload` there";
+    }
 
     let refused = entry.commands.iter().find_map(|command| match command {
         Command::PutInstance(it) if Folded::same(it.service.as_str(), &missing.name) => {
@@ -219,7 +230,7 @@ fn needs_no_token(
         Some(token) => {
             token.is_anonymous()
                 && (is_owner_on_node || entry.owner == Owner::leader())
-                && changes_only_node(view, node, command)
+                && changes_only_node_row(view, node, command)
         }
     }
 }
@@ -251,8 +262,8 @@ fn adds_standard_range(view: &View, command: &Command) -> bool {
     range.is_standard() && is_default_hold && !is_overriding
 }
 
-/// Whether a command changes only this node.
-fn changes_only_node(view: &View, node: &Folded, command: &Command) -> bool {
+/// Whether a command changes only this node itself, or retains an instance that is already on it.
+fn changes_only_node_row(view: &View, node: &Folded, command: &Command) -> bool {
     let is_this_node = |name: &NodeName| name.fold() == *node;
     match command {
         Command::PutNode(new) => {
@@ -261,8 +272,6 @@ fn changes_only_node(view: &View, node: &Folded, command: &Command) -> bool {
             is_this_node(&new.name) && renamed.is_none_or(|key| key.node == *node)
         }
         Command::EnsureNode(name) | Command::HoldInstance(name, _) => is_this_node(name),
-        Command::PutInstance(instance) => is_this_node(&instance.node),
-        Command::PutCheck(check) => is_this_node(&check.node),
         Command::PutCoordinates(all) => all.iter().all(|it| is_this_node(&it.node)),
         _ => false,
     }

@@ -1,7 +1,7 @@
 //! Publishes the leader's settings of access control, creates the built-in objects, and removes expired tokens.
 
 use super::{RETRY, Runner};
-use catalog::acl::{Change, templates};
+use catalog::acl::{Change, TRANSITION_POLICY, templates};
 use catalog::{Acl, Command, View, Watch};
 use model::acl::{
     ANONYMOUS, ANONYMOUS_SECRET, Enabled, GLOBAL_MANAGEMENT, Kind, Links, Object, Secret, Token,
@@ -100,6 +100,21 @@ pub(crate) fn of_policies(view: &View) -> Option<Finding> {
     let remedy =
         "search the logs for `policy may not work as intended`, and correct those policies";
     Some(FindingKind::BadInput.finding(detail).with_remedy(remedy))
+}
+
+/// The finding about a cluster that `operator secure` has left open to requests without a token.
+pub(crate) fn of_transition(view: &View) -> Option<Finding> {
+    if !view.acl(Tenant::DEFAULT).is_in_transition() {
+        return None;
+    }
+
+    let detail = "the transition of operator secure has not ended, so requests without a token may still read and \
+                  write services, nodes and keys";
+    let remedy = format!(
+        "give tokens to your programs and to the services in your agents' files, then run \
+         `rutter acl policy delete -name={TRANSITION_POLICY}` with the management token"
+    );
+    Some(FindingKind::AnonymousWrites.finding(detail).with_remedy(remedy).into_problem())
 }
 
 /// The changes that bring a view into line with this leader's configuration and clock.

@@ -6,7 +6,7 @@
 use catalog::acl::{Resource, Rules};
 
 /// The name of the policy with the permissions that are kept.
-pub(super) const POLICY: &str = "before-acls";
+pub(super) const POLICY: &str = catalog::acl::TRANSITION_POLICY;
 
 /// All that programs did without a token, but nothing that changes the cluster or its protection.
 const RULES: [(Resource, &str); 9] = [

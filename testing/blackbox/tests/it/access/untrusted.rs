@@ -109,14 +109,56 @@ fn a_definition_is_registered_with_its_token_or_not_at_all() -> Result<()> {
         web.secret
     );
     let _agent = agent_of(&server, "c1", &definitions).listen()?;
-    root.finds_on("c1", &["plain", "web"])?;
+    root.finds_on("c1", &["web"])?;
     root.change(&web, &(writes("web") + &writes("db")))?;
-    root.finds_on("c1", &["db", "plain", "web"])?;
+    root.finds_on("c1", &["db", "web"])?;
 
     // What was registered validly outlives its token.
     root.revoke(&web)?;
     root.sees("/v1/rutter/health", "uses for the service db")?;
-    root.finds_on("c1", &["db", "plain", "web"])
+    root.finds_on("c1", &["db", "web"])
+}
+
+#[test]
+fn an_agent_without_a_token_registers_nothing_from_its_files() -> Result<()> {
+    let (server, root) = server()?;
+    let blocks = r#"service { name = "web" } check { name = "disk" ttl = "1h" } source "file" "f" { path = "s.json" }"#;
+    let launch = agent_of(&server, "c1", blocks);
+    let listed = json!({ "service": { "name": "db" } });
+    std::fs::write(launch.dir().join("s.json"), listed.to_string())?;
+    let agent = launch.listen()?;
+
+    let remedy = "acl.tokens.config_file_service_registration";
+    agent.process.wait_for_output(&["server refuses registrations", remedy])?;
+    root.at(&agent).sees("/v1/rutter/sources", "set the source's `token`")?;
+    root.sees("/v1/rutter/health", "c1 cannot write")?;
+    root.finds_on("c1", &[])?;
+    ensure!(!root.get("/v1/health/node/c1")?.text().contains("disk"));
+
+    let token = root.issue("files", &(writes("web") + r#"node "c1" { policy = "write" }"#))?;
+    root.at(&agent).assign("config_file_service_registration", &token)?;
+    root.finds_on("c1", &["web"])?;
+    root.sees("/v1/health/node/c1", "disk")
+}
+
+#[test]
+fn what_an_agent_has_registered_without_a_token_stays_and_is_reported() -> Result<()> {
+    let (server, root) = server()?;
+    let open = root.issue("open", &writes("web"))?;
+    let anonymous = "-id=00000000-0000-0000-0000-000000000002";
+    root.cli().output(&["acl", "token", "update", anonymous, "-policy-name=open"])?;
+    let agent = agent_of(&server, "c1", r#"service { name = "web" }"#).listen()?;
+    root.finds_on("c1", &["web"])?;
+
+    root.change(&open, "")?;
+    let words = ["c1 has no token", "acl.tokens.config_file_service_registration"];
+    let finding = Finding::wait_for(&root.cli(), "agent-refused", &words)?;
+    root.finds_on("c1", &["web"])?;
+
+    let web = root.issue("web", &writes("web"))?;
+    finding.ends_by("a valid token", || {
+        root.at(&agent).assign("config_file_service_registration", &web)
+    })
 }
 
 #[test]
@@ -128,9 +170,9 @@ fn tokens_are_required_after_a_dry_run_that_lists_who_has_none() -> Result<()> {
     let web = r#"service { name = "web" }"#;
     let with_token = format!("{web} acl {{ tokens {{ agent = {:?} }} }}", own.secret);
     let _equipped = agent_of(&server, "equipped", &with_token).listen()?;
-    let bare = agent_of(&server, "bare", web).listen()?;
+    let bare = agent_of(&server, "bare", "").listen()?;
     root.finds_on("equipped", &["web"])?;
-    root.finds_on("bare", &["web"])?;
+    root.sees("/v1/catalog/node/bare", "lan")?;
 
     let require = |flags: &[&str]| {
         root.cli().run(&[&["operator", "agents", "-require-tokens"], flags].concat())
@@ -146,7 +188,7 @@ fn tokens_are_required_after_a_dry_run_that_lists_who_has_none() -> Result<()> {
         );
     }
     db.at(&bare).put("/v1/agent/service/register", &json!({ "Name": "db" }))?;
-    root.finds_on("bare", &["db", "web"])?;
+    root.finds_on("bare", &["db"])?;
 
     let late = agent_of(&server, "late", web).listen()?;
     let finding = Finding::wait_for(&root.cli(), "agent-refused", &["late cannot write"])?;

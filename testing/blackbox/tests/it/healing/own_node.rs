@@ -189,15 +189,20 @@ fn missing_tokens_of_dns_of_a_service_and_of_a_watch_are_reported() -> Result<()
 }
 
 #[test]
-#[ignore = "full tier: waits out the delays of findings"]
-fn anonymous_writes_are_reported_until_the_transition_of_operator_secure_ends() -> Result<()> {
+#[ignore = "full tier: slow"]
+fn the_transition_of_operator_secure_is_a_problem_until_it_ends() -> Result<()> {
     let launch = Launch::durable();
     let server = launch.start()?;
     run_in(launch.dir(), &Cli::of(server.http), &["operator", "secure"])?;
 
     let token = fs::read_to_string(launch.dir().join("management.token")).context("no token")?;
     let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", token.trim());
-    sit_out_delay(&cli, "anonymous-writes", || Ok(()))?;
+
+    // A script may ask at once, and without a token.
+    for asker in [&cli, &Cli::of(server.http)] {
+        let status = asker.run(&["status"])?;
+        ensure!(status.code == 2 && status.out.contains("before-acls"), "{status:?}");
+    }
     Finding::wait_for(&cli, "anonymous-writes", &["keys"])?.ends_by_its_command()?;
 
     let encryption = "gossip on, TLS between nodes verified, HTTPS optional";

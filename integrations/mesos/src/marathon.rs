@@ -38,7 +38,7 @@ pub use stream::StreamUpdate;
 use api::Servers;
 use gocompat::settings::{ConfigError, Key, Settings};
 use rutter_core::{BoxFuture, Publisher, Source};
-use sources::tokens::{ENFORCE_PERMISSIONS, TOKEN};
+use sources::tokens::TOKEN;
 use sources::upstream::{self, KEYS, RESYNC, Upstream};
 use sources::{Scope, SourceFactory, Tools};
 use std::sync::Arc;
@@ -64,7 +64,6 @@ pub const FACTORY: SourceFactory = SourceFactory {
         KEYS[5],
         upstream::STALE_AFTER,
         TOKEN,
-        ENFORCE_PERMISSIONS,
     ],
     check,
     open,

@@ -34,7 +34,7 @@ use gocompat::settings::{ConfigError, Key, Settings};
 use leader::Leaders;
 use masters::Masters;
 use rutter_core::{BoxFuture, Publisher, Source};
-use sources::tokens::{ENFORCE_PERMISSIONS, TOKEN};
+use sources::tokens::TOKEN;
 use sources::upstream::{self, KEYS};
 use sources::{Scope, SourceFactory, Tools};
 use tracker::Tracker;
@@ -61,7 +61,7 @@ pub const FACTORY: SourceFactory = SourceFactory {
     holds: &[],
     keys: &{
         let [a, b, c, d, e, f] = KEYS;
-        [MASTERS, ZK, a, b, c, d, e, f, upstream::STALE_AFTER, TOKEN, ENFORCE_PERMISSIONS]
+        [MASTERS, ZK, a, b, c, d, e, f, upstream::STALE_AFTER, TOKEN]
     },
     check,
     open,

@@ -108,8 +108,6 @@ source:
   enabled: true
   # Give each Kubernetes cluster of one datacenter its own name.
   name: cluster
-  # Whether services that the source is not permitted to register are removed, instead of only reported.
-  enforcePermissions: true
   # The service names that each namespace may take by an annotation, for example { shop: [web, "shop-*"] }.
   serviceNames: {}
   # Further keys of the block: "Kubernetes source" in docs/manual/configuration.md.

@@ -9,7 +9,7 @@ mod directory;
 pub mod list;
 
 use crate::factory::{Scope, SourceFactory, Tools};
-use crate::tokens::{ENFORCE_PERMISSIONS, TOKEN};
+use crate::tokens::TOKEN;
 use changes::Changes;
 use directory::Directory;
 use gocompat::settings::{Key, Settings};
@@ -41,7 +41,7 @@ pub const FACTORY: SourceFactory = SourceFactory {
     scope: Scope::Node,
     stale_after: None,
     holds: &[],
-    keys: &[PATH, INTERVAL, TOKEN, ENFORCE_PERMISSIONS],
+    keys: &[PATH, INTERVAL, TOKEN],
     check: |_| Vec::new(),
     open,
 };

@@ -97,9 +97,6 @@ acl:
 {{- with .Values.source }}
 {{- if .enabled }}
   {{- $block := deepCopy .config }}
-  {{- if .enforcePermissions }}
-    {{- $_ := set $block "enforce_permissions" true }}
-  {{- end }}
   {{- if .serviceNames }}
     {{- $_ := set $block "service_names" .serviceNames }}
   {{- end }}

@@ -143,7 +143,7 @@ impl SetWriter {
         reader.configure_tokens(&purpose, in_use.collect());
         view = rutter_core::with_tokens(&*reader, view, &named).await?;
         let (permitted, denied) =
-            (!named.is_empty()).then(|| tokens::permitted(&view, set)).unzip();
+            (!named.is_empty()).then(|| tokens::permitted(&view, &self.owner, set)).unzip();
         let set = permitted.as_ref().unwrap_or(set);
         refused.extend(denied.into_iter().flatten());
 

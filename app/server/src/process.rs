@@ -15,8 +15,9 @@ use crate::zones::{self, Zones};
 use algorithms::sync::lock;
 use config::{Fingerprint, Inputs, Loaded, Own};
 use rutter_core::{
-    BoxFuture, CompletedBackup, FindingKind, Lifecycle, LogMonitor, PortSecurity, Registrar,
-    ReloadError, Reloaded, Reporter, RestartError, SetTokenError, Subscribers, TokenUse,
+    BoxFuture, CompletedBackup, Datacenters, FindingKind, Lifecycle, LogMonitor, PortSecurity,
+    Reader, Registrar, ReloadError, Reloaded, Reporter, RestartError, SetTokenError, Subscribers,
+    TokenUse,
 };
 use rutter_http::rates::Rates;
 use serde_json::Value;
@@ -178,8 +179,21 @@ impl Process {
     }
 
     /// Starts the watches, which query this API.
-    pub fn start_watches(&self, api: &rutter_http::Server, own: &Own) {
-        self.watches.get_or_init(|| watches::Running::start(api.local(), &own.watches));
+    pub fn start_watches(
+        &self,
+        api: &rutter_http::Server,
+        role: &crate::wiring::Role,
+        loaded: &Loaded,
+    ) {
+        let here = Datacenters::only(&loaded.config.datacenter, role.access().clone());
+        let agent = watches::Agent {
+            api: api.local(),
+            datacenters: here.with(role.wan()),
+            tokens: self.tokens(),
+            node: self.node.clone(),
+        };
+
+        self.watches.get_or_init(|| watches::Running::start(agent, &loaded.own.watches));
     }
 
     /// Ends the sources and sinks, which hand their leases over, and the watches with their running handlers.
@@ -296,10 +310,10 @@ impl Process {
                 .map_err(anyhow::Error::msg)?;
             // DNS must not find its old or its new token unknown for a moment.
             let reader = &*parts.role.access().reader;
-            reader.present(&self.tokens().get(TokenUse::Dns));
+            reader.present(&self.tokens().of_reader(Reader::Dns));
             lock(&self.tokens).follow(&config.access);
-            rutter_core::introduce(reader, &self.tokens().get(TokenUse::Dns)).await;
-            config.dns.token = self.tokens().get(TokenUse::Dns);
+            rutter_core::introduce(reader, &self.tokens().of_reader(Reader::Dns)).await;
+            config.dns.token = self.tokens().of_reader(Reader::Dns);
             parts.dns.reconfigure(&config.dns)?;
             parts.role.reconfigure(&config, &loaded.own);
             lock(&self.node_meta).clone_from(&config.node.meta);
@@ -378,7 +392,7 @@ impl Process {
             self.use_services_token(cache.services_token());
         }
 
-        config.dns.token = self.tokens().get(TokenUse::Dns);
+        config.dns.token = self.tokens().of_reader(Reader::Dns);
         Ok(())
     }
 
@@ -407,15 +421,15 @@ impl Lifecycle for Process {
         Box::pin(async move {
             let _turn = self.reloading.lock().await;
             // DNS uses its old token a moment longer.
-            self.parts
-                .get()
-                .inspect(|it| it.role.access().reader.present(&self.tokens().get(TokenUse::Dns)));
+            self.parts.get().inspect(|it| {
+                it.role.access().reader.present(&self.tokens().of_reader(Reader::Dns))
+            });
             let tokens = Arc::clone(&self.tokens);
             let dns = self.parts.get().map(|parts| parts.dns.clone());
             let set = tokio::task::spawn_blocking(move || {
                 let mut tokens = lock(&tokens);
                 tokens.set(of, &secret)?;
-                dns.inspect(|dns| dns.set_token(tokens.present.get(TokenUse::Dns)));
+                dns.inspect(|dns| dns.set_token(tokens.present.of_reader(Reader::Dns)));
                 info!(token = of.names()[0], "token of the agent replaced");
                 Ok(())
             });

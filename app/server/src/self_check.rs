@@ -9,7 +9,7 @@ use catalog::{Token, View};
 use config::Config;
 use net::connections::{ConnectionLimit, Pool};
 use rutter_core::{
-    AgentTokens, CatalogReader, Finding, FindingKind, Reporter, TokenUse, writable_resources,
+    AgentTokens, CatalogReader, Finding, FindingKind, Reader, Reporter, writable_resources,
 };
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -78,7 +78,7 @@ impl SelfCheck {
 
         let mut findings = Vec::new();
         if let Some(metrics) = &self.dns
-            && let Some(finding) = of_dns_token(&view, &self.tokens.get(TokenUse::Dns))
+            && let Some(finding) = of_dns_token(&view, &self.tokens.of_reader(Reader::Dns))
         {
             // DNS is on by default, also where nobody uses it.
             let is_used = !metrics.snapshot().answers.is_empty();
@@ -116,15 +116,16 @@ fn of_dns_token(view: &View, token: &Token) -> Option<Finding> {
 
 fn of_anonymous_token(view: &View) -> Option<Finding> {
     let writable = writable_resources(&view.authorizer(&Token::default())).join(", ");
-    if writable.is_empty() {
+
+    // The servers report the transition of `operator secure` as a problem, and at once.
+    if writable.is_empty() || view.acl(model::Tenant::DEFAULT).is_in_transition() {
         return None;
     }
 
     let remedy = if view.acl_settings()?.default_allows {
         "give your programs tokens, then set acl.default_policy = \"deny\" and restart the servers"
     } else {
-        "give your programs tokens, then remove the anonymous token's policies; after operator secure, run \
-         `rutter acl policy delete -name=before-acls`"
+        "give your programs tokens, then remove the anonymous token's policies"
     };
 
     let detail = format!("ACLs are enabled, but anonymous requests may still write {writable}");

@@ -4,15 +4,17 @@
 //! to its handler. It waits for the handler, so a slow one delays only its own watch, and gets the newest result next.
 
 mod http;
+mod query;
 mod script;
+
+pub use query::Agent;
 
 use algorithms::Backoff;
 use algorithms::sync::lock;
-use client::Response;
 use client::watch::Watcher;
 use config::watches::{Handler, Watch, Watches};
-use net::http::Local;
 use net::secret::Echoes;
+use query::QueryError;
 use rutter_core::{Finding, FindingKind, Reporter, TokenInUse};
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -32,7 +34,7 @@ const OUTPUT_MAX: usize = 4096;
 
 /// The watches of this process.
 pub struct Running {
-    api: Local,
+    agent: Agent,
     /// What was wrong with watches at the start, without the positions.
     tolerated: BTreeSet<String>,
     invalid: Reporter,
@@ -51,13 +53,13 @@ struct Task {
 impl Running {
     /// Starts the valid watches and logs the others. These do not keep the agent from starting, because earlier versions
     /// accepted anything under `watches`.
-    pub fn start(api: Local, watches: &Watches) -> Running {
+    pub fn start(agent: Agent, watches: &Watches) -> Running {
         for error in watches.diagnostics() {
             error!(error, "a watch is not run; correct it and reload");
         }
         let tolerated = watches.invalid.iter().map(|(_, what)| what.clone()).collect();
         let running = Running {
-            api,
+            agent,
             tolerated,
             invalid: Reporter::immediate(),
             tasks: Mutex::new(Some(Vec::new())),
@@ -114,7 +116,7 @@ impl Running {
         let stop = CancellationToken::new();
         let failure = Arc::new(Reporter::new());
         let ended = supervisor::Task::reported("watch").may_finish().spawn(run(
-            self.api.clone(),
+            self.agent.clone(),
             watch.clone(),
             stop.clone(),
             Arc::clone(&failure),
@@ -129,9 +131,8 @@ impl Running {
 
 /// The tokens of the watches, so that the servers warn before one expires.
 pub fn tokens(watches: &Watches) -> Vec<TokenInUse> {
-    let in_use = watches.valid.iter().filter_map(|watch| {
-        let token = catalog::Token::new(watch.token.as_ref()?.to_str().ok()?);
-        Some(TokenInUse::new(token, format!("a watch of type {}", watch.kind)))
+    let in_use = watches.valid.iter().map(|watch| {
+        TokenInUse::new(query::own_token(watch), format!("a watch of type {}", watch.kind))
     });
     in_use.collect()
 }
@@ -143,12 +144,12 @@ fn failing(watch: &Watch, what: &str) -> Finding {
         .with_remedy("remove the cause that the node's log names, and run `rutter reload` there")
 }
 
-async fn run(api: Local, watch: Watch, stop: CancellationToken, failure: Arc<Reporter>) {
+async fn run(agent: Agent, watch: Watch, stop: CancellationToken, failure: Arc<Reporter>) {
     let slow = Reporter::after(script::SLOW);
     let mut follower = Watcher::new(watch.plan.clone());
     let mut client = None;
     while let Some((index, json)) =
-        stop.run_until_cancelled(next(&api, &watch, &mut follower)).await
+        stop.run_until_cancelled(next(&agent, &watch, &mut follower)).await
     {
         slow.set(
             [failing(&watch, "has waited for its handler for more than a minute").into_note()],
@@ -179,14 +180,18 @@ async fn run(api: Local, watch: Watch, stop: CancellationToken, failure: Arc<Rep
 }
 
 /// Waits for a new result, and returns its index and its JSON.
-async fn next(api: &Local, watch: &Watch, follower: &mut Watcher) -> (String, String) {
+async fn next(agent: &Agent, watch: &Watch, follower: &mut Watcher) -> (String, String) {
     let mut pause = PAUSES;
     let mut logged = None;
     let failure = Reporter::new();
 
     loop {
-        let response = query(api, watch, follower).await;
-        let error = match response.and_then(|it| follower.accept(&it).map_err(|e| e.to_string())) {
+        // Subscribe before the query chooses its token, so that no change is missed.
+        let tokens_changed = agent.tokens.changed();
+        let response = agent.query(watch, follower).await;
+
+        let result = response.and_then(|it| follower.accept(&it).map_err(QueryError::failed));
+        let (what, error) = match result {
             Ok(Some((index, result))) => return (index, format!("{result}\n")),
             Ok(None) => {
                 pause = PAUSES;
@@ -196,7 +201,17 @@ async fn next(api: &Local, watch: &Watch, follower: &mut Watcher) -> (String, St
                 tokio::task::yield_now().await;
                 continue;
             }
-            Err(error) => error,
+            Err(QueryError::TokensChanged) => {
+                // The new token may see other rows at the same index, so the next query must not wait.
+                follower.restart();
+                continue;
+            }
+            Err(QueryError::Denied(error)) => {
+                // A permission changes the result, but not its index.
+                follower.restart();
+                ("is not run, because its token may not read what it watches", error)
+            }
+            Err(QueryError::Failed(error)) => ("cannot query the agent", error),
         };
         if logged.as_ref() != Some(&error) {
             warn!(watch = watch.name, error, "the query of a watch failed, trying again");
@@ -204,20 +219,9 @@ async fn next(api: &Local, watch: &Watch, follower: &mut Watcher) -> (String, St
         }
 
         // A retry that succeeds may block for minutes, so the finding must end without a response.
-        failure.repeat(failing(watch, "cannot query the agent"), QUERY_FAILURE_MEMORY);
-        tokio::time::sleep(pause.step()).await;
+        failure.repeat(failing(watch, what), QUERY_FAILURE_MEMORY);
+        let _ = tokio::time::timeout(pause.step(), tokens_changed).await;
     }
-}
-
-async fn query(api: &Local, watch: &Watch, follower: &Watcher) -> Result<Response, String> {
-    let mut request =
-        ::http::Request::get(format!("{}{}", watch.plan.path, follower.query().text()));
-    if let Some(token) = &watch.token {
-        request = request.header("x-consul-token", token);
-    }
-    let request = request.body(()).map_err(|error| error.to_string())?;
-    let (head, body) = api.send(request).await.map_err(|error| error.to_string())?.into_parts();
-    Ok(Response { status: head.status, headers: head.headers, body })
 }
 
 /// The last [`OUTPUT_MAX`] bytes that a handler has returned.

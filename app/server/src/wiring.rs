@@ -157,7 +157,7 @@ async fn start(
 
     process.follow(&loaded.own);
     running.cluster.serve_api(&running.http);
-    process.start_watches(&running.http, &loaded.own);
+    process.start_watches(&running.http, &running.cluster, loaded);
     publish_own_state(config, &running.cluster, process);
     crate::admission::start(config, &running.cluster, process);
     running.joining = Some(complete(is_complete, &running.cluster, process));
@@ -441,11 +441,7 @@ fn start_sinks(
         http: reachable(&bound.http),
         ports: Arc::new(ports),
         shared,
-        tokens: sinks::Tokens::new(
-            process.tokens(),
-            Arc::clone(&access.reader),
-            config.node.name.clone(),
-        ),
+        tokens: sinks::Tokens::new(process.tokens(), config.node.name.clone()),
         node: config.node.name.clone(),
         address: Some(config.advertise),
         writer: Some(Arc::clone(&access.writer)),

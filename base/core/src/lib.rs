@@ -113,6 +113,7 @@ pub use source::{
     Recipe, ServiceInstances, ServiceRef, Set, Source, SourceReport, Sources, Unread, publishing,
 };
 pub use subscribers::{Subscriber, Subscribers};
+pub use tokens::readers::{ContainerRequest, Reader, ReaderTokens};
 pub use tokens::{AgentTokens, TokenInUse, TokenUse, writable_resources};
 pub use waiters::{Changed, Subscription, Waiters};
 pub use writer::{Committed, Proposal, WriteError, Writer};

@@ -1,14 +1,17 @@
 //! The tokens that an agent uses where a request or a protocol has none.
 
+pub mod readers;
+
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, Token};
+use readers::ContainerSecrets;
 use tokio::sync::watch;
 use uuid::Uuid;
 
 /// What a token of an agent is for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TokenUse {
-    /// Requests without a token, and DNS and sinks without one of their own.
+    /// Requests without a token. [`AgentTokens::choose`] says which other readers get it.
     Default,
     /// DNS, and the HTTP API of Mesos-DNS.
     Dns,
@@ -94,37 +97,39 @@ struct Present {
     is_joined: bool,
     /// The accessor IDs of the tokens that this machine's grants reach, as far as they are known.
     grantees: Vec<Uuid>,
+    /// Derived from `tokens`, and stored because each request is compared with them.
+    containers: ContainerSecrets,
 }
 
 impl AgentTokens {
-    /// The token for a use; the anonymous one if none is set. DNS has the default token then.
+    /// The token for a use; the anonymous one if none is set. Readers ask [`AgentTokens::choose`] instead.
     pub fn get(&self, of: TokenUse) -> Token {
-        let all = &self.0.borrow().tokens;
-        match &all[of as usize] {
-            none if none.is_anonymous() && of == TokenUse::Dns => &all[TokenUse::Default as usize],
-            token => token,
-        }
-        .clone()
+        self.0.borrow().tokens[of as usize].clone()
     }
 
-    /// Whether sinks and sources without a token of their own use the machine's tokens (decision 0092).
+    /// Whether sources and sinks without a token of their own write with the machine's grants (decision 0092).
     ///
-    /// That is so on a joined machine without a default token. An agent that was configured by hand lends no token, because
+    /// That is so on a joined machine without a default token. An agent that was configured by hand has no grants, because
     /// its operator has chosen each token for one purpose.
-    pub fn lends_tokens(&self) -> bool {
+    pub fn writes_with_grants(&self) -> bool {
         let present = self.0.borrow();
 
         present.is_joined && present.tokens[TokenUse::Default as usize].is_anonymous()
     }
 
-    /// The token for a use, if it is set and the agent [lends its tokens](AgentTokens::lends_tokens).
-    pub fn lend(&self, of: TokenUse) -> Option<Token> {
-        Some(self.get(of)).filter(|token| !token.is_anonymous() && self.lends_tokens())
+    /// The token with the machine's grants, if it has one and [writes with them](AgentTokens::writes_with_grants).
+    pub fn of_granted_writes(&self) -> Option<Token> {
+        let token = self.get(TokenUse::Registration);
+
+        (!token.is_anonymous() && self.writes_with_grants()).then_some(token)
     }
 
     /// Notes that the cluster has issued these tokens for this machine.
     pub fn mark_as_joined(&self) {
-        self.0.send_modify(|present| present.is_joined = true);
+        self.0.send_modify(|present| {
+            present.is_joined = true;
+            present.containers = ContainerSecrets::of(present);
+        });
     }
 
     /// Whether `rutter nodes grant` for this machine reaches the token with this accessor ID.
@@ -159,7 +164,13 @@ impl AgentTokens {
     /// Replaces a token.
     pub fn set(&self, of: TokenUse, token: Token) {
         self.0.send_if_modified(|present| {
-            std::mem::replace(&mut present.tokens[of as usize], token.clone()) != token
+            if present.tokens[of as usize] == token {
+                return false;
+            }
+
+            present.tokens[of as usize] = token;
+            present.containers = ContainerSecrets::of(present);
+            true
         });
     }
 

@@ -1,11 +1,11 @@
-//! The file that users mount into containers, with the token of this machine's services.
+//! The file that users mount into containers, with which they find services and register those of this machine.
 //!
 //! A mount stays with its inode, so the file is never replaced or removed; without a token it is empty. Containers run as
 //! any user, so all may read the file, and only its directory keeps out the other users of this machine.
 
 use algorithms::Backoff;
 use integration::Bridge;
-use rutter_core::{AgentTokens, TokenUse};
+use rutter_core::AgentTokens;
 use std::fs::{self, Permissions};
 use std::io;
 use std::os::unix::fs::{FileExt, PermissionsExt};
@@ -23,7 +23,7 @@ pub async fn maintain(data: Option<PathBuf>, tokens: AgentTokens) {
 
     loop {
         let changed = tokens.changed();
-        let token = tokens.get(TokenUse::Registration);
+        let token = tokens.for_containers();
 
         match block_in_place(|| write(&file, &token.secret().0)) {
             Ok(()) => {

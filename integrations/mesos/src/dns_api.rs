@@ -125,8 +125,8 @@ impl Dialect for MesosDns {
         Answer::text(status, format!("{}: {reason}", status.as_str()))
     }
 
-    fn token_use(&self) -> rutter_core::TokenUse {
-        rutter_core::TokenUse::Dns
+    fn reader(&self) -> rutter_core::Reader {
+        rutter_core::Reader::Dns
     }
 
     /// Nothing is written through this API.

@@ -57,7 +57,7 @@ pub const FACTORY: SinkFactory = SinkFactory {
     about: "renders a file from the catalog, and runs a command when it changes",
     holds: &[],
     keys: settings::KEYS,
-    uses_grants: true,
+    reader: rutter_core::Reader::Template,
     exclusive: |_| vec![settings::DESTINATION],
     compares_paths: true,
     only_one: None,

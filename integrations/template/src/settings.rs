@@ -116,7 +116,6 @@ pub const KEYS: &[Key] = &[
     XPROXY,
     LISTEN,
     sinks::permissions::TOKEN,
-    sinks::permissions::PREFER_MACHINE_TOKEN,
 ];
 
 /// The language of a template.

@@ -139,7 +139,7 @@ fn with_permissions(
     function: impl Fn(&Reading) -> Rendered,
 ) -> Rendered {
     let invalid_token = permissions.of_valid_token(&reading.view).err();
-    let authorizer = reading.view.authorizer(&permissions.token());
+    let authorizer = permissions.authorizer(&reading.view);
     reading.view = permissions.visible(&reading.view, &authorizer);
 
     let mut rendered = function(&reading);

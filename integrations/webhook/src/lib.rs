@@ -42,7 +42,7 @@ const FACTORY: SinkFactory = SinkFactory {
     about: "a receiver of alerts",
     keys: settings::KEYS,
     holds: ROWS,
-    uses_grants: false,
+    reader: rutter_core::Reader::Sink,
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: None,

@@ -28,15 +28,8 @@ const DELAY: Key = Key::duration(
 );
 
 /// The keys of the block.
-pub const KEYS: &[Key] = &[
-    URL,
-    BODY,
-    AUTHORIZATION_HEADER,
-    SERVICES,
-    DELAY,
-    sinks::permissions::TOKEN,
-    sinks::permissions::PREFER_MACHINE_TOKEN,
-];
+pub const KEYS: &[Key] =
+    &[URL, BODY, AUTHORIZATION_HEADER, SERVICES, DELAY, sinks::permissions::TOKEN];
 
 /// The settings of a sink.
 pub struct Config {

@@ -6,7 +6,7 @@
 use crate::topics::Turn;
 use catalog::{Authorizer, Interest, NotCached, Token, View};
 use model::Text;
-use rutter_core::{CatalogReader, Datacenters, LeaderContact, TokenUse};
+use rutter_core::{CatalogReader, ContainerRequest, Datacenters, LeaderContact, Reader};
 use rutter_http::access::{AccessSettings, DownPolicy};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -100,7 +100,15 @@ impl Catalogs {
 
     /// The caller's token, or the agent's current default token if the caller has sent none.
     pub fn token(&self, caller: &Caller) -> Token {
-        caller.token.clone().unwrap_or_else(|| self.access.tokens.get(TokenUse::Default))
+        let tokens = &self.access.tokens;
+
+        match &caller.token {
+            Some(token) if tokens.is_of_containers(token) => {
+                tokens.behind_containers(token, ContainerRequest::Other, &self.own().view())
+            }
+            Some(token) => token.clone(),
+            None => tokens.of_reader(Reader::ApiClient),
+        }
     }
 
     /// Reads the catalog of the named datacenter, or of the local datacenter for `None`.

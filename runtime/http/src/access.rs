@@ -139,6 +139,8 @@ impl Call {
     /// Gives a request without a token the agent's, and checks the token if that needs no server. `None` if
     /// [`Call::confirm_token`] must follow.
     pub fn check_token(&mut self) -> Option<Result<(), Problem>> {
+        self.replace_token_of_containers();
+
         if self.must_reach_datacenter() { None } else { self.check_in_view() }
     }
 
@@ -157,7 +159,7 @@ impl Call {
         }
         // The tokens in the configuration of a server are not for the clients of its agents.
         if self.token.is_anonymous() && !self.is_forwarded() {
-            self.token = settings.tokens.get(self.dialect().token_use());
+            self.token = settings.tokens.of_reader(self.dialect().reader());
         }
         self.token.present_at(shared.context.datacenters.here().reader.now());
         let is_recovery = settings.tokens.is_recovery(&self.token) && !self.is_forwarded();

@@ -7,8 +7,23 @@ use crate::call::Call;
 use crate::problem::Problem;
 use http::StatusCode;
 use model::{Check, Instance};
-use rutter_core::BoxFuture;
+use rutter_core::{BoxFuture, ContainerRequest};
 use std::net::IpAddr;
+
+/// How the patterns of the endpoints begin with which a program registers itself, and maintains or ends its instance.
+///
+/// Only these get the machine's grants. So a new endpoint is closed to containers until it is listed here.
+const REGISTRATION_ENDPOINTS: [&str; 9] = [
+    "/v1/agent/service/register",
+    "/v1/agent/service/deregister/",
+    "/v1/agent/service/maintenance/",
+    "/v1/agent/check/",
+    "/v1/agent/connect/ca/leaf/",
+    "/v1/catalog/register",
+    "/v1/catalog/deregister",
+    "/v1/rutter/drain/",
+    "/v1/rutter/drain-tag/",
+];
 
 /// Knows how the containers of this machine are reached from outside.
 pub trait Containers: Send + Sync {
@@ -44,6 +59,25 @@ impl Call {
             ));
         }
         Ok(())
+    }
+
+    /// Replaces the token for containers by the machine's token for this request. It does so on every port, because a
+    /// container in the host's network uses the agent's usual one.
+    pub(crate) fn replace_token_of_containers(&mut self) {
+        let tokens = &self.context.settings.access.tokens;
+        if !tokens.is_of_containers(&self.token) || self.is_forwarded() {
+            return;
+        }
+
+        let pattern = self.endpoint.pattern;
+        let request = if REGISTRATION_ENDPOINTS.iter().any(|start| pattern.starts_with(start)) {
+            ContainerRequest::Registration
+        } else {
+            ContainerRequest::Other
+        };
+
+        let view = self.context.datacenters.here().reader.view();
+        self.token = tokens.behind_containers(&self.token, request, &view);
     }
 
     /// Makes the addresses of a registration from a container work outside it. Other registrations stay as they are.

@@ -62,9 +62,9 @@ pub trait Dialect: Any + Send + Sync {
         None
     }
 
-    /// Which token of the agent a request without one gets.
-    fn token_use(&self) -> rutter_core::TokenUse {
-        rutter_core::TokenUse::Default
+    /// The reader whose token a request without one gets.
+    fn reader(&self) -> rutter_core::Reader {
+        rutter_core::Reader::ApiClient
     }
 
     /// The owner of the rows that the API writes, unless an endpoint has another.

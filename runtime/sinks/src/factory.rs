@@ -19,10 +19,8 @@ pub struct SinkFactory {
     pub keys: &'static [Key],
     /// The rows that a client agent with such a block always holds.
     pub holds: &'static [catalog::Interest],
-    /// Whether it reads more than instances, and therefore with what its machine was granted.
-    ///
-    /// A sink that answers anonymous clients must not, because a grant would then widen what they see.
-    pub uses_grants: bool,
+    /// Which of the agent's tokens it gets if its block names none.
+    pub reader: rutter_core::Reader,
     /// Those whose values two sinks of this kind cannot share, such as the file that is written.
     pub exclusive: fn(&Settings) -> Vec<Key>,
     /// Whether those values are also compared as paths, and with those of other kinds.

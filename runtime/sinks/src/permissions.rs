@@ -1,27 +1,20 @@
-//! Chooses the token of a sink, and limits what the sink reads to what that token may. Decision 0092.
+//! Limits what a sink reads to what its tokens may. Decision 0092.
 
 use crate::factory::SinkFactory;
 use algorithms::sync::lock;
 use catalog::acl::machines::how_to_grant;
 use catalog::acl::{Access, Lack, Resource};
-use catalog::{Authorizer, Token, View};
+use catalog::{Authorizer, Token, View, Watch};
 use gocompat::settings::{Key, Settings};
 use model::NodeName;
-use rutter_core::{AgentTokens, CatalogReader, Finding, TokenUse};
+use rutter_core::{AgentTokens, CatalogReader, Finding, Reader, ReaderTokens};
 use std::sync::{Arc, Mutex, Weak};
 
 /// The key of every sink for its token.
 pub const TOKEN: Key = Key::text_or(
     "token",
-    "with ACLs, the secret of the token with which the sink reads; without it, the agent's default token, or else a token of the joined machine",
+    "with ACLs, the secret of the token with which the sink reads; without it, a token of the joined machine, or else the agent's default token",
     "",
-);
-
-/// The key of every sink that passes over the anonymous token.
-pub const PREFER_MACHINE_TOKEN: Key = Key::truth(
-    "prefer_machine_token",
-    "on a joined machine, whether the sink uses the machine's token even if the anonymous token may read something",
-    false,
 );
 
 /// The cause of the finding for a token that may read no service, or no node.
@@ -45,11 +38,9 @@ type Filtered = (Weak<View>, Authorizer, Weak<View>);
 #[derive(Clone, Default)]
 pub struct Tokens {
     agent: AgentTokens,
-    /// `None` outside of an agent.
-    reader: Option<Arc<dyn CatalogReader>>,
     node: NodeName,
-    /// The value of `SinkFactory::uses_grants` for the sink that has these tools.
-    uses_grants: bool,
+    /// The value of `SinkFactory::reader` for the sink that has these tools.
+    reader: Reader,
     filtered: Arc<Mutex<Vec<Filtered>>>,
 }
 
@@ -58,32 +49,27 @@ pub struct Tokens {
 pub struct Permissions {
     tokens: Tokens,
     own: Token,
-    prefers_machine_token: bool,
 }
 
 impl Tokens {
     /// For the sinks of the agent on `node`.
-    pub fn new(agent: AgentTokens, reader: Arc<dyn CatalogReader>, node: NodeName) -> Tokens {
-        Tokens { agent, reader: Some(reader), node, ..Tokens::default() }
+    pub fn new(agent: AgentTokens, node: NodeName) -> Tokens {
+        Tokens { agent, node, ..Tokens::default() }
     }
 
     /// The same tokens for the sinks of one kind.
     pub(crate) fn for_kind(&self, factory: &SinkFactory) -> Tokens {
-        Tokens { uses_grants: factory.uses_grants, ..self.clone() }
+        Tokens { reader: factory.reader, ..self.clone() }
     }
 
     /// The permissions of the sink with these settings.
     pub fn of_sink(&self, settings: &Settings) -> Permissions {
-        Permissions {
-            tokens: self.clone(),
-            own: Token::new(settings.text(&TOKEN)),
-            prefers_machine_token: settings.truth(&PREFER_MACHINE_TOKEN),
-        }
+        Permissions { tokens: self.clone(), own: Token::new(settings.text(&TOKEN)) }
     }
 
     /// How an operator lets this machine write what it may not; `None` unless it writes with its grants.
     pub fn how_to_grant(&self, missing: &Lack) -> Option<String> {
-        self.agent.lends_tokens().then(|| how_to_grant(self.node.as_str(), missing))
+        self.agent.writes_with_grants().then(|| how_to_grant(self.node.as_str(), missing))
     }
 }
 
@@ -98,69 +84,34 @@ impl Permissions {
         &self.own
     }
 
-    /// The sink's token at the moment: its own, or else the agent's default token, or else one of the machine.
-    pub fn token(&self) -> Token {
-        if !self.own.is_anonymous() {
-            return self.own.clone();
-        }
-
-        self.token_of_machine().unwrap_or_else(|| self.tokens.agent.get(TokenUse::Default))
+    /// The sink's tokens at the moment.
+    pub(crate) fn tokens(&self) -> ReaderTokens {
+        self.tokens.agent.choose(self.tokens.reader, &self.own)
     }
 
-    fn token_of_machine(&self) -> Option<Token> {
-        let Tokens { agent, reader, uses_grants, .. } = &self.tokens;
-        let reading = agent.lend(TokenUse::Dns)?;
-        let view = reader.as_ref()?.view();
-
-        if !self.prefers_machine_token && self.works_without_token(&view) {
-            return None;
-        }
-        if !uses_grants {
-            return Some(reading);
-        }
-
-        // A token whose row has not arrived yet is still the right one. The reading token would hide the keys.
-        let granted = agent.lend(TokenUse::Registration).filter(|token| {
-            let permissions = view.authorizer(token);
-            permissions.is_unknown() || reads_instances(&permissions)
-        });
-        Some(granted.unwrap_or(reading))
+    /// The sink's permissions in a view, whether or not its token is valid.
+    pub fn authorizer(&self, view: &View) -> Authorizer {
+        self.tokens().permissions(view)
     }
 
-    /// Whether an operator has opened something to the anonymous token that this sink reads. Such a sink must neither lose
-    /// that, nor publish more than it did.
-    fn works_without_token(&self, view: &View) -> bool {
-        let anonymous = view.authorizer(&Token::default());
-        if !self.tokens.uses_grants {
-            return reads_instances(&anonymous);
-        }
-
-        let readable = [Resource::Service, Resource::Node, Resource::Key];
-        readable.iter().any(|resource| anonymous.allows_any(*resource, Access::Read))
-    }
-
-    /// The tokens among which [`Permissions::token`] chooses. A change of any of them can change the choice.
-    pub(crate) fn candidates(&self) -> Vec<Token> {
-        let of_machine = [TokenUse::Dns, TokenUse::Registration];
-        let lent = of_machine.into_iter().filter_map(|of| self.tokens.agent.lend(of));
-
+    /// The keys that are touched when the permissions of its present tokens change.
+    pub(crate) fn watches(&self) -> Vec<Watch> {
         // The anonymous token is also written when the leader enables or disables ACLs.
-        lent.chain([self.token(), Token::default()]).collect()
+        self.tokens().all().chain([&Token::default()]).map(Token::watch).collect()
+    }
+
+    /// Waits briefly until a client agent has the rows of the sink's tokens.
+    pub(crate) async fn introduce(&self, reader: &dyn CatalogReader) {
+        for token in self.tokens().all() {
+            rutter_core::introduce(reader, token).await;
+        }
     }
 
     /// How the sink gets a permission that it lacks; `None` unless a grant would reach it.
     pub fn advice(&self, missing: &Lack) -> Option<String> {
-        if !self.own.is_anonymous() || !self.tokens.uses_grants {
-            return None;
-        }
+        let Tokens { agent, node, reader, .. } = &self.tokens;
 
-        let grant = self.tokens.how_to_grant(missing)?;
-        if self.token().is_anonymous() {
-            return Some(format!(
-                "set `prefer_machine_token = true`, and if that is not enough, {grant}"
-            ));
-        }
-        Some(grant)
+        agent.reads_with_grants(*reader, &self.own).then(|| how_to_grant(node.as_str(), missing))
     }
 
     /// Completes when the agent's tokens change after this call.
@@ -170,7 +121,7 @@ impl Permissions {
 
     /// The sink's permissions in a view, for a sink that checks each of its reads. Fails if its token is not valid.
     pub fn of_valid_token(&self, view: &View) -> Result<Authorizer, Finding> {
-        let permissions = view.authorizer(&self.token());
+        let permissions = self.authorizer(view);
         if permissions.is_unknown() {
             let detail = "nothing is changed until the sink's `token`, or the agent's default token, is valid";
             return Err(Finding::failure("token does not exist or has expired", detail.to_owned()));

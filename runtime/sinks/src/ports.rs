@@ -140,7 +140,7 @@ impl PortWatch {
 
         self.routes.follow(&view);
 
-        let permissions = view.authorizer(&self.permissions.token());
+        let permissions = self.permissions.authorizer(&view);
         let allowed = self.allowed.clone();
         Owners::of(&view, &self.routes, &self.node.listeners, &local, allowed, |service| {
             permissions.service_read(service)

@@ -296,7 +296,7 @@ impl Sinks for Running {
         proxies
             .map(|proxy| ProxyToken {
                 sink: label(&proxy.configured),
-                token: proxy.permissions.token(),
+                token: proxy.permissions.tokens().registry,
             })
             .collect()
     }
@@ -376,10 +376,9 @@ impl Runner {
 
             // Both subscriptions begin before the view is loaded, so that no change of the permissions is missed.
             let token_changed = self.permissions.changed();
-            let candidates = Vec::from_iter(self.permissions.candidates().iter().map(Token::watch));
-            let permission_changes = self.reader.subscribe(&candidates);
+            let permission_changes = self.reader.subscribe(&self.permissions.watches());
 
-            rutter_core::introduce(&*self.reader, &self.permissions.token()).await;
+            self.permissions.introduce(&*self.reader).await;
             let view = self.whole_view().await;
             self.progress.send_modify(|progress| progress.began = Some(began));
             let Applied { is_complete, diagnostics } = self.apply(&view).await;

@@ -326,7 +326,7 @@ impl SetWriter {
 
     /// This machine's name, if the source writes with the machine's grants.
     fn grantee(&self) -> Option<&str> {
-        let uses_grants = !self.limit.has_token() && self.this.tokens.lends_tokens();
+        let uses_grants = !self.limit.has_token() && self.this.tokens.writes_with_grants();
 
         uses_grants.then(|| self.this.name.as_str())
     }

@@ -7,7 +7,7 @@ use catalog::Token;
 use cluster::{Client, ZoneRequest, ZoneSource};
 use config::ServerZones;
 use futures_util::future::join_all;
-use rutter_core::TokenUse;
+use rutter_core::Reader;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
@@ -61,7 +61,7 @@ impl Follower {
         let zones = &self.process.zones;
         let before = lock(&zones.known).clone();
 
-        let token = self.process.tokens().get(TokenUse::Dns);
+        let token = self.process.tokens().of_reader(Reader::Dns);
         let Some(terms) = self.terms(&token).await else { return before };
 
         let mut sources = self.client.zone_sources();

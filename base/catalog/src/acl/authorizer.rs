@@ -19,6 +19,8 @@ pub struct Authorizer {
     tenant: Tenant,
     default: Otherwise,
     checks_key_lists: bool,
+    /// Whether it reads all services and nodes, whatever the rules say.
+    has_registry: bool,
     grants: Option<Arc<Grants>>,
 }
 
@@ -52,7 +54,13 @@ impl View {
     pub fn authorizer(&self, token: &Token) -> Authorizer {
         let tenant = Tenant::DEFAULT;
         let checks_key_lists = false;
-        let plain = |default| Authorizer { tenant, default, checks_key_lists, grants: None };
+        let plain = |default| Authorizer {
+            tenant,
+            default,
+            checks_key_lists,
+            has_registry: false,
+            grants: None,
+        };
         let Some(settings) = self.acl_settings() else { return plain(Otherwise::Everything) };
         let default = if settings.default_allows { Otherwise::Allow } else { Otherwise::Deny };
         let now = token.time.max(self.time());
@@ -71,7 +79,7 @@ impl View {
             },
         };
         let checks_key_lists = settings.checks_key_lists;
-        Authorizer { tenant, default, checks_key_lists, grants: Some(grants) }
+        Authorizer { checks_key_lists, grants: Some(grants), ..plain(default) }
     }
 }
 
@@ -142,6 +150,13 @@ impl Authorizer {
     /// The tenant whose tables the token gives access to.
     pub fn tenant(&self) -> Tenant {
         self.tenant
+    }
+
+    /// These permissions, and reading all services and nodes besides. It is for a reader with a second token that may.
+    #[must_use]
+    pub fn with_registry(self) -> Authorizer {
+        // Equal permissions share their filtered views, so do not make these differ without need.
+        if self.reads_registry() { self } else { Authorizer { has_registry: true, ..self } }
     }
 
     /// Whether ACLs are enabled.
@@ -254,6 +269,13 @@ impl Authorizer {
     }
 
     fn decide(&self, resource: Resource, rule: Option<(&Source, &Rule)>, access: Access) -> bool {
+        if self.has_registry
+            && access == Access::Read
+            && matches!(resource, Resource::Service | Resource::Node)
+        {
+            return true;
+        }
+
         match (rule, self.default) {
             (Some((_, rule)), _) => rule.access.includes(access),
             (None, Otherwise::Everything) => true,
@@ -288,7 +310,9 @@ impl Authorizer {
     /// What is compared, as a value that refers to no rules.
     pub fn fingerprint(&self) -> Fingerprint {
         let rules = self.grants.as_ref().map(|grants| grants.fingerprint.to_le_bytes());
-        Fingerprint(self.tenant, self.default, self.checks_key_lists, rules)
+        let Authorizer { tenant, default, checks_key_lists, has_registry, .. } = *self;
+
+        Fingerprint { tenant, default, checks_key_lists, has_registry, rules }
     }
 }
 
@@ -303,7 +327,13 @@ fn as_folder(prefix: &str) -> String {
 
 /// Equal for permissions that allow the same.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Fingerprint(Tenant, Otherwise, bool, Option<[u8; 16]>);
+pub struct Fingerprint {
+    tenant: Tenant,
+    default: Otherwise,
+    checks_key_lists: bool,
+    has_registry: bool,
+    rules: Option<[u8; 16]>,
+}
 
 impl PartialEq for Authorizer {
     fn eq(&self, other: &Authorizer) -> bool {

@@ -5,7 +5,7 @@ use super::own;
 use api::{Denied, DeniedToProxy, ProtocolName};
 use catalog::acl::{Access, Resource};
 use catalog::{Authorizer, IfCached, ServiceKey};
-use rutter_core::TokenUse;
+use rutter_core::Reader;
 use rutter_http::read::ReadInput;
 use std::collections::BTreeSet;
 
@@ -77,7 +77,7 @@ pub fn of(input: &ReadInput, key: &ServiceKey) -> IfCached<Denials> {
     };
 
     let context = &input.call.context;
-    let of_dns = input.view.authorizer(&context.settings.access.tokens.get(TokenUse::Dns));
+    let of_dns = input.view.authorizer(&context.settings.access.tokens.of_reader(Reader::Dns));
     for (protocol, permissions) in [(ProtocolName::Dns, &of_dns), (ProtocolName::Http, input.auth)]
     {
         for MissingPermission { right, reason } in needs.unmet_by(permissions) {

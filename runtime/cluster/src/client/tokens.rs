@@ -63,7 +63,7 @@ impl Presenter {
         let own = agent.map(|it| Tokens::of(&[it.get(TokenUse::Agent), it.get(TokenUse::Default)]));
 
         // On a joined machine, the agent's own permissions include what the machine was granted.
-        let granted = agent.and_then(|it| it.lend(TokenUse::Registration));
+        let granted = agent.and_then(AgentTokens::of_granted_writes);
 
         Statement {
             node: self.node.clone(),

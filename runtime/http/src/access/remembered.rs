@@ -7,21 +7,25 @@ use crate::call::Call;
 use crate::context::Context;
 use catalog::acl::Fingerprint;
 use catalog::{Authorizer, Token, View};
-use rutter_core::TokenUse;
+use rutter_core::Reader;
 
 /// Where the token of a request comes from.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum TokenSource {
     Client,
-    /// The client has sent none, so this token of the agent applies.
-    Agent(TokenUse),
+    /// The client has sent none, so the token of this reader applies.
+    Agent(Reader),
+    /// The client has sent the token for containers, which stands in for tokens that may be replaced at any time.
+    Containers,
 }
 
 impl TokenSource {
     /// The source of a token that [`Call::check_token`] has not replaced yet.
     pub fn of(call: &Call) -> TokenSource {
         if call.token.is_anonymous() {
-            TokenSource::Agent(call.dialect().token_use())
+            TokenSource::Agent(call.dialect().reader())
+        } else if call.context.settings.access.tokens.is_of_containers(&call.token) {
+            TokenSource::Containers
         } else {
             TokenSource::Client
         }
@@ -64,7 +68,8 @@ impl RememberedToken {
         let agent_tokens = &context.settings.access.tokens;
         let mut token = match self.source {
             TokenSource::Client => self.token.clone(),
-            TokenSource::Agent(token_use) => agent_tokens.get(token_use),
+            TokenSource::Agent(reader) => agent_tokens.of_reader(reader),
+            TokenSource::Containers => return None,
         };
         if token.digest() != self.token.digest() || agent_tokens.is_recovery(&token) {
             return None;

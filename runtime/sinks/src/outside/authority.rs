@@ -31,7 +31,7 @@ impl Outside {
     }
 
     pub(super) async fn leaf(&self, slot: &Slot, service: &str) -> Result<(), String> {
-        let token = self.permissions.token();
+        let token = self.permissions.tokens().widest().clone();
         if !self
             .datacenters
             .as_ref()

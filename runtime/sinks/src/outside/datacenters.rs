@@ -1,7 +1,7 @@
 //! The names of all datacenters, and the rows of another one. Its ACLs decide (decision 0031).
 
 use super::{LIMIT, Outside, RETRY, Slot, limited};
-use catalog::{Interest, View};
+use catalog::{Interest, Token, View};
 use rutter_core::{CatalogReader, Following};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -26,14 +26,14 @@ impl Outside {
             .await
             .ok_or_else(|| format!("there is no path to the datacenter {name:?}"))?;
         let reader = &remote.access.reader;
-        let token = self.permissions.token();
-        let in_use =
-            rutter_core::TokenInUse::new(token.clone(), format!("the sink {}", self.label));
-        reader.configure_tokens(&self.label, vec![in_use]);
+        let tokens = self.permissions.tokens();
+        let purpose = format!("the sink {}", self.label);
+        let in_use = tokens.all().map(|it| rutter_core::TokenInUse::new(it.clone(), &purpose));
+        reader.configure_tokens(&self.label, in_use.collect());
 
         let watched = rows.iter().filter(|it| !matches!(it, Interest::Coordinates(_)));
-        let changes = reader
-            .subscribe(&Vec::from_iter(watched.flat_map(Interest::watches).chain([token.watch()])));
+        let watches = watched.flat_map(Interest::watches).chain(tokens.all().map(Token::watch));
+        let changes = reader.subscribe(&Vec::from_iter(watches));
         let view =
             limited(self.visible(reader, rows)).await.map_err(|why| format!("{name}: {why}"))?;
         let following = reader.following();
@@ -77,7 +77,7 @@ impl Outside {
         reader: &Arc<dyn CatalogReader>,
         rows: &BTreeSet<Interest>,
     ) -> Result<Arc<View>, String> {
-        rutter_core::introduce(&**reader, &self.permissions.token()).await;
+        self.permissions.introduce(&**reader).await;
         let mut view = reader.view();
         while rows.iter().any(|it| view.require(it.clone()).is_err()) {
             view = super::hold_all(reader, rows.iter().cloned())

@@ -45,3 +45,28 @@ fn a_watch_runs_when_its_token_gains_or_loses_a_permission() -> Result<()> {
 
     server.stop()
 }
+
+#[test]
+fn a_configured_watch_is_never_told_that_a_hidden_service_is_empty() -> Result<()> {
+    let watch = r#"watches = [{ type = "service", service = "web", args = ["/bin/sh", "-c", "/bin/cat >> results"] }]"#;
+    let launch = protected(Launch::durable(), "").hcl(watch);
+    let server = start(&launch)?;
+    let root = Caller::new(&server, ROOT);
+    root.register("x", "web", "10.0.0.1")?;
+    server
+        .process
+        .wait_for_output(&["its token lacks service:read", "give the watch a `token`"])?;
+
+    let reader = root.issue("reader", NODES_AND_WEB)?;
+    root.assign("default", &reader)?;
+    let results = || Ok(std::fs::read_to_string(launch.dir().join("results"))?);
+    until("the instance", SOON, || contains(&results()?, &["10.0.0.1"]))?;
+
+    // Losing the permission wakes the query, whose response is an empty list.
+    root.change(&reader, r#"service "web" { policy = "read" }"#)?;
+    server.process.wait_for_output(&["its token lacks node:read"])?;
+
+    let results = results()?;
+    ensure!(results.lines().count() == 1, "{results}");
+    server.stop()
+}

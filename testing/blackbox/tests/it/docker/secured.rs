@@ -1,6 +1,7 @@
 //! `rutter join -docker` on a machine with a narrow token.
 
 use std::fs;
+use std::io::Seek;
 use std::path::Path;
 use std::process::Command;
 
@@ -129,6 +130,64 @@ fn bridge_is_served(machine: &Machine, address: &str, token: &str) -> Result<()>
     })
 }
 
+/// Waits until an open token file has another token than this one.
+fn next_token(mut file: &fs::File, earlier: &str) -> Result<String> {
+    eventually("a new token", || {
+        file.rewind()?;
+        let token = std::io::read_to_string(file)?;
+        ensure!(token != earlier);
+        Ok(token)
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn containers_find_all_services_and_register_the_granted_ones_but_get_no_policy() -> Result<()> {
+    require(&["curl", "dig"]);
+    let site = Site::new()?;
+    let (server, _) = cluster(&site)?;
+    let rules = r#"key_prefix "" { policy = "read" } service "consul" { policy = "deny" }"#;
+    server.rutter(&["acl", "policy", "create", "-name=keys", "-rules", rules])?;
+    server.rutter(&["kv", "put", "password", "secret"])?;
+
+    let mut machine = site.machine("d1", 2)?;
+    add_bridge(&machine, "172.17.0.1")?;
+    machine.join(&server.rutter(&["invite"])?, &["-docker"])?;
+    let file = machine.dir().join("data/containers/token");
+    let mounted = eventually("the token file", || Ok(fs::File::open(&file)?))?;
+    let reading = next_token(&mounted, "")?;
+    bridge_is_served(&machine, "172.17.0.1", &reading)?;
+
+    server.rutter(&["nodes", "grant", "d1", "-service=web", "-policy=keys"])?;
+    let token = next_token(&mounted, &reading)?;
+    bridge_is_served(&machine, "172.17.0.1", &reading)?;
+
+    let header = format!("X-Consul-Token: {token}");
+    let send = |arguments: &[&str]| {
+        machine.host.curl(&[&["--no-fail-with-body", "-H", &header], arguments].concat())
+    };
+    for agent in ["172.17.0.1:8500", "127.0.0.1:8500"] {
+        contains(&send(&[&format!("{agent}/v1/health/service/consul")])?, &["s1"])?;
+        contains(&send(&[&format!("{agent}/v1/kv/password")])?, &["lacks permission"])?;
+    }
+
+    let register = |name: &str| {
+        let body = format!(r#"{{"Name": "{name}", "Address": "10.0.0.2", "Port": 80}}"#);
+        send(&["-X", "PUT", "-d", &body, "172.17.0.1:8500/v1/agent/service/register"])
+    };
+    contains(&register("db")?, &["rutter nodes grant d1 -service=db"])?;
+    eventually("the instance", || {
+        register("web")?;
+        server.rutter(&["services", "find", "web"])
+    })?;
+
+    // The secret is no token of the cluster, and the machine's token is never shown in its place.
+    ensure!(server.rutter(&["kv", "get", &format!("-token={token}"), "password"]).is_err());
+    let of_services = fs::read_to_string(machine.dir().join("data/services.token"))?;
+    ensure!(!send(&["172.17.0.1:8500/v1/acl/token/self"])?.contains(of_services.trim()));
+    Ok(())
+}
+
 #[test]
 #[ignore = "full tier: other programs"]
 fn the_flag_is_added_later_follows_the_bridge_and_ends_with_a_reset() -> Result<()> {
@@ -151,12 +210,9 @@ fn the_flag_is_added_later_follows_the_bridge_and_ends_with_a_reset() -> Result<
     // An open file, like a mounted one, would not follow a rename.
     let file = machine.dir().join("data/containers/token");
     let mounted = eventually("the token file", || Ok(fs::File::open(&file)?))?;
+    let reading = next_token(&mounted, "")?;
     server.rutter(&["nodes", "grant", "d1", "-service=web"])?;
-    let token = eventually("the token of the grant", || {
-        let token = std::io::read_to_string(&mounted)?;
-        ensure!(!token.is_empty());
-        Ok(token)
-    })?;
+    let token = next_token(&mounted, &reading)?;
 
     for address in ["172.17.0.1", "172.17.0.1", "172.18.0.1"] {
         let _absent_at_first = machine.host.run(&["ip", "link", "delete", "docker0"]);

@@ -1,4 +1,4 @@
-//! Sinks and sources on a joined machine, whose blocks name no token.
+//! Sinks, watches and sources on a joined machine, whose blocks name no token.
 
 use std::fs;
 
@@ -99,31 +99,76 @@ fn each_refusal_prints_the_grant_that_ends_it() -> Result<()> {
     Ok(())
 }
 
+/// Adds a watch that appends each result to the file `NAME.json`.
+fn watch(machine: &Machine, name: &str, keys: &str) -> Result<()> {
+    let script = format!("/bin/cat >> {}/{name}.json", machine.home().display());
+    let block = format!(r#"watches = [{{ {keys}, args = ["/bin/sh", "-c", {script:?}] }}]"#);
+
+    configure(machine, name, &block)
+}
+
+/// Waits until the handler of a watch has run, and requires this text in every result that it has got.
+fn has_always_seen(machine: &Machine, name: &str, text: &str) -> Result<()> {
+    eventually(&format!("{text:?} in {name}.json"), || {
+        let results = fs::read_to_string(machine.home().join(format!("{name}.json")))?;
+        ensure!(results.ends_with('\n'), "no whole result yet");
+
+        results.lines().try_for_each(|result| contains(result, &[text]))
+    })
+}
+
+fn create_policy(server: &Machine, name: &str, rules: &str) -> Result<()> {
+    server.rutter(&["acl", "policy", "create", &format!("-name={name}"), "-rules", rules]).map(drop)
+}
+
 #[test]
 #[ignore = "full tier: namespaces"]
-fn a_sink_keeps_the_anonymous_token_and_the_default_token() -> Result<()> {
+fn no_permission_of_others_and_no_grant_hides_a_service_from_a_machine() -> Result<()> {
     let site = Site::new()?;
     let mut server = site.machine("s1", 1)?;
     let mut agent = site.machine("a1", 2)?;
     server.init(&[])?;
-    for name in ["web", "db"] {
-        server.rutter(&["services", "register", &format!("-name={name}"), "-port=80"])?;
-        let rules = format!(
-            r#"service "{name}" {{ policy = "read" }} node_prefix "" {{ policy = "read" }}"#
-        );
-        server.rutter(&["acl", "policy", "create", &format!("-name={name}"), "-rules", &rules])?;
-    }
-    server.rutter(&["acl", "token", "update", ANONYMOUS, "-policy-name=web"])?;
-    agent.join(&server.rutter(&["invite"])?, &[])?;
+    server.rutter(&["services", "register", "-name=db", "-port=5432"])?;
+    server.rutter(&["kv", "put", "app/mode", "live"])?;
 
-    let names = "{{range services}}{{.Name}} {{end}}";
-    render(&agent, "usual", names, "")?;
-    render(&agent, "preferring", names, "prefer_machine_token = true")?;
-    is_rendered(&agent, "usual", "web ")?;
-    is_rendered(&agent, "preferring", "consul db web ")?;
+    let rules = r#"service "docs" { policy = "read" } node_prefix "" { policy = "read" }"#;
+    create_policy(&server, "docs", rules)?;
+    server.rutter(&["acl", "token", "update", ANONYMOUS, "-policy-name=docs"])?;
+    let rules = r#"key_prefix "app/" { policy = "read" } service "db" { policy = "deny" }"#;
+    create_policy(&server, "app", rules)?;
 
-    let token = server.rutter(&["acl", "token", "create", "-policy-name=db", "-secret-only"])?;
+    agent.join(&server.rutter(&["invite", "-policy=app"])?, &[])?;
+    let token = server.rutter(&["acl", "token", "create", "-policy-name=docs", "-secret-only"])?;
     contains(&agent.rutter(&["acl", "set-agent-token", "default", &token])?, &["successfully"])?;
-    is_rendered(&agent, "usual", "db ")?;
-    is_rendered(&agent, "preferring", "db ")
+
+    let template = r#"{{range services}}{{.Name}} {{end}}{{range service "db"}}{{.Port}}{{end}} {{key "app/mode"}}"#;
+    render(&agent, "all", template, "")?;
+    watch(&agent, "db", r#"type = "service", service = "db""#)?;
+    watch(&agent, "mode", r#"type = "key", key = "app/mode""#)?;
+    is_rendered(&agent, "all", "consul db 5432 live")?;
+    has_always_seen(&agent, "db", "5432")?;
+    has_always_seen(&agent, "mode", "app/mode")?;
+
+    // Only the token of its own block narrows a sink.
+    render(&agent, "own", "[{{range services}}{{.Name}}{{end}}]", &format!("token = {token:?}"))?;
+    is_rendered(&agent, "own", "[]")
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn the_readers_of_a_server_get_its_grants_and_not_its_rights() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    server.init(&[])?;
+    server.rutter(&["kv", "put", "app/mode", "live"])?;
+
+    watch(&server, "servers", r#"type = "service", service = "consul""#)?;
+    watch(&server, "app", r#"type = "keyprefix", prefix = "app/""#)?;
+    render(&server, "mode", r#"{{key "app/mode"}}"#, "")?;
+    has_always_seen(&server, "servers", "s1")?;
+
+    // The sink lacks the key. The watch must not have been told that the prefix is empty, either.
+    follow_advice(&server, &server, &["sinks"])?;
+    is_rendered(&server, "mode", "live")?;
+    has_always_seen(&server, "app", "app/mode")
 }

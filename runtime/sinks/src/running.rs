@@ -13,7 +13,7 @@ use crate::gauges::Gauges;
 use crate::leases::{self, SinkJob};
 use crate::permissions::Permissions;
 use algorithms::sync::lock;
-use catalog::{Authorizer, Interest, Token, View, Watch};
+use catalog::{Authorizer, Interest, View, Watch};
 use model::{Index, Tenant};
 use prometheus_client::registry::Registry;
 use rutter_core::{

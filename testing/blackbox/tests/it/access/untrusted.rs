@@ -145,7 +145,7 @@ fn an_agent_without_a_token_registers_nothing_from_its_files() -> Result<()> {
 fn what_an_agent_has_registered_without_a_token_stays_and_is_reported() -> Result<()> {
     let (server, root) = server()?;
     let open = root.issue("open", &writes("web"))?;
-    let anonymous = "-id=00000000-0000-0000-0000-000000000002";
+    let anonymous = "-accessor-id=anonymous";
     root.cli().output(&["acl", "token", "update", anonymous, "-policy-name=open"])?;
     let agent = agent_of(&server, "c1", r#"service { name = "web" }"#).listen()?;
     root.finds_on("c1", &["web"])?;

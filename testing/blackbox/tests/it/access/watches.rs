@@ -59,7 +59,7 @@ fn a_configured_watch_is_never_told_that_a_hidden_service_is_empty() -> Result<(
 
     let reader = root.issue("reader", NODES_AND_WEB)?;
     root.assign("default", &reader)?;
-    let results = || Ok(std::fs::read_to_string(launch.dir().join("results"))?);
+    let results = || std::fs::read_to_string(launch.dir().join("results"));
     until("the instance", SOON, || contains(&results()?, &["10.0.0.1"]))?;
 
     // Losing the permission wakes the query, whose response is an empty list.

@@ -4,12 +4,14 @@
 
 use crate::values::{OwnSetting, items};
 use algorithms::spelling;
+use catalog::{Interest, KvRowKey, ServiceKey};
 use client::watch::{Plan, Subject};
 use gocompat::duration;
 use gocompat::settings::{members, unknown};
 use gocompat::tree::{Member, Place, Tree, Value};
 use http::header::{HeaderName, HeaderValue};
 use http::{HeaderMap, Method};
+use model::Tenant;
 use std::time::Duration;
 use url::Url;
 
@@ -63,6 +65,10 @@ pub struct Watch {
     pub kind: String,
     /// The query.
     pub plan: Plan,
+    /// The rows that the query reads; `None` for events, which are not in the catalog.
+    pub reads: Option<Interest>,
+    /// The datacenter that it names.
+    pub datacenter: Option<String>,
     /// The token for the query.
     pub token: Option<HeaderValue>,
     /// What gets the results.
@@ -156,13 +162,34 @@ fn read_watch(tree: &Tree, warnings: &mut Vec<String>) -> Result<Option<Watch>, 
         filter: block.text("filter")?,
         kind,
     };
-    let plan = Plan::of(&subject, block.text("datacenter")?.as_deref(), block.flag("stale")?);
+    let datacenter = block.text("datacenter")?.filter(|name| !name.is_empty());
+    let plan = Plan::of(&subject, datacenter.as_deref(), block.flag("stale")?);
     let plan = plan.map_err(|error| (block.place, error.to_string()))?;
     let token = block.text("token")?.filter(|token| !token.is_empty());
     let token = token.map(|token| header_value(&token).ok_or_else(|| block.wrong("token", ASCII)));
     let token = token.transpose()?;
     let handler = read_handler(&block, warnings)?;
-    Ok(Some(Watch { name: subject.to_string(), kind: subject.kind.clone(), plan, token, handler }))
+
+    let name = subject.to_string();
+    let reads = rows_of(&subject);
+    Ok(Some(Watch { name, kind: subject.kind, plan, reads, datacenter, token, handler }))
+}
+
+/// The rows that a valid watch reads.
+fn rows_of(subject: &Subject) -> Option<Interest> {
+    let tenant = Tenant::DEFAULT;
+    let key = |name: &str| KvRowKey::new(tenant, name.trim_start_matches('/').as_bytes());
+    let service = subject.service.as_deref().filter(|name| !name.is_empty());
+
+    match (subject.kind.as_str(), service) {
+        ("key", _) => Some(Interest::Key(key(subject.key.as_deref()?))),
+        ("keyprefix", _) => Some(Interest::Kv(key(subject.prefix.as_deref()?))),
+        (_, Some(service)) => Some(Interest::Service(ServiceKey::new(tenant, &service.into()))),
+        ("services" | "agent_service", _) => Some(Interest::ServiceNames(tenant)),
+        // A token that reads only nodes still sees their own checks.
+        ("nodes" | "checks", _) => Some(Interest::Nodes(tenant)),
+        _ => None,
+    }
 }
 
 fn read_handler(block: &Block, warnings: &mut Vec<String>) -> Result<Handler, Wrong> {

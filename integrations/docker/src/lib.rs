@@ -33,7 +33,7 @@ use integration::{ConfigError, Integration};
 use model::NodeName;
 use net::docker::Daemon;
 use rutter_core::Source;
-use sources::tokens::{ENFORCE_PERMISSIONS, TOKEN};
+use sources::tokens::TOKEN;
 use sources::{Scope, SourceFactory, Tools};
 use std::net::IpAddr;
 use std::time::Duration;
@@ -86,17 +86,7 @@ const FACTORY: SourceFactory = SourceFactory {
     scope: Scope::Node,
     stale_after: None,
     holds: &[],
-    keys: &[
-        HOST,
-        NETWORKS,
-        EXPLICIT,
-        TAGS,
-        HOST_SCRIPTS,
-        INTERVAL,
-        TIMEOUT,
-        TOKEN,
-        ENFORCE_PERMISSIONS,
-    ],
+    keys: &[HOST, NETWORKS, EXPLICIT, TAGS, HOST_SCRIPTS, INTERVAL, TIMEOUT, TOKEN],
     check: |settings| ConfigError::each(daemon(settings).err()),
     open,
 };

@@ -145,7 +145,6 @@ pub const KEYS: &[Key] = &[
     ASSUME_ROLE_ARN,
     EXTERNAL_ID,
     sources::tokens::TOKEN,
-    sources::tokens::ENFORCE_PERMISSIONS,
 ];
 
 /// The largest TTL that Cloud Map accepts.

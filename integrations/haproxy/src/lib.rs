@@ -71,7 +71,7 @@ const FACTORY: SinkFactory = SinkFactory {
     about: "routes to the instances whose labels select it, by a HAProxy that is changed without reloads",
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
     keys: settings::KEYS,
-    uses_grants: false,
+    reader: rutter_core::Reader::Sink,
     exclusive: settings::exclusive,
     compares_paths: false,
     only_one: None,

@@ -207,7 +207,6 @@ pub const KEYS: &[Key] = &[
     HARD_STOP_AFTER,
     RELOAD_INTERVAL,
     sinks::permissions::TOKEN,
-    sinks::permissions::PREFER_MACHINE_TOKEN,
 ];
 
 /// The keys whose values two sinks cannot share: the files that they write, and the ports that they open.

@@ -44,7 +44,7 @@ pub const FACTORY: SinkFactory = SinkFactory {
     about: "Services in a namespace of Kubernetes",
     keys: settings::KEYS,
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
-    uses_grants: false,
+    reader: rutter_core::Reader::Sink,
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: None,

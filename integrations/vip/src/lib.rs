@@ -64,7 +64,7 @@ const FACTORY: SinkFactory = SinkFactory {
     about: "balances connections to virtual IPs and service ports on this node, and serves their names",
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
     keys: settings::KEYS,
-    uses_grants: false,
+    reader: rutter_core::Reader::Sink,
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: Some("serves all virtual IPs"),

@@ -137,7 +137,6 @@ pub const KEYS: &[Key] = &[
     MAX_CONNECTIONS,
     THREADS,
     sinks::permissions::TOKEN,
-    sinks::permissions::PREFER_MACHINE_TOKEN,
 ];
 
 /// Which datapath serves the addresses outside of 127.0.0.0/8.

@@ -185,7 +185,7 @@ pub fn next_steps(state: &State, config: &Config, has_resolver: bool) -> String 
 
     if state.services.is_empty() {
         text += &format!(
-            "\nTo give this machine a service and its token, run `rutter nodes grant {} -service=NAME` as an operator.\n",
+            "\nTo let this machine register a service, run `rutter nodes grant {} -service=NAME` as an operator.\n",
             state.node
         );
     }

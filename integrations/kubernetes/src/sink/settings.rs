@@ -62,7 +62,6 @@ pub const KEYS: &[Key] = &[
     DELETE_AFTER,
     ADOPT_CONSUL_K8S,
     sinks::permissions::TOKEN,
-    sinks::permissions::PREFER_MACHINE_TOKEN,
 ];
 
 /// The type of the Services.

@@ -79,7 +79,6 @@ pub const KEYS: &[Key] = &[
     INTERVAL,
     STALE_AFTER,
     sources::tokens::TOKEN,
-    sources::tokens::ENFORCE_PERMISSIONS,
 ];
 
 /// The most namespaces that may be listed by name. Each needs three connections: two watches and a periodic request.

@@ -1,4 +1,6 @@
 //! `rutter status`. The agent makes the summary, `text` prints it, and `older_agent` makes it for an agent that cannot.
+//!
+//! The command succeeds only if it has seen that nothing needs attention: what it cannot see counts as a problem.
 
 mod details;
 mod older_agent;
@@ -10,10 +12,9 @@ mod text;
 use crate::dns::status::ResolverStatus;
 use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
-use crate::local_time;
 use crate::output::Format;
 use crate::progress::{self, Observation};
-use api::ClusterStatus;
+use api::{ClusterStatus, StatusPart};
 use clap::Args;
 use client::{Client, ClientError, Query};
 use details::Details;
@@ -22,7 +23,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::time::Duration;
 
-/// The exit code if something needs attention; 1 means that the agent could not be queried.
+/// The exit code if something needs attention or cannot be seen; 1 means that the agent could not be queried.
 const NEEDS_ATTENTION: u8 = 2;
 
 /// Shows the state of the cluster on one screen.
@@ -30,8 +31,8 @@ const NEEDS_ATTENTION: u8 = 2;
 #[command(
     long_about = "Shows the leader, the members with their versions, what is secured, the last backup, the services \
                   that are down, and the findings with their remedies. It works without a leader and with any token, \
-                  and says what it could not see. Exits with 2 if it sees something that needs attention, with 1 if \
-                  the agent cannot be queried, and otherwise with 0.",
+                  and says what it could not see. Exits with 0 if it has seen that nothing needs attention, with 1 if \
+                  the agent cannot be queried, and otherwise with 2.",
     after_help = "Examples:\n  $ rutter status\n  $ rutter status -all\n  $ rutter status -format=json\n  $ rutter status -ready -wait"
 )]
 pub struct Status {
@@ -44,9 +45,6 @@ pub struct Status {
     /// Also show the health of each server, and the registrations and clocks that are wrong
     #[arg(long, conflicts_with = "ready")]
     all: bool,
-    /// Also exit with 2 if a part of the cluster cannot be seen, as with a token that may not read it
-    #[arg(long)]
-    strict: bool,
     #[command(flatten)]
     size: ExpectedSize,
     /// Output format
@@ -56,12 +54,61 @@ pub struct Status {
     client: ClientFlags,
 }
 
-/// The agent's summary.
+/// All that the command has found.
+#[derive(Default)]
 struct Summary {
     body: Value,
     status: ClusterStatus,
     /// Which requirement of the flags is not met.
     unmet: Option<String>,
+    resolver: Option<ResolverStatus>,
+    /// The further reports of `-all`.
+    details: Option<Details>,
+}
+
+impl Summary {
+    fn resolver_fault(&self) -> Option<&str> {
+        self.resolver.as_ref()?.fault.as_deref()
+    }
+
+    /// The first fault that was seen.
+    fn fault(&self) -> Option<String> {
+        if let Some(finding) = self.status.findings.first() {
+            return Some(format!("the finding {} needs attention", finding.kind));
+        }
+
+        let fault = if self.status.leader.is_none() {
+            "the agent knows no leader"
+        } else if self.status.needs_attention() {
+            "a service has too few healthy instances"
+        } else if self.resolver_fault().is_some() {
+            "the setup of this machine's resolver is out of date"
+        } else if self.details.as_ref().is_some_and(Details::has_problems) {
+            "a registration or a clock is wrong"
+        } else {
+            return None;
+        };
+        Some(fault.to_owned())
+    }
+
+    /// Why a fault could have stayed unseen.
+    fn blind_spot(&self) -> Option<String> {
+        // Whatever is wrong with the members, the security or the backups is a finding too.
+        let mut unseen = self.status.unseen.iter();
+        let hiding =
+            unseen.find(|it| matches!(it.part, StatusPart::Services | StatusPart::Findings));
+        if let Some(unseen) = hiding {
+            return Some(format!("could not see all {}: {}", unseen.part, unseen.text));
+        }
+
+        let lacks_details = self.details.as_ref().is_some_and(|details| !details.is_complete());
+        lacks_details.then(|| "could not examine the whole catalog".to_owned())
+    }
+
+    /// What stands between this summary and success. The exit code, `-wait` and the last line all follow it.
+    fn obstacle(&self) -> Option<String> {
+        self.unmet.clone().or_else(|| self.fault()).or_else(|| self.blind_spot())
+    }
 }
 
 impl Status {
@@ -76,15 +123,19 @@ impl Status {
             self.observe(reloaded.map(Client::without_notice).as_ref().unwrap_or(&client)).await
         })
         .await;
-        let Summary { body, status, unmet } =
-            observed.map_err(|error| format!("Error querying the status: {error}"))?.value;
+        let Observation { value: summary, obstacle } =
+            observed.map_err(|error| format!("Error querying the status: {error}"))?;
 
-        let verdict = if self.ready { Ok(()) } else { self.print(&client, body, &status).await };
-        match unmet {
-            Some(cause) => {
+        if !self.ready {
+            self.print(&summary)?;
+        }
+
+        match (summary.unmet, obstacle) {
+            (Some(cause), _) => {
                 Err(CommandFailure { text: format!("Not ready: {cause}"), code: NEEDS_ATTENTION })
             }
-            None => verdict,
+            (None, Some(_)) => Err(CommandFailure::silent(NEEDS_ATTENTION)),
+            (None, None) => Ok(()),
         }
     }
 
@@ -94,15 +145,18 @@ impl Status {
             .map_err(|error| ClientError::InvalidResponse(error.to_string()))?;
         let unmet = self.unmet_requirement(client, &status).await?;
 
-        let mut obstacle = unmet.clone();
-        if obstacle.is_none() && !self.ready && status.needs_attention() {
-            obstacle = Some(match status.findings.first() {
-                Some(finding) => format!("the finding {} needs attention", finding.kind),
-                None => "a service has too few healthy instances".to_owned(),
-            });
+        let mut summary = Summary { body, status, unmet, ..Summary::default() };
+        if self.ready {
+            return Ok(Observation { obstacle: summary.unmet.clone(), value: summary });
         }
 
-        Ok(Observation { value: Summary { body, status, unmet }, obstacle })
+        let dns = summary.status.dns.as_ref();
+        summary.resolver = dns.and_then(|dns| ResolverStatus::inspect(client, dns));
+        if self.all {
+            summary.details = Some(Details::fetch(client).await);
+        }
+
+        Ok(Observation { obstacle: summary.obstacle(), value: summary })
     }
 
     async fn unmet_requirement(
@@ -110,12 +164,6 @@ impl Status {
         client: &Client,
         status: &ClusterStatus,
     ) -> Result<Option<String>, ClientError> {
-        if self.strict
-            && let Some(unseen) = status.unseen.first()
-        {
-            return Ok(Some(format!("could not see everything: {}", unseen.text)));
-        }
-
         let must_be_ready = self.ready || self.wait.is_some();
         if status.leader.is_none() {
             return Ok(must_be_ready.then(|| "the agent knows no leader".to_owned()));
@@ -129,29 +177,16 @@ impl Status {
         self.size.obstacle(client, status).await
     }
 
-    /// Prints the summary, and fails if something needs attention.
-    async fn print(&self, client: &Client, mut body: Value, status: &ClusterStatus) -> Outcome {
-        let resolver = status.dns.as_ref().and_then(|dns| ResolverStatus::inspect(client, dns));
-        if let (Some(resolver), Some(fields)) = (&resolver, body.as_object_mut()) {
+    fn print(&self, summary: &Summary) -> Outcome {
+        let mut body = summary.body.clone();
+        if let (Some(resolver), Some(fields)) = (&summary.resolver, body.as_object_mut()) {
             fields.insert("Resolver".to_owned(), json!(resolver));
         }
-
-        let mut screen = local_time::sentence(&text::screen(status, resolver.as_ref()));
-        let mut needs_attention =
-            status.needs_attention() || resolver.is_some_and(|it| it.fault.is_some());
-
-        if self.all {
-            let details = Details::fetch(client).await;
+        if let Some(details) = &summary.details {
             details.add_to(&mut body);
-            screen = format!("{screen}\n\n{}", details.text());
-            needs_attention |= details.has_problems() || (self.strict && !details.is_complete());
         }
 
-        self.format.print(&body, || screen)?;
-        if needs_attention {
-            return Err(CommandFailure::silent(NEEDS_ATTENTION));
-        }
-        Ok(())
+        self.format.print(&body, || text::screen(summary))
     }
 }
 

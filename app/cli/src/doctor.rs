@@ -1,12 +1,14 @@
 //! `rutter doctor`: lists registrations and clocks that are wrong.
 
-use super::failure::{CommandFailure, Outcome};
+use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::local_time;
 use super::output::{Format, escaped};
 use super::status;
-use api::{Severity, Skipped};
+use api::{ClusterStatus, HealthFinding, Severity, Skipped, StatusPart};
 use clap::Args;
+use client::{Client, Query, Typed};
+use serde_json::json;
 
 /// The most findings of one kind in the text; `-format=json` has more.
 const MAX_OF_A_KIND: usize = 20;
@@ -16,7 +18,8 @@ const MAX_OF_A_KIND: usize = 20;
 #[command(
     long_about = "Finds registrations that are accepted but cannot work: loopback addresses, port 0, names that DNS cannot \
                   carry, checks that never ran, duplicates, DNS responses that are too large, and hosts whose clocks differ. \
-                  It changes nothing. Exits with 2 if it finds a problem; notes do not count.",
+                  It changes nothing. Exits with 2 if it finds a problem, or if the token hides what could be one; \
+                  notes do not count.",
     after_help = "Examples:\n  $ rutter doctor\n  $ rutter doctor -format=json"
 )]
 pub struct Doctor {
@@ -33,16 +36,68 @@ impl Doctor {
         let client = self.connection.client()?;
         let found =
             client.get_typed::<api::Doctor>("/v1/rutter/doctor", &self.connection.query()).await;
-        let found =
+        let mut found =
             found.map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?;
-        self.format.print(&found.json, || text(&found.body))?;
 
-        if found.body.problems == 0 {
-            Ok(())
-        } else {
-            Err(CommandFailure::silent(status::HAS_DIAGNOSTICS))
-        }
+        let has_findings = !found.body.skipped.contains(&Skipped::Findings)
+            || self.add_findings_of_status(&client, &mut found).await;
+        let is_conclusive = has_findings && has_examined_catalog(&found.body);
+
+        self.format.print(&found.json, || {
+            let doubt =
+                if is_conclusive { "" } else { "; there may be more in what was not examined" };
+            format!("{}{doubt}", text(&found.body))
+        })?;
+        status::outcome(found.body.problems > 0 || !is_conclusive)
     }
+
+    /// Adds the cluster's findings from the summary, which a machine's token gets too. Returns whether none is missing.
+    async fn add_findings_of_status(
+        &self,
+        client: &Client,
+        found: &mut Typed<api::Doctor>,
+    ) -> bool {
+        let summary = client.get_typed::<ClusterStatus>("/v1/rutter/status", &Query::new()).await;
+        let Ok(Typed { body: summary, .. }) = summary else { return false };
+
+        // Of another datacenter, the command promises only the catalog.
+        if self.connection.datacenter.as_ref().is_some_and(|name| *name != summary.datacenter) {
+            return true;
+        }
+        if summary.unseen.iter().any(|unseen| unseen.part == StatusPart::Findings) {
+            return false;
+        }
+
+        let diagnosis = &mut found.body;
+        diagnosis.skipped.retain(|skipped| *skipped != Skipped::Findings);
+        for finding in summary.findings.into_iter().map(as_diagnosis) {
+            match finding.severity {
+                Severity::Note => diagnosis.notes += 1,
+                _ => diagnosis.problems += 1,
+            }
+            diagnosis.findings.push(finding);
+        }
+
+        found.json = json!(found.body);
+        true
+    }
+}
+
+fn as_diagnosis(finding: HealthFinding) -> api::Finding {
+    let is_note = finding.urgency.as_deref() == Some(Severity::Note.as_str());
+
+    api::Finding {
+        severity: if is_note { Severity::Note } else { Severity::Problem },
+        kind: finding.kind,
+        text: finding.cause.unwrap_or(finding.text),
+        advice: finding.remedy.unwrap_or_default(),
+        ..api::Finding::default()
+    }
+}
+
+/// Whether all registrations were examined. Wrong clocks are findings too, and without DNS no name can be wrong.
+pub fn has_examined_catalog(found: &api::Doctor) -> bool {
+    found.skipped.iter().all(|it| matches!(it, Skipped::Clocks | Skipped::Dns | Skipped::Findings))
 }
 
 /// The findings by kind, and their count.

@@ -1,8 +1,10 @@
 //! `GET /v1/rutter/status`: the summary that `rutter status` and the web UI show.
 //!
 //! It needs neither a leader nor a permission. Each part shows what the token could read at other endpoints, and a part
-//! that fails or is hidden is listed as unseen instead of failing the request.
+//! that fails or is hidden is listed as unseen instead of failing the request. Only a machine's token learns more: which
+//! findings there are, without the details that it may not read.
 
+mod forwarded;
 mod own_findings;
 mod security;
 mod services;
@@ -16,20 +18,16 @@ use api::{
 use catalog::Authorizer;
 use catalog::acl::{Access, Resource};
 use consul_api::members::{self, is_server};
+use forwarded::{ForwardedStatus, Server};
 use jiff::Timestamp;
-use own_findings::ForwardedStatus;
 use rutter_core::{Member, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::blocked::Data;
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Unverified};
-use std::time::Duration;
 
 const LACKS_OPERATOR_READ: &str = "the token lacks operator:read";
 const BLOCKED: &str = "http_config.block_endpoints hides them at this agent";
-
-/// How long a client agent waits for its server's part of the summary.
-const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The most zones that the summary lists. systemd-resolved accepts 256 domains for an interface.
 const MAX_ZONES: usize = 250;
@@ -48,8 +46,9 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
         Err(problem) => return Err(problem),
     }
 
-    services::add(&mut status, &mut call).await;
-    // A client agent asks its server only for the services, the silences and the findings about certificates.
+    let mut server = Server::default();
+    services::add(&mut status, &mut call, &mut server).await;
+    // A client agent asks its server only for the services, and for what a token without `operator:read` needs.
     if call.is_forwarded() {
         return Ok(Answer::json(&ForwardedStatus::new(status, &call).await));
     }
@@ -63,7 +62,7 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     }
 
     status.leader = leader(&call, &permissions);
-    add_findings(&mut status, &mut call, &permissions, &members).await;
+    add_findings(&mut status, &mut call, &mut server, &members).await;
     add_members(&mut status, &call, &permissions, &members);
     security::add(&mut status, &call, &permissions);
     add_backup(&mut status, &call, &permissions, &members);
@@ -123,22 +122,28 @@ fn count_older(call: &Call, members: &[Member]) -> usize {
 async fn add_findings(
     status: &mut ClusterStatus,
     call: &mut Call,
-    permissions: &Authorizer,
+    server: &mut Server,
     members: &[Member],
 ) {
     let part = StatusPart::Findings;
-    let is_blocked = call.context.settings.blocks(b"/v1/rutter/health");
-
-    if !permissions.operator_read() {
-        if !is_blocked {
-            status.findings = own_findings::list(call).await;
-        }
-        return status.add_unseen(part, UnseenReason::Permission, LACKS_OPERATOR_READ);
-    }
-    if is_blocked {
+    if call.context.settings.blocks(b"/v1/rutter/health") {
         return status.add_unseen(part, UnseenReason::Unavailable, BLOCKED);
     }
 
+    let permissions = call.authorizer();
+    if permissions.operator_read() {
+        add_report(status, call, &permissions).await;
+    } else {
+        own_findings::add(status, call, server).await;
+    }
+
+    if count_older(call, members) > 0 {
+        let text = "members with an older version report only some of their faults";
+        status.add_unseen(part, UnseenReason::OlderAgent, text);
+    }
+}
+
+async fn add_report(status: &mut ClusterStatus, call: &Call, permissions: &Authorizer) {
     let health: Health = health::summary(&findings::report(&Viewer::of(call)).await);
     status.findings = health.findings;
     status.silenced = health.silences.iter().map(|silence| silence.findings.len()).sum();
@@ -149,11 +154,6 @@ async fn add_findings(
         status.failure_tolerance = Some(health.failure_tolerance);
     } else {
         status.leader = None;
-    }
-
-    if count_older(call, members) > 0 {
-        let text = "members with an older version report only some of their faults";
-        status.add_unseen(part, UnseenReason::OlderAgent, text);
     }
 }
 

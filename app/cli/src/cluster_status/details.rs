@@ -26,8 +26,9 @@ impl Details {
         self.doctor.as_ref().is_ok_and(|found| found.body.problems > 0)
     }
 
+    /// Whether all registrations were examined. What is wrong with the servers is in the summary's findings too.
     pub(super) fn is_complete(&self) -> bool {
-        self.health.is_ok() && self.doctor.as_ref().is_ok_and(|found| found.body.skipped.is_empty())
+        self.doctor.as_ref().is_ok_and(|found| doctor::has_examined_catalog(&found.body))
     }
 
     /// Adds the reports to the JSON of the summary; a missing one is `null`.

@@ -1,5 +1,6 @@
-//! The screen of a cluster that is too large to start in a test.
+//! The verdict, and the screen of a cluster that is too large to start in a test.
 
+use super::Summary;
 use super::text::screen;
 use api::*;
 
@@ -38,7 +39,7 @@ fn thousands_of_members_services_and_findings_fit_on_one_screen() {
         ..ClusterStatus::default()
     };
 
-    let screen = screen(&status, None);
+    let screen = screen(&Summary { status, ..Summary::default() });
     assert!(screen.lines().count() <= 35, "{screen}");
     assert!(screen.lines().all(|line| line.chars().count() <= 250), "{screen}");
 
@@ -55,5 +56,27 @@ fn thousands_of_members_services_and_findings_fit_on_one_screen() {
         "and 994 more (kind-6,",
     ] {
         assert!(screen.contains(expected), "{expected:?} is not in:\n{screen}");
+    }
+}
+
+#[test]
+fn only_a_summary_with_all_services_and_findings_succeeds() {
+    for (part, is_success) in [
+        (StatusPart::Services, false),
+        (StatusPart::Findings, false),
+        (StatusPart::Members, true),
+        (StatusPart::Security, true),
+        (StatusPart::Backup, true),
+    ] {
+        let leader = Some(StatusLeader::default());
+        let mut status = ClusterStatus { leader, ..ClusterStatus::default() };
+        status.add_unseen(part.clone(), UnseenReason::Unavailable, "it is hidden");
+        let mut summary = Summary { status, ..Summary::default() };
+
+        assert_eq!(summary.obstacle().is_none(), is_success, "{part}");
+        assert_eq!(screen(&summary).ends_with("Nothing needs attention."), is_success, "{part}");
+
+        summary.unmet = Some("1 of 3 servers are healthy voters".to_owned());
+        assert!(screen(&summary).ends_with("The cluster is not ready."), "{part}");
     }
 }

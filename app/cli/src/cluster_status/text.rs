@@ -1,7 +1,9 @@
 //! The summary as text. Every list has a limit, so that it fits on one screen however large the cluster is.
 
+use super::Summary;
+use super::details::Details;
 use crate::dns::status::ResolverStatus;
-use crate::output;
+use crate::{local_time, output};
 use api::{
     AclMode, ClusterStatus, HealthFinding, MemberSummary, ServiceSummary, StatusPart, UnseenReason,
 };
@@ -16,15 +18,19 @@ const MAX_CAUSE: usize = 400;
 
 const NOT_SEEN: &str = "not seen";
 
-pub(super) fn screen(status: &ClusterStatus, resolver: Option<&ResolverStatus>) -> String {
-    let mut paragraphs = vec![facts(status, resolver)];
+/// The verdict comes last, where people and scripts look for it.
+pub(super) fn screen(summary: &Summary) -> String {
+    let status = &summary.status;
+
+    let mut paragraphs = vec![local_time::sentence(&facts(status, summary.resolver.as_ref()))];
     paragraphs.extend(status.members.as_ref().map(|members| member_table(status, members)));
-    paragraphs.push(unseen(status));
+    paragraphs.extend(summary.details.as_ref().map(Details::text));
+    paragraphs.push(unseen(summary));
     if status.silenced > 0 {
         paragraphs
             .push(format!("Silenced findings: {}; see `rutter operator health`", status.silenced));
     }
-    paragraphs.push(attention(status, resolver.and_then(|it| it.fault.as_deref())));
+    paragraphs.push(local_time::sentence(&verdict(summary)));
 
     paragraphs.retain(|paragraph| !paragraph.is_empty());
     paragraphs.join("\n\n")
@@ -153,7 +159,8 @@ fn member_table(status: &ClusterStatus, members: &MemberSummary) -> String {
 }
 
 /// One line for each cause, with all the parts that it hides.
-fn unseen(status: &ClusterStatus) -> String {
+fn unseen(summary: &Summary) -> String {
+    let status = &summary.status;
     let mut lines = Vec::new();
 
     for cause in status.unseen.iter().map(|unseen| &unseen.text) {
@@ -167,18 +174,26 @@ fn unseen(status: &ClusterStatus) -> String {
     if lines.is_empty() {
         return String::new();
     }
-    format!("Could not see everything:\n{}", lines.join("\n"))
+
+    let heading =
+        if summary.blind_spot().is_some() { "Could not see everything" } else { "Not shown" };
+    format!("{heading}:\n{}", lines.join("\n"))
 }
 
-fn attention(status: &ClusterStatus, resolver_fault: Option<&str>) -> String {
-    if !status.needs_attention() && resolver_fault.is_none() {
-        let verdict = if status.unseen.is_empty() {
-            "Nothing needs attention."
-        } else {
-            "No fault in what could be seen."
-        };
-        return verdict.to_owned();
+fn verdict(summary: &Summary) -> String {
+    if summary.fault().is_some() {
+        return attention(summary);
     }
+
+    match (summary.obstacle(), &summary.unmet) {
+        (None, _) => "Nothing needs attention.".to_owned(),
+        (Some(_), Some(_)) => "The cluster is not ready.".to_owned(),
+        (Some(blind_spot), None) => format!("The state of the cluster is unknown: {blind_spot}."),
+    }
+}
+
+fn attention(summary: &Summary) -> String {
+    let status = &summary.status;
 
     let mut lines = vec!["Needs attention:".to_owned()];
     if status.leader.is_none() && status.findings.is_empty() {
@@ -189,9 +204,12 @@ fn attention(status: &ClusterStatus, resolver_fault: Option<&str>) -> String {
     }
     lines.extend(status.services.as_ref().and_then(services_down));
     lines.extend(status.services.as_ref().and_then(services_below_minimum));
-    if let Some(fault) = resolver_fault {
+    if let Some(fault) = summary.resolver_fault() {
         let text = format!("The setup of this machine's resolver is out of date: {fault}");
         lines.push(item(&text, "run `rutter dns install` as root"));
+    }
+    if summary.details.as_ref().is_some_and(Details::has_problems) {
+        lines.push(item("The examination above has found problems", "follow their remedies"));
     }
 
     let (shown, others) = status.findings.split_at(status.findings.len().min(MAX_FINDINGS));

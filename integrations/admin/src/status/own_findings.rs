@@ -1,78 +1,116 @@
 //! The findings in the summary for a token without `operator:read`.
 //!
-//! A silenced finding must change no exit code for that token either. A client agent holds the silences only for an
-//! operator, so its server adds them to the response that the agent requests, and the agent does not pass them on.
-//! The server also adds the findings about the certificates of the token's services, which only servers know.
+//! Any token gets those about its own agent and services. A machine's token also gets the cluster's list, so that
+//! `rutter status` can succeed on every machine, but of most findings only the kind and the subject.
 
-use super::SERVER_TIMEOUT;
-use crate::findings::{Viewer, own};
+use super::LACKS_OPERATOR_READ;
+use super::forwarded::Server;
+use crate::findings::{self, Viewer, own};
 use crate::health;
 use crate::silences;
-use api::{ClusterStatus, HealthFinding};
-use catalog::acl::{Access, Resource};
-use catalog::{Silence, legacy};
-use rutter_core::{Finding, sort_worst_first};
+use api::{ClusterStatus, HealthFinding, StatusPart, UnseenReason};
+use catalog::acl::machines::Machine;
+use catalog::{Authorizer, Silence, legacy};
+use rutter_core::{Finding, FindingKind, sort_worst_first};
 use rutter_http::call::Call;
-use serde::{Deserialize, Serialize};
 
-/// What a server responds to a client agent.
-#[derive(Default, Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
-pub(super) struct ForwardedStatus {
-    #[serde(flatten)]
-    status: ClusterStatus,
-    /// Older servers send none.
-    #[serde(default)]
-    silences: Vec<serde_json::Value>,
-    /// The findings about certificates that are not silenced. Older servers send none.
-    #[serde(default)]
-    certificate_findings: Vec<HealthFinding>,
-}
+const PART: StatusPart = StatusPart::Findings;
 
-impl ForwardedStatus {
-    /// Adds the silences whose names the token may read, without their reasons.
-    pub async fn new(status: ClusterStatus, call: &Call) -> ForwardedStatus {
-        let mut silences = silences::active(&*call.here().reader).await;
-        let certificate_findings = unsilenced(of_certificates(call), &silences);
+const ASK_AN_OPERATOR: &str = "run `rutter status` as an operator for the details";
 
-        let permissions = call.authorizer();
-        silences.retain(|it| it.node.is_empty() || permissions.node_read(&it.node));
-        silences.retain(|it| it.service.is_empty() || permissions.service_read(&it.service));
-        for silence in &mut silences {
-            silence.reason.clear();
-        }
-
-        let silences = silences.iter().map(legacy::silence_to_json).collect();
-        ForwardedStatus { status, silences, certificate_findings }
-    }
-}
-
-/// The findings about the caller's own agent and services that are not silenced.
-pub(super) async fn list(call: &mut Call) -> Vec<HealthFinding> {
-    let mut findings = own::listed(&Viewer::of(call)).await;
+/// Adds the findings that are not silenced, and says if they may not be all.
+pub(super) async fn add(status: &mut ClusterStatus, call: &mut Call, server: &mut Server) {
+    let mut own = own::listed(&Viewer::of(call)).await;
 
     if !call.may_forward() {
-        findings.extend(of_certificates(call));
-        return unsilenced(findings, &silences::active(&*call.here().reader).await);
+        own.extend(of_certificates(call));
+        status.findings = unsilenced(own, &silences::active(&*call.here().reader).await);
+        return add_of_cluster(status, of_cluster(call).await);
     }
 
-    let may_own = call.authorizer().allows_any(Resource::Service, Access::Write);
-    let expects_certificates = may_own && call.here().reader.contact().has_leader;
-    if findings.is_empty() && !expects_certificates {
-        return Vec::new();
+    if own.is_empty() && !call.here().reader.contact().has_leader {
+        return status.add_unseen(PART, UnseenReason::NoLeader, "this agent reaches no leader");
     }
 
-    // If the server does not respond, nothing is silenced.
-    let forwarded = ask_server(call).await.unwrap_or_default();
+    let Some(forwarded) = server.summary(call).await else {
+        // The silences are unknown, so none applies.
+        status.findings = unsilenced(own, &[]);
+        let text = "this agent's server has not responded; try again";
+        return status.add_unseen(PART, UnseenReason::Unavailable, text);
+    };
+
     let silences = Vec::from_iter(forwarded.silences.iter().map(legacy::silence_from_json));
+    status.findings = unsilenced(own, &silences);
+    status.findings.extend_from_slice(&forwarded.certificate_findings);
+    add_of_cluster(status, forwarded.cluster_findings.clone());
+}
 
-    let mut entries = unsilenced(findings, &silences);
-    entries.extend(forwarded.certificate_findings);
-    entries
+/// Adds the cluster's list after the token's own findings, which have more details than their copies in that list.
+fn add_of_cluster(status: &mut ClusterStatus, listed: Option<Vec<HealthFinding>>) {
+    let Some(mut listed) = listed else {
+        return status.add_unseen(PART, UnseenReason::Permission, LACKS_OPERATOR_READ);
+    };
+
+    listed.retain(|entry| !status.findings.iter().any(|own| covers(own, entry)));
+    status.findings.extend(listed);
+}
+
+fn covers(own: &HealthFinding, listed: &HealthFinding) -> bool {
+    let own_nodes = own.nodes.as_deref().unwrap_or_default();
+
+    own.kind == listed.kind && listed.nodes.iter().flatten().all(|node| own_nodes.contains(node))
+}
+
+/// The cluster's list, if this is a server and the token is that of a machine or a laptop.
+///
+/// The records decide that, not a rule of the token, so it also holds for the tokens that older versions have issued.
+pub(super) async fn of_cluster(call: &Call) -> Option<Vec<HealthFinding>> {
+    let permissions = call.authorizer();
+    // An operator's agent makes the whole list itself.
+    if !call.context.identity.server || permissions.operator_read() {
+        return None;
+    }
+    Machine::granting_to(&call.here().reader.view(), permissions.accessor()?)?;
+
+    let mut findings = findings::report(&Viewer::of(call)).await.findings;
+    for finding in &mut findings {
+        if !shows_details(&permissions, finding) {
+            hide_details(finding);
+        }
+    }
+
+    findings.dedup();
+    Some(health::entries(&findings))
+}
+
+/// Whether the token could learn the same from the catalog or from its own agent's log.
+///
+/// The report has already hidden the nodes and services that the token may not read.
+fn shows_details(permissions: &Authorizer, finding: &Finding) -> bool {
+    let node = &finding.subject.node;
+
+    match finding.kind {
+        FindingKind::RouteDown | FindingKind::RouteUnserved | FindingKind::MembersFailed => true,
+        _ => finding.is_published && !node.is_empty() && permissions.agent_read(node),
+    }
+}
+
+fn hide_details(finding: &mut Finding) {
+    let subject = match (finding.subject.node.as_str(), finding.subject.service.as_str()) {
+        ("", "") => "the cluster".to_owned(),
+        ("", service) => format!("the service {service}"),
+        (node, _) => format!("the node {node}"),
+    };
+
+    finding.detail = format!("{subject} has a finding of this kind");
+    finding.remedy = Some(ASK_AN_OPERATOR.to_owned());
+    finding.subject.service.clear();
+    finding.subject.instance.clear();
+    finding.subject.component = None;
 }
 
 /// The findings about the certificates of the services that the token may write. Their owners must renew an upload.
-fn of_certificates(call: &Call) -> Vec<Finding> {
+pub(super) fn of_certificates(call: &Call) -> Vec<Finding> {
     if !call.context.identity.server {
         return Vec::new();
     }
@@ -88,16 +126,9 @@ fn of_certificates(call: &Call) -> Vec<Finding> {
     findings
 }
 
-fn unsilenced(mut findings: Vec<Finding>, silences: &[Silence]) -> Vec<HealthFinding> {
+pub(super) fn unsilenced(mut findings: Vec<Finding>, silences: &[Silence]) -> Vec<HealthFinding> {
     findings.retain(|finding| !silences.iter().any(|silence| silences::covers(silence, finding)));
     sort_worst_first(&mut findings);
 
     health::entries(&findings)
-}
-
-async fn ask_server(call: &mut Call) -> Option<ForwardedStatus> {
-    let sent = tokio::time::timeout(SERVER_TIMEOUT, call.send_to_server()).await;
-    let Ok(Ok(Some(response))) = sent else { return None };
-
-    serde_json::from_slice(&response.body).ok()
 }

@@ -3,7 +3,8 @@
 //! A client agent lets its server count. Otherwise each agent at which someone runs `rutter status` would fetch the whole
 //! registry, and then follow it.
 
-use super::{BLOCKED, SERVER_TIMEOUT};
+use super::BLOCKED;
+use super::forwarded::Server;
 use crate::service_metrics;
 use api::{ClusterStatus, ServiceSummary, StatusPart, UnseenReason};
 use catalog::acl::{Access, Resource};
@@ -16,7 +17,7 @@ use rutter_http::read::{Body, ReadOutput};
 
 const PART: StatusPart = StatusPart::Services;
 
-pub(super) async fn add(status: &mut ClusterStatus, call: &mut Call) {
+pub(super) async fn add(status: &mut ClusterStatus, call: &mut Call, server: &mut Server) {
     if call.context.settings.blocks_any(&[Data::Services, Data::Nodes]) {
         return status.add_unseen(PART, UnseenReason::Unavailable, BLOCKED);
     }
@@ -41,7 +42,7 @@ pub(super) async fn add(status: &mut ClusterStatus, call: &mut Call) {
         && view.require(Interest::Registry(permissions.tenant())).is_ok();
 
     if has_leader && !has_registry && call.may_forward() {
-        status.services = count_at_server(call).await;
+        status.services = server.summary(call).await.and_then(|it| it.status.services.clone());
     }
     if status.services.is_none() && (has_registry || has_leader && call.here().reader.is_complete())
     {
@@ -59,16 +60,6 @@ pub(super) async fn add(status: &mut ClusterStatus, call: &mut Call) {
         (None, true) => (UnseenReason::Unavailable, "they could not be counted in time; try again"),
     };
     status.add_unseen(PART, reason, text);
-}
-
-/// Returns `None` if the server does not respond, or is too old to have this endpoint.
-async fn count_at_server(call: &mut Call) -> Option<ServiceSummary> {
-    let Ok(Ok(Some(response))) = tokio::time::timeout(SERVER_TIMEOUT, call.send_to_server()).await
-    else {
-        return None;
-    };
-
-    serde_json::from_slice::<ClusterStatus>(&response.body).ok()?.services
 }
 
 /// Returns `None` if this node is overloaded, or cannot obtain the instances.

@@ -5,6 +5,7 @@ use blackbox::cluster::eventually;
 use blackbox::commands::{Cli, dev_agent};
 use blackbox::expect::contains;
 use blackbox::server::Launch;
+use blackbox::setup::Site;
 use blackbox::stand_in::{ANY_PORT, Background, Exchange, response};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
@@ -86,13 +87,55 @@ fn a_narrow_token_sees_its_share_and_learns_what_it_lacks() -> Result<()> {
             "{some}"
         );
 
-        let none = shows(&with(""), 0, &["127.0.0.1:", "lacks service:read", "No fault in what"])?;
+        let none = shows(&with(""), 2, &["127.0.0.1:", "lacks service:read", "is unknown"])?;
         ensure!(!none.contains("n1") && !none.contains("web"), "{none}");
+
+        for flag in ["-json", "-all", "-wait=100ms"] {
+            let ran = with("").run(&["status", flag])?;
+            ensure!(ran.code == 2 && !ran.out.contains("Nothing needs"), "{flag}: {ran:?}");
+        }
 
         let unknown = with("unknown").run(&["status"])?;
         ensure!(unknown.code == 1 && unknown.err.contains("ACL not found"), "{unknown:?}");
     }
     Ok(())
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_machines_token_gets_the_operators_verdict_without_the_details() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let mut agent = site.machine("a1", 2)?;
+    let laptop = site.machine("laptop", 3)?;
+    server.init(&[])?;
+    agent.join(&server.rutter(&["invite"])?, &[])?;
+    laptop.rutter(&["join", &server.rutter(&["invite", "-user"])?])?;
+
+    for machine in [&agent, &laptop] {
+        let summary = machine.rutter(&["status", "-all", "-wait"])?;
+        ensure!(summary.trim_end().ends_with("Nothing needs attention."), "{summary}");
+        machine.rutter(&["doctor"])?;
+    }
+
+    // The server's finding quotes its configuration.
+    std::fs::write(server.dir().join("config/broken.hcl"), "payroll = true")?;
+    ensure!(server.rutter(&["reload"]).is_err());
+    server.rutter(&["route", "set", "-force", "shop.example", "web"])?;
+    shows(&server.cli(), 2, &["reload-rejected", "payroll"])?;
+
+    for machine in [&agent, &laptop] {
+        let texts = ["reload-rejected: The node s1 has", "shop.example cannot be reached"];
+        let summary = shows(&machine.cli(), 2, &texts)?;
+        let doctor = machine.cli().run(&["doctor", "-json"])?;
+
+        ensure!(doctor.code == 2 && doctor.out.contains("reload-rejected"), "{doctor:?}");
+        ensure!(!summary.contains("payroll") && !doctor.out.contains("payroll"), "{summary}");
+    }
+
+    server.rutter(&["route", "remove", "shop.example"])?;
+    server.rutter(&["operator", "silence", "reload-rejected"])?;
+    agent.rutter(&["status", "-wait"]).map(drop)
 }
 
 #[test]

@@ -23,7 +23,7 @@ fn commands_say_that_a_token_may_not_see_everything() -> Result<()> {
     }
 
     for notice in ["ACLs may hide", "findings are not listed"] {
-        ensure!(anonymous.output(&["doctor"])?.contains(notice), "{notice}");
+        ensure!(anonymous.run(&["doctor"])?.out.contains(notice), "{notice}");
         ensure!(!root.run(&["doctor"])?.out.contains(notice), "{notice}");
     }
     Ok(())

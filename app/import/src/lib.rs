@@ -98,7 +98,7 @@ pub struct Consul {
     /// Remove data that the source may have lost by accident
     #[arg(long)]
     allow_removals: bool,
-    /// Switch although answers differ, or import although switched
+    /// Switch although answers differ; import although switched, or although the target is open
     #[arg(long)]
     force: bool,
     /// Consul's DNS server; names are then compared too

@@ -49,10 +49,19 @@ pub struct Steps {
     pub resolvers: Option<Resolvers>,
     /// Whether rows that would be held are removed.
     pub allow_removals: bool,
-    /// Whether differences do not prevent a switch, and a switch does not prevent an import.
+    /// Whether differences do not prevent a switch, and neither a switch nor an open target prevents an import.
     pub force: bool,
     /// The form of the output.
     pub format: Format,
+}
+
+/// Why a step connects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// It copies data that the target may not have yet.
+    Copy,
+    /// It only reads, or completes a copy that the user has already accepted.
+    Review,
 }
 
 /// What a system allows a client for which it has no rule.
@@ -99,7 +108,7 @@ impl Steps {
 
     /// Loads the record, and checks that it belongs to this Consul. Returns Consul's datacenter, and warns if rutter's
     /// datacenter has a different name.
-    async fn connect(&self, report: &mut Report) -> Result<String, Error> {
+    async fn connect(&self, report: &mut Report, purpose: Purpose) -> Result<String, Error> {
         let Import { consul, rutter, store, .. } = &self.import;
         let mut store = store.lock().await;
         store.load(&rutter.system).await?;
@@ -124,12 +133,12 @@ impl Steps {
             report.remark(Topic::Warning, text);
         }
 
-        self.check_protection(report).await?;
+        self.check_protection(report, purpose).await?;
         Ok(theirs)
     }
 
-    /// Leaves out the part `acl` unless both systems have ACLs, and warns at once if rutter protects less than Consul.
-    async fn check_protection(&self, report: &mut Report) -> Result<(), Error> {
+    /// Leaves out the part `acl` unless both systems have ACLs, and refuses to copy into a system that protects less.
+    async fn check_protection(&self, report: &mut Report, purpose: Purpose) -> Result<(), Error> {
         let Import { consul, rutter, direction, .. } = &self.import;
         let theirs = AclMode::of(consul).await?;
         let ours = AclMode::of(rutter).await?;
@@ -148,15 +157,32 @@ impl Steps {
                 "has none, and gets no tokens or policies"
             }
             (AclMode::DefaultDeny, AclMode::DefaultAllow) => "allows by default",
+            (AclMode::DefaultDeny, AclMode::DefaultDeny) if self.opens_keys().await? => {
+                "lets requests without a token read all keys"
+            }
             _ => return Ok(()),
         };
 
         let text = format!(
             "{from} has ACLs and {to} {lack}: its clients can read what is copied, keys and tokens of queries too"
         );
+        if purpose == Purpose::Copy && !self.import.is_dry_run && !self.force {
+            return Err(Error::Rejected(format!(
+                "{text}; secure {to} first, or accept that with -force"
+            )));
+        }
+
         output::eprint(&format!("Warning: {text}"));
         report.remark(Topic::Warning, text);
         Ok(())
+    }
+
+    /// Whether only the target shows its keys to the anonymous token, as during the transition of `operator secure`.
+    async fn opens_keys(&self) -> Result<bool, Error> {
+        let (source, target) = self.import.sides(self.import.direction);
+
+        Ok(target.system.shows_keys_to_anyone().await?
+            && !source.system.shows_keys_to_anyone().await?)
     }
 
     /// Reports how much data of the source is not copied, such as sessions and events.
@@ -304,7 +330,7 @@ impl Steps {
     /// Copies once, in either direction, and compares.
     pub async fn copy(&self) -> Outcome {
         let mut report = Report::default();
-        let datacenter = self.connect(&mut report).await.map_err(unchanged)?;
+        let datacenter = self.connect(&mut report, Purpose::Copy).await.map_err(unchanged)?;
         let parts = self.begin(&datacenter, &mut report).await?;
 
         let failed = if self.import.is_dry_run { unchanged } else { interrupted };
@@ -319,7 +345,7 @@ impl Steps {
     pub async fn compare(&self) -> Outcome {
         let mut report = Report::default();
         let mut comparison = self.comparison();
-        self.connect(&mut report).await.map_err(unchanged)?;
+        self.connect(&mut report, Purpose::Review).await.map_err(unchanged)?;
 
         let returning = self.parts_in(|phase| phase == Some(Phase::Returning)).await;
         for part in &self.parts_in(|_| true).await {
@@ -344,7 +370,13 @@ impl Steps {
             return self.finish(&report, "Switched already: the data is rutter's own", true);
         }
 
-        let datacenter = self.connect(&mut report).await.map_err(unchanged)?;
+        // Here `-force` also accepts differences, so an import that has begun must not need it for its open target. Such a
+        // target gets no ACLs.
+        let never_imported = self.parts_in(|phase| phase.is_none()).await;
+        let has_begun = never_imported.iter().all(|part| *part == Part::Acl);
+        let purpose = if has_begun { Purpose::Review } else { Purpose::Copy };
+
+        let datacenter = self.connect(&mut report, purpose).await.map_err(unchanged)?;
         let unswitched = self.unswitched_parts().await;
         self.count_left_out(&mut report).await.map_err(unchanged)?;
         self.import.enter(&unswitched, Phase::Importing, &datacenter).await.map_err(unchanged)?;
@@ -395,7 +427,7 @@ impl Steps {
             return false;
         }
 
-        match self.connect(&mut Report::default()).await {
+        match self.connect(&mut Report::default(), Purpose::Review).await {
             // Connecting deselects the part unless both systems have ACLs.
             Ok(_) => !self.parts.borrow().contains(&Part::Acl),
             // Consul may be gone by now.
@@ -435,7 +467,7 @@ impl Steps {
     async fn connect_with_retries(&self, report: &mut Report) -> Result<String, Error> {
         let mut last_cause = None;
         loop {
-            let cause = match self.connect(report).await {
+            let cause = match self.connect(report, Purpose::Copy).await {
                 Err(Error::Unavailable(cause)) => cause,
                 result => return result,
             };

@@ -131,6 +131,18 @@ impl System {
         Ok(response.json().ok().filter(|it| it.is_object() || it.is_array()))
     }
 
+    /// Whether a request without a token may read a key that no rule names. A snapshot cannot tell, and counts as closed.
+    pub async fn shows_keys_to_anyone(&self) -> Result<bool, Error> {
+        let Backend::Server(client) = &self.backend else { return Ok(false) };
+
+        // An empty token counts as none, so the agent's default token applies, as it does for a stranger.
+        let anonymous = client.with_token("");
+        let anonymous = System::new(self.product, anonymous, self.datacenter.clone(), Vec::new());
+        let response = anonymous.get(&format!("/v1/kv/{}", uuid::Uuid::new_v4())).await?;
+
+        Ok(response.status == StatusCode::NOT_FOUND)
+    }
+
     /// Its name and address.
     pub fn title(&self) -> String {
         match &self.backend {

@@ -1,9 +1,10 @@
 //! A Consul that fails, loses its data or withholds it, and wrong uses of the command.
 
 use anyhow::{Result, ensure};
+use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
-use blackbox::server::Launch;
+use blackbox::server::{Launch, Server};
 use fakes::Fault;
 use fakes::consul::Data;
 use serde_json::{Value, json};
@@ -179,4 +180,45 @@ fn the_record_needs_a_management_token() -> Result<()> {
     let forget = ["import", "consul", "-forget", "-token=root"];
     Cli::of(both.rutter.http).prints(&forget, "The import is forgotten; its data stays\n")?;
     Cli::of(both.rutter.http).prints(&forget, "There is no import\n")
+}
+
+#[test]
+fn protected_keys_reach_an_open_cluster_only_by_force() -> Result<()> {
+    let acl = json!({ "acl": { "enabled": true, "default_policy": "deny", "tokens": { "initial_management": "root" } } });
+    let source = Launch::dev().config(&acl).start_until_leader()?;
+    eventually("the token", || source.client().put_ok("/v1/kv/pin?token=root", "1234"))?;
+    let url = format!("http://{}", source.http);
+
+    let without_acls = Launch::dev().start()?;
+    let in_transition = Launch::dev().config(&acl).start_until_leader()?;
+    let operator = |target: &Server| Cli::of(target.http).env("CONSUL_HTTP_TOKEN", "root");
+    let rules = r#"-rules=key_prefix "" { policy = "read" }"#;
+    let in_target = operator(&in_transition);
+    eventually("the token", || in_target.output(&["acl", "policy", "create", "-name=all", rules]))?;
+    let anonymous = "-id=00000000-0000-0000-0000-000000000002";
+    in_target.run(&["acl", "token", "update", anonymous, "-policy-name=all"])?;
+
+    for target in [&without_acls, &in_transition] {
+        let import = |flag| {
+            let words = ["import", "consul", "-consul-token=root", "-only=keys", flag, &url];
+            operator(target).run(&words)
+        };
+
+        for flag in ["-overwrite", "-follow", "-switch"] {
+            let ran = import(flag)?;
+            ensure!(
+                ran.code == 1 && ran.err.contains("accept that with -force"),
+                "{flag}: {ran:?}"
+            );
+        }
+        contains(&import("-dry-run")?.err, &["Warning: Consul has ACLs"])?;
+        target.client().get("/v1/kv/pin")?.expect_status(404)?;
+
+        for flag in ["-force", "-switch"] {
+            let ran = import(flag)?;
+            ensure!(ran.code == 0, "{flag}: {ran:?}");
+        }
+        target.client().get("/v1/kv/pin")?.expect_status(200)?;
+    }
+    Ok(())
 }

@@ -2,6 +2,8 @@
 
 mod servers;
 
+use crate::flags::ClientFlags;
+use crate::output;
 use clap::Args;
 use config::{Inputs, Raw, RawPorts};
 use server::wiring;
@@ -37,6 +39,13 @@ pub struct DevFlags {
 
 /// Runs an in-memory server with a sample service, or several servers, until it is stopped.
 pub fn run(flags: DevFlags, commit: &str) -> anyhow::Result<()> {
+    if ClientFlags::default().client().is_ok_and(|client| client.is_on_laptop()) {
+        output::eprint(
+            "Note: your commands go to the cluster of your saved credentials. To use this agent, set CONSUL_HTTP_ADDR \
+             to its address.",
+        );
+    }
+
     if flags.servers > 1 || flags.datacenters > 1 {
         return servers::run(flags);
     }

@@ -97,7 +97,7 @@ impl Join {
         if self.addresses.is_empty() {
             return Err("At least one address to join must be specified.".into());
         }
-        let client = self.client.client()?;
+        let client = self.client.client_of_own_agent()?;
         let query = match self.wan {
             true => Query::new().with("wan", "1"),
             false => Query::new(),

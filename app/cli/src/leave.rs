@@ -18,7 +18,7 @@ pub struct Leave {
 impl Leave {
     /// Sends the request and confirms it.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.client.client_of_own_agent()?;
         let left = client.put("/v1/agent/leave", &Query::new(), "").await;
         left.map_err(|error| format!("Error leaving: {error}"))?;
         output::print("Graceful leave complete");

@@ -55,7 +55,13 @@ impl Maint {
         if !self.enable && !self.disable && !self.service.is_empty() {
             return Err("Service requires either -enable or -disable".into());
         }
-        let client = self.client.client()?;
+
+        // A laptop may withhold an instance that it has registered, but a node is never its own.
+        let client = if (self.enable || self.disable) && self.service.is_empty() {
+            self.client.client_of_own_agent()?
+        } else {
+            self.client.client()?
+        };
         let identity = client.identity().await;
         let [node, _] =
             identity.map_err(|error| format!("Error querying Consul agent: {error}"))?;

@@ -22,7 +22,7 @@ pub struct Reload {
 impl Reload {
     /// Sends the request and confirms it.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.client.client_of_own_agent()?;
         let reloaded = client.put("/v1/agent/reload", &Query::new(), "").await;
         let response = reloaded.map_err(|error| format!("Error reloading: {error}"))?;
 

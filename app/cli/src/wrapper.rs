@@ -24,7 +24,7 @@ use crate::services::check_flags::CheckFlags;
 use crate::services::min_healthy::MinHealthyFlag;
 use crate::services::port::ServicePortFlags;
 use crate::services::register::parse_meta;
-use crate::services::warnings;
+use crate::services::{require_address, warnings};
 use crate::{output, status};
 use catalog::ending::Ending;
 use clap::Args;
@@ -119,6 +119,7 @@ impl Run {
     pub async fn run(mut self) -> Outcome {
         let client = self.client.client()?.without_notice().keeping_connection();
         self.complete_flags()?;
+        require_address(&client, &self.name, self.address.as_deref().unwrap_or_default())?;
 
         let registration = Registration::new(&self, &client, self.service()?);
         let service_port = ServicePort::new(&self, &client);

@@ -13,7 +13,7 @@ mod homes;
 mod roots;
 mod store;
 
-pub(crate) use command::Command;
+pub(crate) use command::{Command, is_write};
 pub(crate) use dialer::{Address, Dialer, Opened, SavedToken};
 pub use store::{CredentialsError, Store};
 

@@ -92,6 +92,19 @@ impl ClientFlags {
         self.connect(self.token(&connection_variable).map_err(cannot_connect)?)
     }
 
+    /// A client for a command that changes the agent itself. On a laptop it fails, because a server would be changed.
+    pub fn client_of_own_agent(&self) -> Result<Client, CommandFailure> {
+        let client = self.client()?;
+        if client.is_on_laptop() {
+            let text = "Error: this command changes the agent of this machine, but your saved credentials lead to the \
+                        servers. Nothing was changed. Run it on the machine that you mean, or name an agent with \
+                        -http-addr.";
+            return Err(text.into());
+        }
+
+        Ok(client)
+    }
+
     /// A client without a token, whatever the flags, the environment and the saved credentials say.
     pub fn client_without_token(&self) -> Result<Client, CommandFailure> {
         self.connect(Token::Anonymous)

@@ -302,6 +302,11 @@ impl Client {
         matches!(self.token, Token::Saved) && self.has_token()
     }
 
+    /// Whether the user has named no agent and this machine has none, so that any saved server may get a request.
+    pub fn is_on_laptop(&self) -> bool {
+        self.dialer.as_deref().is_some_and(Dialer::uses_servers)
+    }
+
     fn recognised_cluster(&self) -> Option<Arc<Credentials>> {
         self.dialer.as_ref()?.recognised_cluster()
     }
@@ -495,8 +500,10 @@ impl Client {
         };
         if let (Some(dialer), Some(cluster), Some(server)) =
             (&self.dialer, &connection.credentials, &connection.server)
+            && credentials::is_write(&method, &to.path)
         {
-            dialer.command().note_write(&method, &to.path, cluster, server);
+            dialer.refuse_ambiguous_write(server).await?;
+            dialer.command().note_write(&to.path, cluster, server);
         }
 
         let request = self.build_request(method, to, connection.credentials.as_deref(), body)?;

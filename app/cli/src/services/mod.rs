@@ -56,6 +56,17 @@ pub fn host_and_port(host: &str, port: impl std::fmt::Display) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
+/// Fails on a laptop if an instance has no address. It would get that of a server, on which it does not run.
+pub fn require_address(client: &Client, service: &str, address: &str) -> Result<(), String> {
+    if address.is_empty() && client.is_on_laptop() {
+        return Err(format!(
+            "Error registering {service}: this machine has no agent, so the instance would get the address of a server. \
+             Nothing was changed. Pass -address, or name an agent with -http-addr."
+        ));
+    }
+    Ok(())
+}
+
 /// The address at which clients find the agent's instances that have none of their own.
 ///
 /// `service` is the service that the caller is about to register.

@@ -3,7 +3,7 @@
 use super::check_flags::CheckFlags;
 use super::min_healthy::MinHealthyFlag;
 use super::warnings::field;
-use super::{files, node_address, port, warnings};
+use super::{files, node_address, port, require_address, warnings};
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::{output, progress, service_token};
@@ -77,7 +77,13 @@ impl Register {
                 read.into_iter().map(|service| files::complete(service, &from_flags)).collect()
             }
         };
+
         let client = self.connection.client()?;
+        for service in &services {
+            let address = service.get("address").and_then(Value::as_str).unwrap_or_default();
+            require_address(&client, &files::name(service), address)?;
+        }
+
         for mut service in services {
             progress::warn(&warnings::of_definition(&service));
             progress::warn(&warnings::of_ignored_flags(&service, &from_flags));

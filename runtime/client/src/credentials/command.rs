@@ -6,6 +6,7 @@ use http::Method;
 use std::io::Write;
 use std::sync::{Arc, LazyLock, Mutex, Once};
 use std::time::Duration;
+use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
@@ -30,6 +31,8 @@ static OF_PROCESS: LazyLock<Arc<Command>> = LazyLock::new(Arc::default);
 pub(crate) struct Command {
     write_noted: Once,
     unknown_token_noted: Once,
+    /// Whether an agent without saved credentials listened at the default address before the first write.
+    pub(super) has_unknown_agent: OnceCell<bool>,
     pub(super) refresh_started: Once,
     /// Cancelled when the first refresh has ended, with any result.
     pub(super) refreshed: CancellationToken,
@@ -42,6 +45,7 @@ impl Default for Command {
         Command {
             write_noted: Once::new(),
             unknown_token_noted: Once::new(),
+            has_unknown_agent: OnceCell::new(),
             refresh_started: Once::new(),
             refreshed: CancellationToken::new(),
             refresh_deadline: Mutex::new(None),
@@ -70,11 +74,7 @@ impl Command {
     }
 
     /// Names the cluster before the first write to a saved `server`, which the user may have taken for `rutter dev`.
-    pub fn note_write(&self, method: &Method, target: &str, cluster: &Credentials, server: &str) {
-        if method.is_safe() || READS.iter().any(|route| target.starts_with(route)) {
-            return;
-        }
-
+    pub fn note_write(&self, target: &str, cluster: &Credentials, server: &str) {
         self.write_noted.call_once(|| {
             let datacenter = requested_datacenter(target).or(cluster.datacenter());
             let datacenter = datacenter.map(|name| format!("{name} of ")).unwrap_or_default();
@@ -98,6 +98,11 @@ impl Command {
             );
         });
     }
+}
+
+/// Whether a request may change something.
+pub(crate) fn is_write(method: &Method, target: &str) -> bool {
+    !method.is_safe() && !READS.iter().any(|route| target.starts_with(route))
 }
 
 /// Whether the body of a 403 is about the request's own token. Consul's API has no error code for that.

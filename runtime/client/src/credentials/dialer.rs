@@ -2,6 +2,8 @@
 //!
 //! A secured node serves TLS on its HTTP port too. So the dialer tries a handshake first, and falls back to an ordinary
 //! connection without credentials if the other end turns out to be something else, such as `rutter dev`.
+//!
+//! Which addresses it tries depends only on the user's flags, variables and saved credentials, never on what is running.
 
 mod refresh;
 
@@ -29,7 +31,7 @@ const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 pub enum Address {
     /// From a flag or a variable, so no other address is tried.
     Given,
-    /// It is the default, so the saved addresses are tried too.
+    /// It is the default, so the saved addresses take its place.
     Default,
 }
 
@@ -193,6 +195,39 @@ impl Dialer {
         if self.handles(first) { None } else { Some(first.clone()) }
     }
 
+    /// Whether saved servers stand in for an agent, as on a laptop.
+    pub fn uses_servers(&self) -> bool {
+        lock(&self.state).endpoints.iter().any(|endpoint| endpoint.role == Role::Server)
+    }
+
+    /// Refuses a write to a saved `server` while an unknown agent, such as `rutter dev`, listens at the default address.
+    ///
+    /// Whoever has started that agent probably means it, and the write would change the real cluster.
+    pub async fn refuse_ambiguous_write(&self, server: &str) -> Result<(), SendError> {
+        // Only the first write looks, so that an agent that starts later does not end a `lock`.
+        let has_unknown_agent =
+            self.command.has_unknown_agent.get_or_init(|| self.finds_unknown_agent());
+        if !*has_unknown_agent.await {
+            return Ok(());
+        }
+
+        let local = self.configured.host_header();
+        Err(SendError::Failed(format!(
+            "nothing was changed, because an agent runs at {local}, and your saved credentials are for the cluster at \
+             {server}; choose one with CONSUL_HTTP_ADDR={local} or CONSUL_HTTP_ADDR=https://{server}"
+        )))
+    }
+
+    async fn finds_unknown_agent(&self) -> bool {
+        // With this machine's own agent there, the user has chosen the other cluster by `credentials -use`.
+        let saved = self.store.load().unwrap_or_default();
+        if saved.iter().any(|it| it.agent.as_deref() == Some(self.configured.host_header())) {
+            return false;
+        }
+
+        matches!(timeout(ATTEMPT_TIMEOUT, connect::open_tcp(&self.configured)).await, Ok(Ok(_)))
+    }
+
     /// Says once why a request that was refused did not carry the saved token.
     pub fn explain_withheld_token(&self) {
         let mut state = lock(&self.state);
@@ -244,7 +279,7 @@ impl Dialer {
         }
 
         let causes = Vec::from_iter(errors.iter().map(ToString::to_string)).join("; ");
-        if endpoints.iter().any(|endpoint| endpoint.role == Role::Server) {
+        if self.uses_servers() {
             let advice = "if all servers have moved, run `rutter join` with a new invitation";
             return Err(format!("{causes}; {advice}").into());
         }
@@ -419,7 +454,12 @@ impl Dialer {
             Role::LocalAgent => Some("localhost"),
             // A client agent can request a certificate for any address, but not for this name.
             Role::Server => credentials.server_name.as_deref(),
-            Role::Configured => self.tls.server_name.as_deref(),
+            Role::Configured if self.tls.server_name.is_some() => self.tls.server_name.as_deref(),
+            // The user has named a saved server, perhaps by a public name that its certificate lacks.
+            Role::Configured if is_saved_server(credentials, &endpoint.transport) => {
+                credentials.server_name.as_deref()
+            }
+            Role::Configured => None,
         };
 
         name.unwrap_or(host).to_owned()
@@ -469,11 +509,11 @@ impl Dialer {
         state.withheld_because = None;
     }
 
-    /// Later connections fail over only from one server to another.
+    /// Makes later connections begin with the endpoint that has answered.
     fn stay_with(&self, reached: &Endpoint) {
         let mut state = lock(&self.state);
 
-        state.endpoints.retain(|other| other.role == reached.role && other != reached);
+        state.endpoints.retain(|other| other != reached);
         state.endpoints.insert(0, reached.clone());
     }
 }
@@ -501,14 +541,15 @@ fn endpoints(current: &Credentials, configured: &Transport, address: Address) ->
 
     // A command such as `leave` is meant for this machine, so a stopped agent is not replaced by a server.
     if let Some(agent) = &current.agent {
-        return vec![saved_endpoint(agent, Role::LocalAgent), configured];
+        return vec![saved_endpoint(agent, Role::LocalAgent)];
     }
 
-    // On a laptop, a script that has started `rutter dev` must not reach the production cluster.
-    let mut endpoints = vec![configured];
-    endpoints.extend(server_endpoints(current));
+    let servers = server_endpoints(current);
+    if servers.is_empty() { vec![configured] } else { servers }
+}
 
-    endpoints
+fn is_saved_server(credentials: &Credentials, transport: &Transport) -> bool {
+    credentials.addresses().iter().any(|saved| saved == transport.host_header())
 }
 
 fn server_endpoints(credentials: &Credentials) -> Vec<Endpoint> {

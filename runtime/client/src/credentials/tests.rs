@@ -242,13 +242,38 @@ async fn a_laptop_fails_over_between_servers_unless_it_runs_an_agent() {
     assert_eq!(user.sends(CLOSED, Address::Default).await, "secret");
     assert!(user.sends(CLOSED, Address::Given).await.contains("connection refused"));
 
-    let development_agent = serve(None, Vec::new()).await;
-    assert_eq!(user.sends(&development_agent, Address::Default).await, "anonymous");
-
     let with_stopped_agent = User::with(&Credentials { agent: Some(CLOSED.to_owned()), ..laptop });
     assert!(
         with_stopped_agent.sends(CLOSED, Address::Default).await.contains("connection refused")
     );
+}
+
+#[tokio::test]
+async fn a_development_agent_changes_no_target() {
+    let own = Authority::new("own");
+    let server = own.node(&[SERVER_NAME]).await;
+    let development = serve(None, Vec::new()).await;
+    let laptop =
+        User::with(&Credentials { servers: vec![server.clone()], ..own.credentials("secret") });
+    let writes = async |configured: &str, address| match laptop
+        .client(configured, address)
+        .put("/", &Query::new(), "")
+        .await
+    {
+        Ok(response) => String::from_utf8_lossy(&response.body).into_owned(),
+        Err(error) => error.to_string(),
+    };
+
+    assert_eq!(laptop.sends(&development, Address::Default).await, "secret");
+    assert!(writes(&development, Address::Default).await.contains("nothing was changed"));
+    assert_eq!(writes(CLOSED, Address::Default).await, "secret");
+    assert_eq!(writes(&development, Address::Given).await, "anonymous");
+    assert_eq!(writes(&format!("https://{server}"), Address::Given).await, "secret");
+
+    let with_stopped_agent =
+        User::with(&Credentials { agent: Some(CLOSED.to_owned()), ..own.credentials("secret") });
+    let error = with_stopped_agent.sends(&development, Address::Default).await;
+    assert!(error.contains("connection refused"), "{error}");
 }
 
 #[tokio::test]

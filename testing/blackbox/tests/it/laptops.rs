@@ -115,3 +115,33 @@ fn a_users_token_replaces_an_operators_token_only_after_its_end() -> Result<()> 
     ensure!(laptop.rutter(&["credentials"])?.contains("limited"));
     laptop.rutter(&["catalog", "services"]).map(drop)
 }
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_laptop_takes_no_server_for_its_own_machine() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let laptop = site.machine("laptop", 2)?;
+    server.init(&[])?;
+    laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
+
+    for (line, advice) in [
+        ("services register -name=web -port=80", "Pass -address"),
+        ("run -name=web -port=80 true", "Pass -address"),
+        ("maint -enable", "-http-addr"),
+        ("acl set-agent-token dns secret", "-http-addr"),
+        ("reload", "-http-addr"),
+        ("restart", "-http-addr"),
+        ("leave", "-http-addr"),
+    ] {
+        let ran = laptop.cli().run(&Vec::from_iter(line.split(' ')))?;
+        ensure!(ran.code == 1 && ran.err.contains(advice), "{line}: {ran:?}");
+    }
+    ensure!(!server.rutter(&["catalog", "services"])?.contains("web"));
+    ensure!(server.rutter(&["maint"])?.is_empty());
+
+    laptop.rutter(&["services", "register", "-name=web", "-port=80", "-address=10.0.0.2"])?;
+    ensure!(server.rutter(&["services", "find", "web"])?.contains("10.0.0.2:80"));
+    laptop.rutter(&["services", "deregister", "-id=web"])?;
+    laptop.rutter(&["reload", "-http-addr=https://10.0.0.1:8501"]).map(drop)
+}

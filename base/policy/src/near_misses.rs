@@ -1,7 +1,8 @@
 //! Finds the parts of a valid policy that do not do what their author probably meant.
 //!
-//! They only cause a warning. Policies are stored as text, which each node parses for itself, so a new meaning would
-//! change permissions during an upgrade, and differently on old and new nodes.
+//! The API only warns of them, and the commands and the web UI refuse just the unknown rules. Policies are stored as
+//! text, which each node parses for itself, so a new meaning would change permissions during an upgrade, and differently on
+//! old and new nodes.
 
 use crate::rules::{Access, Resource, Rule, Rules};
 use algorithms::spelling::names::nearest;
@@ -21,6 +22,8 @@ const MAX_NAME_BYTES: usize = 128;
 pub(crate) struct NearMisses {
     named: Vec<String>,
     others: usize,
+    /// The first rule or field that is ignored within the braces of another rule.
+    unknown_field: Option<String>,
 }
 
 impl NearMisses {
@@ -77,13 +80,16 @@ impl NearMisses {
             } else {
                 suggestion(&key, known.iter().copied())
             };
-            self.add(field.place, &format!("{inner} has no effect inside {}{hint}", heading(rule)));
+
+            let problem = format!("{inner} has no effect inside {}{hint}", heading(rule));
+            self.unknown_field.get_or_insert_with(|| in_line(field.place, &problem));
+            self.add(field.place, &problem);
         }
     }
 
     fn add(&mut self, place: Place, problem: &str) {
         if self.named.len() < MAX_NAMED {
-            self.named.push(format!("in line {}, {problem}", place.line));
+            self.named.push(in_line(place, problem));
         } else {
             self.others += 1;
         }
@@ -91,6 +97,14 @@ impl NearMisses {
 }
 
 impl Rules {
+    /// Names the unknown blocks or, without any, the first unknown field. Unlike an odd name, neither can be intended.
+    pub fn unknown_rule(&self) -> Option<String> {
+        if self.ignored.is_empty() {
+            return self.near_misses.unknown_field.clone();
+        }
+        Some(unknown_blocks(&self.ignored))
+    }
+
     /// Names the parts of the policy that have no effect, or probably not the intended effect.
     ///
     /// The text is one line of ASCII with a bounded length, so it fits into a header.
@@ -106,6 +120,10 @@ impl Rules {
 
         if parts.is_empty() { None } else { Some(parts.join("; ")) }
     }
+}
+
+fn in_line(place: Place, problem: &str) -> String {
+    format!("in line {}, {problem}", place.line)
 }
 
 fn unknown_blocks(keys: &[String]) -> String {
@@ -159,6 +177,23 @@ mod tests {
         assert!(warning.contains(expected), "{text}: {warning}");
         assert!(warning.is_ascii() && warning.len() < 2048, "{warning}");
         rules
+    }
+
+    #[test]
+    fn a_misspelt_or_misplaced_rule_is_unknown_but_an_odd_name_is_not() {
+        for (text, expected) in [
+            (r#"keys_prefix "a" { policy = "deny" }"#, Some(r#"did you mean "key_prefix""#)),
+            (r#"{"operater": "read"}"#, Some(r#"did you mean "operator""#)),
+            (r#"service "a" { policy = "read" intention = "deny" }"#, Some(r#"mean "intentions""#)),
+            (r#"key "a" { policy = "read" key "b" { policy = "deny" } }"#, Some("closing brace")),
+            (r#"key_prefix "a/*" { policy = "read" }"#, None),
+            (r#"KEY_PREFIX "a" { Policy = "read" }"#, None),
+        ] {
+            let unknown = Rules::parse(text).unwrap().unknown_rule();
+
+            assert_eq!(unknown.is_some(), expected.is_some(), "{text}: {unknown:?}");
+            assert!(unknown.unwrap_or_default().contains(expected.unwrap_or_default()), "{text}");
+        }
     }
 
     #[test]

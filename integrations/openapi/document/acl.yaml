@@ -208,6 +208,11 @@ paths:
       summary: Create a policy
       x-permissions: "`acl:write`."
       x-traits: [dc, acl, body]
+      parameters:
+        - name: known-rules-only
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: Refuses a policy with an unknown rule, which would have no effect. Not in Consul.
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/Policy" } } }
@@ -249,6 +254,10 @@ paths:
           required: true
           schema: { type: string, format: uuid }
           description: The ID of the policy.
+        - name: known-rules-only
+          in: query
+          schema: { type: boolean, enum: [true] }
+          description: Refuses a policy with an unknown rule, which would have no effect. Not in Consul.
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/Policy" } } }

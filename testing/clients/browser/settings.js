@@ -79,6 +79,11 @@ module.exports = {
     await press(page.getByRole("dialog"), "Create");
     await sees(page.getByRole("dialog"), "Nothing was changed");
     await press(page, "Cancel");
+    await field("Rules").fill('keys_prefix "" { policy = "read" }');
+    await press(page, "Create…");
+    await press(page.getByRole("dialog"), "Create");
+    await sees(page.getByRole("dialog"), 'did you mean "key_prefix"?');
+    await press(page, "Cancel");
     await field("Rules").fill(`# rules${MARKUP}\nacl = "read"`);
     await act(page, page, "Create…", `+ # rules${MARKUP}`, "Create");
     await sees(page, "Used by");

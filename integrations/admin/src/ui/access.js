@@ -343,6 +343,9 @@ class Editor {
       this.setLatest(saved, this.state.known);
     };
 
+    // A policy that was stored with an unknown rule can still be renamed.
+    const parameters = { "known-rules-only": word === "policy" && value.Rules !== latest.Rules };
+
     propose({
       title: id ? `Change the ${word} ${short(nameOf(latest))}` : `Create a ${word}`,
       effects: [
@@ -354,7 +357,7 @@ class Editor {
       ],
       details: word === "policy" && comparison(latest.Rules ?? "", value.Rules),
       verb: id ? "Save" : "Create",
-      requests: () => [{ method: "PUT", target: url(id ? `acl/${word}/` : `acl/${word}`, id), json: value }],
+      requests: () => [{ method: "PUT", target: url(id ? `acl/${word}/` : `acl/${word}`, id, parameters), json: value }],
       done: id ? showSaved : this.follow,
     });
   }

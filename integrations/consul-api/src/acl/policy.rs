@@ -43,10 +43,22 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
         return Err(Problem::bad("Cannot specify the ID when creating a new policy"));
     }
     let id = body::id_in_path(&call, &id, "Policy ID")?;
+    if call.query.has("known-rules-only") {
+        refuse_unknown_rule(&policy.rules)?;
+    }
+
     super::primary::go(&mut call).await?;
     let answer = scope::write(&call, |scope| plan(scope, policy.clone(), &id)).await?;
     let Some(warning) = warning(&policy.rules) else { return Ok(answer) };
     Ok(answer.with(HeaderName::from_static("x-rutter-warning"), warning))
+}
+
+/// Consul stores an unknown rule, so this is only for clients that ask for it, such as the web UI.
+fn refuse_unknown_rule(rules: &str) -> Result<(), Problem> {
+    match Rules::parse(rules).ok().and_then(|rules| rules.unknown_rule()) {
+        Some(unknown) => Err(Problem::Bad(format!("The policy was not stored: {unknown}"))),
+        None => Ok(()),
+    }
 }
 
 /// The header that tells the author of a policy about its near misses.

@@ -13,6 +13,7 @@ mod role;
 mod templated;
 mod token;
 
+use super::dialect::Dialect;
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::{kv, output};
@@ -57,12 +58,12 @@ enum Command {
 
 impl Acl {
     /// Runs the subcommand.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(self, dialect: Dialect) -> Outcome {
         match self.command {
             Command::AuthMethod(command) => command.run().await,
             Command::BindingRule(command) => command.run().await,
             Command::Bootstrap(command) => command.run().await,
-            Command::Policy(command) => command.run().await,
+            Command::Policy(command) => command.run(dialect).await,
             Command::Role(command) => command.run().await,
             Command::SetAgentToken(command) => command.run().await,
             Command::TemplatedPolicy(command) => command.run().await,
@@ -134,7 +135,7 @@ impl SetAgentToken {
         let (_, name) = in_path(kind).ok_or("Unknown token type")?;
         // A file usually ends with a line feed, which no secret contains.
         let body = json!({ "Token": secret.trim() }).to_string();
-        let client = self.client.client()?;
+        let client = self.client.client_of_own_agent()?;
         let path = format!("/v1/agent/token/{name}");
         let set = client.put(&path, &Query::new(), body).await;
         set.map_err(|error| format!("Failed to set ACL token {}: {error}", quote(kind)))?;

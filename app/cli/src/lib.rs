@@ -16,6 +16,7 @@ mod converge;
 mod credentials;
 mod debug;
 mod dev;
+mod dialect;
 mod dns;
 mod doctor;
 mod drain;
@@ -72,6 +73,7 @@ mod wrapper;
 use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use client::{child, failure, flags, output, status};
+use dialect::Dialect;
 use failure::Outcome;
 use line::Line;
 use std::ffi::OsString;
@@ -239,10 +241,12 @@ impl Command {
     }
 
     fn run(self, invoked_as: &str, commit: &str) -> Outcome {
+        let dialect = Dialect::of(invoked_as);
+
         match self {
             Command::Agent(flags) => agent::run(*flags, invoked_as, commit).map_err(Into::into),
             Command::Dev(flags) => dev::run(flags, commit).map_err(Into::into),
-            Command::Acl(command) => client::run(command.run()),
+            Command::Acl(command) => client::run(command.run(dialect)),
             Command::Blame(command) => client::run(command.run()),
             Command::Catalog(command) => client::run(command.run()),
             Command::Completion(command) => command.run(tree(invoked_as), invoked_as),
@@ -266,9 +270,9 @@ impl Command {
             Command::Keygen(command) => command.run(),
             Command::Credentials(command) => command.run(),
             Command::Keyring(command) => client::run(command.run()),
-            Command::Kv(command) => client::run(command.run()),
+            Command::Kv(command) => client::run(command.run(dialect)),
             Command::Leave(command) => client::run(command.run()),
-            Command::Lock(command) => client::run(command.run()),
+            Command::Lock(command) => client::run(command.run(dialect)),
             Command::Login(command) => client::run(command.run()),
             Command::Logout(command) => client::run(command.run()),
             Command::Maint(command) => client::run(command.run()),
@@ -293,7 +297,7 @@ impl Command {
             Command::Nodes(command) => client::run(command.run()),
             Command::Invite(command) => client::run(command.run()),
             Command::Weight(command) => client::run(command.run()),
-            Command::Watch(command) => client::run(command.run()),
+            Command::Watch(command) => client::run(command.run(dialect)),
             Command::Why(command) => client::run(command.run()),
         }
     }
@@ -337,8 +341,8 @@ pub fn run(
     convention::rewrite(&mut line);
 
     let is_known_command = !line.path.is_empty();
-    let warnings = slips::warnings(&line, &arguments);
-    let hint = convention::hint(&line).or_else(|| slips::duration_after_wait(&line, &arguments));
+    let slips = slips::find(&line, &arguments);
+    let hint = convention::hint(&line).or_else(|| slips::hint(&line, &arguments));
     let rewritten = line.into_arguments();
 
     let matches = match tree.try_get_matches_from(rewritten) {
@@ -349,7 +353,9 @@ pub fn run(
             return code;
         }
     };
-    progress::warn(&warnings);
+    if let Err(refusal) = slips::report(&slips, Dialect::of(&invoked_as)) {
+        return end(Err(refusal));
+    }
 
     if let Some(outcome) = run_added(&matches) {
         return end(with_advice(outcome));

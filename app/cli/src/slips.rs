@@ -1,91 +1,138 @@
-//! Warnings about command lines that are valid, but probably not what was meant.
+//! Command lines that are valid, but probably not what was meant: an unset variable, or a flag that is taken as data.
 //!
-//! Scripts may rely on such lines, so the command still runs, and nothing is asked.
+//! A slip in a command that changes something is an error, and each error names the way to do the same on purpose. Other
+//! slips get a warning, and so do all under the name `consul`, whose scripts may rely on them (decision 0105).
 
+#[cfg(test)]
+mod tests;
+
+use crate::dialect::Dialect;
+use crate::failure::Outcome;
 use crate::line::{Flag, Line};
-use crate::status;
+use crate::{progress, status};
 use std::ffi::OsString;
 
-/// The flags of a command that narrow its selection, and are ignored if they are empty.
-struct Selectors {
-    command: &'static str,
-    flags: &'static str,
-    /// Completes "-FLAG is empty, so".
-    consequence: &'static str,
-}
+/// A command, and those of its flags for which an empty value selects more, or erases something.
+type Guarded = (&'static str, &'static str);
 
-const UNRESTRICTED: &str = "it does not restrict the selection";
-
-const SELECTORS: &[Selectors] = &[
-    Selectors { command: "maint", flags: "service", consequence: "this applies to the whole node" },
-    Selectors { command: "weight", flags: "id node tag", consequence: UNRESTRICTED },
-    Selectors { command: "event", flags: "node service tag", consequence: UNRESTRICTED },
-    Selectors {
-        command: "operator silence",
-        flags: "node service component",
-        consequence: UNRESTRICTED,
-    },
-    Selectors { command: "import consul", flags: "prefix", consequence: UNRESTRICTED },
-    Selectors { command: "catalog nodes", flags: "service filter", consequence: UNRESTRICTED },
-    Selectors { command: "catalog services", flags: "node", consequence: UNRESTRICTED },
-    Selectors { command: "config list", flags: "filter", consequence: UNRESTRICTED },
-    Selectors { command: "diff", flags: "service node", consequence: UNRESTRICTED },
-    Selectors { command: "history", flags: "service node", consequence: UNRESTRICTED },
-    Selectors { command: "members", flags: "status filter", consequence: UNRESTRICTED },
-    Selectors { command: "route list", flags: "service", consequence: UNRESTRICTED },
-    Selectors { command: "watch", flags: "tag filter", consequence: UNRESTRICTED },
-    Selectors { command: "why", flags: "tag", consequence: UNRESTRICTED },
+/// The commands that change something. A parent stands for its subcommands, apart from the [`READING_VERBS`], and the
+/// first row that matches applies. A flag that refuses an empty value by itself is not listed.
+const CHANGING: &[Guarded] = &[
+    ("access-key", ""),
+    ("acl auth-method update", "config"),
+    ("acl binding-rule", "selector"),
+    ("acl policy update", "id name rules"),
+    ("acl role update", "id name"),
+    ("acl", ""),
+    ("config", ""),
+    ("connect", ""),
+    ("credentials", ""),
+    ("drain", ""),
+    ("event", "node service tag"),
+    ("flapping", ""),
+    ("force-leave", ""),
+    ("haproxy reload", ""),
+    ("import consul", "prefix consul-datacenter"),
+    ("init", ""),
+    ("intention", ""),
+    ("invite", ""),
+    ("join", ""),
+    ("keyring", ""),
+    ("kv import", "prefix"),
+    ("kv", ""),
+    ("leave", ""),
+    ("lock", ""),
+    ("logout", ""),
+    ("maint", "service"),
+    ("nodes", ""),
+    ("operator raft transfer-leader", "id"),
+    ("operator silence", "node service component"),
+    ("operator", ""),
+    ("reload", ""),
+    ("reset", ""),
+    ("restart", ""),
+    ("route set", "group port"),
+    ("route", ""),
+    ("run", ""),
+    ("services register", "id"),
+    ("services", ""),
+    ("sinks remove", ""),
+    ("snapshot restore", ""),
+    ("sources remove", "node"),
+    ("weight", "id node tag"),
 ];
 
-/// A command that takes `list` for a name.
-struct TakesListAsName {
-    command: &'static str,
-    /// What its user can do instead.
-    advice: &'static str,
-}
+/// The last words of the subcommands that only read.
+const READING_VERBS: &str =
+    "check export find get get-config health instances list list-peers match preview read state";
 
-const TAKE_LIST_AS_NAME: &[TakesListAsName] = &[
-    TakesListAsName { command: "route domains", advice: "leave it out to list all domains" },
-    TakesListAsName {
-        command: "services min-healthy",
-        advice: "`status` lists the services that are below their minimum",
-    },
+/// The selectors of the commands that only read.
+const READING: &[Guarded] = &[
+    ("catalog nodes", "service filter"),
+    ("catalog services", "node"),
+    ("config list", "filter"),
+    ("diff", "service node"),
+    ("history", "service node"),
+    ("members", "status filter"),
+    ("route list", "service"),
+    ("watch", "tag filter"),
+    ("why", "tag"),
 ];
 
-/// The warnings about a line. `typed` is the line before its translation.
-pub fn warnings(line: &Line<'_>, typed: &[OsString]) -> Vec<String> {
-    let mut warnings = empty_selectors(line);
-    warnings.extend(list_taken_as_name(line));
-    warnings.extend(duration_after_wait(line, typed));
+/// The flags of all commands that select where a change goes.
+const TARGETS: [&str; 2] = ["http-addr", "datacenter"];
+
+/// The commands that take `list` for a name, and what their user can do instead.
+const TAKE_LIST_AS_NAME: &[(&str, &str)] = &[
+    ("route domains", "leave it out to list all domains"),
+    ("services min-healthy", "`status` lists the services that are below their minimum"),
+];
+
+/// What is suspicious about a command line.
+#[derive(Debug, Default)]
+pub struct Slips {
+    /// The slips that could destroy data or take something out of service.
+    harmful: Vec<String>,
+    harmless: Vec<String>,
+}
+
+/// Finds the slips in a line. `typed` is the line before its translation.
+pub fn find(line: &Line<'_>, typed: &[OsString]) -> Slips {
+    let mut found = Vec::from_iter(hint(line, typed));
+    found.extend(flag_taken_as_value(line, typed));
 
     // Whoever types `--` knows that data follows.
     if !typed.iter().any(|word| word == "--") {
-        warnings.extend(flag_taken_as_data(line));
+        found.extend(flag_taken_as_data(line));
     }
 
-    // `kv delete` warns by itself, also if the prefix is missing.
-    let lists_keys = line.flag("recurse").is_some() || line.flag("keys").is_some();
-    let reads_prefix = line.is("kv export") || (line.is("kv get") && lists_keys);
-    if reads_prefix && line.words.iter().any(|word| word.is_empty()) {
-        warnings.push("the prefix is empty, so this selects all keys".to_owned());
-    }
-    warnings
+    let mut harmless = Vec::from_iter(list_taken_as_name(line));
+    let Some(guarded) = guarded_flags_of_change(line) else {
+        harmless.extend(found);
+        harmless.extend(empty_selectors_of_read(line));
+        return Slips { harmful: Vec::new(), harmless };
+    };
+
+    found.extend(empty_flags(line, guarded));
+    found.extend(empty_argument(line));
+    Slips { harmful: found, harmless }
 }
 
-fn list_taken_as_name(line: &Line<'_>) -> Option<String> {
-    let TakesListAsName { advice, .. } = TAKE_LIST_AS_NAME.iter().find(|it| line.is(it.command))?;
-    let arguments = Vec::from_iter(line.words.iter().filter(|word| Flag::parse(word).is_none()));
-
-    match arguments[..] {
-        [word] if word == "list" || word == "ls" => {
-            Some(format!("{} is taken as a name; {advice}", word.display()))
-        }
-        _ => None,
+/// Prints the warnings, or fails if the command must not run.
+pub fn report(slips: &Slips, dialect: Dialect) -> Outcome {
+    if dialect == Dialect::Rutter
+        && let Some(slip) = slips.harmful.first()
+    {
+        return Err(format!("Error: {slip}. Nothing was changed.").into());
     }
+
+    progress::warn(&slips.harmful);
+    progress::warn(&slips.harmless);
+    Ok(())
 }
 
-/// The warning about `-wait 30s`. The flag's value is optional, so the next word is an argument.
-pub fn duration_after_wait(line: &Line<'_>, typed: &[OsString]) -> Option<String> {
+/// Explains `-wait 30s`, also for a line that clap refuses. The flag's value is optional, so the next word is an argument.
+pub fn hint(line: &Line<'_>, typed: &[OsString]) -> Option<String> {
     line.definition("wait")?;
 
     let flags = typed.split(|word| word == "--").next()?;
@@ -94,85 +141,170 @@ pub fn duration_after_wait(line: &Line<'_>, typed: &[OsString]) -> Option<String
 
     // A bare number, such as a port or a weight, may well follow the flag.
     let is_duration = next.ends_with(char::is_alphabetic) && status::duration(next).is_ok();
-    if !is_duration {
+    // The program of `lock` may have a flag of this name.
+    let is_of_program = line.rest.windows(2).any(|pair| pair == &flags[position..=position + 1]);
+    if !is_duration || is_of_program {
         return None;
     }
 
     Some(format!("{next} is taken as an argument; to limit the wait, write -wait={next}"))
 }
 
-/// An empty value is usually a variable that was not set.
-fn empty_selectors(line: &Line<'_>) -> Vec<String> {
-    let Some(selectors) = SELECTORS.iter().find(|it| line.is(it.command)) else {
-        return Vec::new();
+/// The flags that must not be empty; `None` if the command only reads.
+fn guarded_flags_of_change(line: &Line<'_>) -> Option<&'static str> {
+    let verb = line.path.last()?;
+    if READING_VERBS.split(' ').any(|reading| reading == *verb) {
+        return None;
+    }
+
+    let is_below = |command: &str| line.path.starts_with(&Vec::from_iter(command.split(' ')));
+    CHANGING.iter().find(|(command, _)| is_below(command)).map(|(_, flags)| *flags)
+}
+
+/// Whether a flag has an empty value, which is usually a variable that was not set.
+fn is_empty(line: &Line<'_>, name: &str) -> bool {
+    let mut flags = line.words.iter().filter_map(Flag::parse);
+
+    flags.any(|flag| flag.name == name && flag.value == Some(""))
+}
+
+fn empty_flags(line: &Line<'_>, guarded: &str) -> Vec<String> {
+    // `invite` and `init` have a `-datacenter` of their own.
+    let is_target = |name: &&str| {
+        line.definition(name).is_some_and(|flag| flag.get_help_heading() == Some("Connection"))
     };
+    let names = guarded.split_whitespace().chain(TARGETS.into_iter().filter(is_target));
+
+    let describe = |name| {
+        let advice = match name {
+            "service" if line.is("maint") => "leave the flag out to select the whole node",
+            "rules" => "to erase the rules, pass -rules=@/dev/null",
+            "selector" if line.is("acl binding-rule update") => "to erase it, use -no-merge",
+            _ => "give it a value, or leave it out",
+        };
+        format!("-{name} is empty; {advice}")
+    };
+    names.filter(|name| is_empty(line, name)).map(describe).collect()
+}
+
+fn empty_selectors_of_read(line: &Line<'_>) -> Vec<String> {
+    let selectors = READING.iter().filter(|(command, _)| line.is(command));
+    let names = selectors.flat_map(|(_, flags)| flags.split(' '));
 
     let mut warnings = Vec::new();
-    for name in selectors.flags.split(' ') {
-        if line.flag(name).is_some_and(|flag| flag.value == Some("")) {
-            warnings.push(format!("-{name} is empty, so {}", selectors.consequence));
-        }
+    for name in names.filter(|name| is_empty(line, name)) {
+        warnings.push(format!("-{name} is empty, so it does not restrict the selection"));
+    }
+
+    let lists_keys = line.flag("recurse").is_some() || line.flag("keys").is_some();
+    let reads_prefix = line.is("kv export") || (line.is("kv get") && lists_keys);
+    if reads_prefix && line.words.iter().any(|word| word.is_empty()) {
+        warnings.push("the prefix is empty, so this selects all keys".to_owned());
     }
     warnings
 }
 
-/// The warning about one of the command's own flags that comes after the argument that has ended the flags.
+/// The words that are no flags, on both sides of `--`.
+fn arguments<'l>(line: &'l Line<'_>) -> Vec<&'l OsString> {
+    let before = line.words.iter().filter(|word| Flag::parse(word).is_none());
+
+    before.chain(line.rest.iter().skip(1)).collect()
+}
+
+fn empty_argument(line: &Line<'_>) -> Option<String> {
+    let arguments = arguments(line);
+
+    let slip = match line.path.join(" ").as_str() {
+        "kv delete" if line.is_on("recurse") && !line.is_on("all") => {
+            // The command drops a leading slash, so `$UNSET/` is as empty as a missing prefix.
+            let selects_all = arguments.iter().all(|word| word.is_empty() || *word == "/");
+            selects_all.then_some("an empty prefix selects all keys; to delete them, pass -all")
+        }
+        // The next arguments belong to the program.
+        "lock" => {
+            arguments.first()?.is_empty().then_some("the prefix is empty; for the root, write /")
+        }
+        "weight" => {
+            let name = arguments.first()?.to_str()?;
+            let is_partial = name.is_empty() || name.starts_with('@') || name.ends_with('@');
+            is_partial.then_some("the service or the node is empty; write SERVICE or SERVICE@NODE")
+        }
+        "acl set-agent-token" => {
+            let is_empty = arguments.get(1)?.is_empty();
+            is_empty.then_some("the token is empty; to remove the agent's token, pass @/dev/null")
+        }
+        // These take any data, or judge an empty argument themselves.
+        "event" | "kv delete" | "kv import" | "kv put" | "run" => None,
+        _ => {
+            let has_empty = arguments.iter().any(|word| word.is_empty());
+            has_empty.then_some("an argument is empty; give it a value, or leave it out")
+        }
+    };
+    slip.map(str::to_owned)
+}
+
+fn list_taken_as_name(line: &Line<'_>) -> Option<String> {
+    let (_, advice) = TAKE_LIST_AS_NAME.iter().find(|(command, _)| line.is(command))?;
+
+    match arguments(line)[..] {
+        [word] if word == "list" || word == "ls" => {
+            Some(format!("{} is taken as a name; {advice}", word.display()))
+        }
+        _ => None,
+    }
+}
+
+/// Whether the command has a flag with this name or alias.
+fn has_flag(line: &Line<'_>, name: &str) -> bool {
+    let mut aliases = line.command.get_arguments().filter_map(clap::Arg::get_all_aliases).flatten();
+
+    matches!(name, "h" | "help") || line.definition(name).is_some() || aliases.any(|it| it == name)
+}
+
+/// Whether a word, as it was typed, is one of the command's flags.
+fn is_own_flag(line: &Line<'_>, word: &str) -> bool {
+    let Some(flag) = word.strip_prefix('-') else { return false };
+    let name = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
+
+    has_flag(line, name)
+}
+
+/// Finds `-reason $UNSET -service=web`, in which the first flag swallows the second.
+fn flag_taken_as_value(line: &Line<'_>, typed: &[OsString]) -> Option<String> {
+    line.words.iter().filter_map(Flag::parse).find_map(|Flag { name, value }| {
+        let value = value.filter(|value| is_own_flag(line, value))?;
+
+        let is_flag =
+            |word: &OsString| word.to_str().is_some_and(|it| it.trim_start_matches('-') == name);
+        let is_separate = typed.windows(2).any(|pair| is_flag(&pair[0]) && pair[1] == value);
+
+        is_separate.then(|| {
+            format!(
+                "{value} is taken as the value of -{name}; if you mean that, write -{name}={value}"
+            )
+        })
+    })
+}
+
+/// Finds a flag that a command with free arguments, such as `kv put`, takes for one of them.
 fn flag_taken_as_data(line: &Line<'_>) -> Option<String> {
-    let names = line.command.get_positionals().filter_map(clap::Arg::get_value_names);
-    if names.flatten().any(|name| name == "PROGRAM" || name == "COMMAND") {
-        // A program has flags of its own.
+    let mut names = line.command.get_positionals().filter_map(clap::Arg::get_value_names).flatten();
+    if names.any(|name| name == "PROGRAM" || name == "COMMAND") {
+        // A program has flags of its own, and a flag in its place fails to run.
         return None;
     }
 
-    let word = line.rest.iter().filter_map(|word| word.to_str()).find(|word| {
-        let Some(flag) = word.strip_prefix('-') else { return false };
-        let name = flag.trim_start_matches('-').split('=').next().unwrap_or_default();
+    // Clap refuses an unknown flag only if no argument may begin with a dash.
+    let mut flags = line.words.iter().filter_map(Flag::parse);
+    if let Some(Flag { name, .. }) = flags.find(|flag| !has_flag(line, flag.name)) {
+        return Some(format!(
+            "the unknown flag -{name} is taken as an argument; if you mean that, put -- before it"
+        ));
+    }
 
-        matches!(name, "h" | "help") || line.definition(name).is_some()
-    })?;
-
+    let mut words = line.rest.iter().filter_map(|word| word.to_str());
+    let word = words.find(|word| is_own_flag(line, word))?;
     Some(format!(
         "{word} is taken as a value, because it follows an argument; put flags first, or -- before the arguments"
     ))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::{go_flags, tree};
-
-    #[test]
-    fn only_probable_slips_get_a_warning() {
-        let tree = tree("rutter");
-
-        for (typed, expected) in [
-            ("maint -enable -service=", Some("whole node")),
-            ("maint -enable -service=web", None),
-            ("maint -enable", None),
-            ("weight web 3 -tag=", Some("-tag is empty")),
-            ("services register -name=web -id=", None),
-            ("route domains list", Some("leave it out")),
-            ("services min-healthy ls", Some("ls is taken as a name")),
-            ("services min-healthy list 3", None),
-            ("lock -wait 2s job ls", Some("write -wait=2s")),
-            ("drain web@n1 -wait 1m30s", Some("write -wait=1m30s")),
-            ("drain -wait web@n1", None),
-            ("kv put mode --help", Some("--help is taken as a value")),
-            ("kv put mode -flags=3", Some("-flags=3 is taken as a value")),
-            ("kv put -- mode --help", None),
-            ("kv put offset -1", None),
-            ("kv export ", Some("all keys")),
-            ("kv export", None),
-            ("kv put mode -", None),
-            ("lock job ls -h", None),
-            ("run -name=web server -port=80", None),
-        ] {
-            let words = Vec::from_iter(format!("rutter {typed}").split(' ').map(OsString::from));
-            let line = Line::parse(&tree, &go_flags::translate(&tree, words.clone()));
-            let found = warnings(&line, &words).concat();
-
-            assert_eq!(found.is_empty(), expected.is_none(), "{typed}: {found}");
-            assert!(found.contains(expected.unwrap_or_default()), "{typed}: {found}");
-        }
-    }
 }

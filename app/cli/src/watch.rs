@@ -6,7 +6,8 @@
 use client::watch::{Plan, Subject, Watcher};
 
 use super::child::{self, Forwarded, ProcessTree};
-use super::failure::Outcome;
+use super::dialect::Dialect;
+use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output;
 use bytes::Bytes;
@@ -30,7 +31,8 @@ const MAX_RETRY_DELAY: Duration = Duration::from_secs(180);
 #[derive(Args)]
 #[command(
     long_about = "Prints the result of a query as JSON. Given a program, runs it on every change of the result, with the \
-                  JSON on its stdin and the index in CONSUL_INDEX, until the program fails.",
+                  JSON on its stdin and the index in CONSUL_INDEX, until the program fails. It then exits with the \
+                  program's status, or with 1 under the name consul.",
     after_help = "Examples:\n  $ rutter watch -type=services\n  $ rutter watch -type=service -service=web -passingonly=true\n  \
                   $ rutter watch -type=key -key=redis/config 'cat > /tmp/config.json'\n  \
                   $ rutter watch -type=checks -state=critical -shell=false ./alarm"
@@ -51,7 +53,7 @@ pub struct Watch {
 
 impl Watch {
     /// Prints the result once, or runs the program until it fails.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(self, dialect: Dialect) -> Outcome {
         let plan =
             Plan::of(&self.subject, self.connection.datacenter.as_deref(), self.connection.stale)
                 .map_err(|error| error.to_string())?;
@@ -61,7 +63,12 @@ impl Watch {
 
         let mut handler = None;
         tokio::select! {
-            done = self.follow(&client, plan, &mut handler) => return done,
+            done = self.follow(&client, plan, &mut handler) => {
+                return match dialect {
+                    Dialect::Rutter => done,
+                    Dialect::Consul => done.map_err(|failure| CommandFailure { code: 1, ..failure }),
+                };
+            }
             _ = shutdown.next() => {}
         }
 
@@ -136,7 +143,10 @@ impl Watch {
         let (_, ended) = tokio::join!(written, child::wait(&mut child, &mut forwarded));
         *handler = None;
 
-        Ok(ended.map_err(|error| format!("Error executing handler: {error}"))?)
+        ended.map_err(|error| CommandFailure {
+            text: format!("Error executing handler: {error}"),
+            code: error.exit_code(),
+        })
     }
 }
 

@@ -12,6 +12,9 @@ use std::process::ExitStatus;
 use tokio::process::{Child, Command};
 use tokio::signal::unix::{Signal as Signals, SignalKind, signal};
 
+/// What a shell adds to the number of a signal that has ended a program.
+const SIGNALLED: i32 = 128;
+
 /// Why a child process did not run to a successful end, worded as in Go.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChildError {
@@ -30,6 +33,19 @@ pub enum ChildError {
     /// Waiting for it has failed.
     #[error("{0}")]
     NotAwaited(String),
+}
+
+impl ChildError {
+    /// The exit code with which a shell would pass this on.
+    pub fn exit_code(&self) -> u8 {
+        let code = match self {
+            ChildError::Exited(code) => *code,
+            ChildError::Signalled(signal) => SIGNALLED + *signal as i32,
+            ChildError::NoProgram | ChildError::UnknownStatus | ChildError::NotAwaited(_) => 1,
+        };
+
+        u8::try_from(code).unwrap_or(1)
+    }
 }
 
 /// The command for a program and its arguments; with `shell` they are joined into one shell command line.

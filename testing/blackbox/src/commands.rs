@@ -61,6 +61,14 @@ impl Cli {
         self
     }
 
+    /// The same under the name `consul`, through a link that it creates in `directory`.
+    pub fn named_consul(&self, directory: &Path) -> Result<Cli> {
+        let link = directory.join("consul");
+        std::os::unix::fs::symlink(std::path::absolute(&self.program)?, &link)?;
+
+        Ok(self.clone().program(&link))
+    }
+
     /// The same with one more environment variable.
     pub fn env(mut self, name: &str, value: &str) -> Cli {
         self.env.push((name.to_owned(), value.to_owned()));

@@ -2,6 +2,7 @@
 
 use super::api::{Api, Noun, Printing};
 use super::{given, required};
+use crate::dialect::Dialect;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::{kv, output};
@@ -113,9 +114,16 @@ pub struct Fields {
 
 impl Fields {
     /// The policy with the fields that flags set, also to an empty text.
-    fn over(&self, mut policy: Value) -> Result<Value, String> {
+    fn over(&self, mut policy: Value, dialect: Dialect) -> Result<Value, String> {
         let rules = self.rules.as_deref().map(read_rules).transpose();
         let rules = rules.map_err(|error| format!("Error loading rules: {error}"))?;
+        if dialect == Dialect::Rutter
+            && let Some(Ok(rules)) = rules.as_deref().map(Rules::parse)
+            && let Some(unknown) = rules.unknown_rule()
+        {
+            return Err(format!("Error: {unknown}. Correct the rules; nothing was changed."));
+        }
+
         let texts = [("Name", &self.name), ("Description", &self.description), ("Rules", &rules)];
         for (member, flag) in texts {
             if let Some(text) = flag {
@@ -135,11 +143,11 @@ fn read_rules(argument: &str) -> Result<String, String> {
 }
 
 impl Command {
-    pub async fn run(self) -> Outcome {
+    pub async fn run(self, dialect: Dialect) -> Outcome {
         match self {
             Command::Create { fields, printing } => {
                 required(&fields.name, "name")?;
-                printing.open()?.create(Noun::Policy, &fields.over(json!({}))?).await
+                printing.open()?.create(Noun::Policy, &fields.over(json!({}), dialect)?).await
             }
             Command::Delete { which, connection } => which.delete(Noun::Policy, &connection).await,
             Command::List(printing) => printing.open()?.list(Noun::Policy, None).await,
@@ -151,7 +159,7 @@ impl Command {
                     true => json!({ "ID": id }),
                     false => api.read(Noun::Policy, &id).await?,
                 };
-                api.update(Noun::Policy, &fields.over(old)?).await
+                api.update(Noun::Policy, &fields.over(old, dialect)?).await
             }
         }
     }

@@ -3,7 +3,7 @@
 use super::one_argument;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
-use crate::{output, progress};
+use crate::output;
 use clap::Args;
 use client::path;
 use http::Method;
@@ -15,6 +15,9 @@ use http::Method;
                         $ rutter kv delete -cas -modify-index=844 redis/config/connections"
 )]
 pub struct Delete {
+    /// Delete all keys
+    #[arg(long, conflicts_with = "arguments")]
+    all: bool,
     /// Delete only if the key's ModifyIndex still is -modify-index
     #[arg(long)]
     cas: bool,
@@ -33,12 +36,10 @@ pub struct Delete {
 
 impl Delete {
     /// Deletes the key or keys and confirms it.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(mut self) -> Outcome {
+        self.recurse |= self.all;
         let key = one_argument(&self.arguments)?;
         self.check(&key)?;
-        if key.is_empty() {
-            progress::warn(&["the prefix is empty, so this deletes all keys".to_owned()]);
-        }
 
         let query = self.connection.write().with_flag("recurse", self.recurse);
         let query = if self.cas { query.with("cas", self.modify_index) } else { query };

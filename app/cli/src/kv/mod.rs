@@ -13,6 +13,7 @@ mod put;
 
 pub use pair::Pair;
 
+use super::dialect::Dialect;
 use super::failure::Outcome;
 use super::output;
 use clap::{Args, Subcommand};
@@ -42,13 +43,13 @@ enum Command {
 
 impl Kv {
     /// Runs the subcommand.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(self, dialect: Dialect) -> Outcome {
         match self.command {
             Command::Delete(command) => command.run().await,
             Command::Export(command) => command.run().await,
             Command::Get(command) => command.run().await,
             Command::Import(command) => command.run().await,
-            Command::Put(command) => command.run().await,
+            Command::Put(command) => command.run(dialect).await,
         }
     }
 }

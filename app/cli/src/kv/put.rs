@@ -1,11 +1,12 @@
 //! `rutter kv put`.
 
 use super::{read_data, strip_leading_slash};
+use crate::dialect::Dialect;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::output;
 use clap::Args;
-use client::{Query, path};
+use client::{Client, Query, path};
 
 /// Writes a key.
 #[derive(Args)]
@@ -45,7 +46,7 @@ pub struct Put {
 
 impl Put {
     /// Writes the key and confirms it.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(self, dialect: Dialect) -> Outcome {
         let (key, value) = self.key_and_value().map_err(|error| format!("Error! {error}"))?;
         if (self.release || self.acquire) && self.session.is_empty() {
             return Err("Error! Missing -session (required with -acquire and -release)".into());
@@ -53,13 +54,40 @@ impl Put {
         if self.cas && self.modify_index == 0 {
             return Err("Must specify -modify-index with -cas!".into());
         }
+
         let client = self.connection.client()?;
+        if dialect == Dialect::Rutter && self.may_have_lost_its_value() {
+            self.refuse_to_erase(&client, &key).await?;
+        }
+
         let done = client.put(&path("/v1/kv/", &key), &self.query(), value).await;
         match done {
             Err(error) if self.cas => Err(format!("Error! Did not write to {key}: {error}").into()),
             Err(error) => Err(format!("Error! Failed writing data: {error}").into()),
             Ok(response) => self.report(&key, response.is_true()),
         }
+    }
+
+    /// Whether the value may be a variable that was not set. Locks and `-cas` name what they expect, and often need no value.
+    fn may_have_lost_its_value(&self) -> bool {
+        let is_conditional = self.cas || self.acquire || self.release;
+
+        !is_conditional && self.arguments.get(1).is_none_or(String::is_empty)
+    }
+
+    async fn refuse_to_erase(&self, client: &Client, key: &str) -> Outcome {
+        let query = self.connection.write().with_flag("raw", true);
+        let stored = client.find(&path("/v1/kv/", key), &query).await;
+        let stored = stored.map_err(|error| format!("Error! Failed writing data: {error}"))?;
+
+        if stored.is_some_and(|response| !response.body.is_empty()) {
+            let advice = "to erase its value, pass @/dev/null";
+            return Err(format!(
+                "Error: the new value of {key} is empty; {advice}. Nothing was changed."
+            )
+            .into());
+        }
+        Ok(())
     }
 
     fn key_and_value(&self) -> Result<(String, Vec<u8>), String> {

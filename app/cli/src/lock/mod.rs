@@ -2,21 +2,24 @@
 //!
 //! The keys in the store are those of Consul's own clients, so that both exclude each other. `mutex` and `semaphore`
 //! implement the two protocols; `session` keeps their session alive; `lease` calculates when the program has to end if
-//! renewals fail, and `guard` ends it even if this process fails.
+//! renewals fail, and `guard` ends it even if this process fails. `ending` chooses the exit code.
 
+mod ending;
 pub mod guard;
 mod lease;
 mod mutex;
 mod semaphore;
 mod session;
 
-use super::child::{self, Forwarded, ProcessTree};
+use super::child::{self, ChildError, Forwarded, ProcessTree};
+use super::dialect::Dialect;
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
 use super::output;
 use clap::{ArgAction, Args};
 use client::Client;
 use client::signals::Stop;
+use ending::Ending;
 use guard::Guard;
 use lease::GRACE;
 use mutex::Mutex;
@@ -50,13 +53,15 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 #[command(
     long_about = "Acquires a lock at PREFIX, runs a program, and releases the lock when the program has exited. If the \
                   lock is lost, or may soon expire because the agent does not respond, the program and its child \
-                  processes get SIGTERM, and SIGKILL 5 s later. -n allows several holders at a time.",
+                  processes get SIGTERM, and SIGKILL 5 s later. -n allows several holders at a time. The command \
+                  exits with the program's status, and with 1 if it has lost the lock. Under the name consul, a \
+                  program's failure counts only with -child-exit-code.",
     after_help = "Examples:\n  $ rutter lock backup/nightly 'echo only one at a time'\n  \
                   $ rutter lock -n=3 -shell=false workers echo 'at most three'\n  \
-                  $ rutter lock -timeout=10s -child-exit-code deploy ./deploy.sh"
+                  $ rutter lock -timeout=10s deploy ./deploy.sh"
 )]
 pub struct Lock {
-    /// Exit with 2 if the program fails
+    /// Exit with 2 if the program fails, whatever its status is
     #[arg(long)]
     child_exit_code: bool,
     /// Maximum number of holders at a time
@@ -99,18 +104,9 @@ enum AnyLock<'c> {
     Semaphore(Semaphore<'c>),
 }
 
-/// What has become of the program.
-enum ProgramEnd {
-    Succeeded,
-    Failed,
-    NotStarted,
-    /// It was ended because the lock was lost, or at a signal.
-    Stopped,
-}
-
 impl Lock {
     /// Acquires the lock, runs the program and releases the lock.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(self, dialect: Dialect) -> Outcome {
         if self.limit <= 0 {
             return Err("Lock holder limit must be positive".into());
         }
@@ -137,7 +133,9 @@ impl Lock {
         }
         let prefix = normalise(prefix.strip_prefix('/').unwrap_or(prefix));
         let client = self.connection.client()?;
-        self.run_with_session(&client, &prefix, program).await
+        let ending = self.run_with_session(&client, &prefix, program).await?;
+
+        ending.outcome(dialect, self.child_exit_code)
     }
 
     fn verbose(&self, line: &str) {
@@ -146,7 +144,12 @@ impl Lock {
         }
     }
 
-    async fn run_with_session(&self, client: &Client, prefix: &str, program: &[String]) -> Outcome {
+    async fn run_with_session(
+        &self,
+        client: &Client,
+        prefix: &str,
+        program: &[String],
+    ) -> Result<Ending, CommandFailure> {
         let mut shutdown = child::listen_for_stop()?;
         client.check_agent().await?;
         let name = match self.name.as_str() {
@@ -175,7 +178,7 @@ impl Lock {
         prefix: &str,
         program: &[String],
         shutdown: &mut Stop,
-    ) -> Outcome {
+    ) -> Result<Ending, CommandFailure> {
         let key = join_key(prefix, ".lock");
         let lock = if self.limit == 1 {
             self.verbose(&format!("Setting up lock at path: {key}"));
@@ -212,21 +215,17 @@ impl Lock {
             }
             Ok(true) => {}
         }
-        let end = self.run_child(session, &lock, program, shutdown).await;
-        if session.lease.is_over() {
-            let silent = "Lock release failed: the agent does not respond";
-            timeout(RELEASE_TIMEOUT, self.release(&lock)).await.map_err(|_| silent)??;
-        } else {
-            self.release(&lock).await?;
-        }
 
-        match end {
-            ProgramEnd::Failed | ProgramEnd::NotStarted if self.child_exit_code => {
-                Err(CommandFailure::silent(2))
-            }
-            ProgramEnd::NotStarted => Err(CommandFailure::silent(1)),
-            ProgramEnd::Succeeded | ProgramEnd::Failed | ProgramEnd::Stopped => Ok(()),
-        }
+        let ending = self.run_child(session, &lock, program, shutdown).await;
+        let was_held = if session.lease.is_over() {
+            let silent = "Lock release failed: the agent does not respond";
+            timeout(RELEASE_TIMEOUT, self.release(&lock)).await.map_err(|_| silent)??
+        } else {
+            self.release(&lock).await?
+        };
+
+        // A program can end before the loss is noticed, and another holder may have run beside it.
+        Ok(if was_held { ending } else { Ending::LockLost })
     }
 
     /// Runs the program, and ends it if the lock is lost.
@@ -236,13 +235,13 @@ impl Lock {
         lock: &AnyLock<'_>,
         program: &[String],
         shutdown: &mut Stop,
-    ) -> ProgramEnd {
+    ) -> Ending {
         self.verbose("Starting handler");
         let mut forwarded = match Forwarded::listen() {
             Ok(forwarded) => forwarded,
             Err(error) => {
                 output::eprint(&error.text);
-                return ProgramEnd::NotStarted;
+                return Ending::NotStarted;
             }
         };
         let mut guard = start_guard();
@@ -250,7 +249,7 @@ impl Lock {
             Ok(child) => child,
             Err(error) => {
                 output::eprint(&format!("Error starting handler: {error}"));
-                return ProgramEnd::NotStarted;
+                return Ending::NotStarted;
             }
         };
         if let (Some(guard), Some(id)) = (&mut guard, child.id()) {
@@ -263,29 +262,39 @@ impl Lock {
                 None => pending().await,
             }
         };
-        tokio::select! {
+        let is_lost = tokio::select! {
             ended = child::wait(&mut child, &mut forwarded) => {
                 if let Err(error) = &ended {
                     output::eprint(&format!("Error running handler: {error}"));
                 }
                 self.verbose("Child terminated, releasing lock");
-                return match child.try_wait().ok().flatten().and_then(|status| status.code()) {
-                    Some(0) => ProgramEnd::Succeeded,
+                return match ended {
                     // This is how a shell says that it cannot execute or find the program.
-                    Some(126 | 127) if self.shell => ProgramEnd::NotStarted,
-                    _ => ProgramEnd::Failed,
+                    Err(ChildError::Exited(126 | 127)) if self.shell => Ending::NotStarted,
+                    ended => Ending::Finished(ended),
                 };
             }
-            () = lock.lost(retries) => self.verbose("Lock lost, killing child"),
-            () = session.lease.over() => self.verbose("Lock lost, killing child"),
-            _ = shutdown.next() => self.verbose("Shutdown triggered, killing child"),
+            () = lock.lost(retries) => true,
+            () = session.lease.over() => true,
+            _ = shutdown.next() => false,
             never = guarded => match never {},
-        }
+        };
+
+        self.verbose(if is_lost {
+            "Lock lost, killing child"
+        } else {
+            "Shutdown triggered, killing child"
+        });
         if let Some(guard) = &mut guard {
             guard.report_ending().await;
         }
         self.kill(&mut child, session.lease.grace()).await;
-        ProgramEnd::Stopped
+
+        if is_lost {
+            return Ending::LockLost;
+        }
+        let status = child.try_wait().ok().flatten();
+        Ending::Interrupted(status.map_or(Err(ChildError::UnknownStatus), child::check_status))
     }
 
     fn start(&self, program: &[String]) -> Result<Child, String> {
@@ -319,14 +328,16 @@ impl Lock {
         }
     }
 
-    async fn release(&self, lock: &AnyLock<'_>) -> Outcome {
-        lock.release().await.map_err(|error| format!("Lock release failed: {error}"))?;
+    /// Releases the lock and deletes its key. Returns whether the lock was still held.
+    async fn release(&self, lock: &AnyLock<'_>) -> Result<bool, CommandFailure> {
+        let was_held =
+            lock.release().await.map_err(|error| format!("Lock release failed: {error}"))?;
         match lock.clean_up().await {
             Ok(true) => self.verbose("Cleanup succeeded"),
             Ok(false) => self.verbose("Cleanup aborted, lock in use"),
             Err(error) => return Err(format!("Lock cleanup failed: {error}").into()),
         }
-        Ok(())
+        Ok(was_held)
     }
 }
 
@@ -363,7 +374,7 @@ impl AnyLock<'_> {
         }
     }
 
-    async fn release(&self) -> Result<(), String> {
+    async fn release(&self) -> Result<bool, String> {
         match self {
             AnyLock::Mutex(mutex) => mutex.release().await,
             AnyLock::Semaphore(semaphore) => semaphore.release().await,

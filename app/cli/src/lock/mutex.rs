@@ -92,12 +92,14 @@ impl<'s> Mutex<'s> {
         Ok(held.then_some(new_index))
     }
 
-    /// Releases the lock.
-    pub async fn release(&self) -> Result<(), String> {
+    /// Releases the lock. Returns whether it was still held.
+    pub async fn release(&self) -> Result<bool, String> {
         let Session { client, id, query, .. } = self.session;
         let query = query.clone().with("release", id).with("flags", LOCK_FLAGS);
         let released = client.put(&self.path(), &query, "").await;
-        released.map(drop).map_err(|error| format!("failed to release lock: {error}"))
+        released
+            .map(|response| response.is_true())
+            .map_err(|error| format!("failed to release lock: {error}"))
     }
 
     /// Deletes the key unless the lock is held. Returns whether it was deleted.

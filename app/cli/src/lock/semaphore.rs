@@ -138,19 +138,20 @@ impl<'s> Semaphore<'s> {
         Ok(stored.holders.holders.contains_key(&self.session.id).then_some(new_index))
     }
 
-    /// Releases the slot.
-    pub async fn release(&self) -> Result<(), String> {
-        loop {
+    /// Releases the slot. Returns whether it was still held.
+    pub async fn release(&self) -> Result<bool, String> {
+        let was_held = loop {
             let mut stored = self.read(0, super::WAIT).await?;
             if stored.holders.holders.remove(&self.session.id).is_none() {
-                break;
+                break false;
             }
             if self.write(&stored).await? {
-                break;
+                break true;
             }
-        }
+        };
+
         self.withdraw().await;
-        Ok(())
+        Ok(was_held)
     }
 
     /// Deletes this client's contender key. If that fails, the key is ignored once the session has ended.

@@ -62,10 +62,17 @@ fn a_program_runs_with_the_lock_and_leaves_nothing_behind() -> Result<()> {
 }
 
 #[test]
-fn the_exit_code_is_the_programs_only_with_its_flag() -> Result<()> {
+fn the_exit_code_is_the_programs_but_under_the_name_consul_only_with_its_flag() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let diagnostic = "Error running handler: exit status 3\n";
-    cli.fails(&["lock", "a", "exit 3"], 0, diagnostic)?;
+    cli.fails(&["lock", "a", "exit 3"], 3, diagnostic)?;
+    cli.fails(&["lock", "a", "kill -9 $$"], 137, "Error running handler: signal: killed\n")?;
+
+    let directory = tempfile::tempdir()?;
+    let consul = cli.named_consul(directory.path())?;
+    consul.fails(&["lock", "a", "exit 3"], 0, diagnostic)?;
+    consul.fails(&["lock", "-child-exit-code", "a", "exit 3"], 2, diagnostic)?;
+
     cli.fails(&["lock", "-child-exit-code", "a", "exit 3"], 2, diagnostic)?;
     cli.fails(&["lock", "-child-exit-code", "a", "exit 0"], 0, "")?;
     let missing = "Key prefix and child command must be specified\n";
@@ -165,7 +172,21 @@ fn a_lost_lock_ends_the_program() -> Result<()> {
             running.0.signal(Signal::SIGTERM)?;
         }
         appears(&ended)?;
-        running.end()?;
+        ensure!(running.end()? == i32::from(way == "destroyed"), "{way}");
+    }
+    server.stop()
+}
+
+#[test]
+fn a_lock_that_is_lost_just_before_the_program_succeeds_fails_under_both_names() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    let directory = tempfile::tempdir()?;
+    let consul = cli.named_consul(directory.path())?;
+    let program = format!("{} kv delete a/.lock", directory.path().join("consul").display());
+
+    for (cli, holders) in [(&cli, "-n=1"), (&consul, "-n=1"), (&consul, "-n=2")] {
+        let ran = cli.run(&["lock", holders, "a", &program])?;
+        ensure!(ran.code == 1 && ran.err.contains("the lock was lost"), "{holders}: {ran:?}");
     }
     server.stop()
 }
@@ -201,7 +222,7 @@ fn a_program_that_ignores_term_is_killed() -> Result<()> {
     let pid =
         until("the program's id", SOON, || Ok(std::fs::read_to_string(&held)?.trim().parse()?))?;
     running.0.signal(Signal::SIGTERM)?;
-    running.end()?;
+    ensure!(running.end()? == 137, "a program that was killed has not succeeded");
     ensure!(kill(Pid::from_raw(pid), None).is_err(), "the program is gone");
     server.stop()
 }

@@ -61,7 +61,7 @@ fn any_key_is_exported_and_imported() -> Result<()> {
     let ran = cli.run_with(&["kv", "import", "-"], &Value::from(rows).to_string())?;
     ensure!(ran.code == 0, "{ran:?}");
     let exported = cli.output(&["kv", "export"])?;
-    let deleted = cli.run(&["kv", "delete", "-recurse", ""])?;
+    let deleted = cli.run(&["kv", "delete", "-all"])?;
     ensure!(deleted.code == 0, "{deleted:?}");
     let ran = cli.run_with(&["kv", "import", "-"], &exported)?;
     ensure!(ran.code == 0, "{ran:?}");

@@ -1,4 +1,4 @@
-//! Command lines that are valid but probably slips: each still does its work, and says what that was.
+//! Command lines that are valid but probably slips: none destroys anything, except under the name `consul`.
 
 use anyhow::{Result, ensure};
 use blackbox::commands::{Cli, dev_agent};
@@ -10,9 +10,43 @@ fn warns(cli: &Cli, line: &str, warning: &str) -> Result<()> {
     Ok(())
 }
 
+fn refuses(cli: &Cli, line: &str, advice: &str) -> Result<()> {
+    let ran = cli.run(&Vec::from_iter(line.split(' ')))?;
+
+    ensure!(ran.code == 1 && ran.out.is_empty() && ran.err.contains(advice), "{line}: {ran:?}");
+    Ok(())
+}
+
 #[test]
-fn no_slip_is_silent() -> Result<()> {
+fn a_slip_changes_nothing_and_names_the_way_to_do_it_on_purpose() -> Result<()> {
     let (server, cli) = dev_agent()?;
+    cli.output(&["kv", "put", "mode", "live"])?;
+
+    refuses(&cli, "kv put mode --help", "-- before the arguments")?;
+    refuses(&cli, "kv put mode", "@/dev/null")?;
+    refuses(&cli, "kv put mode ", "@/dev/null")?;
+    refuses(&cli, "kv delete -recurse ", "-all")?;
+    refuses(&cli, "maint -enable -service=", "whole node")?;
+    refuses(&cli, "maint -enable -reason -service=web", "-reason=")?;
+    cli.prints(&["kv", "get", "mode"], "live\n")?;
+    cli.prints(&["maint"], "")?;
+
+    cli.output(&["kv", "put", "--", "mode", "--help"])?;
+    cli.prints(&["kv", "get", "mode"], "--help\n")?;
+    cli.output(&["kv", "put", "mode", "@/dev/null"])?;
+    cli.prints(&["kv", "get", "-recurse"], "mode:\n")?;
+    refuses(&cli, "kv delete -all mode", "cannot be used with")?;
+    cli.output(&["kv", "delete", "-all"])?;
+    cli.prints(&["kv", "get", "-recurse"], "")?;
+
+    server.stop()
+}
+
+#[test]
+fn under_the_name_consul_a_slip_runs_with_a_warning() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    let directory = tempfile::tempdir()?;
+    let cli = cli.named_consul(directory.path())?;
 
     cli.output(&["services", "register", "-name=db", "-address=10.0.0.7", "-port=1"])?;
     warns(&cli, "services register -name=db -address=10.0.0.8 -port=1", "db at 10.0.0.7:1")?;
@@ -20,7 +54,9 @@ fn no_slip_is_silent() -> Result<()> {
     warns(&cli, "kv put app/db/mode --help", "taken as a value")?;
     cli.prints(&["kv", "get", "app/db/mode"], "--help\n")?;
     cli.prints(&["kv", "get", "-recurse", "-keys", "app/"], "app/db/mode\n")?;
-    warns(&cli, "kv delete -recurse", "deletes all keys")?;
+    cli.output(&["kv", "put", "app/db/mode"])?;
+    warns(&cli, "kv delete -recurse", "selects all keys")?;
+    cli.prints(&["kv", "get", "-recurse"], "")?;
 
     cli.prints(&["lock", "job", "-timeout=1m", "echo", "ran"], "ran\n")?;
     let unknown = "Unknown flag --timout=1m; nothing was run\n";

@@ -203,7 +203,11 @@ fn a_watch_with_a_program_continues_after_a_restart_of_the_agent() -> Result<()>
 fn a_program_that_fails_ends_the_watch() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let words = ["watch", "-type=nodes", "-shell=false", "sh", "-c", "exit 4"];
-    cli.fails(&words, 1, "Error executing handler: exit status 4\n")?;
+    let diagnostic = "Error executing handler: exit status 4\n";
+    cli.fails(&words, 4, diagnostic)?;
+    let directory = tempfile::tempdir()?;
+    cli.named_consul(directory.path())?.fails(&words, 1, diagnostic)?;
+
     let ran = cli.run(&["watch", "-type=nodes", "-shell=false", "/no/such/program"])?;
     ensure!(ran.code == 1 && ran.err.starts_with("Error starting handler: "), "{ran:?}");
     server.stop()

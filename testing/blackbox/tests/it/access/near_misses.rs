@@ -13,11 +13,18 @@ fn a_rule_without_effect_is_named_when_it_is_written_read_and_loaded() -> Result
     let agent = start(&agent_launch)?;
     let root = Caller::new(&agent, ROOT);
 
-    let nested = r#"-rules=key_prefix "" { policy = "read" key "pin" { policy = "deny" } }"#;
-    for words in [&["create", nested][..], &["read"]] {
-        let ran = root.cli().run(&[&["acl", "policy"], words, &["-name=nested"]].concat())?;
-        ensure!(ran.code == 0 && ran.err.contains(r#"key "pin" has no effect"#), "{ran:?}");
-    }
+    let nested = r#"key_prefix "" { policy = "read" key "pin" { policy = "deny" } }"#;
+    let warning = r#"key "pin" has no effect"#;
+    let ran = root.cli().run(&["acl", "policy", "create", "-name=nested", "-rules", nested])?;
+    ensure!(ran.code == 1 && ran.err.contains(warning), "{ran:?}");
+
+    let policy = json!({"Name": "nested", "Rules": nested});
+    let refusal = root.send("PUT", "/v1/acl/policy?known-rules-only", &policy)?;
+    ensure!(refusal.status == 400 && refusal.text().contains(warning), "{refusal:?}");
+
+    root.send("PUT", "/v1/acl/policy", &policy)?.expect_status(200)?;
+    let ran = root.cli().run(&["acl", "policy", "read", "-name=nested"])?;
+    ensure!(ran.code == 0 && ran.err.contains(warning), "{ran:?}");
 
     // The command converts the line ends, while the API stores the text as it is.
     let rules = "# note\roperator = \"deny\"\r";

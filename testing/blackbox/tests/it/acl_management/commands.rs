@@ -166,8 +166,10 @@ fn a_login_sends_no_token_and_stores_its_own_privately() -> Result<()> {
 }
 
 #[test]
-fn unknown_blocks_of_a_policy_are_stored_with_a_warning() -> Result<()> {
+fn unknown_blocks_of_a_policy_are_stored_only_under_the_name_consul() -> Result<()> {
     let (_agent, cli) = bootstrapped()?;
+    let directory = tempfile::tempdir()?;
+    let consul = cli.named_consul(directory.path())?;
     let warning =
         "Warning: the policy is stored, but these blocks are unknown and have no effect: ";
     for (command, rules, expected) in [
@@ -182,7 +184,13 @@ fn unknown_blocks_of_a_policy_are_stored_with_a_warning() -> Result<()> {
             r#""a\n\u{e9}", "b", "c", and 1 more"#,
         ),
     ] {
-        let ran = cli.run(&["acl", "policy", command, "-name=p", "-rules", rules])?;
+        let words = ["acl", "policy", command, "-name=p", "-rules", rules];
+        let before = cli.output(&["acl", "policy", "list"])?;
+        let refused = cli.run(&words)?;
+        ensure!(refused.code == 1 && refused.err.contains(expected), "{refused:?}");
+        cli.prints(&["acl", "policy", "list"], &before)?;
+
+        let ran = consul.run(&words)?;
         ensure!(ran.code == 0 && ran.err == format!("{warning}{expected}\n"), "{ran:?}");
         ensure!(ran.out.contains(rules), "{ran:?}");
     }

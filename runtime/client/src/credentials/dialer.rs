@@ -225,7 +225,9 @@ impl Dialer {
             return false;
         }
 
-        matches!(timeout(ATTEMPT_TIMEOUT, connect::open_tcp(&self.configured)).await, Ok(Ok(_)))
+        // A node of the same cluster leaves no doubt, as on a shared machine or through a tunnel.
+        let local = Endpoint { transport: self.configured.clone(), role: Role::Configured };
+        !matches!(self.open_verified(&local).await, Ok(_) | Err(Failure::Unreachable(_)))
     }
 
     /// Says once why a request that was refused did not carry the saved token.

@@ -24,7 +24,7 @@ fn sizes(both: &Move) -> Result<Vec<usize>> {
 fn the_data_stays_while_consul_fails_or_the_token_has_no_permissions() -> Result<()> {
     let both = Move::new()?;
     both.consul.change(|data| data.token = Some("s3cret".into()));
-    contains(&both.import("", 1)?, &["403", "ACL not found"])?;
+    contains(&both.import("-force", 1)?, &["403", "ACL not found"])?;
     let follower = both.follow(&["-consul-token=s3cret"])?;
     let before = sizes(&both)?;
     ensure!(!before.contains(&0), "{before:?}");

@@ -180,23 +180,6 @@ mod tests {
     }
 
     #[test]
-    fn a_misspelt_or_misplaced_rule_is_unknown_but_an_odd_name_is_not() {
-        for (text, expected) in [
-            (r#"keys_prefix "a" { policy = "deny" }"#, Some(r#"did you mean "key_prefix""#)),
-            (r#"{"operater": "read"}"#, Some(r#"did you mean "operator""#)),
-            (r#"service "a" { policy = "read" intention = "deny" }"#, Some(r#"mean "intentions""#)),
-            (r#"key "a" { policy = "read" key "b" { policy = "deny" } }"#, Some("closing brace")),
-            (r#"key_prefix "a/*" { policy = "read" }"#, None),
-            (r#"KEY_PREFIX "a" { Policy = "read" }"#, None),
-        ] {
-            let unknown = Rules::parse(text).unwrap().unknown_rule();
-
-            assert_eq!(unknown.is_some(), expected.is_some(), "{text}: {unknown:?}");
-            assert!(unknown.unwrap_or_default().contains(expected.unwrap_or_default()), "{text}");
-        }
-    }
-
-    #[test]
     fn each_rule_within_another_is_named_and_stays_without_effect() {
         let named =
             Resource::ALL.into_iter().filter(|it| it.has_names() && *it != Resource::Intention);

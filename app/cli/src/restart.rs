@@ -34,7 +34,7 @@ pub struct Restart {
 impl Restart {
     /// Requests the restart, and waits for the next start.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.client.client_of_own_agent()?;
         restart(&client).await.map_err(|error| format!("Error restarting: {error:#}"))?;
 
         output::print("The agent has restarted.");

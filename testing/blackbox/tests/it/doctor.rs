@@ -103,7 +103,10 @@ fn a_token_gets_only_the_findings_about_what_it_may_read() -> Result<()> {
     let body = r#"{"Node": "n 2", "Address": "127.0.0.2", "Service": {"Service": "a.b"}}"#;
     eventually("the token", || server.client().put_ok("/v1/catalog/register?token=root", body))?;
     ensure!(findings(&server, "?token=root")?.len() == 3 && findings(&server, "")?.is_empty());
-    ensure!(Cli::of(server.http).output(&["doctor"])?.contains("Clocks were not compared"));
+
+    let ran = Cli::of(server.http).run(&["doctor"])?;
+    ensure!(ran.code == 2 && ran.out.contains("Clocks were not compared"), "{ran:?}");
+    ensure!(ran.out.ends_with("there may be more in what was not examined\n"), "{ran:?}");
     Ok(())
 }
 

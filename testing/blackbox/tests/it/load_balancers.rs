@@ -267,7 +267,7 @@ fn a_refused_service_is_not_served_and_its_own_token_sees_why() -> Result<()> {
     let token =
         cluster.server.rutter(&words("acl token create -service-identity=web -secret-only"))?;
     let status = outcome(&app, &format!("status -token={token}"))?;
-    contains(&status, &["status: 0"])?;
+    contains(&status, &["status: 2", "could not see all findings"])?;
     lacks(&status, "blog")?;
     lacks(&outcome(&app, &format!("why web -token={token}"))?, "reports")?;
     let found = outcome(&app, &format!("services find blog -served -token={token}"))?;

@@ -9,6 +9,7 @@
  *   R src dst saved     renamed; the file that was at dst, or -, was saved
  *   U path saved        removed and saved           X path              a directory was removed
  *   T ino length        truncated                   V what path         synced bytes were overwritten, or a forbidden call
+ *   F ino length        a sync up to length failed, so the kernel never writes these pages
  *
  * SHIM_SAVED is a directory on the same file system for the saved files. SHIM_KILL_OPS=n and SHIM_KILL_META=n kill the
  * process with SIGKILL at the n-th point before or after a recorded call, or a call that changes a directory.
@@ -197,7 +198,10 @@ static int sync_with(int fd, int (*next)(int)) {
     struct stat st;
     if (!is_watched(fd) || fstat(fd, &st) != 0) return next(fd);
     if (S_ISDIR(st.st_mode)) meta(); else op();
-    if (S_ISREG(st.st_mode) && atomic_fetch_sub(&syncs_left, 1) <= 1) return errno = EIO, -1;
+    if (S_ISREG(st.st_mode) && atomic_fetch_sub(&syncs_left, 1) <= 1) {
+        note("F\t%lu\t%ld\n", (unsigned long)st.st_ino, (long)st.st_size);
+        return errno = EIO, -1;
+    }
     int result = next(fd);
     int before = errno;
     if (sync_us) usleep(sync_us);

@@ -150,9 +150,19 @@ impl Store {
             let decoded = record::decode(payload);
             operations.extend(decoded.ok_or_else(|| StartError::Newer { path: path.clone() })?);
         }
-        let whole = contents.whole as u64;
+
+        let mut handle = file.handle;
+        let mut whole = contents.whole as u64;
+        if handle.is_ok()
+            && !frame::is_synced(&file.bytes)
+            && let Some(new) = location.rewrite(&contents.payloads).map_err(failed)?
+        {
+            handle = new.handle;
+            whole = new.bytes.len() as u64;
+        }
+
         let metrics = Arc::new(writer::Metrics::default());
-        let writer = Writer::new(location, file.handle, whole, Arc::clone(&metrics));
+        let writer = Writer::new(location, handle, whole, Arc::clone(&metrics));
         let writer = writer.map_err(failed)?;
         let (jobs, waiting) = mpsc::channel();
         let (answers, done) = unbounded_channel();

@@ -3,12 +3,13 @@
 //! A process runs with a preloaded library (`testing/shim/power_failure.c`) that records creations, renames, removals
 //! and syncs. [`Disk::lose_power`] then reverts everything that was not synced: names whose directory was not synced,
 //! and the end of each file beyond its last synced length. Where a real disk might keep or lose something, the seed
-//! decides.
+//! decides. What a failed sync has covered reads as zeros, even if a later sync of the file has succeeded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::fs;
-use std::os::unix::fs::MetadataExt;
+use std::ops::Range;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
@@ -89,8 +90,13 @@ impl Disk {
         let mut forgotten = Lost::default();
         let mut names = Vec::new();
         let mut synced = self.baseline.clone();
+        let mut unwritten = BTreeMap::<u64, Range<u64>>::new();
         for line in self.lines()? {
             match line {
+                Line::SyncFailed { ino, length } => {
+                    let start = synced.get(&ino).copied().unwrap_or(0);
+                    unwritten.entry(ino).or_insert(start..length).end = length;
+                }
                 Line::Synced { ino, length } => {
                     forgotten.syncs += 1;
                     let kept = synced.entry(ino).or_default();
@@ -99,6 +105,9 @@ impl Disk {
                 Line::Cut { ino, length } => {
                     let kept = synced.entry(ino).or_default();
                     *kept = length.min(*kept);
+                    if let Some(range) = unwritten.get_mut(&ino) {
+                        range.end = range.end.min(length);
+                    }
                 }
                 Line::DirSynced(dir) => {
                     forgotten.syncs += 1;
@@ -126,6 +135,7 @@ impl Disk {
         }
         let torn = seed != 0 && rng.below(3) == 0;
         forgotten.cut = cut_tails(&self.path(), &synced, torn.then_some(&mut rng))?;
+        erase(&self.path(), &unwritten)?;
         self.keep_all()?;
         Ok(forgotten)
     }
@@ -160,6 +170,17 @@ fn cut_tails(dir: &Path, synced: &BTreeMap<u64, u64>, mut torn: Option<&mut Rng>
     Ok(cut)
 }
 
+/// Overwrites a range of each of these inodes with zeros, as far as the file still reaches.
+fn erase(dir: &Path, ranges: &BTreeMap<u64, Range<u64>>) -> Result<()> {
+    for (path, ino, length) in files(dir)? {
+        let Some(range) = ranges.get(&ino) else { continue };
+
+        let zeros = vec![0; range.end.min(length).saturating_sub(range.start) as usize];
+        fs::OpenOptions::new().write(true).open(&path)?.write_all_at(&zeros, range.start)?;
+    }
+    Ok(())
+}
+
 /// All regular files below a directory: path, inode, length.
 pub fn files(dir: &Path) -> Result<Vec<(PathBuf, u64, u64)>> {
     let mut found = Vec::new();
@@ -182,6 +203,7 @@ pub fn files(dir: &Path) -> Result<Vec<(PathBuf, u64, u64)>> {
 #[derive(Debug)]
 enum Line {
     Synced { ino: u64, length: u64 },
+    SyncFailed { ino: u64, length: u64 },
     Cut { ino: u64, length: u64 },
     DirSynced(PathBuf),
     Violation(String),
@@ -204,6 +226,7 @@ impl Line {
         let saved = |text: &str| (text != "-").then(|| PathBuf::from(text));
         Ok(match fields[..] {
             ["S", ino, length] => Line::Synced { ino: ino.parse()?, length: length.parse()? },
+            ["F", ino, length] => Line::SyncFailed { ino: ino.parse()?, length: length.parse()? },
             ["T", ino, length] => Line::Cut { ino: ino.parse()?, length: length.parse()? },
             ["D", path] => Line::DirSynced(path.into()),
             ["V", what, path] => Line::Violation(format!("{what} {path}")),

@@ -61,6 +61,24 @@ fn an_operation_whose_sync_failed_does_not_exist_after_a_restart() {
 }
 
 #[test]
+fn a_start_does_not_rely_on_the_blocks_of_operations_that_may_not_be_synced() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join(FILE);
+    let mut bytes = frame::HEADER.to_vec();
+    frame::write(&mut bytes, frame::HEADER.len() as u64, 0, &encode(&register("cached")));
+    fs::write(&path, bytes).unwrap();
+
+    // The open file stands for the blocks on the disk, which a failed sync has never written.
+    let blocks = File::options().write(true).open(&path).unwrap();
+    assert_eq!(held(directory.path()), [register("cached")]);
+    blocks.set_len(0).unwrap();
+
+    let rewritten = fs::metadata(&path).unwrap().ino();
+    assert_eq!(held(directory.path()), [register("cached")]);
+    assert_eq!(fs::metadata(&path).unwrap().ino(), rewritten, "a synced file is kept");
+}
+
+#[test]
 fn a_compaction_that_fails_after_the_rename_loses_nothing_and_ends_the_store() {
     static SYNCS: AtomicUsize = AtomicUsize::new(0);
     let fails_later = Disk {

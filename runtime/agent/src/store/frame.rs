@@ -71,6 +71,22 @@ pub fn read(bytes: &[u8]) -> Result<Contents<'_>, Damage> {
     Ok(contents)
 }
 
+/// Whether a frame of an intact store says that all its operations were synced.
+pub fn is_synced(bytes: &[u8]) -> bool {
+    let mut position = HEADER.len();
+    let mut data_end = 0;
+    let mut synced = 0;
+
+    while let Some(frame) = frame_at(bytes, position) {
+        position += FRAME_HEADER + frame.payload.len();
+        synced = frame.synced;
+        if !frame.payload.is_empty() {
+            data_end = position as u64;
+        }
+    }
+    synced >= data_end
+}
+
 fn check_header(bytes: &[u8]) -> Result<(), Damage> {
     let digit = HEADER.len() - 3;
     match bytes.get(..HEADER.len()) {

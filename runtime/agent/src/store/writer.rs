@@ -145,6 +145,19 @@ impl StoreFile {
         Ok(OpenedFile { bytes, handle: Ok(handle) })
     }
 
+    /// Writes the operations to a new file, and opens it; `None` on a full disk.
+    ///
+    /// After a failed sync the kernel marks the pages as clean, so syncing the old file would not write them.
+    pub fn rewrite(&self, payloads: &[&[u8]]) -> io::Result<Option<OpenedFile>> {
+        let payloads = Vec::from_iter(payloads.iter().map(|payload| payload.to_vec()));
+
+        match self.replace(&payloads) {
+            Ok(_) => self.open_for_appending().map(Some),
+            Err(error) if is_unwritable(&error) => Ok(None),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Replaces the file; returns it, opened for appending, and its length. The caller syncs the directory.
     fn replace(&self, payloads: &[Vec<u8>]) -> io::Result<(File, u64)> {
         let mut bytes = frame::HEADER.to_vec();

@@ -13,14 +13,16 @@
 //! A purge removes several files and then syncs their directory, and a disk may keep any of these removals. raft-log
 //! does not open a log with a gap. So the files before a gap are removed here, if all entries are in those after it.
 //!
-//! A process that was killed may have written records without syncing them. The engine treats all
-//! records that it finds as synced, so the files behind the mark are synced here.
+//! The engine treats all records that it finds as synced, but those behind the mark may be only in the page cache: the
+//! process was killed, or its sync failed. After a failed sync the kernel marks the pages as clean, so another sync would
+//! succeed without writing them. The files behind the mark are therefore written anew here.
 
 use std::collections::BTreeMap;
 use std::fs::File;
-use std::io::{self, Read, Seek, SeekFrom};
+use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::path::{Path, PathBuf};
 
+use os::files::Draft;
 use raft_log::chunked_wal::Config;
 use raft_log::codeq::OffsetSize;
 use raft_log::{Dump, DumpApi, RaftLogAction, RaftLogRecord, WALRecord};
@@ -36,7 +38,10 @@ const BLOCK: u64 = 512;
 const APPEND: u64 = 1;
 const EMPTY_ENTRY: u64 = 33;
 
-/// Checks the files of a log and returns an error if data was lost. Otherwise syncs the files that
+/// The copy of a file until it is synced. raft-log ignores a file with this name.
+const COPY: &str = "copy.tmp";
+
+/// Checks the files of a log and returns an error if data was lost. Otherwise rewrites the files that
 /// have data behind the mark, and returns them.
 pub(crate) fn inspect(
     directory: &Path,
@@ -78,7 +83,7 @@ pub(crate) fn inspect(
         truncate(&file, length)
             .map_err(|source| fail("truncate a torn record of the log in", source))?;
     }
-    sync(directory, &unsynced).map_err(|source| fail("sync the log in", source))?;
+    rewrite(directory, &unsynced).map_err(|source| fail("sync the log in", source))?;
     // Only now is the record of the purge certainly synced.
     if let Some(chunk) = after_gap {
         warn!(before = %path(chunk).display(), "removing files of the log that a purge has left");
@@ -100,11 +105,27 @@ fn remove_before(directory: &Path, chunk: u64) -> io::Result<()> {
     File::open(directory)?.sync_all()
 }
 
-/// Syncs files and their names.
-fn sync(directory: &Path, files: &[PathBuf]) -> io::Result<()> {
+/// Writes files to the disk again, and syncs them and their names.
+fn rewrite(directory: &Path, files: &[PathBuf]) -> io::Result<()> {
     for file in files {
-        File::open(file)?.sync_data()?;
+        // Not `fs::copy`, which may share the blocks of the original instead of writing what the cache has.
+        let content = std::fs::read(file)?;
+
+        // A new file comes first, because a file system may have given up the blocks whose write has failed.
+        let copy = Draft::at(directory.join(COPY)).and_then(|copy| copy.with(&content));
+        match copy.and_then(|copy| copy.rename(file)) {
+            // A server must start on a full disk too.
+            Err(error)
+                if matches!(error.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded) =>
+            {
+                let mut original = File::options().write(true).open(file)?;
+                original.write_all(&content)?;
+                original.sync_data()?;
+            }
+            replaced => replaced?,
+        }
     }
+
     if files.is_empty() { Ok(()) } else { File::open(directory)?.sync_all() }
 }
 
@@ -188,7 +209,7 @@ impl Scan {
             Ok(whole) => whole,
             Err(error) => {
                 if self.unreadable.is_none() {
-                    self.is_cut_off = error.kind() == io::ErrorKind::UnexpectedEof;
+                    self.is_cut_off = error.kind() == ErrorKind::UnexpectedEof;
                     self.unreadable = Some((chunk, format!("a record cannot be read ({error})")));
                 }
                 return;

@@ -405,6 +405,28 @@ fn a_copy_of_a_live_log_with_a_torn_tail_has_all_acknowledged_entries() {
 }
 
 #[test]
+fn a_start_does_not_rely_on_the_blocks_of_a_file_whose_sync_may_have_failed() {
+    let root = tempfile::tempdir().unwrap();
+    written(root.path());
+    let (mut log, _) = open(root.path()).unwrap();
+    synced(|done| log.append(vec![entry(ENTRIES)], done));
+    let before = contents(&log);
+    log.close().unwrap();
+
+    // As after a failed sync, the mark is before the last entry. The open file stands for its blocks on the disk.
+    let disk: Arc<dyn Disk> = Arc::new(RealDisk::new(root.path().to_owned()));
+    disk.remove("synced").unwrap();
+    let names = files(root.path());
+    let last = names.iter().rfind(|name| name.starts_with("log")).unwrap();
+    let blocks = fs::File::options().write(true).open(root.path().join(last)).unwrap();
+
+    open(root.path()).unwrap().0.close().unwrap();
+    blocks.set_len(0).unwrap();
+
+    assert_eq!(contents(&open(root.path()).unwrap().0), before);
+}
+
+#[test]
 fn files_that_a_killed_process_may_not_have_synced_are_synced_at_the_start() {
     let root = tempfile::tempdir().unwrap();
     written(root.path());

@@ -235,6 +235,30 @@ fn a_failed_sync_ends_the_process_and_loses_nothing() -> Result<()> {
     Ok(())
 }
 
+#[test]
+fn a_plain_restart_after_a_failed_sync_loses_nothing_in_a_later_power_failure() -> Result<()> {
+    let mut disk = Disk::new()?;
+    let mut server = launch(&disk)?.env("SHIM_FAIL_SYNC", "100").start()?;
+    let mut http = server.client();
+    let mut put = |n| http.put_ok(&format!("/v1/kv/key{n}"), "before");
+    let written = (0..1000).take_while(|n| put(*n).is_ok()).count();
+    server.process.wait_end(SOON)?;
+
+    // The page cache still has what the sync has failed to write.
+    let server = launch(&disk)?.start()?;
+    server.client().put_ok("/v1/kv/later", "after")?;
+    server.kill()?;
+    disk.lose_power(0)?;
+
+    let server = launch(&disk)?.start()?;
+    let last = format!("key{}", written.checked_sub(1).context("nothing was written")?);
+    for (key, value) in [(last.as_str(), "before"), ("later", "after")] {
+        let found = server.client().get(&format!("/v1/kv/{key}?raw"))?.text();
+        ensure!(found == value, "{key} has {found:?}");
+    }
+    Ok(())
+}
+
 /// Sets keys and registers services alternately, and returns how many of these writes were acknowledged.
 fn write_until_refused(addr: SocketAddr) -> usize {
     let mut http = Http::new(addr);

@@ -68,7 +68,9 @@ pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, Service
 pub use past::{PastView, ValueDigest, Window};
 pub use rejection::{REFUSAL_TEXT, Rejection};
 pub use replica::{Changes, Exposure, Position, Replica, SharedChanges, Topic, Visibility};
-pub use restore::{MAX_RESTORE_BYTES, Protection, Restore, RestoreStep, RestoredAuthority};
+pub use restore::{
+    MAX_RESTORE_BYTES, Protection, Restore, RestoreStep, RestoredAccess, RestoredAuthority,
+};
 pub use service_names::ServiceTags;
 pub use state::{ServiceMark, State, TableIndexes, Tombstone};
 pub use tables::autopilot::AUTOPILOT_CREATED;

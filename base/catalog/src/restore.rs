@@ -9,11 +9,14 @@
 //! | the index | above that of the backup too, so it may be ahead of the log by a constant offset |
 //! | leases, outcomes of requests, the time | as before: they belong to the running servers |
 //! | objects about nodes; from format 15 on, the settings of ACLs | those of the running cluster, where it has them |
+//! | tokens, policies, roles and auth methods | as the entry says: see [`RestoredAccess`] |
 //! | certificates of sites, and the account at their CA | those of the running cluster, where it has them |
 //! | the certificate authority | as the entry says: see [`RestoredAuthority`] |
 //! | history | empty, so client agents get all their rows again |
 //!
 //! Decision 0026.
+
+mod access;
 
 use crate::acl::Stored;
 use crate::acl::templates::built_in_policies;
@@ -30,6 +33,9 @@ use std::collections::BTreeSet;
 use std::io::{self, BufRead, BufReader, Read};
 use std::sync::Arc;
 use uuid::Uuid;
+
+pub(crate) use access::AccessImport;
+pub use access::RestoredAccess;
 
 /// The most bytes of all chunks of a backup. Each server holds them in memory until the restore ends.
 pub const MAX_RESTORE_BYTES: usize = 1 << 30;
@@ -50,6 +56,8 @@ pub struct Restore {
     pub step: RestoreStep,
     /// Which certificate authority the cluster has afterwards.
     pub authority: RestoredAuthority,
+    /// Whose tokens, policies and roles the cluster has afterwards.
+    pub access: RestoredAccess,
 }
 
 /// Which certificate authority a cluster has after a restore.
@@ -113,6 +121,7 @@ pub(crate) struct Restores {
     pub offset: u64,
     /// The cluster whose backup was restored last.
     pub origin: Option<Uuid>,
+    pub access: Option<AccessImport>,
     pub upload: Option<Arc<Upload>>,
 }
 
@@ -224,7 +233,7 @@ fn is_of_initial_token(row: &Stored) -> bool {
 impl State {
     /// Applies a step. Returns whether the catalog was replaced.
     pub(crate) fn apply_restore(&mut self, restore: &Restore) -> Result<bool, Rejection> {
-        let Restore { id, format, number, step, authority } = restore;
+        let Restore { id, format, number, step, authority, access } = restore;
         let time = self.time;
         if *number == 0 {
             self.restores.upload = Some(Arc::new(Upload { id: *id, time, chunks: Vec::new() }));
@@ -253,6 +262,8 @@ impl State {
                 if !backup.has_all_nodes() {
                     return Err(refusal("it has rows on nodes that it does not have"));
                 }
+
+                access::restore(self, &mut backup, *access, *id, *origin);
                 TABLES.iter().for_each(|table| (table.keep)(self, &mut backup, *format));
                 crate::tables::authority::restore(self, &mut backup, *authority);
                 self.replace_by(backup, *origin);
@@ -277,7 +288,12 @@ impl State {
             tables: backup.tables.restored_at(index),
             history: History { dropped: index, ..History::new(self.history.limits) },
             requests: std::mem::take(&mut self.requests),
-            restores: Restores { offset, origin: Some(origin), upload: None },
+            restores: Restores {
+                offset,
+                origin: Some(origin),
+                access: backup.restores.access,
+                upload: None,
+            },
             ..backup
         };
     }

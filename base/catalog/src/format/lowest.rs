@@ -12,7 +12,9 @@ use crate::state::State;
 use crate::steering::{Change, Steering};
 use crate::tables::Before;
 use crate::tables::history::PastRow;
-use crate::{AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply, RestoredAuthority};
+use crate::{
+    AnyRow, Cause, Command, Entry, Outcome, Rejection, Reply, RestoredAccess, RestoredAuthority,
+};
 use model::acl::{Admission, Grant, InvitedRole, Key, Kind, Object, Right};
 use model::route::Route;
 use model::{Check, Index, Instance, Mesos};
@@ -80,6 +82,9 @@ const ROUTES: u32 = 20;
 /// The format since which there are certificates of sites, grants of groups, and routes with HTTPS or a named port.
 const SITES: u32 = 21;
 
+/// The format since which a restore can keep the tokens of the running cluster, and records when it replaces them.
+const KEPT_ACCESS: u32 = 22;
+
 /// The lowest format that can represent an entry, given its commands as they are encoded.
 pub(super) fn of_entry(entry: &Entry, commands: &[Command]) -> u32 {
     let header = if entry.encoding == Encoding::Typed {
@@ -128,6 +133,9 @@ fn of_command(command: &Command) -> u32 {
         Command::PutAuthority(authority, _) if !authority.peers.is_empty() => INVITATIONS,
         Command::PutAuthority(..) => AUTHORITY,
         Command::PutAutopilot(..) => AUTOPILOT,
+        Command::Restore(restore) if restore.access != RestoredAccess::Unrecorded => {
+            KEPT_ACCESS.max(restore.format)
+        }
         Command::Restore(restore) if restore.authority != RestoredAuthority::OfBackup => {
             KEPT_AUTHORITY.max(restore.format)
         }
@@ -224,6 +232,9 @@ fn of_refusal(refusal: &Rejection) -> u32 {
 /// The lowest format that can represent a state. It depends on nothing else, so it is equal on all
 /// servers, also on those that loaded a snapshot instead of replaying the log.
 pub(super) fn of_state(state: &State) -> u32 {
+    if state.restores.access.is_some() {
+        return KEPT_ACCESS;
+    }
     // These indexes stay when the last row and its history are gone.
     if state.tables.sites > Index(0) || has_object(state, names_group) {
         return SITES;

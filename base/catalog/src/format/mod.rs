@@ -42,4 +42,4 @@ pub use wire::autopilot::{decode_autopilot, encode_autopilot};
 
 /// The newest format that this version reads. Data is written in the lowest that can represent it
 /// (`lowest`). `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 21;
+pub const FORMAT: u32 = 22;

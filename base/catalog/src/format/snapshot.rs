@@ -43,6 +43,7 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
         offset: state.restores.offset,
         restored_from: state.restores.origin.as_ref().map(wire::uuid_bytes),
         is_typed: state.encoding == Encoding::Typed,
+        access_import: state.restores.access.map(Into::into),
     };
     frames.record(Table::HEAD, &head)?;
     for row in state.rows() {
@@ -220,6 +221,7 @@ impl Loader {
         self.state.requests.forgotten = head.requests_forgotten.map(Timestamp);
         self.state.restores.offset = head.offset;
         self.state.restores.origin = wire::optional_uuid(head.restored_from.as_ref())?;
+        self.state.restores.access = head.access_import.map(TryInto::try_into).transpose()?;
         Ok(())
     }
 

@@ -11,11 +11,11 @@ use catalog::format::{
 };
 use catalog::{
     Command, Entry, KvCondition, KvRowKey, KvWrite, Outcome, Rejection, Restore, RestoreStep,
-    RestoredAuthority, View, apply,
+    RestoredAccess, RestoredAuthority, View, apply,
 };
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
-use model::acl::{Object, Policy};
+use model::acl::{AuthMethod, BindingRule, Kind, Links, Object, Policy, Secret, Token};
 use model::authority::{Authority, Root};
 use model::{Index, KvKey, Owner, Tenant, Timestamp};
 use std::assert_matches;
@@ -55,6 +55,7 @@ fn steps_in_format(id: u128, snapshot: &[u8], format: u32) -> Vec<Entry> {
                 number,
                 step,
                 authority: RestoredAuthority::OfBackup,
+                access: RestoredAccess::Unrecorded,
             })))
         })
         .collect()
@@ -253,4 +254,142 @@ fn a_cluster_with_only_the_policies_of_initial_tokens_is_new() {
 
         assert_eq!(run(&View::default(), changes).0.data_of_clients(), expected, "{name}");
     }
+}
+
+const OWN: Uuid = Uuid::from_u128(0xc2);
+
+fn change(view: &View, change: Change) -> View {
+    let entry = Entry { owner: Owner::http(), ..entry(Command::Acl(Box::new(change))) };
+    run(view, [entry]).0
+}
+
+/// Adds a token whose secret is its number, with the policy 77.
+fn with_token(view: &View, number: u128) -> View {
+    let links = Links { policies: vec![Uuid::from_u128(77)], ..Links::default() };
+    let token = Token { accessor: Uuid::from_u128(number), links, ..Token::default() };
+
+    change(view, Change::Create(Object::Token(token), Some(Secret(number.to_string().into()))))
+}
+
+fn has_token(view: &View, number: u128) -> bool {
+    view.acl(Tenant::DEFAULT).presented(&catalog::Token::new(&number.to_string())).is_some()
+}
+
+fn steps_with_access(backup: &View, origin: Uuid, access: RestoredAccess) -> Vec<Entry> {
+    let mut entries = steps(1, &save(&backup.for_backup()));
+
+    for entry in &mut entries {
+        let [Command::Restore(restore)] = &mut entry.commands[..] else { panic!("not a step") };
+        restore.access = access;
+        if let RestoreStep::Finish(cluster) = &mut restore.step {
+            *cluster = origin;
+        }
+    }
+    entries
+}
+
+/// Restores a backup into the cluster [`OWN`], and decides about its access control as a server does.
+fn restore_from(view: &View, backup: &View, origin: Uuid) -> View {
+    let access = if view.has_later_access_than(origin, backup.index(), &[OWN]) {
+        RestoredAccess::OfCluster
+    } else {
+        RestoredAccess::OfBackup(backup.index())
+    };
+
+    let (restored, outcome) = run(view, steps_with_access(backup, origin, access));
+    assert_matches!(outcome, Outcome::Done(_));
+    restored.replaced_by(load(&save(&restored)).expect("read"))
+}
+
+fn without_token(view: &View, number: u128) -> View {
+    change(view, Change::Remove(Kind::Token.key(Uuid::from_u128(number))))
+}
+
+#[test]
+fn a_token_that_was_replaced_stays_deleted_and_its_successor_stays_valid() {
+    let backup = with_token(&run(&View::default(), [put("saved")]).0, 10);
+    let rotated = without_token(&with_token(&run(&backup, [put("later")]).0, 11), 10);
+
+    let restored = restore_from(&rotated, &backup, OWN);
+    assert_eq!((has_token(&restored, 10), has_token(&restored, 11)), (false, true));
+    assert_eq!(
+        indexes(&restored).len(),
+        indexes(&backup).len(),
+        "the keys are those of the backup"
+    );
+}
+
+#[test]
+fn a_deleted_policy_returns_but_its_tokens_do_not_get_it_back() {
+    let old = Uuid::from_u128(77);
+    let policy = Policy { id: old, name: "keys".into(), ..Policy::default() };
+    let backup =
+        with_token(&change(&View::default(), Change::Create(Object::Policy(policy), None)), 10);
+    let policies = |view: &View| {
+        Vec::from_iter(view.acl(Tenant::DEFAULT).all(Kind::Policy).map(|row| row.key()))
+    };
+
+    let deleted = change(&backup, Change::Remove(Kind::Policy.key(old)));
+    let restored = restore_from(&deleted, &backup, OWN);
+    assert_matches!(&policies(&restored)[..], [key] if *key != Kind::Policy.key(old));
+    assert_eq!(policies(&restore_from(&restored, &backup, OWN)), policies(&restored));
+
+    // A login would get it by its name.
+    let method = AuthMethod { name: "m".into(), ..AuthMethod::default() };
+    let rule = BindingRule {
+        auth_method: "m".into(),
+        bind_type: "policy".into(),
+        ..BindingRule::default()
+    };
+    let bound = change(&deleted, Change::Create(Object::AuthMethod(method), None));
+    let bound = change(&bound, Change::Create(Object::BindingRule(rule), None));
+    assert_eq!(policies(&restore_from(&bound, &backup, OWN)), []);
+}
+
+#[test]
+fn a_rebuilt_cluster_takes_tokens_only_from_a_backup_that_is_newer_than_its_own_beginning() {
+    let older = with_token(&View::default(), 10);
+    let newer = with_token(&older, 11);
+
+    let rebuilt = restore_from(&with_token(&View::default(), 99), &older, ORIGIN);
+    assert_eq!((has_token(&rebuilt, 10), has_token(&rebuilt, 99)), (true, false));
+
+    // The operator notices that there is a newer backup.
+    let rebuilt = restore_from(&rebuilt, &newer, ORIGIN);
+    assert!(has_token(&rebuilt, 11));
+
+    let mut view = without_token(&rebuilt, 10);
+    for (backup, origin) in [(&rebuilt, OWN), (&older, ORIGIN), (&newer, ORIGIN)] {
+        view = restore_from(&view, backup, origin);
+        assert_eq!((has_token(&view, 10), has_token(&view, 11)), (false, true));
+    }
+}
+
+#[test]
+fn an_own_backup_undoes_the_restore_of_another_clusters_tokens() {
+    let own = with_token(&View::default(), 10);
+    let foreign = with_token(&View::default(), 20);
+
+    for mistaken in [restore_from(&own, &foreign, ORIGIN), restore(&own, &foreign)] {
+        let undone = restore_from(&mistaken, &own, OWN);
+        assert_eq!((has_token(&undone, 10), has_token(&undone, 20)), (true, false));
+    }
+}
+
+#[test]
+fn restores_that_decide_about_access_keep_their_bytes() {
+    let backup = with_token(&View::default(), 10);
+
+    for (name, access) in [
+        ("entry-restore-with-access-of-backup.bin", RestoredAccess::OfBackup(backup.index())),
+        ("entry-restore-with-access-of-cluster.bin", RestoredAccess::OfCluster),
+    ] {
+        let finish = steps_with_access(&backup, ORIGIN, access).pop().expect("it has steps");
+        check_bytes(22, name, &encode_entry(&finish));
+        assert_eq!(decode_entry(&encode_entry(&finish)), Ok(finish));
+    }
+
+    let restored = restore_from(&View::default(), &backup, ORIGIN);
+    check_bytes(22, "snapshot.bin", &save(&restored));
+    assert!(format_of(&save(&restored.for_backup())) < 22, "older versions read its backups");
 }

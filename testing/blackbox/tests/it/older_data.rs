@@ -257,6 +257,20 @@ fn data_of_format_21_is_served_unchanged_with_its_certificate() -> Result<()> {
     check(21).map(drop)
 }
 
+/// Its log has the restore of another cluster's backup, the deletion of a token from it, and that restore again.
+#[test]
+fn data_of_format_22_keeps_a_token_deleted_through_a_restore() -> Result<()> {
+    let server = check_with(
+        22,
+        r#"acl { enabled = true default_policy = "deny" tokens { default = "golden" } }"#,
+    )?;
+    server
+        .client()
+        .get("/v1/kv/a?token=de1e7ed0-0000-4000-8000-000000000022")?
+        .expect_status(403)
+        .map(drop)
+}
+
 /// The release e4f95ea3 has written it, in the old encodings of what format 18 stores as types.
 #[test]
 fn data_of_format_16_keeps_drains_minimums_and_silences() -> Result<()> {

@@ -2,8 +2,9 @@
 
 use super::{uuid, uuid_bytes};
 use crate::format::error::Fault;
-use crate::{RestoreStep, RestoredAuthority};
+use crate::{RestoreStep, RestoredAccess, RestoredAuthority};
 use bytes::Bytes;
+use model::Index;
 use prost::{Message, Oneof};
 
 #[derive(Clone, PartialEq, Message)]
@@ -19,6 +20,28 @@ pub(in crate::format) struct Restore {
     /// Since format 16; see the conversions below.
     #[prost(uint32, tag = "6")]
     pub authority: u32,
+    /// Since format 22.
+    #[prost(oneof = "Access", tags = "7, 8")]
+    pub access: Option<Access>,
+}
+
+#[derive(Clone, PartialEq, Oneof)]
+pub(in crate::format) enum Access {
+    #[prost(uint64, tag = "7")]
+    OfBackup(u64),
+    #[prost(message, tag = "8")]
+    OfCluster(()),
+}
+
+/// A part of a snapshot's head, since format 22.
+#[derive(Clone, PartialEq, Message)]
+pub(in crate::format) struct AccessImport {
+    #[prost(bytes = "vec", tag = "1")]
+    pub origin: Vec<u8>,
+    #[prost(uint64, tag = "2")]
+    pub saved: u64,
+    #[prost(uint64, tag = "3")]
+    pub restored: u64,
 }
 
 #[derive(Clone, PartialEq, Oneof)]
@@ -51,6 +74,11 @@ impl From<&crate::Restore> for Restore {
             RestoredAuthority::OfCluster => 1,
             RestoredAuthority::OfBoth => 2,
         };
+        let access = match restore.access {
+            RestoredAccess::Unrecorded => None,
+            RestoredAccess::OfBackup(index) => Some(Access::OfBackup(index.0)),
+            RestoredAccess::OfCluster => Some(Access::OfCluster(())),
+        };
 
         Restore {
             id: uuid_bytes(&restore.id),
@@ -58,6 +86,7 @@ impl From<&crate::Restore> for Restore {
             number: restore.number,
             step: Some(step),
             authority,
+            access,
         }
     }
 }
@@ -66,7 +95,7 @@ impl TryFrom<Restore> for crate::Restore {
     type Error = Fault;
 
     fn try_from(
-        Restore { id, format, number, step, authority }: Restore,
+        Restore { id, format, number, step, authority, access }: Restore,
     ) -> Result<crate::Restore, Fault> {
         let step = match step.ok_or(Fault::Unknown("step of a restore"))? {
             Step::Chunk(bytes) => RestoreStep::Chunk(bytes),
@@ -78,7 +107,34 @@ impl TryFrom<Restore> for crate::Restore {
             2 => RestoredAuthority::OfBoth,
             _ => return Err(Fault::Unknown("authority of a restore")),
         };
+        let access = match access {
+            None => RestoredAccess::Unrecorded,
+            Some(Access::OfBackup(index)) => RestoredAccess::OfBackup(Index(index)),
+            Some(Access::OfCluster(())) => RestoredAccess::OfCluster,
+        };
 
-        Ok(crate::Restore { id: uuid(&id)?, format, number, step, authority })
+        Ok(crate::Restore { id: uuid(&id)?, format, number, step, authority, access })
+    }
+}
+
+impl From<crate::restore::AccessImport> for AccessImport {
+    fn from(import: crate::restore::AccessImport) -> AccessImport {
+        AccessImport {
+            origin: uuid_bytes(&import.origin),
+            saved: import.saved.0,
+            restored: import.restored.0,
+        }
+    }
+}
+
+impl TryFrom<AccessImport> for crate::restore::AccessImport {
+    type Error = Fault;
+
+    fn try_from(import: AccessImport) -> Result<crate::restore::AccessImport, Fault> {
+        Ok(crate::restore::AccessImport {
+            origin: uuid(&import.origin)?,
+            saved: Index(import.saved),
+            restored: Index(import.restored),
+        })
     }
 }

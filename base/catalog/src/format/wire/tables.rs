@@ -39,6 +39,9 @@ pub(in crate::format) struct Head {
     /// Since format 18.
     #[prost(bool, tag = "10")]
     pub is_typed: bool,
+    /// Since format 22.
+    #[prost(message, optional, tag = "11")]
+    pub access_import: Option<super::restore::AccessImport>,
 }
 
 #[derive(Clone, Copy, PartialEq, Message)]

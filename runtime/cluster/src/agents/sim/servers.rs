@@ -7,8 +7,8 @@ use crate::agents::turns::Turn;
 use crate::machine::Published;
 use crate::protocol::agents;
 use catalog::{
-    Acl, Command, Entry, Interest, Restore, RestoreStep, RestoredAuthority, Touched, View, Watch,
-    apply, format,
+    Acl, Command, Entry, Interest, Restore, RestoreStep, RestoredAccess, RestoredAuthority,
+    Touched, View, Watch, apply, format,
 };
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
@@ -70,6 +70,7 @@ impl Log {
                 number,
                 step,
                 authority: RestoredAuthority::OfBackup,
+                access: RestoredAccess::Unrecorded,
             }))]);
         }
         assert!(self.view().tables().restored > before.tables().restored);

@@ -9,9 +9,10 @@ use client::{Client, ClientError, Query};
 use cluster::Archive;
 use indicatif::DecimalBytes;
 use jiff::tz::TimeZone;
+use model::acl::Secret;
 use serde_json::{Value, json};
 use server::snapshots::{BACKUP_SECRET_HEADER, Unverified, inspect, read_secret};
-use std::io::{self, IsTerminal, Read, Write};
+use std::io::{self, BufReader, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -45,10 +46,10 @@ enum Command {
 /// Saves the whole catalog to a file.
 #[derive(Args)]
 #[command(
-    long_about = "Saves the whole catalog to a file, which is read back and verified before it gets its name. With \
-                  -stale it needs no leader, and may lack the last writes.",
+    long_about = "Saves the whole catalog to a file, which is read back and verified before it gets its name. A \
+                  cluster with a recovery secret encrypts it. With -stale it needs no leader, and may lack the last writes.",
     after_help = "Examples:\n  $ rutter snapshot save backup.snap\n  $ rutter snapshot save -stale backup.snap\n  \
-                  $ rutter snapshot save - | gpg --encrypt -r backups > backup.snap.gpg"
+                  $ rutter snapshot save - | ssh vault 'cat > backup.snap'"
 )]
 struct Save {
     /// File to write, or - for stdout; an existing one is replaced
@@ -56,7 +57,7 @@ struct Save {
     /// Add these to the file's name, separated by commas: version, dc, node, status
     #[arg(long, value_name = "LIST", value_delimiter = ',', value_parser = ["version", "dc", "node", "status"])]
     append_filename: Vec<String>,
-    /// Also save the key of the certificate authority, encrypted with the secret in this file
+    /// Encrypt with the secret in this file instead of the recovery secret
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
     #[command(flatten)]
@@ -67,8 +68,8 @@ struct Save {
 #[derive(Args)]
 #[command(
     long_about = "Replaces the whole catalog of a running cluster by a snapshot file. Everything that was written since \
-                  is lost, except what agents and sources register again.",
-    after_help = "Examples:\n  $ rutter snapshot restore backup.snap\n  $ rutter snapshot restore -force production.snap"
+                  is lost, except changes of access control, and what agents and sources register again.",
+    after_help = "Examples:\n  $ rutter snapshot restore backup.snap\n  $ rutter snapshot restore -force -secret-file=recovery.secret production.snap"
 )]
 struct Restore {
     /// File to read, or - for stdin
@@ -76,7 +77,7 @@ struct Restore {
     /// Restore also a snapshot of another cluster, or one that loses the protection of ACLs
     #[arg(long)]
     force: bool,
-    /// Also restore the key of the certificate authority, with the secret in this file
+    /// File with the secret, for another cluster's snapshot or to restore the CA's key
     #[arg(long, value_name = "FILE")]
     secret_file: Option<PathBuf>,
     #[command(flatten)]
@@ -91,6 +92,9 @@ struct Restore {
 struct Inspect {
     /// File to read, or - for stdin
     file: PathBuf,
+    /// File with the secret, to show the contents of an encrypted snapshot
+    #[arg(long, value_name = "FILE")]
+    secret_file: Option<PathBuf>,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -129,7 +133,7 @@ impl Save {
             false => self.save_to_file(&client).await?,
         };
 
-        let saved = format!("Saved and verified snapshot to index {}", archive.contents.index);
+        let saved = format!("Saved and verified snapshot to index {}", archive.index);
         match is_piped {
             true => output::eprint(&saved),
             false => output::print(&saved),
@@ -251,7 +255,12 @@ impl Restore {
 impl Inspect {
     fn run(self) -> Outcome {
         let file = open(&self.file, "Verifying")?;
-        let archive = inspect(file).map_err(|error| format!("Error reading snapshot: {error}"))?;
+        let archive = match &self.secret_file {
+            Some(path) => cluster::decrypt_archive(&mut BufReader::new(file), &secret_in(path)?),
+            None => inspect(file),
+        };
+        let archive = archive.map_err(|error| format!("Error reading snapshot: {error}"))?;
+
         let report = report(&archive);
         match self.format {
             Format::Json => return output::print_json(&report, "   "),
@@ -290,11 +299,14 @@ fn client(
     let client = connection.client()?;
     let Some(path) = secret_file else { return Ok(client) };
 
-    let secret = read_secret(path).map_err(|error| {
-        format!("Error reading the secret in {}: {}", path.display(), output::file_error(&error))
-    })?;
-
+    let secret = secret_in(path)?;
     Ok(client.with_secret(BACKUP_SECRET_HEADER, &secret.0).map_err(|error| error.to_string())?)
+}
+
+fn secret_in(path: &Path) -> Result<Secret, String> {
+    read_secret(path).map_err(|error| {
+        format!("Error reading the secret in {}: {}", path.display(), output::file_error(&error))
+    })
 }
 
 /// Opens a file or standard input, and shows how much of it was read.
@@ -318,29 +330,45 @@ fn unopened(path: &Path, error: &io::Error) -> String {
     )
 }
 
-/// What an archive contains, with the largest table first.
-fn report(Archive { provenance, id, size, contents, sealed_key }: &Archive) -> Value {
+/// What an archive contains, with the largest table first. What only the secret would reveal is `null`.
+fn report(archive: &Archive) -> Value {
+    let Archive { provenance, id, size, index, contents, sealed_key, .. } = archive;
     let time = i64::try_from(provenance.time_ms / 1000).ok();
     let time = time.and_then(|time| jiff::Timestamp::from_second(time).ok()).unwrap_or_default();
+
+    let mut report = json!({
+        "Meta": {
+            "ID": id, "Size": size, "Index": index.0, "Term": provenance.term, "Version": 1,
+            "Cluster": provenance.cluster.simple().to_string(), "Time": time.to_string(),
+            "Format": contents.as_ref().map(|contents| contents.format),
+            "Complete": sealed_key.is_some(), "Encrypted": archive.is_encrypted(),
+        },
+        "Stats": null,
+        "TotalSize": null,
+    });
+    let Some(contents) = contents else { return report };
+
     let mut tables: Vec<_> = contents.tables.iter().collect();
     tables.sort_by_key(|(_, table)| std::cmp::Reverse(table.bytes));
     let stats =
         tables.iter().map(|(name, it)| json!({ "Name": name, "Sum": it.bytes, "Count": it.rows }));
-    json!({
-        "Meta": {
-            "ID": id, "Size": size, "Index": contents.index.0, "Term": provenance.term, "Version": 1,
-            "Cluster": provenance.cluster.simple().to_string(), "Time": time.to_string(), "Format": contents.format,
-            "Complete": sealed_key.is_some(),
-        },
-        "Stats": stats.collect::<Vec<_>>(),
-        "TotalSize": tables.iter().map(|(_, table)| table.bytes).sum::<u64>(),
-    })
+
+    report["Stats"] = stats.collect();
+    report["TotalSize"] = tables.iter().map(|(_, table)| table.bytes).sum::<u64>().into();
+    report
 }
 
 fn pretty(report: &Value) -> String {
-    let meta = report["Meta"].as_object().into_iter().flatten();
+    let meta =
+        report["Meta"].as_object().into_iter().flatten().filter(|(_, value)| !value.is_null());
     let cell = |value| local_time::time(&output::cell(value), &TimeZone::system());
     let meta: Vec<_> = meta.map(|(key, value)| vec![key.clone(), cell(value)]).collect();
+
+    if report["Stats"].is_null() {
+        let meta = output::columns(&meta);
+        return format!("{meta}\n\nThe file is intact. To list its contents, add -secret-file.");
+    }
+
     let row = |cells: [&str; 3]| cells.map(str::to_owned).to_vec();
     let mut tables = vec![row(["Type", "Count", "Size"]), row(["----"; 3])];
     for table in items(&report["Stats"]) {

@@ -13,8 +13,8 @@ pub trait Backups: Send + Sync {
     /// Begins an archive.
     fn save(&self, request: SaveRequest) -> BoxFuture<'_, Result<Backup, BackupError>>;
 
-    /// Replaces the catalog by an archive, once all of it is verified. Returns the catalog's new index.
-    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>>;
+    /// Replaces the catalog by an archive, once all of it is verified.
+    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Restored, BackupError>>;
 
     /// When the recovery secret was last replaced: 0 for the secret of `rutter init`, and `None` if there is no secret.
     fn secret_replaced_at(
@@ -62,7 +62,7 @@ pub fn parse_backup_secret(text: &str) -> Result<Secret, InvalidBackupSecret> {
     Ok(Secret(secret.into()))
 }
 
-/// The header of HTTP with the secret that protects the key of the active root in an archive.
+/// The header of HTTP with the secret that encrypts an archive.
 pub const BACKUP_SECRET_HEADER: &str = "x-rutter-backup-secret";
 
 /// A backup that was written to its end. Later backups compare as greater.
@@ -81,7 +81,7 @@ pub struct SaveRequest {
     pub credential: Credential,
     /// Whether it has what a server has now. Otherwise it has every acknowledged write, and needs a leader.
     pub is_stale: bool,
-    /// With a secret, the archive also has the key of the active root, which is encrypted with it.
+    /// Encrypts the archive in place of the recovery secret. Without either, it is plain and lacks the key of the root.
     pub secret: Option<Secret>,
 }
 
@@ -107,10 +107,18 @@ pub struct RestoreRequest {
     pub credential: Credential,
     /// Whether an archive of another cluster replaces the data of this one.
     pub force: bool,
-    /// The secret with which the archive was saved. Without it, the key of the root is not restored.
+    /// The secret with which the archive was saved. The cluster's own archives need none, but without it the key of the
+    /// root is not restored.
     pub secret: Option<Secret>,
     /// Called once the archive is verified, before anything changes.
     pub check: ProtectionCheck,
+}
+
+/// The result of a restore.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Restored {
+    /// Whether revoked access is valid again, because a server cannot read the format that would have prevented that.
+    pub revives_access: bool,
 }
 
 /// Why an archive was not saved or restored.

@@ -17,7 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 pub use certificate::Certificate;
 pub use issue::{Issuer, Purpose, Terms, random_serial};
 pub use key::{Algorithm, Key, PublicKey};
-pub use sealed::random_secret;
+pub use sealed::{derive_key, iterations_for, random_secret};
 
 /// Why a key or a certificate could not be read or made. No message contains a part of a key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -35,7 +35,8 @@ pub fn random_secret() -> Result<String, Error> {
     Ok(RANDOM_PREFIX.to_owned() + &bytes.map(|byte| format!("{byte:02x}")).concat())
 }
 
-fn iterations_for(secret: &str) -> NonZeroU32 {
+/// How many iterations make guessing this secret too slow.
+pub fn iterations_for(secret: &str) -> NonZeroU32 {
     match secret.strip_prefix(RANDOM_PREFIX) {
         Some(digits) if digits.len() == 2 * RANDOM_BYTES => NonZeroU32::MIN,
         _ => ITERATIONS,
@@ -96,9 +97,19 @@ fn decrypt(sealed: &str, secret: &str) -> Result<String, Error> {
     String::from_utf8(plain.to_vec()).map_err(|_| Error::NotSealed)
 }
 
-fn cipher(secret: &str, salt: &[u8], iterations: NonZeroU32) -> LessSafeKey {
+/// Derives a key of 256 bits from a secret. Returns `None` if there are so many iterations that it would take minutes.
+pub fn derive_key(secret: &str, salt: &[u8], iterations: NonZeroU32) -> Option<[u8; 32]> {
+    (iterations.get() <= MAX_ITERATIONS).then(|| stretch(secret, salt, iterations))
+}
+
+fn stretch(secret: &str, salt: &[u8], iterations: NonZeroU32) -> [u8; 32] {
     let mut key = [0; 32];
     pbkdf2::derive(PBKDF2_HMAC_SHA256, iterations, salt, secret.as_bytes(), &mut key);
+    key
+}
+
+fn cipher(secret: &str, salt: &[u8], iterations: NonZeroU32) -> LessSafeKey {
+    let key = stretch(secret, salt, iterations);
 
     LessSafeKey::new(
         UnboundKey::new(&AES_256_GCM, &key).expect("the key has the length of the cipher"),

@@ -24,6 +24,9 @@ use tracing::warn;
 /// The most bytes of an archive that are read. Its state is compressed again and has a limit of its own.
 const MAX_ARCHIVE: usize = catalog::MAX_RESTORE_BYTES + (catalog::MAX_RESTORE_BYTES >> 1);
 
+const REVIVED_ACCESS: &str = "Tokens that were deleted since the snapshot are valid again, because a server is older or has \
+                              max_format set. Check `rutter acl token list`, and delete them once more.";
+
 /// `GET snapshot`.
 pub async fn save(call: Call) -> Result<Answer, Problem> {
     let options = params::read_options(&call)?;
@@ -76,12 +79,15 @@ pub async fn restore(mut call: Call) -> Result<Answer, Problem> {
     });
     let (received, restored) = tokio::join!(call.request.stream(MAX_ARCHIVE, sender), restoring);
     // If the body broke off, that is why the archive is incomplete.
-    restored.map_err(|error| received.err().map_or(error.into(), Problem::from))?;
+    let restored = restored.map_err(|error| received.err().map_or(error.into(), Problem::from))?;
 
     let mut warnings = Vec::new();
     if let Ok(Exposure { effect, .. }) = exposure.await {
         warn!(effect, "snapshot restored with less protection");
         warnings.push(effect.to_owned());
+    }
+    if restored.revives_access {
+        warnings.push(REVIVED_ACCESS.to_owned());
     }
     warnings.extend(missing_key(&call).await);
 
@@ -106,7 +112,7 @@ async fn missing_key(call: &Call) -> Option<String> {
     Some(format!("The snapshot is restored, but {}. Remedy: {}.", missing.detail, missing.remedy()))
 }
 
-/// The secret that protects the key of the active root in an archive.
+/// The secret that encrypts an archive.
 fn secret(call: &Call) -> Result<Option<Secret>, Problem> {
     let Some(value) = call.request.head.headers.get(BACKUP_SECRET_HEADER) else { return Ok(None) };
 

@@ -41,10 +41,10 @@ paths:
         - name: X-Rutter-Backup-Secret
           in: header
           schema: { type: string }
-          description: Protects the key of the certificate authority in the archive.
+          description: Encrypts the archive in place of the recovery secret.
       responses:
         "200":
-          description: The archive. It contains the secrets of all tokens.
+          description: The archive. It contains the secrets of all tokens, encrypted if there is a secret.
           content: { application/x-gzip: { schema: { type: string, format: binary } } }
 
     put:

@@ -83,7 +83,7 @@ mod writer;
 pub use agents::zones::{ZoneOffer, may_list_namespaces};
 pub use agents::{BareFeed, BareFeeds};
 pub use authority::AuthoritySetup;
-pub use backups::{Archive, ArchiveError, Provenance, inspect_archive};
+pub use backups::{Archive, ArchiveError, Provenance, decrypt_archive, inspect_archive};
 pub use backups::{RECOVERY_SECRET_FILE, Recovery, RecoveryError};
 pub use client::zones::{ReceivedZones, ZoneSource};
 pub use client::{BareClient, BareMembers, BareOptions, Client, start_client};

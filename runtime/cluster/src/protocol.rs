@@ -4,6 +4,7 @@
 
 pub mod agents;
 pub mod authority;
+pub mod backups;
 mod failure;
 pub mod federation;
 pub mod findings;

@@ -108,7 +108,7 @@ fn summary(holders: &[RecoverySecretHolder]) -> String {
     let current = holders.iter().filter(|holder| holder.current).count();
     let mut lines = vec![format!(
         "Replaced the recovery secret on {current} of {} servers. New scheduled backups follow within seconds.\n\
-         Keep the secret away from the servers. Earlier backups still need the old secret.",
+         Keep the secret away from the servers. To rebuild from an earlier backup, you need the old secret.",
         holders.len()
     )];
 

@@ -5,10 +5,9 @@
 
 use gossip::Gossip;
 use jiff::Timestamp;
-use model::Index;
 use model::acl::Secret;
 use rutter_core::{
-    Backup, BackupError, Backups, BoxFuture, CompletedBackup, Credential, RestoreRequest,
+    Backup, BackupError, Backups, BoxFuture, CompletedBackup, Credential, RestoreRequest, Restored,
     SaveRequest, SecretHolder,
 };
 use std::sync::Arc;
@@ -90,7 +89,7 @@ impl Backups for Recording {
         })
     }
 
-    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
+    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Restored, BackupError>> {
         self.backups.restore(request)
     }
 
@@ -112,6 +111,7 @@ impl Backups for Recording {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use model::Index;
 
     #[tokio::test]
     async fn only_a_complete_archive_counts() {

@@ -1,6 +1,6 @@
 //! Finds the protection that a restore would remove.
 //!
-//! Tokens come from the snapshot, but whether they are required comes from the configuration of the running servers.
+//! The tokens of another cluster come from its snapshot, but whether they are required comes from the configuration of the running servers.
 
 use catalog::Protection;
 

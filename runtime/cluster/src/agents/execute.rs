@@ -3,10 +3,13 @@
 use super::findings::Activity;
 use super::sender::Sender;
 use super::{Agents, enrolment, relay, writes};
+use crate::backups::Coverage;
+use crate::backups::restoring::Destination;
 use crate::protocol::agents::{
     Cause, Follow, Forwarded, Header, Operation, Relayed, Response, RpcFailure, Save, Write,
 };
 use crate::protocol::authority::{Operation as AuthorityOperation, Signing};
+use crate::protocol::backups::{BackupOrigin, Envelope};
 use crate::protocol::federation::Operation as FederationOperation;
 use crate::protocol::findings::{MAX_REPORT_BYTES, decode, encode};
 use bytes::Bytes;
@@ -14,10 +17,10 @@ use catalog::acl::{Access, Change, Resource};
 use catalog::copies::{self, MAX_COPIED};
 use catalog::{Claim, Command, Entry, Outcome, Reply, View, format};
 use model::acl::{Kind, Secret};
-use model::{Author, Folded, Origin, Owner, SessionId, Tenant, Timestamp};
+use model::{Author, Folded, Index, Origin, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
 use rutter_core::{
-    ApiResponse, Backup, Backups, Committed, Consistency, Credential, Denied, Membership, Proposal,
+    ApiResponse, Backup, Committed, Consistency, Credential, Denied, Membership, Proposal,
     SaveRequest, ServerRef, WriteError,
 };
 use std::sync::atomic::Ordering::Relaxed;
@@ -64,20 +67,18 @@ impl Agents {
             }
             Operation::ReleaseName(()) => self.release_name(sender).await,
             Operation::Save(save) => self.begin_backup(save).await,
-            Operation::NextSaved(id) => {
-                let chunk = self.backups.pages.next(id).await?;
-                let has_more = chunk.is_some();
-                let bytes = chunk.unwrap_or_default();
-                Ok(Response { has_more, bytes, ..Response::default() })
-            }
-            Operation::AdmitBackup(origin) => {
-                let origin = Uuid::from_slice(&origin).map_err(|_| RpcFailure::too_new())?;
-                Ok(Response::admitting(self.backups.admit(origin).await?))
-            }
+            Operation::NextSaved(id) => self.next_page_of_backup(id).await,
+            Operation::AdmitBackup(origin) => self.admit_backup(&origin).await,
             Operation::SecretReplacedAt(()) => {
                 let clock_ms = self.backups.secret.replaced_at().await.map(|time| time.0);
                 Ok(Response { clock_ms, ..Response::default() })
             }
+            Operation::OpenBackup(envelope) => self.open_backup(envelope).await,
+            Operation::KeepBackupKeys(keys) => {
+                self.backups.keep_backup_keys(OWN, keys).await?;
+                Ok(Response::default())
+            }
+            Operation::KeepsAccess(backup) => self.keeps_access(backup).await,
             Operation::ListServers(()) => {
                 let servers = self.members.servers_at_leader(OWN).await?;
                 let servers = servers.into_iter().map(Into::into).collect();
@@ -137,11 +138,36 @@ impl Agents {
     async fn begin_backup(&self, save: Save) -> Result<Response, RpcFailure> {
         let secret = save.secret.and_then(|mut it| it.secrets.pop()).map(|it| Secret(it.into()));
         let request = SaveRequest { credential: OWN, is_stale: save.is_stale, secret };
-        let backup = self.backups.save(request).await?;
+        let coverage = if save.reads_encrypted { Coverage::Everything } else { Coverage::KeysOnly };
+        let backup = self.backups.begin(request, coverage).await?;
 
         let index = backup.index.0;
         self.backups.pages.keep(save.id, backup);
         Ok(Response { index, ..Response::default() })
+    }
+
+    async fn next_page_of_backup(&self, id: u64) -> Result<Response, RpcFailure> {
+        let chunk = self.backups.pages.next(id).await?;
+
+        let has_more = chunk.is_some();
+        Ok(Response { has_more, bytes: chunk.unwrap_or_default(), ..Response::default() })
+    }
+
+    async fn admit_backup(&self, origin: &[u8]) -> Result<Response, RpcFailure> {
+        let origin = Uuid::from_slice(origin).map_err(|_| RpcFailure::too_new())?;
+        Ok(Response::admitting(self.backups.admit(origin).await?))
+    }
+
+    async fn open_backup(&self, envelope: Envelope) -> Result<Response, RpcFailure> {
+        let key = self.backups.open_envelope(OWN, envelope).await?;
+        Ok(Response { bytes: key.0.to_vec().into(), ..Response::default() })
+    }
+
+    async fn keeps_access(&self, backup: BackupOrigin) -> Result<Response, RpcFailure> {
+        let origin = Uuid::from_slice(&backup.cluster).map_err(|_| RpcFailure::too_new())?;
+
+        let keeps_access = self.backups.keeps_access(OWN, origin, Index(backup.index)).await?;
+        Ok(Response { keeps_access, ..Response::default() })
     }
 
     /// Responds with the changes, this server's clocks, and the version of its pool of datacenters.

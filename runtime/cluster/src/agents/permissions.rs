@@ -33,15 +33,20 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
         Operation::NextPage(_) | Operation::NextSaved(_) => Ok(()),
         // Renewing requires `session:write` for the session's node. `execute` looks that node up and checks it.
         Operation::Renew(_) => Ok(()),
-        Operation::Save(_) if sender.exposure(view) == Exposure::AllButSecrets => {
+        Operation::Save(_) | Operation::OpenBackup(_)
+            if sender.exposure(view) == Exposure::AllButSecrets =>
+        {
             Err(Denied::Agent(
                 "a snapshot has all secrets, and this version sends no token; save it at a server"
                     .to_owned(),
             ))
         }
-        Operation::Save(_) | Operation::AdmitBackup(_) | Operation::SecretReplacedAt(()) => {
-            require(Resource::Acl, Write)
-        }
+        Operation::Save(_)
+        | Operation::AdmitBackup(_)
+        | Operation::SecretReplacedAt(())
+        | Operation::OpenBackup(_)
+        | Operation::KeepBackupKeys(_)
+        | Operation::KeepsAccess(_) => require(Resource::Acl, Write),
         Operation::ListServers(()) | Operation::ListFindings(()) | Operation::ReadAutopilot(_) => {
             require(Resource::Operator, Read)
         }

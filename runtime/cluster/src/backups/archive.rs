@@ -3,17 +3,24 @@
 //! | file | content |
 //! |---|---|
 //! | `meta.json` | Consul's fields, and under `Rutter` the cluster, the time, and perhaps the encrypted key of the active root |
-//! | `state.bin` | a snapshot of the catalog, in our own format |
+//! | `state.bin` | a snapshot of the catalog, in our own format; with a secret, [`ENCRYPTED`], the envelope, and the compressed and encrypted snapshot |
 //! | `SHA256SUMS` | the sums of both, as `sha256sum` prints them |
+//!
+//! The sums cover the encrypted bytes, so damage is found without the secret.
 //!
 //! Source: Consul, `snapshot/archive.go`. Its tools verify such an archive, but cannot load the state.
 
+use super::encryption::{Decrypting, Encrypting, FileKey, encrypted_size};
 use super::tar;
+use crate::protocol::backups::Envelope;
 use catalog::View;
 use catalog::format::{self, Contents, FormatError, SnapshotError};
 use flate2::Compression;
-use flate2::read::MultiGzDecoder;
-use flate2::write::GzEncoder;
+use flate2::read::{DeflateDecoder, MultiGzDecoder};
+use flate2::write::{DeflateEncoder, GzEncoder};
+use model::Index;
+use model::acl::Secret;
+use prost::Message;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use std::io::{self, BufReader, ErrorKind, Read, Write};
@@ -22,6 +29,11 @@ use uuid::Uuid;
 const META: &str = "meta.json";
 const STATE: &str = "state.bin";
 const SUMS: &str = "SHA256SUMS";
+
+/// The beginning of an encrypted state, which the length of its envelope follows.
+///
+/// It starts like a snapshot of format 22, so that older versions ask for a newer one instead of reporting damage.
+const ENCRYPTED: &[u8] = b"RUTTERSN\x16\0\0\0encrypted 1\n";
 
 /// The most bytes of any file but the state, and of what follows the last file.
 const MAX_SMALL_FILE: u64 = 1 << 20;
@@ -47,10 +59,13 @@ pub struct Archive {
     pub provenance: Provenance,
     /// Its ID, as Consul makes them.
     pub id: String,
-    /// The size of the state in bytes, without compression.
+    /// The size of `state.bin` in bytes.
     pub size: u64,
-    /// The tables of the state.
-    pub contents: Contents,
+    /// The index of the catalog.
+    pub index: Index,
+    /// The tables of the state; `None` unless it is plain or was decrypted.
+    pub contents: Option<Contents>,
+    pub(super) envelope: Option<Envelope>,
     /// The private key of the certificate authority's active root, encrypted with the operator's secret. It is `None`
     /// if the archive was saved without the key, and empty if it was saved with a secret but the cluster had no
     /// authority.
@@ -58,9 +73,17 @@ pub struct Archive {
 }
 
 impl Archive {
+    /// Whether its state is encrypted.
+    pub fn is_encrypted(&self) -> bool {
+        self.envelope.is_some()
+    }
+
     /// Whether its cluster has a certificate authority whose key it lacks, so that it cannot rebuild that cluster.
     pub fn lacks_root_key(&self) -> bool {
-        self.sealed_key.is_none() && self.contents.tables.contains_key("Authority")
+        let may_have_authority =
+            self.contents.as_ref().is_none_or(|contents| contents.tables.contains_key("Authority"));
+
+        self.sealed_key.is_none() && may_have_authority
     }
 }
 
@@ -68,14 +91,24 @@ impl Archive {
 struct Meta {
     provenance: Provenance,
     id: String,
+    index: Index,
     sealed_key: Option<String>,
 }
 
 /// What reading `state.bin` has found.
 struct State {
-    contents: Contents,
+    contents: Option<Contents>,
+    envelope: Option<Envelope>,
     sum: Sha256,
     size: u64,
+}
+
+/// Where the state of an archive is copied to while it is verified.
+pub(super) struct Copies<'c> {
+    /// Gets a plain state, without compression.
+    pub plain: &'c mut dyn Write,
+    /// Gets the segments of an encrypted state.
+    pub encrypted: &'c mut dyn Write,
 }
 
 /// Why an archive cannot be used. The texts begin like Consul's.
@@ -100,6 +133,12 @@ pub enum ArchiveError {
     /// A newer version has written it.
     #[error("the {0}")]
     Newer(FormatError),
+    /// The secret does not open it.
+    #[error(
+        "the secret is not the one with which the snapshot was encrypted; nothing changed. Use the secret that its \
+         cluster had when it saved the snapshot"
+    )]
+    WrongSecret,
 }
 
 impl From<io::Error> for ArchiveError {
@@ -117,13 +156,12 @@ pub(super) fn write(
     view: &View,
     provenance: Provenance,
     sealed_key: Option<String>,
+    encryption: Option<(Envelope, FileKey)>,
     out: &mut dyn Write,
 ) -> io::Result<()> {
     let Provenance { cluster, term, time_ms } = provenance;
 
-    let mut counted = Counted(0);
-    format::write_snapshot(view, &mut counted)?;
-    let Counted(size) = counted;
+    let size = state_size(view, encryption.as_ref().map(|(envelope, _)| envelope))?;
     if size > tar::MAX_FILE_BYTES {
         return Err(io::Error::other("the catalog is larger than the 8 GiB of an archive"));
     }
@@ -142,7 +180,8 @@ pub(super) fn write(
     }
 
     let meta = format!("{meta}\n");
-    let mut out = GzEncoder::new(out, Compression::fast());
+    let level = if encryption.is_some() { Compression::none() } else { Compression::fast() };
+    let mut out = GzEncoder::new(out, level);
     let write_text = |out: &mut GzEncoder<_>, name, text: &str| {
         tar::write_file(out, name, text.len() as u64, seconds, |out| out.write_all(text.as_bytes()))
     };
@@ -151,7 +190,15 @@ pub(super) fn write(
 
     let mut sum = Sha256::new();
     tar::write_file(&mut out, STATE, size, seconds, |out| {
-        format::write_snapshot(view, &mut Summed { sum: &mut sum, out })
+        let mut out = Summed { sum: &mut sum, out };
+        let Some((envelope, key)) = &encryption else {
+            return format::write_snapshot(view, &mut out);
+        };
+
+        out.write_all(&encrypted_head(envelope))?;
+        let mut encrypting = Encrypting::new(*key, out);
+        write_compressed(view, &mut encrypting)?;
+        encrypting.finish()
     })?;
 
     let sums = sum_lines(meta.as_bytes(), sum).map(|line| line + "\n").concat();
@@ -161,19 +208,78 @@ pub(super) fn write(
     out.finish()?.flush()
 }
 
+fn state_size(view: &View, envelope: Option<&Envelope>) -> io::Result<u64> {
+    let mut counted = Counted(0);
+
+    match envelope {
+        Some(envelope) => {
+            write_compressed(view, &mut counted)?;
+            Ok(encrypted_head(envelope).len() as u64 + encrypted_size(counted.0))
+        }
+        None => {
+            format::write_snapshot(view, &mut counted)?;
+            Ok(counted.0)
+        }
+    }
+}
+
+fn encrypted_head(envelope: &Envelope) -> Vec<u8> {
+    let envelope = envelope.encode_to_vec();
+    [ENCRYPTED, &(envelope.len() as u64).to_le_bytes(), &envelope].concat()
+}
+
+/// Compresses a state before its encryption, after which it could not be compressed.
+fn write_compressed(view: &View, out: &mut dyn Write) -> io::Result<()> {
+    let mut compressing = DeflateEncoder::new(out, Compression::fast());
+    format::write_snapshot(view, &mut compressing)?;
+
+    compressing.finish()?.flush()
+}
+
 /// The lines of `SHA256SUMS`: first for `meta.json`, then for `state.bin`.
 fn sum_lines(meta: &[u8], state: Sha256) -> [String; 2] {
     let sums = [(Sha256::digest(meta), META), (state.finalize(), STATE)];
     sums.map(|(sum, file)| format!("{}  {file}", hex::encode(sum)))
 }
 
-/// Reads a whole archive, and verifies its sums and each row. Needs memory for one row at a time.
+/// Reads a whole archive, and verifies its sums, and each row unless it is encrypted. Needs memory for one row at a time.
 pub fn inspect_archive(source: &mut dyn Read) -> Result<Archive, ArchiveError> {
-    read(source, &mut io::sink())
+    read(source, Copies { plain: &mut io::sink(), encrypted: &mut io::sink() })
 }
 
-/// Verifies an archive like [`inspect_archive`], and writes its uncompressed state to `copy`.
-pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archive, ArchiveError> {
+/// Verifies an archive like [`inspect_archive`], and also the rows of an encrypted one. Needs memory for the whole file.
+pub fn decrypt_archive(source: &mut dyn Read, secret: &Secret) -> Result<Archive, ArchiveError> {
+    let mut segments = Vec::new();
+    let archive = read(source, Copies { plain: &mut io::sink(), encrypted: &mut segments })?;
+    let Some(envelope) = &archive.envelope else { return Ok(archive) };
+
+    let content = envelope.open_with_secret(secret).ok_or(ArchiveError::WrongSecret)?;
+    let key = FileKey::from_slice(&content.file_key).ok_or_else(invalid_envelope)?;
+
+    let contents = decrypt_state(&mut &segments[..], key, &mut io::sink())?;
+    Ok(Archive { contents: Some(contents), ..archive })
+}
+
+/// Decrypts and verifies the segments of a state, and writes the compressed state to `copy`.
+pub(super) fn decrypt_state(
+    segments: &mut dyn Read,
+    key: FileKey,
+    copy: &mut dyn Write,
+) -> Result<Contents, ArchiveError> {
+    let mut compressed =
+        Copying { source: &mut Decrypting::new(key, segments), copy, failure: None };
+    let contents =
+        format::inspect_snapshot(&mut BufReader::new(DeflateDecoder::new(&mut compressed)));
+
+    let contents = compressed.explain(contents)?;
+
+    // Only the last segment proves that the stream is complete.
+    compressed.finish()?;
+    Ok(contents)
+}
+
+/// Verifies an archive like [`inspect_archive`], and copies its state.
+pub(super) fn read(source: &mut dyn Read, mut copies: Copies<'_>) -> Result<Archive, ArchiveError> {
     let mut source = decompress(source)?;
 
     let mut meta = None;
@@ -185,7 +291,9 @@ pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archiv
         match header.name.as_str() {
             // An archive that was packed again by hand may contain directories and attributes.
             _ if !header.is_file => drop(read_small(&mut source, header.size)?),
-            STATE if state.is_none() => state = Some(read_state(&mut source, header.size, copy)?),
+            STATE if state.is_none() => {
+                state = Some(read_state(&mut source, header.size, &mut copies)?)
+            }
             META => {
                 let text = read_small(&mut source, header.size)?;
                 meta = Some((parse_meta(&text)?, text));
@@ -200,8 +308,8 @@ pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archiv
     io::copy(&mut source.take(MAX_SMALL_FILE), &mut io::sink())?;
 
     let missing = |name| ArchiveError::Damaged(format!("it has no file {name}"));
-    let (Meta { provenance, id, sealed_key }, meta) = meta.ok_or_else(|| missing(META))?;
-    let State { contents, sum, size } = state.ok_or_else(|| missing(STATE))?;
+    let (Meta { provenance, id, index, sealed_key }, meta) = meta.ok_or_else(|| missing(META))?;
+    let State { contents, envelope, sum, size } = state.ok_or_else(|| missing(STATE))?;
     let sums = sums.ok_or_else(|| missing(SUMS))?;
     let sums = String::from_utf8_lossy(&sums);
 
@@ -211,7 +319,7 @@ pub(super) fn read(source: &mut dyn Read, copy: &mut dyn Write) -> Result<Archiv
         }
     }
 
-    Ok(Archive { provenance, id, size, contents, sealed_key })
+    Ok(Archive { provenance, id, size, index, contents, envelope, sealed_key })
 }
 
 /// Checks the header of gzip, with the errors of Go's library.
@@ -247,6 +355,7 @@ fn parse_meta(text: &[u8]) -> Result<Meta, ArchiveError> {
     let meta: Value = serde_json::from_slice(text).map_err(|_| damaged())?;
     let id = meta["ID"].as_str().ok_or_else(damaged)?;
     let term = meta["Term"].as_u64().ok_or_else(damaged)?;
+    let index = Index(meta["Index"].as_u64().ok_or_else(damaged)?);
 
     let own = meta.get("Rutter").ok_or(ArchiveError::OfConsul)?;
     let cluster = own["Cluster"].as_str().and_then(|text| text.parse().ok());
@@ -254,32 +363,49 @@ fn parse_meta(text: &[u8]) -> Result<Meta, ArchiveError> {
     let time_ms = own["UnixMilliseconds"].as_u64().ok_or_else(damaged)?;
     let sealed_key = own["SealedKey"].as_str().map(str::to_owned);
 
-    Ok(Meta { provenance: Provenance { cluster, term, time_ms }, id: id.to_owned(), sealed_key })
+    Ok(Meta {
+        provenance: Provenance { cluster, term, time_ms },
+        id: id.to_owned(),
+        index,
+        sealed_key,
+    })
 }
 
-/// Verifies and hashes the `size` bytes of `state.bin`, and writes them to `copy`.
+/// Verifies, hashes and copies the `size` bytes of `state.bin`.
 fn read_state(
     source: &mut dyn Read,
     size: u64,
-    copy: &mut dyn Write,
+    copies: &mut Copies<'_>,
 ) -> Result<State, ArchiveError> {
     let mut sum = Sha256::new();
-    let copy = Summed { sum: &mut sum, out: copy };
-    let mut state = BufReader::new(Copying { source, left: size, copy, failure: None });
+    let mut file = ArchivedFile { source, left: size, sum: &mut sum };
 
-    let contents = format::inspect_snapshot(&mut state);
-    if let Some(failure) = state.into_inner().failure {
-        return Err(failure.into());
+    let mut beginning = Vec::new();
+    file.by_ref().take(ENCRYPTED.len() as u64).read_to_end(&mut beginning)?;
+
+    if beginning == ENCRYPTED {
+        let mut length = [0; 8];
+        file.read_exact(&mut length)?;
+        let envelope = read_small(&mut file, u64::from_le_bytes(length))?;
+        let envelope = Envelope::decode(&envelope[..]).map_err(|_| invalid_envelope())?;
+
+        io::copy(&mut file, copies.encrypted)?;
+        return Ok(State { contents: None, envelope: Some(envelope), sum, size });
     }
 
-    match contents {
-        Ok(contents) => Ok(State { contents, sum, size }),
-        Err(SnapshotError::Read(error)) => Err(error.into()),
-        Err(SnapshotError::Format(FormatError::Damaged { why, .. })) => {
-            Err(ArchiveError::Damaged(format!("its {STATE} is damaged: {why}")))
-        }
-        Err(SnapshotError::Format(newer)) => Err(ArchiveError::Newer(newer)),
-    }
+    let mut state = Copying {
+        source: &mut beginning.as_slice().chain(file),
+        copy: copies.plain,
+        failure: None,
+    };
+    let contents = format::inspect_snapshot(&mut BufReader::new(&mut state));
+
+    let contents = state.explain(contents)?;
+    Ok(State { contents: Some(contents), envelope: None, sum, size })
+}
+
+pub(super) fn invalid_envelope() -> ArchiveError {
+    ArchiveError::Damaged(format!("the key in its {STATE} is invalid"))
 }
 
 /// Counts the bytes that are written.
@@ -314,28 +440,70 @@ impl Write for Summed<'_> {
     }
 }
 
-/// Reads one file of the archive and copies it. An I/O error is saved in `failure`, because the snapshot's decoder
-/// would report it as a damaged state.
-struct Copying<'c> {
-    source: &'c mut dyn Read,
+/// Reads and hashes one file of the archive.
+struct ArchivedFile<'f> {
+    source: &'f mut dyn Read,
     left: u64,
-    copy: Summed<'c>,
-    failure: Option<io::Error>,
+    sum: &'f mut Sha256,
 }
 
-impl Read for Copying<'_> {
+impl Read for ArchivedFile<'_> {
     fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
         let length = usize::try_from(self.left).unwrap_or(usize::MAX).min(bytes.len());
         let bytes = &mut bytes[..length];
 
-        let copied = self.source.read_exact(bytes).and_then(|()| self.copy.write_all(bytes));
-        if let Err(error) = copied {
-            let kind = error.kind();
-            self.failure = Some(error);
-            return Err(kind.into());
-        }
-
+        self.source.read_exact(bytes)?;
+        self.sum.update(bytes);
         self.left -= length as u64;
         Ok(length)
     }
 }
+
+/// Copies what is read. An I/O error is saved in `failure`, because the snapshot's decoder would report it as a damaged
+/// state.
+struct Copying<'c> {
+    source: &'c mut dyn Read,
+    copy: &'c mut dyn Write,
+    failure: Option<io::Error>,
+}
+
+impl Copying<'_> {
+    /// Gives a failure of the decoder its real cause.
+    fn explain(
+        &mut self,
+        decoded: Result<Contents, SnapshotError>,
+    ) -> Result<Contents, ArchiveError> {
+        if let Some(failure) = self.failure.take() {
+            return Err(failure.into());
+        }
+
+        decoded.map_err(|error| match error {
+            SnapshotError::Read(error) => error.into(),
+            SnapshotError::Format(FormatError::Damaged { why, .. }) => {
+                ArchiveError::Damaged(format!("its {STATE} is damaged: {why}"))
+            }
+            SnapshotError::Format(newer) => ArchiveError::Newer(newer),
+        })
+    }
+
+    /// Copies what the decoder has not read.
+    fn finish(self) -> io::Result<()> {
+        io::copy(self.source, self.copy).map(drop)
+    }
+}
+
+impl Read for Copying<'_> {
+    fn read(&mut self, bytes: &mut [u8]) -> io::Result<usize> {
+        let read = self.source.read(bytes);
+        let copied = read.and_then(|length| self.copy.write_all(&bytes[..length]).map(|()| length));
+
+        copied.map_err(|error| {
+            let kind = error.kind();
+            self.failure = Some(error);
+            kind.into()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests;

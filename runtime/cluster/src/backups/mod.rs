@@ -6,6 +6,7 @@
 //! | to find | look in |
 //! |---|---|
 //! | the files of an archive, and how it is verified | `archive`, `tar` |
+//! | how it is encrypted; the keys that open earlier archives | `encryption`; `keyring` |
 //! | how an archive becomes entries of the log | `restoring`; what they do is in `catalog/restore` |
 //! | what `init -restore` needs besides the catalog | `recovery` |
 //! | the recovery secret on this server; how all servers get it | `secret_file`; `secret_exchange` |
@@ -14,6 +15,8 @@
 //! Decision 0026.
 
 mod archive;
+mod encryption;
+mod keyring;
 mod pages;
 mod recovery;
 pub(crate) mod restoring;
@@ -22,6 +25,7 @@ mod secret_file;
 mod tar;
 
 use crate::authority::Signer;
+use crate::protocol::backups::{BackupKey, BackupKeys, Envelope};
 use bytes::Bytes;
 use catalog::{RestoredAuthority, View};
 use consensus::Consensus;
@@ -32,7 +36,7 @@ use pki::Key;
 use restoring::{Destination, Restorer};
 use rutter_core::{
     Backup, BackupError, Backups, BoxFuture, CatalogAccess, CatalogReader, Consistency, Credential,
-    ReadError, RestoreRequest, SaveRequest, SecretHolder,
+    ReadError, RestoreRequest, Restored, SaveRequest, SecretHolder,
 };
 use std::io::{self, BufWriter, Write};
 use std::sync::Arc;
@@ -41,7 +45,8 @@ use tokio::sync::{Semaphore, mpsc};
 use tracing::warn;
 use uuid::Uuid;
 
-pub use archive::{Archive, ArchiveError, Provenance, inspect_archive};
+pub use archive::{Archive, ArchiveError, Provenance, decrypt_archive, inspect_archive};
+pub(crate) use encryption::FileKey;
 pub(crate) use recovery::RecoverySource;
 pub use recovery::{Recovery, RecoveryError};
 pub(crate) use secret_exchange::SecretExchange;
@@ -52,6 +57,14 @@ const MAX_SAVES: usize = 4;
 
 /// The size of the chunks in which an archive is sent.
 const CHUNK_BYTES: usize = 256 << 10;
+
+/// What a secret encrypts in an archive.
+#[derive(Clone, Copy)]
+pub(crate) enum Coverage {
+    Everything,
+    /// For an agent of version 0.3, whose backups must not fail while the servers are upgraded first.
+    KeysOnly,
+}
 
 /// The backups of a server.
 pub(crate) struct ServerBackups {
@@ -100,7 +113,7 @@ impl ServerBackups {
         let admitted =
             |choice| Ok(if has_authority { choice } else { RestoredAuthority::OfBackup });
 
-        if origin == own || view.restored_from() == Some(origin) {
+        if [Some(own), view.restored_from(), view.access_restored_from()].contains(&Some(origin)) {
             return admitted(RestoredAuthority::OfCluster);
         }
 
@@ -120,9 +133,10 @@ impl ServerBackups {
     }
 
     /// Starts a thread that writes an archive, and returns the receiver of its chunks.
-    async fn begin(
+    pub async fn begin(
         &self,
         SaveRequest { is_stale, secret, .. }: SaveRequest,
+        coverage: Coverage,
     ) -> Result<Backup, BackupError> {
         let permit = Arc::clone(&self.saves).try_acquire_owned().map_err(|_| BackupError::Busy)?;
 
@@ -132,7 +146,12 @@ impl ServerBackups {
             self.reader.current(Consistency::Consistent).await?
         };
 
-        let secret = if secret.is_some() { secret } else { self.secret.current().await };
+        let is_recovery = secret.is_none();
+        let secret = if is_recovery { self.secret.current().await } else { secret };
+        let envelope = match coverage {
+            Coverage::Everything => self.new_envelope(secret.clone(), is_recovery).await?,
+            Coverage::KeysOnly => None,
+        };
         let sealed_key = match secret {
             Some(secret) => self.sealed_key(&view, secret).await?,
             None => None,
@@ -147,7 +166,7 @@ impl ServerBackups {
         let view = view.for_backup();
         tokio::task::spawn_blocking(move || {
             let mut out = BufWriter::with_capacity(CHUNK_BYTES, ChunkWriter(&sender));
-            if let Err(error) = archive::write(&view, provenance, sealed_key, &mut out) {
+            if let Err(error) = archive::write(&view, provenance, sealed_key, envelope, &mut out) {
                 // Usually the error is that the receiver has gone.
                 let _ = sender.blocking_send(Err(refused(error)));
             }
@@ -155,6 +174,53 @@ impl ServerBackups {
         });
 
         Ok(Backup { index, chunks })
+    }
+
+    /// The envelope and the key of a new archive; `None` if the cluster has never had a recovery secret.
+    async fn new_envelope(
+        &self,
+        secret: Option<Secret>,
+        is_recovery: bool,
+    ) -> Result<Option<(Envelope, FileKey)>, BackupError> {
+        let mut recovery_keys = self.secret.keys().await.map_err(unreadable_keyring)?;
+        recovery_keys.retain(|key| key.is_recovery);
+
+        let key = match (secret, recovery_keys.first()) {
+            (Some(secret), _) => {
+                let key = self.secret.derive_key(secret, self.cluster()?).await.map_err(refused)?;
+                BackupKey { is_recovery, ..key }
+            }
+            // An operator who deletes the secret's file must not get plain archives for that.
+            (None, Some(newest)) => newest.clone(),
+            (None, None) => return Ok(None),
+        };
+
+        // A full disk must not prevent a backup, which the secret opens anyway.
+        if let Err(error) = self.secret.share_keys(vec![key.clone()]).await {
+            warn!(%error, "the key of the snapshot is not stored, so its restore may need the secret");
+        }
+
+        // Whoever has chosen a secret for one archive must not learn the keys of the others.
+        let mut inherited = if is_recovery { recovery_keys } else { Vec::new() };
+        inherited.push(key.clone());
+
+        Envelope::seal(&key, inherited).map(Some).map_err(refused)
+    }
+
+    /// Opens an envelope with what this server has.
+    async fn open_locally(&self, envelope: Envelope) -> Result<Option<FileKey>, BackupError> {
+        let keys = self.secret.keys().await.map_err(unreadable_keyring)?;
+        let stored = self.secret.stored().await;
+
+        let opened = tokio::task::spawn_blocking(move || {
+            let by_key = keys.iter().find_map(|key| envelope.open(key));
+
+            // The secret may have served under an earlier ID of the cluster, from which no key was inherited.
+            by_key.or_else(|| envelope.open_with_secret(&stored?.secret))
+        });
+        let content = opened.await.map_err(refused)?;
+
+        Ok(content.and_then(|content| FileKey::from_slice(&content.file_key)))
     }
 
     /// Encrypts the key of the active root certificate with the operator's secret, for
@@ -182,6 +248,46 @@ impl Destination for ServerBackups {
         self.admit(origin).await
     }
 
+    async fn keeps_access(
+        &self,
+        _: Credential,
+        origin: Uuid,
+        index: Index,
+    ) -> Result<bool, BackupError> {
+        let view = self.reader.current(Consistency::Default).await?;
+
+        let mut own = vec![self.cluster()?];
+        own.extend(self.consensus.status().former_cluster.map(Uuid::from_u128));
+        Ok(view.has_later_access_than(origin, index, &own))
+    }
+
+    async fn open_envelope(
+        &self,
+        _: Credential,
+        envelope: Envelope,
+    ) -> Result<FileKey, BackupError> {
+        if let Some(key) = self.open_locally(envelope.clone()).await? {
+            return Ok(key);
+        }
+
+        // This server may have joined or returned only moments ago.
+        self.secret.compare_with_all().await;
+
+        self.open_locally(envelope).await?.ok_or_else(|| {
+            refused(
+                "the snapshot is encrypted, and this cluster does not have its key; nothing changed. Give the secret \
+                 that it was saved with, usually the recovery secret of its cluster, in `-secret-file` or in the header \
+                 X-Rutter-Backup-Secret",
+            )
+        })
+    }
+
+    async fn keep_backup_keys(&self, _: Credential, keys: BackupKeys) -> Result<(), BackupError> {
+        self.secret.share_keys(keys.keys).await.map_err(|error| {
+            refused(format!("the keys of the snapshot cannot be stored: {error}; nothing changed"))
+        })
+    }
+
     async fn keep_key(&self, _: Credential, key: Key) -> Result<(), BackupError> {
         self.signer.keep_key(key).await.map_err(refused)
     }
@@ -189,10 +295,10 @@ impl Destination for ServerBackups {
 
 impl Backups for ServerBackups {
     fn save(&self, request: SaveRequest) -> BoxFuture<'_, Result<Backup, BackupError>> {
-        Box::pin(self.begin(request))
+        Box::pin(self.begin(request, Coverage::Everything))
     }
 
-    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
+    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Restored, BackupError>> {
         Box::pin(self.restorer.restore(request, self))
     }
 
@@ -213,6 +319,12 @@ impl Backups for ServerBackups {
 
 fn refused(error: impl ToString) -> BackupError {
     BackupError::Refused(error.to_string())
+}
+
+fn unreadable_keyring(error: io::Error) -> BackupError {
+    refused(format!(
+        "the file recovery.keys in the server's data directory cannot be read: {error}; nothing changed"
+    ))
 }
 
 /// Sends what is written as chunks, and blocks while the receiver is behind.

@@ -34,7 +34,7 @@ pub enum RecoveryError {
     #[error(
         "it lacks the cluster's keys, because it was saved without a secret, by an older version, or from a cluster \
          that was not secured. Create a new cluster with `rutter init`, and load the data with \
-         `rutter snapshot restore -force`"
+         `rutter snapshot restore -force`, adding `-secret-file` if it is encrypted"
     )]
     Incomplete,
     /// The secret does not decrypt them.

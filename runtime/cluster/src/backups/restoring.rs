@@ -1,26 +1,33 @@
 //! Turns an archive into entries of the log.
 //!
 //! The whole archive is verified before the first entry, so a bad one leaves no trace. Meanwhile its state is kept in
-//! memory, compressed and in the chunks that become the entries.
+//! memory, compressed and in the chunks that become the entries. An encrypted state is decrypted only after its
+//! sums have been verified, so that damage is never mistaken for a wrong secret.
 
-use super::archive::{self, Archive, ArchiveError};
-use super::refused;
+use super::archive::{self, Archive, ArchiveError, Copies};
+use super::{FileKey, refused};
+use crate::protocol::backups::{BackupKeys, Envelope};
 use bytes::{Buf, Bytes};
+use catalog::format::Contents;
 use catalog::{
-    Claim, Command, MAX_RESTORE_BYTES, Outcome, Protection, Restore, RestoreStep, RestoredAuthority,
+    Claim, Command, MAX_RESTORE_BYTES, Outcome, Protection, Restore, RestoreStep, RestoredAccess,
+    RestoredAuthority,
 };
 use flate2::Compression;
 use flate2::write::DeflateEncoder;
 use model::acl::Secret;
 use model::{Author, Index, Owner, RequestKey, Tenant};
 use pki::Key;
-use rutter_core::{BackupError, Credential, Proposal, RestoreRequest, WriteError, Writer};
+use rutter_core::{
+    BackupError, Credential, Proposal, RestoreRequest, Restored, WriteError, Writer,
+};
 use std::io::{self, Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 use uuid::Uuid;
 
 /// The size of a chunk. Each chunk is one log entry, so other writes never wait for more than this.
@@ -41,6 +48,28 @@ pub(crate) trait Destination: Sync {
         credential: Credential,
         origin: Uuid,
     ) -> impl Future<Output = Result<RestoredAuthority, BackupError>> + Send;
+
+    /// Whether the cluster keeps its tokens through the restore of the archive that `origin` wrote at this index.
+    fn keeps_access(
+        &self,
+        credential: Credential,
+        origin: Uuid,
+        index: Index,
+    ) -> impl Future<Output = Result<bool, BackupError>> + Send;
+
+    /// The key of an archive that the cluster can open without being given a secret.
+    fn open_envelope(
+        &self,
+        credential: Credential,
+        envelope: Envelope,
+    ) -> impl Future<Output = Result<FileKey, BackupError>> + Send;
+
+    /// Stores the keys that an archive has passed on, so that it and its predecessors need no secret from now on.
+    fn keep_backup_keys(
+        &self,
+        credential: Credential,
+        keys: BackupKeys,
+    ) -> impl Future<Output = Result<(), BackupError>> + Send;
 
     /// Stores the key of a root on a majority of the servers.
     fn keep_key(
@@ -66,14 +95,18 @@ impl Restorer {
         &self,
         RestoreRequest { chunks, author, credential, force, secret, check }: RestoreRequest,
         destination: &impl Destination,
-    ) -> Result<Index, BackupError> {
+    ) -> Result<Restored, BackupError> {
         let _running = self.running.try_acquire().map_err(|_| BackupError::Busy)?;
-        let received = tokio::task::spawn_blocking(move || receive(chunks)).await;
-        let Received { archive, protection, chunks } =
-            received.map_err(refused)?.map_err(refused)?;
+        let Verified { archive, contents, protection, chunks, keys } =
+            verify(chunks, secret.clone(), &credential, destination).await?;
 
         let origin = archive.provenance.cluster;
-        let keeps_settings = check(protection)?;
+        let keeps_access =
+            destination.keeps_access(credential.clone(), origin, contents.index).await?;
+        debug!(snapshot = archive.id, keeps_access, "snapshot verified");
+
+        let is_bootstrapped = protection.is_bootstrapped || keeps_access;
+        let keeps_settings = check(Protection { is_bootstrapped, ..protection })?;
         let authority = match destination.admit(credential.clone(), origin).await {
             // `force` overrides the refusal. The cluster is in use, so it keeps the root
             // certificates on which its nodes and services depend.
@@ -81,29 +114,41 @@ impl Restorer {
             admitted => admitted?,
         };
 
-        // Store the key first, so that the restored root certificate is never without its key.
+        // Store the keys first, so that the restored root certificate is never without its key.
         if let Some(key) = unseal(&archive, secret).await? {
             destination.keep_key(credential.clone(), key).await?;
         }
+        if let Some(keys) = keys {
+            destination.keep_backup_keys(credential.clone(), keys).await?;
+        }
 
-        // Only entries of newer formats keep the cluster's ACL settings, and the tokens of laptops, through a restore.
-        let stored = archive.contents.format;
-        let mut formats = vec![stored];
-        if keeps_settings {
-            formats.push(stored.max(Restore::KEEPS_SETTINGS));
-        }
-        if protection.settings.is_some() && stored >= Restore::HAS_LAPTOPS {
-            formats.push(stored.max(Restore::KEEPS_LAPTOPS));
-        }
-        let entry_format = formats.pop().expect("it has the stored format");
+        // A cluster without ACLs has nothing to record, and needs no newer format.
+        let access = if keeps_access {
+            RestoredAccess::OfCluster
+        } else if keeps_settings || protection.settings.is_some() {
+            RestoredAccess::OfBackup(contents.index)
+        } else {
+            RestoredAccess::Unrecorded
+        };
+
+        let mut formats = entry_formats(contents.format, protection, keeps_settings);
+        let format = formats.pop().expect("it has the stored format");
+
+        // The check has relied on the cluster's tokens. Without them, anyone could bootstrap ACLs.
+        let needs_own_access = is_bootstrapped != protection.is_bootstrapped && !force;
 
         let mut steps =
             chunks.into_iter().map(RestoreStep::Chunk).chain([RestoreStep::Finish(origin)]);
         let step = steps.next().expect("the last step exists");
-        let preferred =
-            Restore { id: Uuid::new_v4(), format: entry_format, number: 0, step, authority };
+        let preferred = Restore { id: Uuid::new_v4(), format, number: 0, step, authority, access };
 
-        let first = self.begin(preferred, formats, &author, &credential).await?;
+        let first = if needs_own_access {
+            self.write(preferred.clone(), &author, &credential).await?;
+            preferred
+        } else {
+            self.begin(preferred, formats, &author, &credential).await?
+        };
+
         let mut index = Index(0);
         for (number, step) in (1..).zip(steps) {
             index =
@@ -111,12 +156,12 @@ impl Restorer {
         }
 
         info!(snapshot = archive.id, index = index.0, peer = %author.remote, "snapshot restored");
-        Ok(index)
+        Ok(Restored { revives_access: keeps_access && first.access != RestoredAccess::OfCluster })
     }
 
     /// Writes the first chunk, and returns it as it was accepted.
     ///
-    /// During an upgrade, older servers cannot keep the authority, or even the settings of ACLs. The restore is then
+    /// During an upgrade, older servers cannot keep the tokens, the authority, or even the settings of ACLs. The restore is then
     /// done as their version does it, in the highest of the `lower_formats` that they accept.
     async fn begin(
         &self,
@@ -132,7 +177,14 @@ impl Restorer {
                 Err(other) => return Err(other),
             };
 
-            if first.format >= Restore::KEEPS_LAPTOPS
+            if first.access != RestoredAccess::Unrecorded {
+                if first.access == RestoredAccess::OfCluster {
+                    warn!(
+                        "not all servers are upgraded, so the restore brings back deleted tokens"
+                    );
+                }
+                first.access = RestoredAccess::Unrecorded;
+            } else if first.format >= Restore::KEEPS_LAPTOPS
                 && let Some(lower) = lower_formats.pop()
             {
                 warn!(
@@ -213,12 +265,27 @@ impl Restorer {
     }
 }
 
+/// The formats that the entries of a restore can have, the preferred one last.
+///
+/// Only entries of newer formats keep the cluster's ACL settings, and the tokens of laptops, through a restore.
+fn entry_formats(stored: u32, protection: Protection, keeps_settings: bool) -> Vec<u32> {
+    let mut formats = vec![stored];
+
+    if keeps_settings {
+        formats.push(stored.max(Restore::KEEPS_SETTINGS));
+    }
+    if protection.settings.is_some() && stored >= Restore::HAS_LAPTOPS {
+        formats.push(stored.max(Restore::KEEPS_LAPTOPS));
+    }
+    formats
+}
+
 /// The key of the active root, if the archive has it and the operator has given the secret.
 async fn unseal(archive: &Archive, secret: Option<Secret>) -> Result<Option<Key>, BackupError> {
     let sealed = archive.sealed_key.clone().filter(|key| !key.is_empty());
     let Some((sealed, secret)) = sealed.zip(secret) else { return Ok(None) };
 
-    let key = tokio::task::spawn_blocking(move || Key::unseal(&sealed, &secret.0)).await;
+    let key = spawn_blocking(move || Key::unseal(&sealed, &secret.0)).await;
     let unopened = |error| {
         refused(format!("the key in the snapshot cannot be read: {error}; nothing changed"))
     };
@@ -227,35 +294,93 @@ async fn unseal(archive: &Archive, secret: Option<Secret>) -> Result<Option<Key>
 }
 
 /// A verified archive.
-struct Received {
+struct Verified {
     archive: Archive,
+    contents: Contents,
     protection: Protection,
     /// The compressed state, cut into the contents of the log entries.
     chunks: Vec<Bytes>,
+    /// The keys in its envelope, if a secret has opened that.
+    keys: Option<BackupKeys>,
 }
 
-/// Verifies an archive, and returns its state in compressed chunks. Blocks.
-fn receive(chunks: mpsc::Receiver<Bytes>) -> Result<Received, ArchiveError> {
-    let mut state = DeflateEncoder::new(ChunkSplitter::default(), Compression::fast());
-    let archive = archive::read(&mut ChunkReader { chunks, current: Bytes::new() }, &mut state)?;
+/// Receives an archive, decrypts it with the secret or else with the cluster's help, and verifies all of it.
+async fn verify(
+    source: mpsc::Receiver<Bytes>,
+    secret: Option<Secret>,
+    credential: &Credential,
+    destination: &impl Destination,
+) -> Result<Verified, BackupError> {
+    let (archive, chunks) = blocking(move || receive(source)).await?;
 
-    let ChunkSplitter { mut chunks, last } = state.finish()?;
-    chunks.push(last.into());
+    let (key, keys) = match (archive.envelope.clone(), secret) {
+        (None, _) => (None, None),
+        (Some(envelope), None) => {
+            (Some(destination.open_envelope(credential.clone(), envelope).await?), None)
+        }
+        (Some(envelope), Some(secret)) => {
+            let open = move || envelope.open_with_secret(&secret).ok_or(ArchiveError::WrongSecret);
+            let content = blocking(open).await?;
+            (FileKey::from_slice(&content.file_key), Some(BackupKeys { keys: content.keys }))
+        }
+    };
 
-    let protection = Protection::of_backup(&archive.contents, &chunks).map_err(io::Error::other)?;
-    Ok(Received { archive, protection, chunks })
+    blocking(move || {
+        let (contents, chunks) = match key {
+            Some(key) => decrypt(chunks, key)?,
+            None => (archive.contents.clone().ok_or_else(archive::invalid_envelope)?, chunks),
+        };
+
+        let protection = Protection::of_backup(&contents, &chunks).map_err(io::Error::other)?;
+        Ok(Verified { archive, contents, protection, chunks, keys })
+    })
+    .await
 }
 
-/// Reads the chunks of a channel as one stream.
-struct ChunkReader {
-    chunks: mpsc::Receiver<Bytes>,
+async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, ArchiveError> + Send + 'static,
+) -> Result<T, BackupError> {
+    spawn_blocking(work).await.map_err(refused)?.map_err(refused)
+}
+
+/// Verifies an archive, and returns its state in chunks, which are compressed and may be encrypted. Blocks.
+fn receive(mut source: mpsc::Receiver<Bytes>) -> Result<(Archive, Vec<Bytes>), ArchiveError> {
+    let mut source = ChunkReader::new(std::iter::from_fn(|| source.blocking_recv()));
+    let mut plain = DeflateEncoder::new(ChunkSplitter::default(), Compression::fast());
+    let mut encrypted = ChunkSplitter::default();
+
+    let archive =
+        archive::read(&mut source, Copies { plain: &mut plain, encrypted: &mut encrypted })?;
+
+    let state = if archive.is_encrypted() { encrypted } else { plain.finish()? };
+    Ok((archive, state.finish()))
+}
+
+/// Decrypts and verifies a state. Each chunk is freed once it is read, so the state is in memory only once. Blocks.
+fn decrypt(chunks: Vec<Bytes>, key: FileKey) -> Result<(Contents, Vec<Bytes>), ArchiveError> {
+    let mut state = ChunkSplitter::default();
+    let contents =
+        archive::decrypt_state(&mut ChunkReader::new(chunks.into_iter()), key, &mut state)?;
+
+    Ok((contents, state.finish()))
+}
+
+/// Reads chunks as one stream.
+struct ChunkReader<I> {
+    chunks: I,
     current: Bytes,
 }
 
-impl Read for ChunkReader {
+impl<I> ChunkReader<I> {
+    fn new(chunks: I) -> ChunkReader<I> {
+        ChunkReader { chunks, current: Bytes::new() }
+    }
+}
+
+impl<I: Iterator<Item = Bytes>> Read for ChunkReader<I> {
     fn read(&mut self, out: &mut [u8]) -> io::Result<usize> {
         while self.current.is_empty()
-            && let Some(next) = self.chunks.blocking_recv()
+            && let Some(next) = self.chunks.next()
         {
             self.current = next;
         }
@@ -271,6 +396,13 @@ impl Read for ChunkReader {
 struct ChunkSplitter {
     chunks: Vec<Bytes>,
     last: Vec<u8>,
+}
+
+impl ChunkSplitter {
+    fn finish(mut self) -> Vec<Bytes> {
+        self.chunks.push(self.last.into());
+        self.chunks
+    }
 }
 
 impl Write for ChunkSplitter {

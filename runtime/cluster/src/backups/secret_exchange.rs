@@ -2,11 +2,13 @@
 //!
 //! The secret is not in the log, because a backup would then contain it. Servers compare their versions instead, and the
 //! server with the newer secret sends it. Like a root's key, the secret is never part of a response: it goes only to an
-//! address that the Raft log records for a server.
+//! address that the Raft log records for a server. Keyrings travel in the same messages, and are merged.
 
+use super::keyring::{self, Keyring};
 use super::secret_file::{SecretFile, Stored, Version, supersedes};
 use crate::log::all;
 use crate::network::{Handler, Kind, Messenger};
+use crate::protocol::backups::{BackupKey, BackupKeys};
 use crate::protocol::servers::{Comparison, SecretOffer, SecretStatus};
 use algorithms::Backoff;
 use bytes::Bytes;
@@ -27,6 +29,7 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::task::spawn_blocking;
 use tracing::{debug, info, warn};
+use uuid::Uuid;
 
 /// How long another server may take to compare, send and store a secret.
 const CALL_LIMIT: Duration = Duration::from_secs(4);
@@ -40,10 +43,11 @@ const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), PERIOD);
 #[derive(Clone)]
 pub(crate) struct SecretExchange {
     file: Arc<SecretFile>,
+    keyring: Arc<Keyring>,
     reader: Arc<dyn CatalogReader>,
     consensus: Consensus,
     messenger: Option<Arc<dyn Messenger>>,
-    /// Notified when this server has stored another secret.
+    /// Notified when this server has stored another secret or key.
     changed: Arc<Notify>,
     /// The file with another secret that this server's scheduled backups use.
     pub scheduled_with: Arc<OnceLock<String>>,
@@ -70,7 +74,8 @@ impl SecretExchange {
         messenger: Option<Arc<dyn Messenger>>,
     ) -> SecretExchange {
         SecretExchange {
-            file: Arc::new(SecretFile::new(data)),
+            file: Arc::new(SecretFile::new(data.clone())),
+            keyring: Arc::new(Keyring::new(data)),
             reader,
             consensus,
             messenger,
@@ -79,12 +84,21 @@ impl SecretExchange {
         }
     }
 
-    async fn stored(&self) -> Option<Stored> {
+    pub(super) async fn stored(&self) -> Option<Stored> {
         let file = Arc::clone(&self.file);
         spawn_blocking(move || file.get()).await.ok().flatten()
     }
 
     async fn store(&self, offered: Stored) -> io::Result<()> {
+        // Another server may have saved a backup with the old secret, and may be lost before it passes on the key.
+        if let Some(held) = self.stored().await
+            && supersedes(Some(&offered.version()), Some(&held.version()))
+            && let Some(cluster) = self.consensus.status().cluster_id
+        {
+            let key = self.derive_key(held.secret, Uuid::from_u128(cluster)).await?;
+            self.store_keys(vec![BackupKey { is_recovery: true, ..key }]).await?;
+        }
+
         let file = Arc::clone(&self.file);
         let generation = offered.generation;
 
@@ -95,36 +109,81 @@ impl SecretExchange {
         Ok(())
     }
 
+    /// The key of a secret, which is used now.
+    pub(super) async fn derive_key(&self, secret: Secret, cluster: Uuid) -> io::Result<BackupKey> {
+        let key = spawn_blocking(move || BackupKey::derive(&secret, cluster)).await?;
+        Ok(BackupKey { first_used_ms: self.reader.now().0, ..key })
+    }
+
+    /// This server's keyring, in the order of [`Keyring::keys`].
+    pub(super) async fn keys(&self) -> io::Result<Vec<BackupKey>> {
+        let keyring = Arc::clone(&self.keyring);
+        spawn_blocking(move || keyring.keys()).await?
+    }
+
+    /// Returns whether any key was new.
+    async fn store_keys(&self, keys: Vec<BackupKey>) -> io::Result<bool> {
+        let keyring = Arc::clone(&self.keyring);
+
+        let has_changed = spawn_blocking(move || keyring.add(keys)).await??;
+        if has_changed {
+            debug!("keys of backups stored");
+            self.changed.notify_one();
+        }
+        Ok(has_changed)
+    }
+
+    /// Stores keys on this server, and on a majority if one responds. The other servers get them later.
+    pub(super) async fn share_keys(&self, keys: Vec<BackupKey>) -> io::Result<()> {
+        if self.store_keys(keys).await? {
+            self.compare_with_majority().await;
+        }
+        Ok(())
+    }
+
+    /// Fetches the secret and the keys of all servers that respond.
+    pub(super) async fn compare_with_all(&self) {
+        self.compare_with_each().count().await;
+    }
+
     /// See [`rutter_core::Backups::secret_replaced_at`].
     pub async fn replaced_at(&self) -> Option<Timestamp> {
         self.stored().await.map(|stored| Timestamp(stored.generation))
     }
 
-    /// Whether there is a secret, or a key for it to protect.
+    /// Whether there is a secret, a root's key for it to protect, or a key of backups.
     async fn is_needed(&self) -> bool {
-        matches!(self.reader.view().authority(), Ok(Some(_))) || self.stored().await.is_some()
+        matches!(self.reader.view().authority(), Ok(Some(_)))
+            || self.stored().await.is_some()
+            || self.keys().await.is_ok_and(|keys| !keys.is_empty())
     }
 
     /// The secret for a backup.
     ///
     /// This server may have missed a replacement. Every majority has a server that has not, so it asks one first.
     pub async fn current(&self) -> Option<Secret> {
-        if !self.is_needed().await {
-            return None;
-        }
+        self.compare_with_majority().await;
 
+        // The secret of `init` need not be on a majority.
+        if self.stored().await.is_none() && self.is_needed().await {
+            self.compare_with_all().await;
+        }
+        self.stored().await.map(|stored| stored.secret)
+    }
+
+    /// Returns when a majority agrees with this server, or when all comparisons have ended.
+    async fn compare_with_majority(&self) {
         let mut comparisons = self.compare_with_each();
         let mut agreeing = Vec::new();
+
         while let Some(compared) = comparisons.next().await {
             if compared.is(Comparison::Same) {
                 agreeing.push(compared.server.id);
             }
-            if self.is_majority_with(&agreeing) && self.stored().await.is_some() {
+            if self.is_majority_with(&agreeing) {
                 break;
             }
         }
-
-        self.stored().await.map(|stored| stored.secret)
     }
 
     /// Whether this server and these others are a majority of the voters.
@@ -231,28 +290,34 @@ impl SecretExchange {
         others.cloned().map(|server| self.compare_with(server)).collect()
     }
 
-    /// Leaves both servers with the newer of their secrets.
+    /// Leaves both servers with the newer of their secrets, and with the keys of both.
     async fn compare_with(&self, server: Server) -> Compared {
         let mut status = self.call(&server, self.offer().await.without_secret()).await;
 
-        if status.as_ref().is_some_and(|status| status.comparison() == Comparison::Older) {
+        if status.as_ref().is_some_and(|status| {
+            status.comparison() == Comparison::Older || status.keyrings_differ
+        }) {
             status = self.call(&server, self.offer().await).await;
         }
         Compared { server, status }
     }
 
     async fn offer(&self) -> SecretOffer {
-        let by = self.consensus.status().node_id;
-        let Some(stored) = self.stored().await else {
-            return SecretOffer { by, ..SecretOffer::default() };
+        let keys = self.keys().await.unwrap_or_default();
+        let offer = SecretOffer {
+            by: self.consensus.status().node_id,
+            keyring_digest: Some(keyring::digest(&keys)),
+            keyring: Some(BackupKeys { keys }),
+            ..SecretOffer::default()
         };
+        let Some(stored) = self.stored().await else { return offer };
 
         let Version { generation, digest } = stored.version();
         SecretOffer {
-            by,
             generation,
             digest: Some(digest),
             secret: Some(stored.secret.0.to_string()),
+            ..offer
         }
     }
 
@@ -272,28 +337,36 @@ impl SecretExchange {
         }
     }
 
-    /// Stores the secret of another server, or sends it this server's, whichever is newer.
+    /// Stores the secret of another server, or sends it this server's, whichever is newer. Keys go both ways.
     async fn execute(&self, offer: SecretOffer) -> SecretStatus {
-        let SecretOffer { by, generation, digest, secret } = offer;
+        let SecretOffer { by, generation, digest, secret, keyring_digest, keyring } = offer;
 
         // A removed server must neither learn the secret nor set it.
         let sender = all(&self.consensus.status()).find(|server| server.id == by).cloned();
         let Some(sender) = sender else { return SecretStatus::default() };
 
-        let is_delivery = secret.is_some();
+        let is_delivery = secret.is_some() || keyring.is_some();
         if let Some(secret) = secret
             && let Err(error) =
                 self.store(Stored { secret: Secret(secret.into()), generation }).await
         {
             warn!(%error, "recovery secret not stored");
         }
+        if let Some(BackupKeys { keys }) = keyring
+            && let Err(error) = self.store_keys(keys).await
+        {
+            warn!(%error, "keys of backups not stored");
+        }
+
+        let own_keyring = keyring::digest(&self.keys().await.unwrap_or_default());
+        let keyrings_differ = keyring_digest.is_some_and(|theirs| theirs != own_keyring);
 
         let theirs = digest.map(|digest| Version { generation, digest });
         let own = self.stored().await.map(|stored| stored.version());
         let mut comparison = compare(own.as_ref(), theirs.as_ref());
 
         // A delivery is never answered by another, so that two servers cannot keep each other busy.
-        if comparison == Comparison::Newer && !is_delivery {
+        if (comparison == Comparison::Newer || keyrings_differ) && !is_delivery {
             let delivered = self.call(&sender, self.offer().await).await;
             if delivered.is_some_and(|status| status.comparison() == Comparison::Same) {
                 comparison = Comparison::Same;
@@ -304,6 +377,7 @@ impl SecretExchange {
             comparison: comparison.into(),
             generation: own.map_or(0, |own| own.generation),
             secret_file: self.scheduled_with.get().cloned(),
+            keyrings_differ,
         }
     }
 }

@@ -2,10 +2,12 @@
 
 use super::ClientState;
 use super::link::Reached;
+use crate::backups::FileKey;
 use crate::backups::restoring::{Destination, Restorer};
 use crate::forward::route::TIMEOUT;
-use crate::protocol::agents::{Operation, Save, Tokens};
+use crate::protocol::agents::{Cause, Operation, RpcFailure, Save, Tokens};
 use crate::protocol::authority;
+use crate::protocol::backups::{BackupKeys, BackupOrigin, Envelope};
 use bytes::Bytes;
 use catalog::RestoredAuthority;
 use model::acl::Secret;
@@ -13,8 +15,8 @@ use model::{Index, Timestamp};
 use net::peers::Target;
 use pki::Key;
 use rutter_core::{
-    Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest, SaveRequest,
-    SecretHolder,
+    Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest, Restored,
+    SaveRequest, SecretHolder,
 };
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,7 +45,8 @@ impl ClientBackups {
 
         let id = super::replicator::random();
         let secret = secret.map(|secret| Tokens { secrets: vec![secret.0.to_string()] });
-        let save = Operation::Save(Save { id, is_stale, secret }).authorized_by(credential);
+        let save = Operation::Save(Save { id, is_stale, secret, reads_encrypted: true })
+            .authorized_by(credential);
         let index = Index(shared.link.send(&server, save, CHUNK_LIMIT).await?.index);
 
         let (sender, chunks) = mpsc::channel(1);
@@ -88,6 +91,48 @@ impl Destination for ClientBackups {
         Ok(self.shared.link.call_repeatedly(request).await?.restored_authority())
     }
 
+    async fn keeps_access(
+        &self,
+        credential: Credential,
+        origin: Uuid,
+        index: Index,
+    ) -> Result<bool, BackupError> {
+        let backup = BackupOrigin { cluster: origin.as_bytes().into(), index: index.0 };
+        let request = Operation::KeepsAccess(backup).authorized_by(credential);
+
+        match self.shared.link.call_repeatedly(|_| request.clone()).await {
+            Ok(response) => Ok(response.keeps_access),
+            // An older server could not apply such a restore either.
+            Err(failure) if failure.cause() == Cause::Unsupported => Ok(false),
+            Err(failure) => Err(failure.into()),
+        }
+    }
+
+    async fn open_envelope(
+        &self,
+        credential: Credential,
+        envelope: Envelope,
+    ) -> Result<FileKey, BackupError> {
+        let request = Operation::OpenBackup(envelope).authorized_by(credential);
+        let response = self.shared.link.call_repeatedly(|_| request.clone()).await?;
+
+        FileKey::from_slice(&response.bytes).ok_or_else(|| RpcFailure::too_new().into())
+    }
+
+    async fn keep_backup_keys(
+        &self,
+        credential: Credential,
+        keys: BackupKeys,
+    ) -> Result<(), BackupError> {
+        let request = Operation::KeepBackupKeys(keys).authorized_by(credential);
+
+        match self.shared.link.call_repeatedly(|_| request.clone()).await {
+            // An older server has no keyring, so the next restore needs the secret again.
+            Err(failure) if failure.cause() != Cause::Unsupported => Err(failure.into()),
+            _ => Ok(()),
+        }
+    }
+
     async fn keep_key(&self, credential: Credential, key: Key) -> Result<(), BackupError> {
         let operation = Some(authority::Operation::KeepKey(Tokens { secrets: vec![key.pem()] }));
         let request =
@@ -103,7 +148,7 @@ impl Backups for ClientBackups {
         Box::pin(self.begin(request))
     }
 
-    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Index, BackupError>> {
+    fn restore(&self, request: RestoreRequest) -> BoxFuture<'_, Result<Restored, BackupError>> {
         Box::pin(self.restorer.restore(request, self))
     }
 

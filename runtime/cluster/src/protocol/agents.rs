@@ -41,7 +41,7 @@ pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
 pub(crate) struct Request {
     #[prost(
         oneof = "Operation",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 21, 30, 31, 32, 33, 40, 50"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 21, 30, 31, 32, 33, 34, 35, 36, 40, 50"
     )]
     pub operation: Option<Operation>,
     /// Whether the agent authorizes its clients; those of versions without ACLs do not.
@@ -138,6 +138,15 @@ pub(crate) enum Operation {
     /// When the recovery secret was replaced. The response has that time as `clock_ms`, unless there is no secret.
     #[prost(message, tag = "33")]
     SecretReplacedAt(()),
+    /// Opens the envelope of one of the cluster's own backups. The response has the file key as `bytes`.
+    #[prost(message, tag = "34")]
+    OpenBackup(super::backups::Envelope),
+    /// Stores the keys from a backup that was opened with its secret.
+    #[prost(message, tag = "35")]
+    KeepBackupKeys(super::backups::BackupKeys),
+    /// Whether the cluster keeps its tokens if this backup is restored.
+    #[prost(message, tag = "36")]
+    KeepsAccess(super::backups::BackupOrigin),
 }
 
 /// Which description of a server's DNS zones an agent wants.
@@ -159,9 +168,12 @@ pub(crate) struct Save {
     pub id: u64,
     #[prost(bool, tag = "2")]
     pub is_stale: bool,
-    /// The secret with which the key of the active root is encrypted. An older server saves no key.
+    /// The secret that encrypts it in place of the recovery secret. An older server saves no key of the root.
     #[prost(message, optional, tag = "3")]
     pub secret: Option<Tokens>,
+    /// Whether the agent can verify an archive whose state is encrypted. Version 0.3 would discard it.
+    #[prost(bool, tag = "4")]
+    pub reads_encrypted: bool,
 }
 
 /// Requests the changes since a position. Interests are in the catalog's format.
@@ -356,6 +368,9 @@ pub(crate) struct Response {
     /// With a description of zones: its version, as in the gossip tag.
     #[prost(string, tag = "19")]
     pub zones_version: String,
+    /// Whether the cluster keeps its tokens through the restore of a backup.
+    #[prost(bool, tag = "30")]
+    pub keeps_access: bool,
 }
 
 impl Response {

@@ -61,11 +61,17 @@ pub(crate) struct SecretOffer {
     /// Sent only after a comparison has shown that the receiver needs it.
     #[prost(string, optional, tag = "4")]
     pub secret: Option<String>,
+    /// The digest of the sender's keyring; `None` from a version without one.
+    #[prost(string, optional, tag = "5")]
+    pub keyring_digest: Option<String>,
+    /// The keyring, which is sent like the secret.
+    #[prost(message, optional, tag = "6")]
+    pub keyring: Option<super::backups::BackupKeys>,
 }
 
 impl SecretOffer {
     pub fn without_secret(self) -> SecretOffer {
-        SecretOffer { secret: None, ..self }
+        SecretOffer { secret: None, keyring: None, ..self }
     }
 }
 
@@ -80,6 +86,9 @@ pub(crate) struct SecretStatus {
     /// The file with another secret that the receiver's scheduled backups use.
     #[prost(string, optional, tag = "3")]
     pub secret_file: Option<String>,
+    /// Whether the receiver's keyring differs from the sender's.
+    #[prost(bool, tag = "4")]
+    pub keyrings_differ: bool,
 }
 
 /// What the receiver's recovery secret is, compared with the sender's.

@@ -1,5 +1,6 @@
 //! Snapshots that are saved and restored, recovery from a lost majority, and servers of different versions.
 
+mod encryption;
 mod faults;
 mod owner;
 mod pipes;

@@ -1,11 +1,12 @@
-//! A restore does not open protected data silently.
+//! A restore does not open protected data silently, and does not undo a revocation.
 
-use super::{Caller, ROOT, protected, start};
-use anyhow::{Result, ensure};
+use super::{Caller, ROOT, agent_of, protected, start};
+use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
 use blackbox::findings::Finding;
 use blackbox::server::Launch;
+use serde_json::json;
 
 #[test]
 fn a_protected_snapshot_enters_an_open_cluster_only_by_force() -> Result<()> {
@@ -36,4 +37,35 @@ fn a_protected_snapshot_enters_an_open_cluster_only_by_force() -> Result<()> {
 
     let with_its_token = Cli::of(new.http).env("CONSUL_HTTP_TOKEN", ROOT);
     Finding::wait_for(&with_its_token, "unprotected", &[])?.ends_by_its_command()
+}
+
+#[test]
+fn a_deleted_token_stays_deleted_unless_the_cluster_keeps_an_older_format() -> Result<()> {
+    for (setting, is_revived) in [("", false), ("max_format = 21", true)] {
+        let launch = protected(Launch::durable(), "").hcl(setting);
+        let file = launch.dir().join("backup").display().to_string();
+        let server = start(&launch)?;
+        let agent = agent_of(&server, "a", &format!("acl {{ tokens {{ agent = {ROOT:?} }} }}"));
+        let agent = start(&agent)?;
+
+        let root = Caller::new(&server, ROOT);
+        let management = json!({ "Policies": [{ "Name": "global-management" }] });
+        let leaked = root.ok("PUT", "/v1/acl/token", &management)?;
+        let cli = Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", ROOT);
+        cli.output(&["snapshot", "save", &file])?;
+
+        let successor = root.ok("PUT", "/v1/acl/token", &management)?;
+        let accessor = leaked["AccessorID"].as_str().context("no accessor")?;
+        cli.output(&["acl", "token", "delete", "-accessor-id", accessor])?;
+
+        let ran = cli.run(&["snapshot", "restore", &file])?;
+        ensure!(ran.code == 0 && ran.err.contains("valid again") == is_revived, "{ran:?}");
+
+        for (token, is_valid) in [(leaked, is_revived), (successor, !is_revived)] {
+            let secret = token["SecretID"].as_str().context("no secret")?;
+            let response = Caller::new(&server, secret).get("/v1/acl/tokens")?;
+            ensure!((response.status == 200) == is_valid, "{setting}: {response:?}");
+        }
+    }
+    Ok(())
 }

@@ -1,5 +1,6 @@
 //! Files of backups. One gets its name only after it was synced and read back, so a file with that name is complete.
 
+mod directory;
 mod last;
 mod schedule;
 
@@ -12,6 +13,7 @@ use std::fs::File;
 use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 
+pub use directory::BackupDirectory;
 pub(crate) use last::LastBackup;
 pub use rutter_core::BACKUP_SECRET_HEADER;
 pub use schedule::Scheduled;
@@ -39,7 +41,7 @@ pub(crate) fn own_secret_file(config: &Config, schedule: &Schedule) -> Option<Pa
 pub struct Unverified(Draft);
 
 impl Unverified {
-    /// Creates `PATH.unverified`. Only its owner may read it, because it has all secrets of the catalog.
+    /// Creates `PATH.unverified`. Only its owner may read it, because it may have all secrets of the catalog.
     pub fn beside(path: &Path) -> io::Result<Unverified> {
         Draft::at(path.with_added_extension("unverified")).map(Unverified)
     }

@@ -6,7 +6,7 @@
 //!
 //! A backup is due at once when the recovery secret changes, so that the new secret has something to rebuild from.
 
-use super::{LastBackup, Unverified};
+use super::{BackupDirectory, LastBackup, Unverified};
 use algorithms::Backoff;
 use anyhow::Context;
 use cluster::Archive;
@@ -48,6 +48,8 @@ const CLUSTER_DIGITS: usize = 8;
 
 const NO_ROOT_KEY: &str = "lacks the key of the CA: no server has it, or the server is older";
 
+const NO_ROOM: &str = "the disk is nearly full, and the log needs the rest of it";
+
 const CHECK_SECRET_FILE: &str = "check snapshot.secret_file, and save a complete backup with `rutter snapshot save -secret-file`";
 
 const RESTORE_ROOT_KEY: &str = "start the server that has the key or make a new root, and save a backup with `rutter snapshot save`";
@@ -59,6 +61,7 @@ const REPLACE_SECRET: &str = "run `rutter operator recovery-secret -replace` on 
 #[derive(Clone)]
 pub struct Scheduled {
     schedule: Schedule,
+    directory: BackupDirectory,
     node: String,
     last: LastBackup,
     last_success: Gauge,
@@ -86,6 +89,7 @@ impl Scheduled {
     /// The backups of a node, with their metrics in a registry.
     pub fn new(
         schedule: Schedule,
+        directory: BackupDirectory,
         node: &str,
         last: LastBackup,
         registry: &mut Registry,
@@ -102,7 +106,14 @@ impl Scheduled {
             "Scheduled snapshots that were not saved or not verified",
             failures.clone(),
         );
-        Scheduled { schedule, node: node.replace('/', "_"), last, last_success, failures }
+        Scheduled {
+            schedule,
+            directory,
+            node: node.replace('/', "_"),
+            last,
+            last_success,
+            failures,
+        }
     }
 
     /// Saves backups for ever. The first waits for `ready`, but not longer than a retry would.
@@ -161,8 +172,18 @@ impl Scheduled {
 
         let file = path.clone();
         let archive = spawn_blocking(move || super::inspect(fs::File::open(file).ok()?).ok()).await;
-        if archive.ok().flatten().is_none_or(|archive| archive.lacks_root_key()) {
-            debug!(file = %path.display(), "the newest snapshot is damaged or incomplete");
+        let has_secret =
+            self.schedule.secret_file.is_some() || matches!(secret, RecoverySecret::ReplacedAt(_));
+        let is_outdated = |archive: Archive| {
+            if has_secret {
+                archive.lacks_root_key() || !archive.is_encrypted()
+            } else {
+                // The next backup lacks the key too, but it raises the finding again.
+                archive.lacks_root_key() && self.directory.is_configured
+            }
+        };
+        if archive.ok().flatten().is_none_or(is_outdated) {
+            debug!(file = %path.display(), "the newest snapshot is damaged, incomplete or not encrypted");
             return;
         }
 
@@ -216,7 +237,7 @@ impl Scheduled {
 
         let this = self.clone();
         let written = spawn_blocking(move || this.write(backup)).await?;
-        let archive = written.with_context(|| self.schedule.path.display().to_string())?;
+        let archive = written.with_context(|| self.directory.path.display().to_string())?;
 
         let (flaw, remedy) = match secret {
             Some(Err(error)) if archive.sealed_key.is_some() => (
@@ -229,6 +250,8 @@ impl Scheduled {
             }
             None if archive.lacks_root_key() => match self.recovery_secret(backups).await {
                 RecoverySecret::ReplacedAt(_) => (NO_ROOT_KEY.to_owned(), RESTORE_ROOT_KEY),
+                // Nobody has asked for these backups, and the data directory has the key beside them.
+                _ if !self.directory.is_configured => return Ok(None),
                 RecoverySecret::Missing | RecoverySecret::Unknown => (
                     "cannot rebuild the cluster, because no recovery secret was found".to_owned(),
                     REPLACE_SECRET,
@@ -246,20 +269,27 @@ impl Scheduled {
 
     /// Writes and verifies a file, and then removes the oldest ones. Blocks.
     fn write(&self, mut backup: Backup) -> anyhow::Result<Archive> {
-        let directory = &self.schedule.path;
+        let directory = &self.directory.path;
         let now = Timestamp::now();
         os::files::create_directory(directory)?;
+
+        let mut room = self.directory.room()?;
         let mut file = Unverified::beside(&directory.join(format!(".{}", self.node)))?;
         while let Some(chunk) = backup.chunks.blocking_recv() {
-            file.write_all(&chunk?)?;
+            let chunk = chunk?;
+            room = room.checked_sub(chunk.len() as u64).context(NO_ROOM)?;
+            file.write_all(&chunk)?;
         }
+
         let archive = file.verify()?;
         let mut cluster = archive.provenance.cluster.simple().to_string();
         cluster.truncate(CLUSTER_DIGITS);
         let path = directory.join(format!("{}-{}-{cluster}.snap", self.node, now.strftime(TIME)));
         file.keep_as(&path)?;
+
         self.record_success(now);
         info!(file = %path.display(), index = backup.index.0, "scheduled snapshot saved");
+
         // The new file stays also if the clock was set back.
         let others =
             self.saved()?.into_iter().filter(|it| it.cluster == cluster && it.path != path);
@@ -277,7 +307,7 @@ impl Scheduled {
     /// The files of this node, oldest first.
     fn saved(&self) -> std::io::Result<Vec<Saved>> {
         let mut saved = Vec::new();
-        for entry in fs::read_dir(&self.schedule.path)? {
+        for entry in fs::read_dir(&self.directory.path)? {
             saved.extend(self.parse(entry?.path()));
         }
         saved.sort();

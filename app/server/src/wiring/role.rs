@@ -1,7 +1,7 @@
 //! Starts the part that differs between a server and a client agent. All others get the same interfaces from both.
 
 use super::protection::Secrets;
-use crate::snapshots::{LastBackup, Scheduled};
+use crate::snapshots::{BackupDirectory, LastBackup, Scheduled};
 use anyhow::Context;
 use cluster::{Client, ClientOptions, Cluster, FatalError, Network, ServerRow};
 use config::CONSUL_VERSION;
@@ -329,7 +329,7 @@ impl Role {
         last: &LastBackup,
         registry: &mut Registry,
     ) -> Option<AbortOnDropHandle<()>> {
-        let mut schedule = own.snapshot.clone()?;
+        let (mut schedule, path) = config::Schedule::in_effect(own.snapshot.as_ref(), config)?;
 
         // Only the servers know which recovery secret is current.
         schedule.secret_file = crate::snapshots::own_secret_file(config, &schedule);
@@ -343,7 +343,14 @@ impl Role {
             self.access().reader.configure_tokens("snapshot", vec![token]);
         }
 
-        let scheduled = Scheduled::new(schedule, config.node.name.as_str(), last.clone(), registry);
+        let directory = BackupDirectory {
+            path,
+            data: config.data.clone(),
+            disk_reserve_bytes: own.disk_reserve_bytes,
+            is_configured: own.snapshot.is_some(),
+        };
+        let scheduled =
+            Scheduled::new(schedule, directory, config.node.name.as_str(), last.clone(), registry);
         let this = self.clone();
         let run = async move { scheduled.run(this.backups(), this.ready()).await };
         Some(AbortOnDropHandle::new(Task::reported("scheduled-backups").spawn(run)))

@@ -70,3 +70,17 @@ fn the_newest_files_are_kept_and_failures_are_counted() -> Result<()> {
     ensure!(own()? == saved, "a restart has saved another one");
     Ok(())
 }
+
+#[test]
+fn a_server_without_the_block_saves_backups_in_its_data_directory() -> Result<()> {
+    let launch = Launch::durable().hcl(r#"acl { enabled = true default_policy = "deny" }"#);
+    let directory = launch.dir().join("data/backups");
+    let _server = launch.start_until_leader()?;
+
+    let name = eventually("a backup", || files(&directory)?.pop().context("there is none"))?;
+    let file = directory.join(name);
+    for (path, mode) in [(&directory, 0o700), (&file, 0o600)] {
+        ensure!(fs::metadata(path)?.permissions().mode() & 0o777 == mode, "{}", path.display());
+    }
+    Cli::new().output(&["snapshot", "inspect", &file.display().to_string()]).map(drop)
+}

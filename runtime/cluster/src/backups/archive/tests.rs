@@ -14,8 +14,8 @@ fn secret(digit: &str) -> Secret {
 
 fn archive(secret: Option<&Secret>) -> Vec<u8> {
     let key = KvKey::new(b"password");
-    let write = KvWrite { key, value: PASSWORD.into(), flags: 0, condition: KvCondition::Always };
-    let entry = Entry::new(Timestamp(1), vec![Command::KvPut(write)]);
+    let put = KvWrite { key, value: PASSWORD.into(), flags: 0, condition: KvCondition::Always };
+    let entry = Entry::new(Timestamp(1), vec![Command::KvPut(put)]);
     let view = catalog::apply(&View::default(), [(Index(7), entry)]).view.for_backup();
 
     let provenance = Provenance { cluster: Uuid::from_u128(1), term: 1, time_ms: 0 };

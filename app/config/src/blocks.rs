@@ -100,7 +100,10 @@ impl Own {
             let checked = checked.and(served.ports(&setup).iter().try_for_each(is_free));
             checked.err().map(|why| format!("{}: {block}: {why}", place(typed, block)))
         });
-        conflicts.collect()
+
+        let snapshot = self.snapshot.as_ref().and_then(|block| block.conflict(config));
+        let snapshot = snapshot.map(|why| format!("{}: {why}", place(typed, own::SNAPSHOT)));
+        conflicts.chain(snapshot).collect()
     }
 
     /// Fails if a block needs a certificate that HTTPS does not have. The configuration must be complete.

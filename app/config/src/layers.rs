@@ -200,7 +200,7 @@ mod tests {
             let loaded = load(files).unwrap();
             let it = loaded.own.snapshot.unwrap();
 
-            let path = it.path.to_str().unwrap();
+            let path = it.path.as_ref().unwrap().to_str().unwrap();
             assert_eq!((path, it.interval.as_secs(), it.keep, it.secret_file.is_some()), expected);
             assert_eq!(loaded.warnings.len(), warnings, "{:?}", loaded.warnings);
         }

@@ -16,8 +16,8 @@ use tracing::warn;
 
 /// The files and directories that rutter creates in the data directory.
 const OWN: &str = "acl-tokens.json admission.json adopting agent ca clone cluster held held-changes identity incomplete \
-                   joinable left lock log members node-id node-secret raft recovery.generation recovery.secret removed \
-                   reserve secure.json serf servers services.token snapshots synced wan-members zones.json";
+                   joinable left lock log members node-id node-secret raft recovery.generation recovery.keys \
+                   recovery.secret removed reserve secure.json serf servers services.token snapshots synced wan-members zones.json";
 
 /// Operators often keep their own certificates in a directory of this name, beside the one file that rutter creates.
 const TLS: &str = "tls";
@@ -118,7 +118,8 @@ fn restrict_own_files(data: &Path) -> io::Result<()> {
     let tls = data.join(TLS);
     let of_tls = if tls.is_dir() { restrict(&tls, OWN_IN_TLS) } else { Ok(()) };
 
-    of_tls.and(restrict(data, OWN))
+    // Backups are private too, but they are no sign of a node: they stay when its data is moved away.
+    of_tls.and(restrict(data, &format!("{OWN} backups")))
 }
 
 fn restrict(directory: &Path, own: &str) -> io::Result<()> {

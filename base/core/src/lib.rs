@@ -48,7 +48,7 @@ mod writer;
 pub use absence::Absence;
 pub use backups::{
     BACKUP_SECRET_HEADER, Backup, BackupError, Backups, CompletedBackup, InvalidBackupSecret,
-    MAX_BACKUP_SECRET_BYTES, RestoreRequest, Restores, SaveRequest, SecretHolder,
+    MAX_BACKUP_SECRET_BYTES, RestoreRequest, Restored, Restores, SaveRequest, SecretHolder,
     parse_backup_secret,
 };
 pub use balanced::{BalancedApp, BalancedTask};

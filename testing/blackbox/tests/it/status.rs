@@ -33,7 +33,7 @@ fn register_down(agent: SocketAddr, name: &str) -> Result<()> {
 #[test]
 fn a_client_agent_shows_versions_backups_and_services_and_outlives_its_server() -> Result<()> {
     let launch = Launch::durable();
-    let server = launch.start()?;
+    let server = launch.hcl("snapshot { enabled = false }").start()?;
     let agent = Launch::client_of(&server, "c1").start()?;
     let cli = Cli::of(agent.http);
 

@@ -7,6 +7,9 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The advice for an auth method without audiences.
+const BIND: &str = "set its BoundAudiences to the aud of the JWTs that are meant for this cluster";
+
 /// The claims that an auth method maps, by their new names. Those that the JWT lacks are missing.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Claims {
@@ -85,12 +88,16 @@ pub fn validate(config: &Config, claims: &Value, now_s: i64) -> Result<(), Strin
     validate_times(config, claims, now_s)?;
     let audiences = one_or_many(&claims["aud"]);
     if config.audiences.is_empty() {
-        // The ID tokens of a provider always have an audience.
-        return match audiences.is_empty() || provider.is_some() {
-            true => Ok(()),
-            false => Err("audience claim found in JWT but no audiences are bound".to_owned()),
-        };
+        // A provider signs the tokens of all its applications with the same keys, and only `aud` tells them apart.
+        if provider.is_some() {
+            return Err(format!("the auth method has OIDCDiscoveryURL but no audiences; {BIND}"));
+        }
+        if !audiences.is_empty() {
+            return Err(format!("audience claim found in JWT but no audiences are bound; {BIND}"));
+        }
+        return Ok(());
     }
+
     match config.audiences.iter().any(|bound| audiences.iter().any(|audience| audience == bound)) {
         true => Ok(()),
         false => Err("aud claim does not match any bound audience".to_owned()),

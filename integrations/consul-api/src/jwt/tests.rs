@@ -92,6 +92,26 @@ fn issuer_and_audience_must_be_the_bound_ones() {
 }
 
 #[test]
+fn a_provider_without_bound_audiences_logs_nobody_in() {
+    const PROVIDER: &str = "https://id.example";
+
+    for (bound, audience, error) in [
+        (json!(null), json!("other"), "set its BoundAudiences"),
+        (json!([]), json!(["other"]), "set its BoundAudiences"),
+        (json!(null), json!(null), "set its BoundAudiences"),
+        (json!(["rutter"]), json!("other"), "does not match"),
+        (json!(["rutter"]), json!("rutter"), ""),
+    ] {
+        let settings = json!({"OIDCDiscoveryURL": PROVIDER, "BoundAudiences": bound});
+        let config = Config::parse(&settings.to_string()).unwrap();
+        let claims = json!({"iss": PROVIDER, "exp": NOW, "aud": audience});
+
+        let got = claims::validate(&config, &claims, NOW).err().unwrap_or_default();
+        assert!(got.contains(error) && got.is_empty() == error.is_empty(), "{claims}: {got:?}");
+    }
+}
+
+#[test]
 fn claims_are_mapped_by_name_or_pointer() {
     let mappings = json!({"ClaimMappings": {"sub": "who", "/job/id": "job", "absent": "none"}});
     let claims = json!({"iat": NOW, "sub": "Ann", "job": {"id": 17}});

@@ -177,27 +177,32 @@ func issuers(c *consul.Client) {
 	for _, one := range signers {
 		pems = append(pems, one.pem())
 	}
+	ours := object{"iss": provider.URL, "aud": "rutter"}
+	ok(create("unbound", object{"OIDCDiscoveryURL": provider.URL, "OIDCDiscoveryCACert": authority}))
+	failsWith(failed(login(c, "unbound", signers[0].sign(ours))), "set its BoundAudiences")
+
 	stranger := curveSigner("ES256", elliptic.P256())
 	for name, config := range map[string]object{
 		"static":    {"JWTValidationPubKeys": pems, "BoundIssuer": provider.URL},
 		"set":       {"JWKSURL": provider.URL + "/keys", "JWKSCACert": authority, "BoundIssuer": provider.URL},
 		"discovery": {"OIDCDiscoveryURL": provider.URL, "OIDCDiscoveryCACert": authority},
 	} {
+		config["BoundAudiences"] = []string{"rutter"}
 		ok(create(name, config))
 		wrote(acl.BindingRuleCreate(&consul.ACLBindingRule{AuthMethod: name, BindType: "service", BindName: name}, nil))
 		before := fetches.Load()
 		for _, one := range signers {
-			token := wrote(login(c, name, one.sign(object{"iss": provider.URL})))
+			token := wrote(login(c, name, one.sign(ours)))
 			equal(one.algorithm, token.ServiceIdentities[0].ServiceName, name)
 		}
 		holds("the keys are fetched once", fetches.Load() <= before+1)
 		failsWith(failed(login(c, name, signers[0].sign(object{"iss": "other"}))), "invalid issuer")
-		failsWith(failed(login(c, name, stranger.sign(object{"iss": provider.URL}))), "no known key")
+		failsWith(failed(login(c, name, stranger.sign(ours))), "no known key")
 	}
 
 	published.Store(&[]signer{stranger})
-	until("a new key is accepted", func() error { return failed(login(c, "set", stranger.sign(object{"iss": provider.URL}))) })
-	failsWith(failed(login(c, "set", signers[0].sign(object{"iss": provider.URL}))), "no known key")
+	until("a new key is accepted", func() error { return failed(login(c, "set", stranger.sign(ours))) })
+	failsWith(failed(login(c, "set", signers[0].sign(ours))), "no known key")
 	provider.Close()
-	wrote(login(c, "set", stranger.sign(object{"iss": provider.URL})))
+	wrote(login(c, "set", stranger.sign(ours)))
 }

@@ -41,8 +41,8 @@ pub struct Config {
     pub a_record_limit: usize,
     /// The most records over UDP without EDNS; default 3, at most 8.
     pub udp_answer_limit: usize,
-    /// Set TC if records did not fit, so that clients retry over TCP. Default false: clients get a random
-    /// subset without notice.
+    /// Set TC if records did not fit, so that clients retry over TCP. Default true, unlike in Consul;
+    /// without it, clients take a random subset for all instances.
     pub enable_truncate: bool,
     /// Write all owner names without compression; default false. Responses grow, so fewer records fit.
     pub disable_compression: bool,
@@ -161,7 +161,7 @@ impl Default for Config {
             prefer_min_instances: NonZeroU32::MIN,
             a_record_limit: 0,
             udp_answer_limit: 3,
-            enable_truncate: false,
+            enable_truncate: true,
             disable_compression: false,
             enable_additional_node_meta_txt: true,
             translates_wan: false,

@@ -220,6 +220,7 @@ fn config(settings: &Value) -> Config {
         only_passing: dns["only_passing"].as_bool().unwrap_or(false),
         a_record_limit: number(&dns["a_record_limit"], 0) as usize,
         udp_answer_limit: number(&dns["udp_answer_limit"], 3) as usize,
+        // The stories were recorded with Consul, whose default differs.
         enable_truncate: dns["enable_truncate"].as_bool().unwrap_or(false),
         enable_additional_node_meta_txt: dns["enable_additional_node_meta_txt"]
             .as_bool()

@@ -150,11 +150,12 @@ fn a_large_service_is_cut_to_the_clients_size(server: &Server) -> Result<()> {
             "{words}: {} answers",
             dug.answer.len()
         );
-        ensure!(!dug.flags.iter().any(|f| f == "tc"), "{words}: TC is off by default");
+        let is_truncated = dug.flags.iter().any(|flag| flag == "tc");
+        ensure!(is_truncated == (dug.answer.len() < 100), "{words}: {dug:?}");
     }
     let mut firsts = std::collections::BTreeSet::new();
     for _ in 0..50 {
-        firsts.extend(server.dig("big.service.consul A +noedns")?.answer.first().cloned());
+        firsts.extend(server.dig("big.service.consul A +noedns +ignore")?.answer.first().cloned());
     }
     ensure!(firsts.len() > 5, "fifty responses began with the same {} records", firsts.len());
     Ok(())

@@ -19,7 +19,7 @@ fn findings(at: &Server, query: &str) -> Result<Vec<String>> {
 
 #[test]
 fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Result<()> {
-    let server = Launch::dev().start()?;
+    let server = Launch::dev().hcl("dns_config { enable_truncate = false }").start()?;
     let cli = Cli::of(server.http);
     let mut http = server.client();
     http.register_service(r#"{"Name": "sound", "Port": 80}"#)?;

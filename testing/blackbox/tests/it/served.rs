@@ -106,7 +106,7 @@ fn the_doctor_reports_each_check_with_a_malformed_target() -> Result<()> {
 
 #[test]
 fn the_doctor_accepts_a_large_service_whose_clients_are_sent_to_tcp() -> Result<()> {
-    let server = Launch::dev().hcl("dns_config { enable_truncate = true }").start()?;
+    let server = Launch::dev().start()?;
     for number in 1..=30 {
         let service =
             json!({ "Service": "web", "Address": format!("10.1.0.{number}"), "Port": 80 });

@@ -222,7 +222,10 @@ const FAULTS: &[Fault] = &[
         seed: MANY,
         query: "-as=dns -edns=512 many",
         expected: &["of 6 returned: udp_answer_limit)"],
-        dug: Some(("+bufsize=512 many.service.consul SRV", "of 6 returned: udp_answer_limit")),
+        dug: Some((
+            "+bufsize=512 +ignore many.service.consul SRV",
+            "of 6 returned: udp_answer_limit",
+        )),
         undo: Undo::Nothing,
     },
     Fault {
@@ -230,7 +233,7 @@ const FAULTS: &[Fault] = &[
         seed: MANY,
         query: "-as=dns -edns=560 long.many.service.consul",
         expected: &["of 6 returned: response size limit"],
-        dug: Some(("+bufsize=560 long.many.service.consul SRV", "response size limit")),
+        dug: Some(("+bufsize=560 +ignore long.many.service.consul SRV", "response size limit")),
         undo: Undo::Nothing,
     },
     Fault {

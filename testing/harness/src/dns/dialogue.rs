@@ -74,7 +74,7 @@ fn set(config: &mut Config, setting: &str, schemes: Schemes) {
     let number = || value.parse::<u32>().expect("a number");
     let seconds = || Duration::from_secs(u64::from(number()));
     match key {
-        "enable_truncate" => config.enable_truncate = true,
+        "enable_truncate" => config.enable_truncate = value.parse().expect("true or false"),
         "only_passing" => config.only_passing = true,
         "disable_compression" => config.disable_compression = true,
         "no_meta_txt" => config.enable_additional_node_meta_txt = false,

@@ -48,7 +48,7 @@ pub struct CloudMapDns {
     pub multivalue_max: u32,
     /// The networks of each VPC, by its id.
     pub vpcs: BTreeMap<String, Vec<Network>>,
-    /// Whether all clients are in a VPC that `vpcs` does not have, which is the default, or none.
+    /// Whether all clients are in a VPC that `vpcs` does not have, or none. By default they are while `vpcs` is empty.
     pub unmapped_vpcs_are_open: bool,
     /// The names in NS and SOA records.
     pub name_servers: NameServers,

@@ -19,8 +19,8 @@ pub const MULTIVALUE_MAX: Key = Key::whole(
 pub const VPCS: Key = Key::texts_by_name("vpcs", "the networks of each VPC, by its id");
 pub const VPC_DEFAULT: Key = Key::text_or(
     "vpc_default",
-    "which clients are in a VPC that `vpcs` does not have: `\"all\"` or `\"none\"`",
-    "all",
+    "which clients are in a VPC that `vpcs` does not have: `all` or `none`; `auto` is `none` if `vpcs` is set, else `all`",
+    "auto",
 );
 pub const NS_NAMES: Key = Key::texts_or(
     "ns_names",
@@ -53,9 +53,11 @@ pub fn resolve(settings: &Settings, errors: &mut Errors) -> CloudMapDns {
     let names = errors.check(NS_NAMES, name_servers(settings.texts(&NS_NAMES)));
     let api_hosts = settings.texts(&API_HOSTS).iter().map(|text| api_host(text)).collect();
     let is_open = match settings.text(&VPC_DEFAULT) {
+        // Whoever lists the networks of one VPC means private zones to be private.
+        "auto" => Ok(settings.texts_by_name(&VPCS).is_empty()),
         "all" => Ok(true),
         "none" => Ok(false),
-        other => Err(format!("{other:?} must be all or none")),
+        other => Err(format!("{other:?} must be auto, all or none")),
     };
     CloudMapDns {
         multivalue_max: u32::try_from(settings.whole(&MULTIVALUE_MAX)).unwrap_or(u32::MAX),
@@ -162,6 +164,21 @@ mod tests {
             ..CloudMapDns::default()
         };
         assert_eq!(read(text), Ok(expected));
+    }
+
+    #[test]
+    fn an_unlisted_vpc_has_no_clients_once_another_is_listed() {
+        const VPCS: &str = r#"vpcs = { "vpc-1" = ["10.0.0.0/8"] }"#;
+
+        for (vpcs, default, is_open) in [
+            ("", "", true),
+            ("", r#"vpc_default = "none""#, false),
+            (VPCS, "", false),
+            (VPCS, r#"vpc_default = "all""#, true),
+        ] {
+            let text = format!("{vpcs}\n{default}");
+            assert_eq!(read(&text).map(|it| it.unmapped_vpcs_are_open), Ok(is_open), "{text}");
+        }
     }
 
     #[test]

@@ -8,11 +8,13 @@
 
 mod directory;
 mod ids;
+mod namesakes;
 mod request;
 
 pub use directory::{Directory, Revision};
 pub(crate) use ids::{change_id, change_index, operation_id, operation_prefix};
 pub use ids::{id_hash, service_id, variant_id};
+pub use namesakes::distinct_name;
 pub use request::{
     ATTRIBUTES_MAX, Change, CloudMapError, OPERATION_WINDOW, OPERATIONS_KEPT, Quota, Quotas,
     Request, TAGS_MAX, TOKEN_WINDOW, Tagged,

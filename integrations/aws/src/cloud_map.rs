@@ -52,6 +52,8 @@ struct Api {
     prepared: discover::Cache,
     discover_rate: rate::Bucket,
     revision_rate: rate::Bucket,
+    /// Held while a service is created, so that two concurrent requests do not both find its name free.
+    naming: tokio::sync::Mutex<()>,
 }
 
 impl CloudMap {
@@ -64,6 +66,7 @@ impl CloudMap {
                 prepared: discover::Cache::default(),
                 discover_rate: rate::Bucket::default(),
                 revision_rate: rate::Bucket::default(),
+                naming: tokio::sync::Mutex::default(),
             })
         });
         let dialect =

@@ -1,8 +1,9 @@
 //! The part of a set that belongs to Cloud Map: the namespaces and services that it needs, and its rows. Pure.
 //!
-//! A source creates what is missing and never changes what exists, so an operator can create a service with other
-//! records first, or update it later. It deletes only services that it has created, which it finds by their description.
+//! A source creates what is missing and never changes the settings of what exists, so an operator can create a service with
+//! other records first, or update it later. It deletes only services that it has created, which it finds by their description.
 
+use super::namesakes::Names;
 use catalog::cloud_map::{Change, Directory};
 use catalog::{Command, IfCached, NodeKey, View};
 use model::cloud_map::{DnsConfig, HealthConfig, Namespace, NamespaceKind, Routing, Service, Vpc};
@@ -13,6 +14,7 @@ use rutter_core::{
     ServiceInstances, ServiceRef,
 };
 use std::any::Any;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -57,6 +59,35 @@ struct Joining<'s> {
     is_final: bool,
 }
 
+/// A service that must be created.
+struct Missing {
+    namespace: Namespace,
+    service: Service,
+    /// How many of its tasks have started.
+    tasks: usize,
+}
+
+impl CloudMap {
+    /// The ids of the empty services that this source has created for an origin which is gone.
+    fn unused(&self, view: &View, owner: &Owner, used: &BTreeSet<Text>) -> IfCached<Vec<Text>> {
+        let Some(origins) = &self.origins else { return Ok(Vec::new()) };
+        let prefix = description(owner, "");
+
+        let mut unused = Vec::new();
+        for service in view.cloud_map(Tenant::DEFAULT)?.services() {
+            let origin =
+                service.description.as_ref().and_then(|text| text.strip_prefix(prefix.as_str()));
+            if !used.contains(&service.id)
+                && origin.is_some_and(|origin| !origins.contains(origin))
+                && view.instances_on(&NodeKey::new(Tenant::DEFAULT, &service.node()))?.is_empty()
+            {
+                unused.push(service.id.clone());
+            }
+        }
+        Ok(unused)
+    }
+}
+
 impl Provisioner for CloudMap {
     fn join<'s>(&self, items: &mut dyn Iterator<Item = &'s Item>) -> Vec<JoinedService<'s>> {
         let mut all = BTreeMap::new();
@@ -96,7 +127,7 @@ impl Provisioner for CloudMap {
         let directory = view.cloud_map(Tenant::DEFAULT)?;
         let existing = Namespaces::of(directory, &self.region);
 
-        let mut changes = Vec::new();
+        let mut missing = Vec::new();
         let mut new_namespaces = BTreeMap::new();
         let mut used = BTreeSet::new();
         for JoinedService { service, members } in services {
@@ -109,49 +140,46 @@ impl Provisioner for CloudMap {
             };
 
             // A task that has not started may not know the types of its addresses.
-            let is_needed = members.values().any(|it| it.is_listed());
+            let tasks = members.values().filter(|it| it.is_listed()).count();
             let namespace = match existing.find(named) {
                 Some(namespace) => namespace,
-                None if !is_needed => continue,
+                None if tasks == 0 => continue,
                 None => {
-                    let number = new_namespaces.len();
-                    &*new_namespaces.entry(domain(named)).or_insert_with(|| {
-                        let namespace = new_namespace(owner, self, named, varied(random, number));
-                        changes.push(Change::CreateNamespace(Box::new(namespace.clone())));
-                        namespace
-                    })
+                    let random = varied(random, new_namespaces.len());
+                    &*new_namespaces
+                        .entry(domain(named))
+                        .or_insert_with(|| new_namespace(owner, self, named, random))
                 }
             };
 
             let id = catalog::cloud_map::service_id(namespace, &named.name);
-            if is_needed && directory.service(&id).is_none() && !used.contains(&id) {
-                changes.push(Change::CreateService(Box::new(new_service(
-                    owner, self, namespace, named,
-                ))));
+            if tasks > 0 && directory.service(&id).is_none() && !used.contains(&id) {
+                let service = new_service(owner, self, namespace, named);
+                missing.push(Missing { namespace: namespace.clone(), service, tasks });
             }
             used.insert(id);
         }
 
-        if coverage == Coverage::AllItems
-            && let Some(origins) = &self.origins
-        {
-            let prefix = description(owner, "");
-            for service in directory.services().filter(|service| !used.contains(&service.id)) {
-                let origin = service
-                    .description
-                    .as_ref()
-                    .and_then(|text| text.strip_prefix(prefix.as_str()));
-                if origin.is_some_and(|origin| !origins.contains(origin))
-                    && view
-                        .instances_on(&NodeKey::new(Tenant::DEFAULT, &service.node()))?
-                        .is_empty()
-                {
-                    changes.push(Change::DeleteService(service.id.clone()));
-                }
-            }
+        let unused = match coverage {
+            Coverage::SomeItems if missing.is_empty() => return Ok(Vec::new()),
+            Coverage::SomeItems => Vec::new(),
+            Coverage::AllItems => self.unused(view, owner, &used)?,
+        };
+        let mut names = Names::new(directory, description(owner, ""), &unused);
+        let mut commands = names.separate(view, owner)?;
+
+        commands.extend(unused.into_iter().map(|id| Change::DeleteService(id).into()));
+        for namespace in new_namespaces.into_values() {
+            commands.push(Change::CreateNamespace(Box::new(namespace)).into());
         }
 
-        Ok(changes.into_iter().map(Command::from).collect())
+        // Of namesakes that appear at once, the largest is most likely the one in production.
+        missing.sort_by_key(|it| Reverse(it.tasks));
+        for Missing { namespace, service, .. } in missing {
+            let service = names.assign(&namespace, service);
+            commands.push(Change::CreateService(Box::new(service)).into());
+        }
+        Ok(commands)
     }
 
     /// Each service has a node of its own.
@@ -333,14 +361,9 @@ mod tests {
         let services = settings.join(&mut [item].into_iter());
         let owner = Owner::source("ecs", source);
         let reader = catalog.access().reader;
+        let random = [u8::try_from(reader.view().index().0).unwrap(); 32];
         let commands = settings
-            .prepare(
-                &reader.view(),
-                &owner,
-                &services,
-                Coverage::AllItems,
-                [source.as_bytes()[0]; 32],
-            )
+            .prepare(&reader.view(), &owner, &services, Coverage::AllItems, random)
             .unwrap();
         if !commands.is_empty() {
             catalog.write_as(owner.clone(), commands);
@@ -374,6 +397,128 @@ mod tests {
         assert_eq!(created, ["Old/a", "new/A", "new/b", "other/a"]);
         let view = catalog.access().reader.view();
         assert_eq!(view.cloud_map(Tenant::DEFAULT).unwrap().namespaces().count(), 4);
+    }
+
+    /// Each service as `NAMESPACE/SERVICE=NAME_IN_CONSUL`, sorted.
+    fn consul_names(catalog: &Arc<FakeCatalog>) -> Vec<String> {
+        let view = catalog.access().reader.view();
+        let directory = view.cloud_map(Tenant::DEFAULT).unwrap();
+
+        let mut all = Vec::new();
+        for service in directory.services() {
+            let namespace = directory.namespace(&service.namespace).unwrap();
+            all.push(format!("{}/{}={}", namespace.name, service.name, service.consul_name));
+
+            for row in directory.instances(&service.id) {
+                assert_eq!(row.service, service.consul_name);
+            }
+        }
+        all.sort();
+        all
+    }
+
+    /// Stores a service `web` under that plain name, with this many tasks of a source.
+    fn store_web(catalog: &Arc<FakeCatalog>, source: &str, namespace: &str, tasks: usize) {
+        let owner = Owner::source("ecs", source);
+        let SourceSet { settings, item } =
+            set(&[&format!("{namespace}/web")], Phase::Running, None);
+        let ServiceInstances { service: ServiceRef::Named(named), instances } = &item.services[0]
+        else {
+            unreachable!()
+        };
+
+        let namespace = new_namespace(&owner, &settings, named, [namespace.as_bytes()[0]; 32]);
+        let mut service = new_service(&owner, &settings, &namespace, named);
+        service.id = catalog::cloud_map::service_id(&namespace, "web");
+
+        let mut commands = vec![
+            Change::CreateNamespace(Box::new(namespace.clone())).into(),
+            Change::CreateService(Box::new(service.clone())).into(),
+            Command::EnsureNode(service.node()),
+        ];
+        for number in 0..tasks {
+            let task = CloudMapInstance { id: format!("t{number}").into(), ..instances[0].clone() };
+            commands.push(Command::PutInstance(Box::new(row(&service, &namespace, &task))));
+        }
+        catalog.write_as(owner, commands);
+    }
+
+    #[test]
+    fn a_stored_service_keeps_its_name_and_a_namesake_gets_its_namespace() {
+        let catalog = FakeCatalog::new(catalog::Acl::Off);
+        apply(&catalog, "a", &set(&["prod/web"], Phase::Running, None));
+        apply(&catalog, "a", &set(&["dev.local/Web", "prod/web"], Phase::Running, None));
+        apply(&catalog, "b", &set(&["qa/web", "qa/api"], Phase::Running, None));
+
+        let expected =
+            ["dev.local/Web=Web--dev-local", "prod/web=web", "qa/api=api", "qa/web=web--qa"];
+        assert_eq!(consul_names(&catalog), expected);
+    }
+
+    #[test]
+    fn namesakes_that_appear_at_once_get_the_same_names_in_any_order() {
+        for services in [["prod/web", "staging/web"], ["staging/web", "prod/web"]] {
+            let catalog = FakeCatalog::new(catalog::Acl::Off);
+            apply(&catalog, "a", &set(&services, Phase::Running, None));
+            assert_eq!(consul_names(&catalog), ["prod/web=web", "staging/web=web--staging"]);
+        }
+
+        let mut unequal = set(&["dev/web", "prod/web"], Phase::Running, None);
+        let tasks = &mut unequal.item.services[1].instances;
+        tasks.push(CloudMapInstance { id: "t2".into(), ..tasks[0].clone() });
+
+        let catalog = FakeCatalog::new(catalog::Acl::Off);
+        apply(&catalog, "a", &unequal);
+        assert_eq!(consul_names(&catalog), ["dev/web=web--dev", "prod/web=web"]);
+    }
+
+    #[test]
+    fn clusters_of_one_name_in_several_regions_are_kept_apart() {
+        let catalog = FakeCatalog::new(catalog::Acl::Off);
+        for region in ["x", "y", "z"] {
+            let mut set = set(&["prod/web"], Phase::Running, None);
+            set.settings.region = region.into();
+            apply(&catalog, region, &set);
+        }
+
+        let expected = ["prod/web=web", "prod/web=web--prod", "prod/web=web--prod--z"];
+        assert_eq!(consul_names(&catalog), expected);
+    }
+
+    #[test]
+    fn one_ecs_service_has_one_name_in_all_its_namespaces() {
+        let mut set = set(&["mesh/web", "prod/web"], Phase::Running, None);
+        for of in &mut set.item.services {
+            let ServiceRef::Named(named) = &mut of.service else { unreachable!() };
+            named.origin = "prod/service:web".into();
+        }
+
+        let catalog = FakeCatalog::new(catalog::Acl::Off);
+        apply(&catalog, "a", &set);
+        assert_eq!(consul_names(&catalog), ["mesh/web=web", "prod/web=web"]);
+    }
+
+    #[test]
+    fn stored_services_that_share_a_name_are_separated_with_their_instances() {
+        let catalog = FakeCatalog::new(catalog::Acl::Off);
+        store_web(&catalog, "a", "empty", 0);
+        store_web(&catalog, "a", "prod", 3);
+        store_web(&catalog, "a", "staging", 2);
+        store_web(&catalog, "b", "qa", 1);
+
+        // Each source renames only its own services.
+        apply(&catalog, "a", &set(&[], Phase::Running, None));
+        let of_b = "qa/web=web";
+        let expected = ["empty/web=web--empty", "prod/web=web", of_b, "staging/web=web--staging"];
+        assert_eq!(consul_names(&catalog), expected);
+
+        apply(&catalog, "b", &set(&[], Phase::Running, None));
+        assert_eq!(consul_names(&catalog)[1..3], ["prod/web=web", "qa/web=web--qa"]);
+
+        let view = catalog.access().reader.view();
+        let directory = view.cloud_map(Tenant::DEFAULT).unwrap();
+        let listed: u64 = directory.services().map(|it| directory.revision(&it.id).instances).sum();
+        assert_eq!(listed, 6);
     }
 
     #[test]

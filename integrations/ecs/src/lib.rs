@@ -4,8 +4,8 @@
 //! receive events. Only these need the cargo feature `ecs`.
 //!
 //! The rest is pure: `documents` and `events` are the input, `cluster` and `lookups` keep it, `task`, `labels`, `ports`
-//! and `mapping` interpret it, `instances` and `known` make the set, `cloud_map` turns it into commands and rows, and
-//! `schedule` decides what is read when.
+//! and `mapping` interpret it, `instances` and `known` make the set, `cloud_map` turns it into commands and rows,
+//! `namesakes` keeps the services of different clusters apart, and `schedule` decides what is read when.
 //!
 //! Decision 0021.
 
@@ -35,6 +35,7 @@ mod known;
 mod labels;
 mod lookups;
 mod mapping;
+mod namesakes;
 mod ports;
 #[cfg(feature = "ecs")]
 mod queue;

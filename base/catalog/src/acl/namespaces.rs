@@ -1,7 +1,7 @@
 //! What a token may do in Cloud Map if it is confined to some namespaces, as an access key is.
 //!
-//! Other tokens are judged by their rules for services. Those cannot tell namespaces apart, because services of the same
-//! name share one name in the catalog.
+//! Other tokens are judged by their rules for services. Those cannot tell namespaces apart, because a service's name in
+//! the catalog need not contain its namespace.
 //!
 //! Decision 0095.
 

@@ -38,7 +38,7 @@ pub fn merges<'r>(rows: impl Iterator<Item = &'r Instance>) -> Vec<Finding> {
             origins.iter().filter(|one| origins.iter().any(|other| one.collides(other))).collect();
         let advice = match merged.first()?.registry {
             first if merged.iter().all(|it| it.registry == first) => FindingKind::Merged.advice(),
-            _ => "put {namespace} into cloud_map.consul_name, and create the services again",
+            _ => "delete one of the services in Cloud Map and create it again, which gives it another name",
         };
         let names = merged
             .iter()

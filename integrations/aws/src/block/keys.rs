@@ -100,7 +100,8 @@ pub const EC2_INSTANCES: Key = Key::texts_by_name(
 );
 pub const CONSUL_NAME: Key = Key::text_or(
     "consul_name",
-    "the name that a new service has in Consul's API and DNS; `{namespace}` is its namespace with hyphens for dots",
+    "the name that a new service has in Consul's API and DNS; `{namespace}` is its namespace with hyphens for dots; \
+     `--{namespace}` is added if another namespace has the name",
     "{service}",
 );
 pub const CONSUL_NAMESPACE: Key = Key::text_or(

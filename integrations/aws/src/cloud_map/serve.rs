@@ -101,6 +101,11 @@ async fn respond(
     shapes::validate(call.endpoint.pattern, &input)?;
     let input = Input(&input);
 
+    let _naming = match call.endpoint.pattern {
+        "CreateService" => Some(api.naming.lock().await),
+        _ => None,
+    };
+
     let (view, age) = view(&*call.here().reader, freshness).await.map_err(Problem::from)?;
     let now = call.here().reader.now().max(view.time());
     let tenant = authorizer.tenant();

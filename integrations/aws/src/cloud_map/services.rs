@@ -6,12 +6,12 @@ use super::paging::{Filter, Page};
 use super::scope::{Response, Scope, Step, id_in, object, seconds, unless_empty};
 use crate::Settings;
 use crate::names::{PROTOCOLS, RECORD_TYPES, is_domain, name_of, named};
-use catalog::cloud_map::Change;
+use catalog::cloud_map::{Change, distinct_name};
 use model::cloud_map::{
     DnsConfig, HealthConfig, Namespace, NamespaceKind, Probe, ProbeProtocol, RecordType, Routing,
     Service,
 };
-use model::{Text, TextMap};
+use model::{ServiceName, Text, TextMap};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -48,11 +48,7 @@ pub fn create(scope: &Scope<'_>) -> Result<Step, Error> {
     let service = Service {
         namespace: namespace.id.clone(),
         name: name.into(),
-        consul_name: scope.permissions.name_in_catalog(
-            &namespace,
-            &scope.settings.consul_name,
-            name,
-        ),
+        consul_name: name_in_catalog(scope, &namespace, name),
         description: input.description(),
         dns: dns.is_present().then(|| DnsConfig { routing, records: records(dns) }),
         health,
@@ -61,6 +57,24 @@ pub fn create(scope: &Scope<'_>) -> Result<Step, Error> {
     };
     check(&namespace, &service)?;
     scope.write(&namespace, name, Change::CreateService(Box::new(service)), Response::Service)
+}
+
+/// The name in Consul's API of a new service, which no service of another namespace has.
+fn name_in_catalog(scope: &Scope<'_>, namespace: &Namespace, name: &str) -> ServiceName {
+    let permissions = scope.permissions;
+    let usual = permissions.name_in_catalog(namespace, &scope.settings.consul_name, name);
+
+    let is_taken = |name: &ServiceName| {
+        let mut others = scope.directory.services().filter(|it| it.namespace != namespace.id);
+        others.any(|other| other.consul_name.as_str().eq_ignore_ascii_case(name.as_str()))
+    };
+    let distinct = distinct_name(namespace, &usual, is_taken);
+
+    // An access key may use only the name with its namespace, which that namespace has in all regions.
+    if distinct != usual && permissions.is_confined() {
+        return permissions.name_in_catalog(namespace, distinct.as_str(), name);
+    }
+    distinct
 }
 
 /// The token under which a service is created whose `CreatorRequestId` has created another one.

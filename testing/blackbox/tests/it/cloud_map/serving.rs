@@ -86,6 +86,23 @@ fn its_instances_are_services_of_consul_and_can_be_drained() -> Result<()> {
 }
 
 #[test]
+fn namesakes_in_several_namespaces_are_different_services_of_consul() -> Result<()> {
+    let (server, mut api) = start("")?;
+
+    for (namespace, address) in [("prod.local", "10.0.0.1"), ("dev.local", "10.0.0.2")] {
+        let namespace = api.namespace("PrivateDns", namespace)?;
+        let web = api.service(&namespace, "web", json!({}))?;
+        api.register(&web, "a", at(address, 80))?;
+    }
+
+    for (name, address) in [("web", "10.0.0.1"), ("web--dev-local", "10.0.0.2")] {
+        let found = server.client().get_json(&format!("/v1/catalog/service/{name}"))?;
+        ensure!(found[0]["ServiceAddress"] == address && found[1].is_null(), "{name}: {found}");
+    }
+    Ok(())
+}
+
+#[test]
 #[ignore = "full tier: other programs"]
 fn haproxy_balances_over_its_healthy_instances() -> Result<()> {
     on_own_machine(TOOLS, || {

@@ -138,6 +138,26 @@ fn tags_families_and_service_connect_name_services() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
+fn a_namesake_from_another_cluster_gets_a_name_with_its_namespace() -> Result<()> {
+    let ecs = web(1)?;
+    let server = start(&ecs, r#"clusters = ["dev", "prod"]"#)?;
+    resolves(&server, "web.service.consul A", &["10.0.0.1"])?;
+
+    let mut account = ecs.account();
+    let cluster = json!(fakes::ecs::arn("cluster/dev"));
+    let mut namesake = account.services["web"].clone();
+    namesake["clusterArn"] = cluster.clone();
+    account.services.insert("web in dev".to_owned(), namesake);
+    account.task("web", "d1", "10.0.1.1")["clusterArn"] = cluster;
+    drop(account);
+
+    resolves(&server, "web.dev.local A", &["10.0.1.1"])?;
+    resolves(&server, "web--dev-local.service.consul A", &["10.0.1.1"])?;
+    resolves(&server, "web.service.consul A", &["10.0.0.1"])
+}
+
+#[test]
+#[ignore = "full tier: the AWS SDK"]
 fn a_service_is_pruned_with_its_ecs_service_unless_a_client_has_created_it() -> Result<()> {
     let ecs = web(0)?;
     let launch = with_cloud_map(Launch::dev(), r#"consul_name = "{service}-{namespace}""#);

@@ -6,9 +6,11 @@
 //! | `follow` | lists and watches each namespace, and the Nodes |
 //! | `convert`, `objects`, `endpoints` | keep only what is needed of an object |
 //! | `annotations`, `instances` | convert a Service with its slices |
+//! | `claims` | decides which namespace may use a name |
 //! | `known` | keeps the objects, and makes the set of all instances |
 
 mod annotations;
+mod claims;
 #[cfg(feature = "kubernetes")]
 mod convert;
 mod endpoints;

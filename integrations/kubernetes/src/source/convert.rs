@@ -43,6 +43,7 @@ pub fn service(given: core::Service) -> Service {
     let annotations = annotations
         .filter_map(|(key, value)| Some((key.strip_prefix(ANNOTATIONS)?.into(), Text::new(value))));
     let annotations = annotations.collect();
+    let created = given.metadata.creation_timestamp.as_ref().map_or(0, |time| time.0.as_second());
 
     let spec = given.spec.unwrap_or_default();
     let kind = match spec.type_.as_deref() {
@@ -69,6 +70,7 @@ pub fn service(given: core::Service) -> Service {
         prefers_v6: spec.ip_families.iter().flatten().next().is_some_and(|it| it == "IPv6"),
         annotations,
         is_exported,
+        created,
     }
 }
 

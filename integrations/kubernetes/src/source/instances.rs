@@ -9,13 +9,14 @@
 //! | ClusterIP, also headless | endpoint | the slice's |
 
 use super::annotations::{self, Annotated, Annotations, DefaultPort};
+use super::claims::Claim;
 use super::endpoints::EndpointRef;
 use super::objects::{Key, Kind, Node, Port, Service, Slice};
 use super::settings::{Config, NodeAddress};
 use crate::{ANNOTATIONS, Readiness};
 use model::{
-    Check, Instance, Locality, NamedPort, Phase, Registration, ServiceAddress, ServiceName, Status,
-    Text,
+    Check, Folded, Instance, Locality, NamedPort, Phase, Registration, ServiceAddress, ServiceName,
+    Status, Text,
 };
 use rutter_core::{Finding, Item, Listed};
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,6 +69,8 @@ pub struct Input<'i> {
     pub nodes: Option<&'i BTreeMap<Text, Node>>,
     /// The name that its instances have now. They keep it while the annotation is invalid.
     pub last_name: Option<ServiceName>,
+    /// The other namespace that has its name, if there is one.
+    pub rival: Option<&'i Text>,
 }
 
 /// The instances of a Service.
@@ -108,12 +111,39 @@ struct Builder<'i> {
     skipped: BTreeSet<&'static str>,
 }
 
+/// Whether the settings leave a Service out, whatever its annotations say.
+fn is_ignored(key: &Key, service: &Service, config: &Config) -> bool {
+    let is_denied = config.denied.iter().any(|it| it == key.namespace.as_str());
+    let is_internal = service.kind == Kind::ClusterIp && service.external_ips.is_empty();
+
+    service.is_exported || is_denied || (is_internal && !config.syncs_cluster_ip)
+}
+
+/// The name that a Service asks for. It asks for `last_name` again while its annotation is invalid.
+pub fn claim(
+    key: &Key,
+    service: &Service,
+    config: &Config,
+    last_name: Option<&Folded>,
+) -> Option<Claim> {
+    let annotations = annotations::read(service, config);
+    if is_ignored(key, service, config) || !annotations.is_synced {
+        return None;
+    }
+
+    let name = match requested_name(key, config, &annotations) {
+        Some(name) => name.fold(),
+        None => last_name?.clone(),
+    };
+    let is_derived = annotations.name == Annotated::Absent;
+    let may_share = config.shares_name(is_derived);
+    Some(Claim { name, is_derived, may_share, created: service.created })
+}
+
 /// The instances of a Service, with diagnostics for what is left out.
 pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
     let Input { key, service, .. } = input;
-    let is_denied = config.denied.iter().any(|it| it == key.namespace.as_str());
-    let is_internal = service.kind == Kind::ClusterIp && service.external_ips.is_empty();
-    if service.is_exported || is_denied || (is_internal && !config.syncs_cluster_ip) {
+    if is_ignored(key, service, config) {
         return Converted::default();
     }
 
@@ -127,17 +157,10 @@ pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
         converted.item.diagnostics.push(diagnostic("annotation is invalid", &what));
     }
 
-    let Some(name) = catalog_name(input, config, &annotations) else { return converted };
-    if !annotations.is_synced {
-        return converted;
-    }
+    let name = requested_name(key, config, &annotations).or_else(|| input.last_name.clone());
+    let Some(name) = name.filter(|_| annotations.is_synced) else { return converted };
 
-    // `service_names` does not restrict the names that end with the Service's own namespace.
-    let has_own_namespace = converted.is_derived && config.adds_namespace;
-    if !has_own_namespace && !config.allows_name(&key.namespace, name.as_str()) {
-        let why = format!(
-            "service_names does not give the name {name} to its namespace, so it is left out"
-        );
+    if let Some(why) = refusal(input, config, &name, converted.is_derived) {
         converted.item.diagnostics.push(diagnostic("name is not allowed", &why));
         return converted;
     }
@@ -172,18 +195,40 @@ pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
     converted
 }
 
-/// The name of a Service in the catalog. `None` if its annotation is invalid, and it has no earlier name to keep.
-fn catalog_name(
+/// Why a Service may not have this name, if that is so.
+fn refusal(
     input: &Input<'_>,
+    config: &Config,
+    name: &ServiceName,
+    is_derived: bool,
+) -> Option<String> {
+    if let Some(rival) = input.rival {
+        return Some(format!(
+            "the namespace {rival} serves the name {name}, so it is left out; choose another name \
+             with the annotation service-name, or give the name to both namespaces in service_names"
+        ));
+    }
+
+    // `service_names` does not restrict the names that end with the Service's own namespace.
+    let has_own_namespace = is_derived && config.adds_namespace;
+    if has_own_namespace || config.allows_name(&input.key.namespace, name.as_str()) {
+        return None;
+    }
+    Some(format!("service_names does not give the name {name} to its namespace, so it is left out"))
+}
+
+/// The name in the catalog that a Service asks for. `None` if its annotation is invalid.
+fn requested_name(
+    key: &Key,
     config: &Config,
     annotations: &Annotations<'_>,
 ) -> Option<ServiceName> {
-    let Key { namespace, name } = input.key;
+    let Key { namespace, name } = key;
     let prefix = &config.prefix;
 
     match annotations.name {
         Annotated::Valid(annotated) => Some(ServiceName::from(annotated)),
-        Annotated::Invalid => input.last_name.clone(),
+        Annotated::Invalid => None,
         Annotated::Absent if config.adds_namespace => {
             Some(ServiceName::new(format!("{prefix}{name}-{namespace}")))
         }

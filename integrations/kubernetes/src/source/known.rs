@@ -8,6 +8,7 @@
 //! If a Service is merely absent from a new list, the list may come from the wrong cluster. Its instances are then left
 //! to the *loss guard*, which holds back the removal of many instances at once.
 
+use super::claims::Claims;
 use super::instances::{self, CheckResult, Converted, Input, listed};
 use super::objects::{Key, Node, Objects, Service, Slice};
 use super::settings::{Config, Part};
@@ -94,6 +95,7 @@ pub struct Known {
     earlier: BTreeMap<Key, Vec<Arc<Row<Instance>>>>,
     /// Each catalog name that is derived from a Service's name, paired with that Service. It is used to find collisions.
     derived: BTreeSet<(Folded, Key)>,
+    claims: Claims,
     /// The Services to convert again.
     changed: BTreeMap<Key, Cause>,
     recent: Recent,
@@ -105,10 +107,17 @@ impl Known {
     pub fn new(config: Config, earlier: Vec<Arc<Row<Instance>>>) -> Known {
         let parts = config.parts.iter().map(|part| (part.clone(), Progress::default())).collect();
 
-        let mut by_service = BTreeMap::<_, Vec<_>>::new();
+        let mut by_service = BTreeMap::<Key, Vec<Arc<Row<Instance>>>>::new();
         for row in earlier {
             let key = Key::in_id(row.id.as_str()).unwrap_or_default();
             by_service.entry(key).or_default().push(row);
+        }
+
+        let mut claims = Claims::default();
+        for (key, rows) in &by_service {
+            if let Some(row) = rows.first() {
+                claims.served(key, row.service.fold());
+            }
         }
 
         Known {
@@ -121,6 +130,7 @@ impl Known {
             on_nodes: BTreeSet::new(),
             earlier: by_service,
             derived: BTreeSet::new(),
+            claims,
             changed: BTreeMap::new(),
             recent: Recent::default(),
             set: Set::default(),
@@ -233,6 +243,7 @@ impl Known {
     /// The set after all updates; `None` until each part was read or has failed.
     pub fn set(&mut self, now: Duration) -> Option<Set> {
         self.update_staleness(now);
+        self.update_claims();
 
         self.recent = Recent::default();
         self.set.ended.expire(now);
@@ -260,6 +271,24 @@ impl Known {
         });
         self.set.parts = parts.collect();
         Some(self.set.clone())
+    }
+
+    /// Records the names that the changed Services ask for, and marks those as changed that gain or lose a name.
+    fn update_claims(&mut self) {
+        for key in self.changed.keys() {
+            // The name of a Service stays reserved until its namespace is read.
+            if !self.is_read(&self.config.part_of(&key.namespace)) {
+                continue;
+            }
+
+            let last_name = self.claims.name_of(key);
+            let service = self.services.get(key);
+            let claim = service.and_then(|it| instances::claim(key, it, &self.config, last_name));
+            self.claims.put(key, claim);
+        }
+
+        let affected = self.claims.decide();
+        self.mark_changed(affected);
     }
 
     /// Marks all Services of a part as changed when that part becomes stale, or is no longer stale.
@@ -393,14 +422,16 @@ impl Known {
         let slices: Box<[_]> =
             names.map(|(_, name)| Arc::clone(&self.slices[&key.beside(name)])).collect();
 
+        let rival = self.claims.rival(key).cloned();
         let key = key.clone();
         let service = Arc::clone(service);
         let config = Arc::clone(&self.config);
         move |nodes| {
             let slices = slices.iter().map(Arc::as_ref).collect();
             let last_name = last_name.clone();
+            let rival = rival.as_ref();
             instances::convert(
-                &Input { key: &key, service: &service, slices, nodes, last_name },
+                &Input { key: &key, service: &service, slices, nodes, last_name, rival },
                 &config,
             )
         }

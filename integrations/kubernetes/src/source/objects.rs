@@ -26,6 +26,8 @@ pub struct Service {
     pub annotations: Vec<(Text, Text)>,
     /// Whether a sink has written it, ours or that of consul-k8s.
     pub is_exported: bool,
+    /// When it was created, in seconds of Unix time.
+    pub created: i64,
 }
 
 /// The type of a Service.

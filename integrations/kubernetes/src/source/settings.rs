@@ -37,7 +37,8 @@ const PREFIX: Key = Key::text_or("prefix", "the start of the names of services",
 const ADD_NAMESPACE: Key = Key::truth("add_namespace", "whether they end with `-NAMESPACE`", true);
 const SERVICE_NAMES: Key = Key::texts_by_name(
     "service_names",
-    "for each namespace, or `*` for all, the names that its Services may take; `*` at the end of a name matches any rest",
+    "for each namespace, or `*` for all, the names that its Services may take; `*` at the end of a name matches any rest; \
+     if it is not set, any name that no other namespace serves",
 );
 const TAG: Key = Key::text_or("tag", "the tag of all instances; empty for none", "k8s");
 const NODE: Key = Key::text_or("node", "the node of all instances", "k8s-sync");
@@ -117,7 +118,7 @@ pub struct Config {
     pub node_address: NodeAddress,
     pub prefix: String,
     pub adds_namespace: bool,
-    /// The patterns of the names that each namespace may use. Without any, all names are allowed.
+    /// The patterns of the names that each namespace may use. Without any, a name belongs to the namespace that serves it.
     service_names: BTreeMap<String, Vec<String>>,
     pub tag: Text,
     pub node: NodeName,
@@ -182,6 +183,11 @@ impl Config {
             Some(start) => name.starts_with(start),
             None => name == *pattern,
         })
+    }
+
+    /// Whether the user has chosen that a Service with an allowed name may share it with other namespaces.
+    pub fn shares_name(&self, is_derived: bool) -> bool {
+        !self.service_names.is_empty() || (is_derived && !self.adds_namespace)
     }
 
     /// The part through which a namespace is read.

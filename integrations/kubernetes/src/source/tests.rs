@@ -405,6 +405,100 @@ fn a_namespace_may_take_only_the_names_that_it_is_given() {
     );
 }
 
+/// A Service with one Pod. `name` is its annotation, if it is not empty.
+#[derive(Clone, Copy)]
+struct Claimant {
+    key: &'static str,
+    name: &'static str,
+    created: i64,
+}
+
+const BANK: Claimant = Claimant { key: "bank/pay", name: "pay", created: 2 };
+const OLD_LAB: Claimant = Claimant { key: "lab/x", name: "PAY", created: 1 };
+const NEW_LAB: Claimant = Claimant { created: 3, ..OLD_LAB };
+
+fn claiming(all: &[Claimant]) -> Update {
+    let mut objects = Objects::default();
+    for Claimant { key, name, created } in all {
+        let (namespace, own_name) = key.split_once('/').unwrap();
+        let key = Key { namespace: namespace.into(), name: own_name.into() };
+        let annotations = [("service-name", *name)];
+        let annotations = if name.is_empty() { &[][..] } else { &annotations };
+
+        objects.slices.insert(key.clone(), Slice { service: own_name.into(), ..one_pod() });
+        objects.services.insert(key, Service { created: *created, ..service(annotations) });
+    }
+    Update::Listed(objects)
+}
+
+/// The Services that have instances.
+fn served(set: &Set) -> Vec<String> {
+    let keys = rows(set).into_iter().map(|row| Key::in_id(row.id.as_str()).unwrap().to_string());
+    keys.collect()
+}
+
+#[test]
+fn a_name_stays_with_the_namespace_that_serves_it_also_after_a_restart() {
+    let mut known = Known::new(read("").0, Vec::new());
+    after(&mut known, ALL, claiming(&[BANK]));
+
+    let set = after(&mut known, ALL, claiming(&[BANK, OLD_LAB]));
+    assert_eq!(served(&set), ["bank/pay"]);
+    let refusal = &set.diagnostics()[0].detail;
+    assert!(refusal.contains("lab/x: the namespace bank serves the name PAY"), "{refusal}");
+
+    let mut restarted = Known::new(read("").0, rows(&set));
+    assert_eq!(served(&after(&mut restarted, ALL, claiming(&[BANK, OLD_LAB]))), ["bank/pay"]);
+
+    // The name is free once its last Service is gone.
+    let set = after(&mut restarted, ALL, claiming(&[OLD_LAB]));
+    assert_eq!((served(&set), set.diagnostics().len()), (vec!["lab/x".to_owned()], 0));
+}
+
+#[test]
+fn only_the_settings_let_two_namespaces_share_a_name() {
+    let derived = Claimant { name: "", ..BANK };
+    let hyphens = ["a-b/c", "b/c-a"].map(|key| Claimant { key, name: "", created: 1 });
+
+    for (block, all, expected) in [
+        ("", [BANK, NEW_LAB], &["bank/pay"][..]),
+        ("", [BANK, Claimant { key: "bank/v2", ..BANK }], &["bank/pay", "bank/v2"]),
+        ("", [derived, Claimant { name: "pay-bank", ..OLD_LAB }], &["bank/pay"]),
+        ("", hyphens, &["a-b/c"]),
+        ("add_namespace = false", [derived, OLD_LAB], &["bank/pay"]),
+        (r#"service_names = { "*" = ["pay"] }"#, [BANK, NEW_LAB], &["bank/pay", "lab/x"]),
+    ] {
+        let set = after(&mut Known::new(read(block).0, Vec::new()), ALL, claiming(&all));
+        assert_eq!(served(&set), expected, "{block}");
+    }
+}
+
+#[test]
+fn a_name_stays_reserved_while_its_namespace_is_unread() {
+    let earlier = rows(&after(&mut Known::new(read("").0, Vec::new()), ALL, claiming(&[BANK])));
+    let mut known = Known::new(read(r#"namespaces = ["bank", "lab"]"#).0, earlier);
+    let [bank, lab] = ["bank", "lab"].map(|name| Part::Namespace(name.into()));
+
+    known.update(&bank, Update::Failed("403".into()), START);
+    assert_eq!(served(&after(&mut known, &lab, claiming(&[OLD_LAB]))), [""; 0]);
+    assert_eq!(served(&after(&mut known, &bank, claiming(&[BANK]))), ["bank/pay"]);
+}
+
+#[test]
+fn of_two_namespaces_that_both_served_a_name_the_older_service_keeps_it() {
+    let mut sharing = Known::new(read(r#"service_names = { "*" = ["*"] }"#).0, Vec::new());
+    let earlier = rows(&after(&mut sharing, ALL, claiming(&[BANK, NEW_LAB])));
+
+    let mut known = Known::new(read(r#"namespaces = ["bank", "lab"]"#).0, earlier);
+    let [bank, lab] = ["bank", "lab"].map(|name| Part::Namespace(name.into()));
+    known.update(&lab, claiming(&[NEW_LAB]), START);
+    assert!(known.set(START).is_none());
+
+    let set = after(&mut known, &bank, claiming(&[BANK]));
+    assert_eq!(served(&set), ["bank/pay"]);
+    assert!(set.ended.contains(&"k:lab:x:a".into()));
+}
+
 proptest! {
     #[test]
     fn events_in_any_order_give_the_set_of_a_list(steps in prop::collection::vec((0..5_usize, 0..2_usize, prop::option::of(0..8_u8)), 0..30)) {

@@ -1,4 +1,5 @@
 # Three servers that read the Services of their own cluster: docs/manual/kubernetes.md.
+# New servers start only with one of the components: `tls` secures them, and `open` says that you trust every Pod.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: rutter

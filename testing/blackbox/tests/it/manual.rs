@@ -75,6 +75,7 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("kubernetes.md", "kubectl exec", By("a_release_keeps_cluster_ips")),
     ("kubernetes.md", "token()", By("a_release_of_agents_connects")),
     ("kubernetes.md", "# values.yaml with external", By("a_release_of_agents_connects")),
+    ("kubernetes.md", "rutter tls ca create", By("the_manifests_of_the_manual_refuse")),
     ("kubernetes.md", "kubectl create secret", By("the_manifests_give_servers")),
     ("kubernetes.md", "components:", By("the_manifests_give_servers")),
     ("kubernetes.md", "kubectl create clusterrolebinding", By("a_pod_logs_in_with_the_token")),

@@ -45,7 +45,7 @@ fn upgrade(cluster: &ControlPlane, flags: &str) -> Result<String> {
 }
 
 /// The fenced block of the manual that begins with this text.
-fn block_of_manual(start: &str) -> Result<String> {
+pub(super) fn block_of_manual(start: &str) -> Result<String> {
     let page = fs::read_to_string(workspace().join("docs/manual/kubernetes.md"))?;
     let mut blocks = page.split("```").filter_map(|block| Some(block.split_once('\n')?.1));
 

@@ -1,5 +1,7 @@
 //! The manifests of `packaging/kubernetes` on a [`Node`], and the logins of Pods.
 
+use super::chart::block_of_manual;
+use super::container::secret;
 use super::node::{Node, SERVERS, TOOLS, finish};
 use super::*;
 use anyhow::Context;
@@ -7,6 +9,7 @@ use blackbox::binary::workspace;
 use blackbox::commands::Cli;
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
+use blackbox::tools::printed;
 use serde_json::json;
 
 const WEB: &str = "web-default.service.consul";
@@ -39,6 +42,53 @@ fn the_manifests_give_servers_that_return_and_can_be_secured() -> Result<()> {
     })
 }
 
+#[test]
+#[ignore = "full tier: other programs"]
+fn the_manifests_of_the_manual_refuse_requests_without_a_token() -> Result<()> {
+    programs();
+    on_own_machine(TOOLS, || {
+        Node::with(|node| {
+            let script = block_of_manual("rutter tls ca create")?;
+            let mut shell = node.cluster.command("sh");
+            shell.args(["-ec", &format!("rutter() {{ \"$RUTTER_BIN\" \"$@\"; }}\n{script}")]);
+            printed(shell)?;
+
+            link_manifests(&node.cluster)?;
+            apply(&node.cluster, "components: [manifests/tls]")?;
+            run_pods(&node.cluster, "web", &[1])?;
+            node.start_dns()?;
+            node.roll_out()?;
+            node.every_query_resolves(WEB, "10.1.0.1")?;
+
+            let status = node.exec(SERVERS[0], "rutter kv put owner operator")?;
+            blackbox::expect::contains(&status, &["Success"])?;
+
+            let authority = node.cluster.file("consul-agent-ca.pem").display().to_string();
+            let server = format!("::{}:", node.address(SERVERS[0])?);
+            let pod = node.host(Ipv4Addr::new(10, 0, 77, 60))?;
+            let write = |token: &str| {
+                let header = format!("X-Consul-Token: {token}");
+                let url = "https://rutter.rutter.svc:8500/v1/kv/owner";
+                let flags = ["--cacert", &authority, "--connect-to", &server, "-H", &header];
+                pod.curl(&[&flags[..], &["-XPUT", url]].concat())
+            };
+
+            let secrets = secret(&node.cluster, "rutter-secrets")?;
+            write(&secrets["management-token"])?;
+            for token in ["", &secrets["dns-token"]] {
+                let refusal = write(token).err().context("the key was written")?;
+                blackbox::expect::contains(&format!("{refusal:#}"), &["403"])?;
+            }
+            Ok(())
+        })
+    })
+}
+
+fn link_manifests(cluster: &ControlPlane) -> Result<()> {
+    let manifests = workspace().join("packaging/kubernetes");
+    Ok(std::os::unix::fs::symlink(manifests, cluster.file("manifests"))?)
+}
+
 fn apply(cluster: &ControlPlane, more: &str) -> Result<()> {
     std::fs::write(cluster.file("kustomization.yaml"), format!("{KUSTOMIZATION}{more}"))?;
     cluster.kubectl("apply --warnings-as-errors -k .").map(drop)
@@ -46,11 +96,8 @@ fn apply(cluster: &ControlPlane, more: &str) -> Result<()> {
 
 fn install(node: &mut Node) -> Result<()> {
     let cluster = &node.cluster;
-    std::os::unix::fs::symlink(
-        workspace().join("packaging/kubernetes"),
-        cluster.file("manifests"),
-    )?;
-    apply(cluster, "")?;
+    link_manifests(cluster)?;
+    apply(cluster, "components: [manifests/open]")?;
     cluster.kubectl("apply -n default -f manifests/sink-access.yaml")?;
     run_pods(cluster, "web", &[1])?;
 
@@ -129,6 +176,7 @@ fn an_agent_joins_by_pods(node: &mut Node) -> Result<()> {
         "image": "rutter",
         "command": ["/bin/rutter", "agent"],
         "args": ["-node=joiner", "-data-dir=/data", "-retry-interval=500ms", entry],
+        "env": [{ "name": "RUTTER_INSECURE", "value": "1" }],
         "volumeMounts": [{ "name": "data", "mountPath": "/data" }],
     });
     let spec = json!({ "serviceAccountName": "rutter", "volumes": [{ "name": "data" }] });

@@ -361,7 +361,7 @@ mod tests {
         let services = settings.join(&mut [item].into_iter());
         let owner = Owner::source("ecs", source);
         let reader = catalog.access().reader;
-        let random = [u8::try_from(reader.view().index().0).unwrap(); 32];
+        let random = [u8::try_from(100 + reader.view().index().0).unwrap(); 32];
         let commands = settings
             .prepare(&reader.view(), &owner, &services, Coverage::AllItems, random)
             .unwrap();

@@ -177,7 +177,7 @@ fn every_key_of_dns_config_is_accepted() {
     check(stale, max_stale, Some(0));
     check(r#"{"dns_config": {"max_stale": "5s"}}"#, max_stale, Some(5));
     check(r#"{"dns_config": {"allow_stale": true}}"#, max_stale, None);
-    let all = r#"{"dns_config": {"a_record_limit": 2, "enable_truncate": true, "only_passing": true,
+    let all = r#"{"dns_config": {"a_record_limit": 2, "enable_truncate": false, "only_passing": true,
         "udp_answer_limit": 5, "enable_additional_node_meta_txt": false, "node_ttl": "1s",
         "soa": {"refresh": 1, "retry": 2, "expire": 3, "min_ttl": 4}}}"#;
     check(
@@ -188,7 +188,7 @@ fn every_key_of_dns_config_is_accepted() {
             let limits = (dns.a_record_limit, dns.udp_answer_limit);
             (limits, dns.enable_truncate, dns.enable_additional_node_meta_txt, soa)
         },
-        ((2, 5), true, false, [1, 2, 3, 4]),
+        ((2, 5), false, false, [1, 2, 3, 4]),
     );
     for (text, reason) in [
         (r#"{"dns_config": {"a_record_limit": -1}}"#, "a_record_limit cannot be -1. Must be"),

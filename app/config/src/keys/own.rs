@@ -17,7 +17,7 @@ pub const DISK_RESERVE_BYTES: Key = Key::whole(
 /// Which later instances a drain covers.
 pub const DRAIN_SCOPE: Key = Key::text_or(
     "drain_scope",
-    "[which later instances a drain covers](deployments.md#how-long-a-drain-lasts): `registration`, `program` or `service`; if it is empty, a server uses `program`, and a client agent follows its server",
+    "[which later instances a drain covers](deployments.md#how-long-a-drain-lasts): `registration`, `program` or `service`; if it is empty, a server uses `service`, and a client agent follows its server",
     "",
 );
 

@@ -12,9 +12,9 @@ pub enum Scope {
     /// It ends when its instance is deregistered.
     Registration,
     /// It follows a program that returns under the same id, or under an id with another port or UUID at its end.
-    #[default]
     Program,
     /// It covers every later instance of the service on that machine.
+    #[default]
     Service,
 }
 

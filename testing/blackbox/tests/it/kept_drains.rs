@@ -44,7 +44,7 @@ fn play_at_an_agent(configuration: &str, script: &str) -> Result<()> {
 #[test]
 fn a_drain_keeps_what_the_operator_selected() -> Result<()> {
     play_at_an_agent(
-        r#"drain_scope = """#,
+        r#"drain_scope = "program""#,
         "services register -name=web -id=web-81 -port=81        | 0
          drain web@a1 -force -reason=disk                       | 0
          services deregister -id=web-81                         | 0
@@ -70,6 +70,17 @@ fn a_drain_keeps_what_the_operator_selected() -> Result<()> {
 
          drain web@a1 -force -scope=service                     | 0
          services register -name=web -id=v4 -port=85            | 0 | an earlier drain withholds v4",
+    )
+}
+
+#[test]
+fn by_default_a_drained_machine_gets_no_traffic_for_a_new_instance() -> Result<()> {
+    play_at_an_agent(
+        "",
+        "services register -name=web -id=v1 -port=81 | 0
+         drain web@a1 -force                         | 0
+         services register -name=web -id=v2 -port=82 | 0 | an earlier drain withholds v2
+         services find web                           | 2 | no healthy instance",
     )
 }
 

@@ -233,10 +233,14 @@ pub fn with_program<T>(program: PathBuf, start: impl FnOnce() -> T) -> T {
 
 /// A command that runs the measured program.
 pub fn program() -> Result<Command> {
-    if let Some(other) = OTHER_PROGRAM.with_borrow(Clone::clone) {
-        return Ok(Command::new(other));
-    }
-    std::env::var_os("RUTTER_BIN").map(Command::new).context("RUTTER_BIN names no binary")
+    let mut command = match OTHER_PROGRAM.with_borrow(Clone::clone) {
+        Some(other) => Command::new(other),
+        None => Command::new(std::env::var_os("RUTTER_BIN").context("RUTTER_BIN names no binary")?),
+    };
+
+    // The peers run without secrets too.
+    command.env("RUTTER_INSECURE", "1");
+    Ok(command)
 }
 
 fn has_leader(port: u16) -> Result<bool> {

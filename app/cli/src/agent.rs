@@ -1,9 +1,12 @@
 //! `rutter agent`: Consul's flags, which override the configuration files.
 
 use super::entrypoint;
+use super::flags::variable;
 use super::key_flags::KeyFlags;
 use super::stateful_set;
+use anyhow::Context;
 use clap::Args;
+use config::exposure::VARIABLE;
 use config::{Format, Inputs, Raw};
 use server::wiring;
 use std::path::PathBuf;
@@ -11,7 +14,7 @@ use std::path::PathBuf;
 /// Flags of `rutter agent`; each overrides the configuration key of the same meaning.
 #[derive(Args, Clone, Default)]
 #[command(
-    after_help = "Examples:\n  $ rutter agent -dev\n  $ rutter agent -server -bootstrap-expect=1 -data-dir=/var/lib/rutter -config-file=/etc/rutter/agent.hcl\n  $ rutter agent -server -data-dir=/var/lib/rutter -retry-join=10.0.0.1\n  $ rutter agent -data-dir=/var/lib/rutter -retry-join=10.0.0.1\n\n\
+    after_help = "Examples:\n  $ rutter agent -dev\n  $ rutter agent -server -bootstrap-expect=1 -data-dir=/var/lib/rutter -config-file=/etc/rutter/agent.hcl\n  $ rutter agent -server -data-dir=/var/lib/rutter -retry-join=10.0.0.1 -config-dir=/etc/rutter\n  $ rutter agent -data-dir=/var/lib/rutter -retry-join=10.0.0.1 -insecure\n\n\
                   With the block cloud_map, the AWS CLI and SDKs find the agent after:\n  \
                   export AWS_ENDPOINT_URL_SERVICEDISCOVERY=http://127.0.0.1:8550\n  \
                   export AWS_ENDPOINT_URL_ROUTE_53=http://127.0.0.1:8550\n  \
@@ -21,6 +24,9 @@ pub struct AgentFlags {
     /// Run an in-memory server on loopback; no data is stored
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     dev: Option<bool>,
+    /// Start even if other machines can join this agent, or use its API, without a secret (RUTTER_INSECURE)
+    #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
+    insecure: Option<bool>,
     /// Run as a server, which stores the replicated log; otherwise as a client agent
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     server: Option<bool>,
@@ -146,6 +152,7 @@ pub fn run(flags: AgentFlags, invoked_as: &str, commit: &str) -> anyhow::Result<
     let is_in_image = flags.is_in_image;
     let setup_dir = flags.setup_dir.clone();
     let mut inputs = flags.into_inputs();
+    inputs.insecure = allows_open_agent(invoked_as, variable(VARIABLE).as_deref())?;
     if is_in_image {
         entrypoint::prepare(&mut inputs)?;
     }
@@ -171,6 +178,16 @@ pub fn run(flags: AgentFlags, invoked_as: &str, commit: &str) -> anyhow::Result<
     })
 }
 
+/// Whether the program's name, or this value of `RUTTER_INSECURE`, allows an agent that is open to its network.
+///
+/// Consul's agent is open by default, and its tutorials and scripts rely on that.
+pub(super) fn allows_open_agent(invoked_as: &str, variable: Option<&str>) -> anyhow::Result<bool> {
+    match variable {
+        None | Some("") => Ok(invoked_as == "consul"),
+        Some(text) => super::go_bool(text).with_context(|| format!("{VARIABLE} must be 1 or 0")),
+    }
+}
+
 /// Adds what to type to Consul's message for an agent that is neither in memory nor has a data directory.
 fn with_first_steps(error: anyhow::Error, invoked_as: &str) -> anyhow::Error {
     if !error.downcast_ref::<config::Invalid>().is_some_and(|invalid| invalid.lacks_data_dir) {
@@ -180,10 +197,10 @@ fn with_first_steps(error: anyhow::Error, invoked_as: &str) -> anyhow::Error {
     let name = if invoked_as == "consul" { "consul" } else { "rutter" };
     anyhow::anyhow!(
         "{error:#}\n\nThe agent was not started. It needs a directory for its data; run one of these:\n\n  \
-         {name} dev                                                  # a trial in memory\n  \
-         {name} agent -server -bootstrap-expect=1 -data-dir=./data   # a single server\n  \
-         {name} agent -retry-join=ADDRESS -data-dir=./data           # an agent of a cluster\n  \
-         {name} agent -config-dir=/etc/rutter                        # with data_dir in a file\n\n\
+         {name} dev                             # a trial in memory\n  \
+         {name} init                            # the first server of a secured cluster\n  \
+         {name} join INVITATION                 # a further machine of that cluster\n  \
+         {name} agent -config-dir=/etc/rutter   # with data_dir in a file\n\n\
          `{name} agent -h` lists all flags."
     )
 }
@@ -204,6 +221,7 @@ impl AgentFlags {
                 .iter()
                 .cloned()
                 .chain(self.syslog.map(|is| format!("enable_syslog = {is}")))
+                .chain(self.insecure.map(|is| format!("insecure = {is}")))
                 .collect(),
             other_flags: self.key_flags.tree(),
             dev: self.dev(),

@@ -5,6 +5,7 @@
 
 mod guesses;
 mod json;
+mod retired;
 #[cfg(test)]
 mod tests;
 mod undo;
@@ -28,6 +29,7 @@ fn extend_below(parent: &str, command: Command) -> Command {
     let command = json::extend(path, command);
     let command = undo::extend(path, command);
     let command = wait::extend(path, command);
+    let command = retired::extend(path, command);
     let command = guesses::with_synonyms(command);
 
     command.mut_subcommands(|below| extend_below(path, below))

@@ -74,33 +74,40 @@ pub(super) fn resolve(
         initial_management: secret(&mut values, "initial_management"),
         initial_tokens: initial_tokens::resolve(keys, &mut values.diagnostics),
         tokens: TokenUse::ALL.map(|one| secret(&mut values, one.names()[0]).unwrap_or_default()),
-        audit: crate::audit::resolve(keys, warnings),
+        audit: crate::audit::resolve(keys, &mut diagnostics, warnings),
     };
 
-    match enabled {
-        Some(true) => diagnostics.append(&mut values.diagnostics),
-        Some(false) => {}
-        None => {
-            diagnostics.extend(keys_that_expect_acls(&values));
-            warn_of_missing_switch(&values, warnings);
-        }
+    for token in &resolved.initial_tokens {
+        values.diagnostics.extend(token.near_miss());
     }
 
-    // Without `enabled`, a wrong value is no error. It still matters, because the node enforces the leader's ACLs.
+    // Without `enabled`, the values still matter, because the node enforces the leader's ACLs.
+    if enabled != Some(false) {
+        diagnostics.append(&mut values.diagnostics);
+    }
+    if enabled.is_none() {
+        diagnostics.extend(keys_that_expect_acls(&values));
+    }
+
     values.tolerate_from(0);
     warnings.append(&mut values.warnings);
-    for token in &resolved.initial_tokens {
-        warnings.extend(token.warning());
-    }
     (resolved, diagnostics)
 }
 
 /// An error for each key that suggests that the operator has only forgotten `acl.enabled`.
 fn keys_that_expect_acls(values: &Values<'_>) -> Vec<String> {
+    const PATHS: [&str; 4] = [
+        "acl.default_policy",
+        "acl.tokens.initial_management",
+        "acl.initial_token",
+        "acl.enable_key_list_policy",
+    ];
+
     let mut diagnostics = Vec::new();
-    for path in ["acl.default_policy", "acl.tokens.initial_management"] {
+    for path in PATHS {
         if let Some(Setting { key, place, tree }) = values.find(path)
-            && !matches!(scalar(tree).as_deref(), Some("" | "allow"))
+            && !is_off(tree)
+            && scalar(tree).as_deref() != Some("allow")
         {
             diagnostics.push(format!(
                 "{place}: {key} protects nothing without acl.enabled; set that to true or false"
@@ -108,19 +115,6 @@ fn keys_that_expect_acls(values: &Values<'_>) -> Vec<String> {
         }
     }
     diagnostics
-}
-
-/// Warns of further keys that suggest a forgotten `acl.enabled`, with which released versions start.
-fn warn_of_missing_switch(values: &Values<'_>, warnings: &mut Vec<String>) {
-    for path in ["acl.initial_token", "acl.enable_key_list_policy"] {
-        if let Some(Setting { key, place, tree }) = values.find(path)
-            && !is_off(tree)
-        {
-            warnings.push(format!(
-                "{place}: {key} protects nothing without acl.enabled; set that to true or false"
-            ));
-        }
-    }
 }
 
 fn secret(values: &mut Values<'_>, name: &str) -> Option<Secret> {

@@ -1,6 +1,6 @@
 //! The block `audit { enabled = true sink "NAME" { path = … } }`. Repeated blocks are merged key by key.
 //!
-//! Released versions accept anything within it, so whatever is wrong only causes a warning.
+//! A mistake in it would leave the audit log empty or incomplete, so it is an error unless the block is disabled.
 //!
 //! Source: Consul, "Audit logging".
 
@@ -33,9 +33,6 @@ pub struct AuditFile {
     pub path: PathBuf,
     /// When a new file begins.
     pub rotation: Rotation,
-    /// Whether the agent must not start without it. Released versions read only the last block, so they start without
-    /// a file that an earlier block contributes to.
-    pub is_required: bool,
 }
 
 /// A sink as the blocks so far define it. A limit of zero counts as unset.
@@ -48,30 +45,34 @@ struct Sink {
     rotate_max_files: Option<usize>,
 }
 
-/// Returns the files to write, and adds the warnings.
-pub(super) fn resolve(keys: &[Setting], warnings: &mut Vec<String>) -> Vec<AuditFile> {
-    let blocks = Vec::from_iter(keys.iter().filter(|setting| setting.key == "audit"));
-    let of_last_block = merge(blocks.last().copied().as_slice(), &mut Vec::new());
+/// Returns the files to write, and adds the errors and warnings.
+pub(super) fn resolve(
+    keys: &[Setting],
+    errors: &mut Vec<String>,
+    warnings: &mut Vec<String>,
+) -> Vec<AuditFile> {
+    let mut reader = Reader::default();
+    for block in keys.iter().filter(|setting| setting.key == "audit") {
+        reader.read_block(block);
+    }
+    let files = reader.files();
 
-    let mut files = merge(&blocks, warnings);
-    for file in &mut files {
-        file.is_required = of_last_block.iter().any(|required| required.path == file.path);
+    warnings.append(&mut reader.warnings);
+    if reader.is_enabled == Some(false) {
+        warnings.append(&mut reader.mistakes);
+    } else {
+        errors.append(&mut reader.mistakes);
     }
     files
 }
 
-fn merge(blocks: &[&Setting], warnings: &mut Vec<String>) -> Vec<AuditFile> {
-    let mut reader = Reader { place: "", warnings, is_enabled: None, sinks: Vec::new() };
-    for block in blocks {
-        reader.read_block(block);
-    }
-    reader.finish()
-}
-
+#[derive(Default)]
 struct Reader<'r> {
     /// The position of the latest block.
     place: &'r str,
-    warnings: &'r mut Vec<String>,
+    mistakes: Vec<String>,
+    /// About values that Consul takes, and that change nothing here.
+    warnings: Vec<String>,
     is_enabled: Option<bool>,
     sinks: Vec<Sink>,
 }
@@ -95,7 +96,7 @@ impl<'r> Reader<'r> {
                     }
                 }
                 "rpc_enabled" => self.expect_fixed("audit", member, "false"),
-                _ => self.warn(&unknown_key("audit", &member.key, KEYS.into_iter())),
+                _ => self.report(&unknown_key("audit", &member.key, KEYS.into_iter())),
             }
         }
         self.sinks.append(&mut sinks);
@@ -129,15 +130,15 @@ impl<'r> Reader<'r> {
                 "delivery_guarantee" => self.expect_fixed(block, member, "best-effort"),
                 "mode" => self.expect_fixed(block, member, "0600"),
                 "name" => {}
-                _ => self.warn(&unknown_key(block, &member.key, KEYS_OF_SINK.into_iter())),
+                _ => self.report(&unknown_key(block, &member.key, KEYS_OF_SINK.into_iter())),
             }
         }
         sink
     }
 
-    fn finish(mut self) -> Vec<AuditFile> {
+    fn files(&mut self) -> Vec<AuditFile> {
         if self.is_enabled.is_none() && !self.sinks.is_empty() {
-            self.warn("audit records nothing without audit.enabled; set that to true or false");
+            self.report("audit records nothing without audit.enabled; set that to true or false");
         }
         if self.is_enabled != Some(true) {
             return Vec::new();
@@ -146,7 +147,10 @@ impl<'r> Reader<'r> {
         let mut files: Vec<AuditFile> = Vec::new();
         for sink in std::mem::take(&mut self.sinks) {
             let Some(path) = sink.path else {
-                self.warn(&format!("audit.sink.{} has no path, so it records nothing", sink.name));
+                self.report(&format!(
+                    "audit.sink.{} has no path, so it records nothing",
+                    sink.name
+                ));
                 continue;
             };
             let rotation = Rotation {
@@ -157,11 +161,13 @@ impl<'r> Reader<'r> {
 
             // Two sinks with one path would rotate each other's files away.
             files.retain(|earlier| earlier.path != path);
-            files.push(AuditFile { path, rotation, is_required: true });
+            files.push(AuditFile { path, rotation });
         }
 
-        if files.is_empty() {
-            self.warn("audit has no sink with a path, so no file is written");
+        if files.is_empty() && self.mistakes.is_empty() {
+            self.report(
+                "audit has no sink, so it records nothing; add sink \"NAME\" { path = \"FILE\" }",
+            );
         }
         files
     }
@@ -170,7 +176,7 @@ impl<'r> Reader<'r> {
         let members = members_of(&member.tree);
         if members.is_none() {
             let key = &member.key;
-            self.warn(&format!(
+            self.report(&format!(
                 "{block}.{key} has no effect; write sink \"NAME\" {{ path = \"FILE\" }}"
             ));
         }
@@ -186,7 +192,7 @@ impl<'r> Reader<'r> {
     ) -> Option<T> {
         let value = scalar(&member.tree).filter(|text| !text.is_empty()).as_deref().and_then(parse);
         if value.is_none() {
-            self.warn(&format!("{block}.{} must be {expected}; the value is ignored", member.key));
+            self.report(&format!("{block}.{} must be {expected}", member.key));
         }
         value
     }
@@ -194,11 +200,14 @@ impl<'r> Reader<'r> {
     /// Checks one of Consul's keys for which rutter supports a single value.
     fn expect_fixed(&mut self, block: &str, member: &Member, supported: &str) {
         if scalar(&member.tree).as_deref() != Some(supported) {
-            self.warn(&format!("{block}.{} has no effect: it is always {supported}", member.key));
+            let Reader { place, warnings, .. } = self;
+            let key = &member.key;
+            warnings
+                .push(format!("{place}: {block}.{key} has no effect: it is always {supported}"));
         }
     }
 
-    fn warn(&mut self, what: &str) {
-        self.warnings.push(format!("{}: {what}", self.place));
+    fn report(&mut self, what: &str) {
+        self.mistakes.push(format!("{}: {what}", self.place));
     }
 }

@@ -1,14 +1,14 @@
 //! Resolves rutter's own keys and blocks, which Consul does not have, after all files were read.
 //!
-//! If several files have a key or a block, the last one is used. `layers` has the rule for `snapshot`, sources and sinks.
+//! If several files have a key, the last value is used. `layers` merges the blocks.
 
 use crate::config::Config;
 use crate::keys::own::{self, DISK_RESERVE_BYTES};
 use crate::layers::{Layer, Layers};
 use crate::ports::meet;
-use crate::recursors;
 use crate::values::{OwnSetting, members_of};
 use crate::watches::{self, Watches};
+use crate::{recursors, retired};
 use catalog::drain::Scope;
 use catalog::{Interest, Interests};
 use gocompat::settings::{Adapter, Configured, Diagnostic, Settings};
@@ -63,8 +63,6 @@ pub struct Own {
     pub format: u32,
     /// The watches.
     pub watches: Watches,
-    /// A warning for each key of a source, a sink or `snapshot` that is lost because its block is replaced.
-    pub(super) lost_keys: Vec<String>,
 }
 
 impl Own {
@@ -104,6 +102,14 @@ impl Own {
         let snapshot = self.snapshot.as_ref().and_then(|block| block.conflict(config));
         let snapshot = snapshot.map(|why| format!("{}: {why}", place(typed, own::SNAPSHOT)));
         conflicts.chain(snapshot).collect()
+    }
+
+    /// The ports of the integrations' APIs.
+    pub(super) fn ports(&self, config: &Config) -> Vec<integration::Port> {
+        let setup = self.setup(config);
+        let extensions = integration::all().iter().filter_map(|it| (it.extension)(&setup));
+
+        extensions.flat_map(|extension| extension.ports(&setup)).collect()
     }
 
     /// Fails if a block needs a certificate that HTTPS does not have. The configuration must be complete.
@@ -160,7 +166,6 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
     let mut diagnostics = Vec::new();
     let mut settings = Settings::defaults(own::KEYS);
     let mut own = Own::default();
-    let mut damping = None;
     for one @ OwnSetting { file, member } in typed {
         if member.key == watches::KEY {
             own.watches.read(one);
@@ -182,29 +187,15 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
             );
             continue;
         }
-        report(match &**key {
-            own::ZONE_RECURSORS => {
-                let read = recursors::read_zones(key, tree.clone(), &mut own.zone_recursors);
-                read.err().unwrap_or_default()
-            }
-            own::FLAP_DAMPING => keep(crate::flap_damping::read(tree.clone()), &mut damping),
-            // These are read below, together with their other occurrences.
-            own::SNAPSHOT | own::SINK | own::SOURCE => Vec::new(),
-            name => {
-                let block =
-                    integration::blocks().find(|it| it.name == name).expect("the reader knew it");
-                own.holds.extend_from_slice(block.holds);
-                (block.read)(tree.clone(), &mut own.blocks).err().unwrap_or_default()
-            }
-        });
+        if key == own::ZONE_RECURSORS {
+            let read = recursors::read_zones(key, tree.clone(), &mut own.zone_recursors);
+            report(read.err().unwrap_or_default());
+        }
     }
 
-    if let Some(layers) = snapshot_layers(typed) {
-        own.snapshot = layers.read(|_, tree| crate::snapshot::read(tree), &mut diagnostics);
-        own.lost_keys.extend(layers.lost_keys(own::SNAPSHOT));
-    }
-    own.sources = read_adapters(|it| it.sources, typed, &mut diagnostics, &mut own.lost_keys);
-    own.sinks = read_adapters(|it| it.sinks, typed, &mut diagnostics, &mut own.lost_keys);
+    read_blocks(typed, &mut own, &mut diagnostics);
+    own.sources = read_adapters(|it| it.sources, typed, &mut diagnostics);
+    own.sinks = read_adapters(|it| it.sinks, typed, &mut diagnostics);
 
     let conflicts = sinks::conflicts(&own.sinks).into_iter();
     diagnostics.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
@@ -214,14 +205,30 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
     own.replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
     own.replica_max_bytes = settings.whole(&own::REPLICA_MAX_BYTES).unsigned_abs();
     own.server_zones = server_zones(&settings, typed, &mut diagnostics);
-    own.flap_damping = damping.unwrap_or_default();
     own.format = format(&settings, typed, &mut diagnostics);
     (own, diagnostics)
 }
 
-/// Keeps a block that was read, and otherwise returns what is wrong with it.
-fn keep<T>(read: Result<T, Vec<Diagnostic>>, block: &mut Option<T>) -> Vec<Diagnostic> {
-    read.map(|read| *block = Some(read)).err().unwrap_or_default()
+/// Reads the blocks without labels.
+fn read_blocks(typed: &[OwnSetting], own: &mut Own, diagnostics: &mut Vec<String>) {
+    own.snapshot =
+        layers_of(typed, own::SNAPSHOT).read(|_, tree| crate::snapshot::read(tree), diagnostics);
+
+    let damping = layers_of(typed, own::FLAP_DAMPING);
+    own.flap_damping =
+        damping.read(|_, tree| crate::flap_damping::read(tree), diagnostics).unwrap_or_default();
+
+    for block in integration::blocks() {
+        let read = |_, tree| {
+            let mut settings = http::Extensions::new();
+            (block.read)(tree, &mut settings).map(|()| settings)
+        };
+
+        if let Some(settings) = layers_of(typed, block.name).read(read, diagnostics) {
+            own.blocks.extend(settings);
+            own.holds.extend_from_slice(block.holds);
+        }
+    }
 }
 
 /// Reads the key `max_format`.
@@ -287,53 +294,77 @@ fn server_zones(
     }
 }
 
-fn snapshot_layers(typed: &[OwnSetting]) -> Option<Layers<'_>> {
-    let blocks = typed.iter().filter(|it| it.member.key == own::SNAPSHOT);
-    let all = blocks.map(|OwnSetting { file, member }| Layer { file, block: member });
-
-    Layers::new(all.collect(), crate::snapshot::KEYS)
+/// The names of the blocks without labels that are merged by key.
+pub(super) fn merged_blocks() -> impl Iterator<Item = &'static str> {
+    [own::SNAPSHOT, own::FLAP_DAMPING].into_iter().chain(integration::blocks().map(|it| it.name))
 }
 
-/// Reads all sources or all sinks, in the order of their last complete blocks.
+/// The occurrences of a block without labels.
+pub(super) fn layers_of<'t>(typed: &'t [OwnSetting], name: &str) -> Layers<'t> {
+    let blocks = typed.iter().filter(|it| it.member.key == name);
+
+    Layers(blocks.map(|OwnSetting { file, member }| Layer { file, block: member }).collect())
+}
+
+/// The occurrences of one source or sink.
+pub(super) struct AdapterBlocks<'t> {
+    pub kind: &'t str,
+    pub name: &'t str,
+    pub layers: Layers<'t>,
+}
+
+/// Groups the blocks `source` or `sink` by their labels, in the order of their first occurrences.
+///
+/// The error about a block without labels has `example` as its kind.
+pub(super) fn adapter_blocks<'t>(
+    typed: &'t [OwnSetting],
+    word: &str,
+    example: &str,
+    diagnostics: &mut Vec<String>,
+) -> Vec<AdapterBlocks<'t>> {
+    let mut adapters = Vec::new();
+    let mut index_by_labels = BTreeMap::new();
+
+    for OwnSetting { file, member } in typed.iter().filter(|it| it.member.key == word) {
+        for block in labelled(member, example) {
+            let Labelled { kind, name, member } = match block {
+                Ok(labelled) => labelled,
+                Err(Diagnostic { place, what }) => {
+                    diagnostics.push(format!("{file}:{}: {what}", place.line));
+                    continue;
+                }
+            };
+
+            let labels = (kind.to_ascii_lowercase(), name);
+            let index = *index_by_labels.entry(labels).or_insert(adapters.len());
+            if index == adapters.len() {
+                adapters.push(AdapterBlocks { kind, name, layers: Layers(Vec::new()) });
+            }
+            adapters[index].layers.0.push(Layer { file, block: member });
+        }
+    }
+    adapters
+}
+
+/// Reads all sources or all sinks.
 fn read_adapters<A: Adapter>(
     of: fn(&'static integration::Integration) -> &'static [A],
     typed: &[OwnSetting],
     diagnostics: &mut Vec<String>,
-    lost_keys: &mut Vec<String>,
 ) -> Vec<Configured<A>> {
     let mut factories: Vec<_> = integration::each(of).collect();
     factories.sort_by_key(|it| it.kind());
     let example = factories.first().copied().map_or("KIND", Adapter::kind);
 
-    let mut blocks = Vec::new();
-    for OwnSetting { file, member } in typed.iter().filter(|it| it.member.key == A::BLOCK) {
-        for block in labelled(member, example) {
-            match block {
-                Ok(Labelled { kind, name, member }) => {
-                    blocks.push((kind, name, Layer { file, block: member }));
-                }
-                Err(Diagnostic { place, what }) => {
-                    diagnostics.push(format!("{file}:{}: {what}", place.line));
-                }
-            }
-        }
-    }
-
-    let mut by_labels = BTreeMap::<_, Vec<Layer>>::new();
-    for (kind, name, layer) in &blocks {
-        by_labels.entry((kind.to_ascii_lowercase(), *name)).or_default().push(*layer);
-    }
-
     let mut adapters = Vec::new();
-    for (kind, name, layer) in blocks {
-        let factory = factories.iter().find(|it| it.kind().eq_ignore_ascii_case(kind));
-        let all = by_labels[&(kind.to_ascii_lowercase(), name)].clone();
-        let layers = Layers::new(all, factory.map_or(&[], |it| it.keys()));
-        let Some(layers) = layers.filter(|layers| layers.base.is(layer)) else { continue };
-
-        let read = |place, tree| Configured::read(&factories, kind, name, place, tree);
+    for AdapterBlocks { kind, name, layers } in
+        adapter_blocks(typed, A::BLOCK, example, diagnostics)
+    {
+        let read = |place, tree| {
+            let tree = retired::without_keys(A::BLOCK, kind, tree)?;
+            Configured::read(&factories, kind, name, place, tree)
+        };
         adapters.extend(layers.read(read, diagnostics));
-        lost_keys.extend(layers.lost_keys(A::BLOCK));
     }
     adapters
 }
@@ -354,8 +385,13 @@ pub fn json(typed: &[OwnSetting]) -> impl Iterator<Item = (String, serde_json::V
         (member.key.clone(), value)
     });
 
-    // The last value of a key counts.
-    written.chain(snapshot_layers(typed).map(|layers| (own::SNAPSHOT.to_owned(), layers.json())))
+    let merged = merged_blocks().filter_map(|name| {
+        let layers = layers_of(typed, name);
+        (!layers.0.is_empty()).then(|| (name.to_owned(), layers.json()))
+    });
+
+    // The last value of a key counts, so the merged blocks replace their single occurrences.
+    written.chain(merged)
 }
 
 /// A block with its two labels.
@@ -413,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn a_later_block_replaces_one_with_the_same_labels() {
+    fn a_later_block_overrides_one_with_the_same_labels() {
         let all = read(&[
             r#"source "file" "a" { path = "/1" } source "file" "b" { path = "/2" }"#,
             r#"source { FILE { a { path = "/3" } } }"#,
@@ -421,8 +457,8 @@ mod tests {
         ]);
         let all = all.expect("all is well");
         let names: Vec<&str> = all.iter().map(|one| one.split(' ').next().unwrap_or("")).collect();
-        assert_eq!(names, ["file/b", "file/a", "file/c"]);
-        assert!(all[1].contains("/3"), "{all:?}");
+        assert_eq!(names, ["file/a", "file/b", "file/c"]);
+        assert!(all[0].contains("/3"), "{all:?}");
     }
 
     #[test]

@@ -25,9 +25,9 @@ pub struct InitialToken {
 
 impl InitialToken {
     /// Names the near misses in its rules.
-    pub(super) fn warning(&self) -> Option<String> {
+    pub(super) fn near_miss(&self) -> Option<String> {
         let warning = Rules::parse(&self.rules).ok()?.warning()?;
-        Some(format!("the rules of {KEY} {:?} are valid, but {warning}", self.name))
+        Some(format!("the rules of {KEY} {:?} cannot work: {warning}", self.name))
     }
 }
 

@@ -4,6 +4,7 @@ use crate::blocks::{self, Own};
 use crate::config::Config;
 use crate::definitions::{Defined, Definition};
 use crate::diagnostics::{self, MAX_DIAGNOSTICS, Missed};
+use crate::exposure::{self, Exposure};
 use crate::format::Format;
 use crate::loaded::{Fingerprint, Loaded, rejected_checks};
 use crate::near_misses;
@@ -43,6 +44,8 @@ pub struct Inputs {
     pub fragments: Vec<String>,
     /// Whether `-dev` is set.
     pub dev: bool,
+    /// Whether the program's name or its environment allows an open agent. The key `insecure` overrides it.
+    pub insecure: bool,
     /// Whether the configuration is only validated.
     pub only_checked: bool,
     /// Whether the node counts as secured although its data directory is not, because `init` or `join` is about to
@@ -133,16 +136,17 @@ impl Inputs {
         let mut all = self.gather();
         let (mut config, own) = self.resolve(&mut all)?;
 
-        all.warnings.extend(near_misses::in_settings(&all.settings));
-        all.warnings.extend(near_misses::in_replaced_blocks(&all.own));
-        all.warnings.extend(own.lost_keys.iter().cloned());
         all.warnings.extend(near_misses::in_repeated_sink_keys(&all.own));
-        all.warnings.extend(near_misses::in_blocked_endpoints(&config.http_api.block_endpoints));
+        let mut diagnostics = near_misses::in_blocked_endpoints(&config.http_api.block_endpoints);
+        diagnostics.extend(crate::lenient::read(&all.settings, &mut config, &mut all.warnings));
+        if !diagnostics.is_empty() {
+            bail!(diagnostics::together(diagnostics));
+        }
 
-        crate::lenient::read(&all.settings, &mut config, &mut all.warnings);
         self.protect(&mut config, &mut all.warnings)?;
         own.check_tls(&config, &all.own)?;
         config.connect.read(&all.settings, &mut all.warnings);
+        let exposure = self.check_exposure(&config, &own, &mut all)?;
 
         let domains = own.setup(&config).domains;
         let domains: Vec<&str> = domains.iter().map(String::as_str).collect();
@@ -160,7 +164,10 @@ impl Inputs {
         }
 
         let definitions = all.definitions;
-        let mut loaded = Loaded { config, own, warnings: Vec::new(), typed, files, definitions };
+        let blocks = all.own;
+        let warnings = Vec::new();
+        let mut loaded =
+            Loaded { config, own, exposure, warnings, typed, files, definitions, blocks };
         all.warnings.extend(loaded.undiscoverable());
         if self.only_checked {
             all.warnings.extend(loaded.absent_services());
@@ -182,6 +189,7 @@ impl Inputs {
         let (access, wrong) = crate::acl::resolve(&all.settings, &mut all.warnings);
         all.diagnostics.extend(wrong);
         all.diagnostics.extend(refusals(&all.settings));
+        all.diagnostics.extend(near_misses::in_settings(&all.settings, &mut all.warnings));
 
         let (tls, wrong) = crate::tls::resolve(&all.settings, &mut all.warnings);
         all.diagnostics.extend(wrong);
@@ -243,6 +251,26 @@ impl Inputs {
             bail!("{}", diagnostics::together(diagnostics));
         }
         Ok(())
+    }
+
+    /// Fails if the agent would be open to strangers, and nobody has chosen that.
+    fn check_exposure(
+        &self,
+        config: &Config,
+        own: &Own,
+        all: &mut Gathered,
+    ) -> anyhow::Result<Exposure> {
+        let is_chosen = exposure::is_chosen(&all.settings, self.dev || self.insecure)?;
+        let exposure = Exposure::of(config, &own.ports(config), is_chosen);
+
+        let Some(refusal) = exposure.refusal(config) else { return Ok(exposure) };
+
+        // An agent that gets its data directory as a flag may get its address or its key as flags too.
+        if self.only_checked && self.flags.data_dir.is_some() {
+            all.warnings.push(format!("without further flags, {refusal}"));
+            return Ok(exposure);
+        }
+        bail!(refusal)
     }
 
     /// The definitions in the files, whatever other keys the files have.
@@ -445,7 +473,7 @@ mod tests {
         std::fs::write(directory.path().join("a.hcl"), format!("data_dir = \"/x\"\n{text}"))
             .unwrap();
         let paths = vec![directory.path().to_owned()];
-        let inputs = Inputs { paths, only_checked: true, ..Inputs::default() };
+        let inputs = Inputs { paths, only_checked: true, insecure: true, ..Inputs::default() };
         let shown = format!("{}/", directory.path().display());
         match inputs.load() {
             Ok(loaded) => {

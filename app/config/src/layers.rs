@@ -1,11 +1,10 @@
-//! Combines the blocks that configure one thing, such as `snapshot` or one sink, from several files.
+//! Merges the blocks that configure one thing, such as `cloud_map` or one sink, from several files.
 //!
-//! A block that has all required keys is *complete*, and replaces an earlier complete block, as it always has. Any other
-//! block is *partial*: it cannot stand alone, so its keys are merged with those of the last complete block, in the order of
-//! the files.
+//! Blocks merge by key, in the order of the files: a later block sets the keys that it names, and leaves the others alone.
+//! If it replaced the earlier block, adding one key in a file of your own would drop a token or a list of access keys.
 
 use crate::values::members_of;
-use gocompat::settings::{Diagnostic, Form, Key};
+use gocompat::settings::Diagnostic;
 use gocompat::tree::{Member, Place, Tree, Value};
 
 /// One occurrence of a block.
@@ -16,157 +15,128 @@ pub(super) struct Layer<'t> {
 }
 
 impl<'t> Layer<'t> {
-    /// Whether both are the same occurrence.
-    pub fn is(self, other: Layer) -> bool {
-        std::ptr::eq(self.block, other.block)
-    }
-
     /// The keys that it sets; `null` sets nothing.
-    fn members(self) -> Vec<&'t Member> {
+    pub fn members(self) -> Vec<&'t Member> {
         let mut members = members_of(&self.block.tree).unwrap_or_default();
         members.retain(|member| member.tree.value != Value::Null);
         members
     }
 
-    fn sets(self, key: &str) -> bool {
+    pub fn sets(self, key: &str) -> bool {
         self.members().iter().any(|member| member.key.eq_ignore_ascii_case(key))
     }
 
-    fn is_partial(self, keys: &[Key]) -> bool {
-        let mut required = keys.iter().filter(|key| matches!(key.form, Form::Text | Form::Texts));
-
-        // A value that is no block is read alone, which reports it.
-        members_of(&self.block.tree).is_some() && required.any(|key| !self.sets(key.name))
-    }
-
-    fn locate(self, place: Place, what: &str) -> String {
+    pub fn locate(self, place: Place, what: &str) -> String {
         format!("{}:{}: {what}", self.file, place.line)
     }
 }
 
-/// All occurrences of one block.
-pub(super) struct Layers<'t> {
-    /// The complete blocks that `base` replaces.
-    replaced: Vec<Layer<'t>>,
-    /// The last complete block, or the last block if none is complete.
-    pub base: Layer<'t>,
-    /// `base` and the partial blocks, in the order of the files.
-    merged: Vec<Layer<'t>>,
-}
+/// All occurrences of one block, in the order of the files.
+pub(super) struct Layers<'t>(pub Vec<Layer<'t>>);
 
 impl<'t> Layers<'t> {
-    /// Sorts out the occurrences, which are in the order of the files. Returns `None` if there are none.
-    pub fn new(all: Vec<Layer<'t>>, keys: &[Key]) -> Option<Layers<'t>> {
-        let base = *all.iter().rfind(|layer| !layer.is_partial(keys)).or(all.last())?;
-        let (merged, replaced) =
-            all.into_iter().partition(|layer| layer.is(base) || layer.is_partial(keys));
-
-        Some(Layers { replaced, base, merged })
-    }
-
-    /// Reads the merged block, and adds what is wrong in any block to `diagnostics`, with file and line.
+    /// Reads the merged block, and adds what is wrong with it to `diagnostics`, with file and line. Returns `None` after
+    /// an error, and if the block does not occur.
     pub fn read<T>(
         &self,
         read: impl Fn(Place, Tree) -> Result<T, Vec<Diagnostic>>,
         diagnostics: &mut Vec<String>,
     ) -> Option<T> {
-        let mut read_alone = |layer: Layer| {
+        let first = *self.0.first()?;
+
+        // A value that is no block cannot be merged. Read alone, it gets the error of its own reader.
+        let no_block = self.0.iter().find(|layer| members_of(&layer.block.tree).is_none());
+        if no_block.is_some() || self.0.len() == 1 {
+            let layer = no_block.copied().unwrap_or(first);
             let located = |it: Diagnostic| layer.locate(it.place, &it.what);
-            read(layer.block.place, layer.block.tree.clone())
+
+            return read(layer.block.place, layer.block.tree.clone())
                 .map_err(|wrong| diagnostics.extend(wrong.into_iter().map(located)))
-                .ok()
-        };
-        for layer in &self.replaced {
-            read_alone(*layer);
-        }
-        if self.merged.len() == 1 || members_of(&self.base.block.tree).is_none() {
-            return read_alone(self.base);
+                .ok();
         }
 
-        let (tree, origins) = merge(&self.merged);
-        let wrong = match read(WHOLE_BLOCK, tree) {
+        let wrong = match read(WHOLE_BLOCK, merge(&self.0)) {
             Ok(value) => return Some(value),
             Err(wrong) => wrong,
         };
 
         for Diagnostic { place, what } in wrong {
-            let origin = origins.get(place.line as usize).copied();
-            let (layer, place) = origin.unwrap_or_else(|| {
-                let layer = self.cause_of(&what, &read);
-                (layer, layer.block.place)
-            });
-            diagnostics.push(layer.locate(place, &what));
+            let located = match self.0.get(place.column as usize) {
+                Some(layer) => layer.locate(place, &what),
+                None => {
+                    let layer = self.cause_of_error(&read).unwrap_or(first);
+                    layer.locate(layer.block.place, &what)
+                }
+            };
+            diagnostics.push(located);
         }
         None
     }
 
-    /// The partial block without which the merged block would not have this error, or else the base.
-    fn cause_of<T>(
+    /// The last block without which the merged block would be valid.
+    fn cause_of_error<T>(
         &self,
-        what: &str,
         read: &impl Fn(Place, Tree) -> Result<T, Vec<Diagnostic>>,
-    ) -> Layer<'t> {
-        for (n, layer) in self.merged.iter().enumerate().rev() {
-            if layer.is(self.base) {
-                continue;
-            }
-
-            let mut others = self.merged.clone();
+    ) -> Option<Layer<'t>> {
+        for (n, layer) in self.0.iter().enumerate().rev() {
+            let mut others = self.0.clone();
             others.remove(n);
-            let wrong = read(WHOLE_BLOCK, merge(&others).0).err().unwrap_or_default();
-            if wrong.iter().all(|it| it.what != what) {
-                return *layer;
+
+            if read(WHOLE_BLOCK, merge(&others)).is_ok() {
+                return Some(*layer);
             }
         }
-        self.base
+        None
     }
 
-    /// A warning for each key of a replaced block that no merged block sets. `block` is the first word of the blocks.
-    pub fn lost_keys(&self, block: &str) -> Vec<String> {
-        let Layer { file, block: base } = self.base;
-        let line = base.place.line;
+    /// The last value of a key.
+    pub fn get(&self, key: &str) -> Option<&'t Member> {
+        let members = self.0.iter().flat_map(|layer| layer.members());
 
-        let mut warnings = Vec::new();
-        for layer in &self.replaced {
-            for Member { key, place, .. } in layer.members() {
-                if !self.merged.iter().any(|it| it.sets(key)) {
-                    let what = format!(
-                        "{block}.{key} has no effect, because the block at {file}:{line} replaces this block; repeat the key there"
-                    );
-                    warnings.push(layer.locate(*place, &what));
-                }
-            }
-        }
-        warnings
+        members.filter(|member| member.key.eq_ignore_ascii_case(key)).last()
     }
 
     /// The values in effect, to compare them after a reload.
     pub fn json(&self) -> serde_json::Value {
-        let members = self.merged.iter().flat_map(|layer| layer.members());
+        let members = self.0.iter().flat_map(|layer| layer.members());
         let value = |member: &Member| member.tree.clone().json().canonical();
 
         members.map(|member| (member.key.to_ascii_lowercase(), value(member))).collect()
     }
 }
 
-/// The place of a merged block, which differs from those of its members.
-const WHOLE_BLOCK: Place = Place { line: u32::MAX, column: 0 };
+/// The place of a merged block, which belongs to no layer.
+const WHOLE_BLOCK: Place = Place { line: 0, column: u32::MAX };
 
-/// One block with the members of all layers, and the origin of each member.
+/// One block with the members of all layers.
 ///
-/// A `Place` names no file. So the line of each member is replaced by its index in the origins.
-fn merge<'t>(layers: &[Layer<'t>]) -> (Tree, Vec<(Layer<'t>, Place)>) {
+/// A `Place` names no file, and no message shows its column. So each column is replaced by the index of its layer.
+fn merge(layers: &[Layer]) -> Tree {
     let mut members = Vec::new();
-    let mut origins = Vec::new();
 
-    for layer in layers {
+    for (index, layer) in (0..).zip(layers) {
         for member in members_of(&layer.block.tree).unwrap_or_default() {
-            let line = u32::try_from(origins.len()).unwrap_or(u32::MAX);
-            members.push(Member { place: Place { line, column: 0 }, ..member.clone() });
-            origins.push((*layer, member.place));
+            let mut member = member.clone();
+            mark_member(&mut member, index);
+            members.push(member);
         }
     }
-    (Tree { place: WHOLE_BLOCK, value: Value::Object(members) }, origins)
+    Tree { place: WHOLE_BLOCK, value: Value::Object(members) }
+}
+
+fn mark_member(member: &mut Member, layer: u32) {
+    member.place.column = layer;
+    mark_tree(&mut member.tree, layer);
+}
+
+fn mark_tree(tree: &mut Tree, layer: u32) {
+    tree.place.column = layer;
+
+    match &mut tree.value {
+        Value::List(items) => items.iter_mut().for_each(|item| mark_tree(item, layer)),
+        Value::Object(members) => members.iter_mut().for_each(|it| mark_member(it, layer)),
+        _ => {}
+    }
 }
 
 #[cfg(test)]
@@ -175,7 +145,7 @@ mod tests {
 
     const DEFAULTS: &str =
         r#"snapshot { path = "/a" interval = "2h" keep = 48 secret_file = "/s" }"#;
-    const EDGE: &str = r#"sink "haproxy" "edge" { groups = ["a"] token = "t" dual_stack = true }"#;
+    const EDGE: &str = r#"sink "haproxy" "edge" { groups = ["a"] token = "t" strict = true }"#;
 
     fn load(files: &[&str]) -> Result<Loaded, String> {
         integration::install(bundle::ALL);
@@ -185,52 +155,61 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_block_without_a_path_overrides_single_keys() {
+    fn a_later_snapshot_block_overrides_single_keys() {
         let often = r#"snapshot { interval = "10m" }"#;
         let moved = r#"snapshot { path = "/b" }"#;
 
-        for (files, expected, warnings) in [
-            (&[DEFAULTS, often][..], ("/a", 600, 48, true), 0),
-            (&[often, DEFAULTS], ("/a", 7200, 48, true), 0),
-            (&[DEFAULTS, often, "snapshot { KEEP = 3 }"], ("/a", 600, 3, true), 0),
-            // Released versions accept this, and use the defaults of the other keys.
-            (&[DEFAULTS, moved], ("/b", 3600, 30, false), 3),
-            (&[DEFAULTS, often, moved], ("/b", 600, 30, false), 2),
+        for (files, expected) in [
+            (&[DEFAULTS, often][..], ("/a", 600, 48, true)),
+            (&[often, DEFAULTS], ("/a", 7200, 48, true)),
+            (&[DEFAULTS, often, "snapshot { KEEP = 3 }"], ("/a", 600, 3, true)),
+            (&[DEFAULTS, moved], ("/b", 7200, 48, true)),
+            (&[DEFAULTS, often, moved], ("/b", 600, 48, true)),
         ] {
-            let loaded = load(files).unwrap();
-            let it = loaded.own.snapshot.unwrap();
+            let it = load(files).unwrap().own.snapshot.unwrap();
 
             let path = it.path.as_ref().unwrap().to_str().unwrap();
             assert_eq!((path, it.interval.as_secs(), it.keep, it.secret_file.is_some()), expected);
-            assert_eq!(loaded.warnings.len(), warnings, "{:?}", loaded.warnings);
         }
     }
 
     #[test]
-    fn a_partial_block_extends_a_sink_from_an_earlier_or_later_file() {
-        let own = r#"sink "HAProxy" "edge" { token = "u" log_requests = false }"#;
-        let whole = r#"sink "haproxy" "edge" { groups = ["b"] token = "u" }"#;
+    fn a_block_extends_a_sink_from_an_earlier_or_later_file() {
+        let own = r#"sink "HAProxy" "edge" { token = "u" maxconn = 99 }"#;
+        let whole = r#"sink "haproxy" "edge" { groups = ["b"] }"#;
 
-        for (files, same_as, warning) in [
-            (
-                [EDGE, own],
-                r#"groups = ["a"] token = "u" dual_stack = true log_requests = false"#,
-                "",
-            ),
-            (
-                [own, EDGE],
-                r#"groups = ["a"] token = "t" dual_stack = true log_requests = false"#,
-                "",
-            ),
-            ([EDGE, whole], r#"groups = ["b"] token = "u""#, "flags-0.hcl:1: sink.dual_stack"),
+        for (files, same_as) in [
+            ([EDGE, own], r#"groups = ["a"] token = "u" strict = true maxconn = 99"#),
+            ([own, EDGE], r#"groups = ["a"] token = "t" strict = true maxconn = 99"#),
+            ([EDGE, whole], r#"groups = ["b"] token = "t" strict = true"#),
         ] {
             let loaded = load(&files).unwrap();
             let expected = load(&[&format!(r#"sink "haproxy" "edge" {{ {same_as} }}"#)]).unwrap();
-            assert!(loaded.own.sinks == expected.own.sinks, "{files:?}");
 
-            let warnings = loaded.warnings.concat();
-            assert_eq!(warnings.split(" has no effect").next(), Some(warning));
+            assert!(loaded.own.sinks == expected.own.sinks, "{files:?}");
         }
+    }
+
+    #[test]
+    fn every_block_without_labels_keeps_the_keys_of_an_earlier_file() {
+        for (block, first, second) in [
+            ("cloud_map", r#"access_keys { AKID = "secret" }"#, "port = 8551"),
+            ("mesos_dns", r#"domain = "tasks""#, "http_port = 8124"),
+            ("flap_damping", "failures = 7", r#"window = "1m""#),
+            ("xds", r#"listener = "127.0.0.2""#, "port = 8505"),
+        ] {
+            let apart = [first, second].map(|keys| format!("{block} {{ {keys} }}"));
+            let together = format!("{block} {{ {first} {second} }}");
+
+            let apart = load(&[&apart[0], &apart[1]]).unwrap();
+            let together = load(&[&together]).unwrap();
+            assert_eq!(apart.typed, together.typed, "{block}");
+            assert_eq!(apart.own.flap_damping, together.own.flap_damping);
+        }
+
+        // The integration itself gets the merged block: a port of the first file still conflicts.
+        let error = load(&["mesos_dns { http_port = 8500 }", r#"mesos_dns { domain = "tasks" }"#]);
+        assert!(error.err().unwrap().contains("already configured for ports.http"));
     }
 
     #[test]
@@ -245,7 +224,6 @@ mod tests {
                 ["snapshot { path = \"/a\"\n keep = 0 }", "snapshot {}"],
                 "flags-0.hcl:2: snapshot: keep",
             ),
-            (["snapshot {}", "\nsnapshot { keep = 1 }"], "flags-1.hcl:2: snapshot needs path"),
             (
                 [EDGE, r#"sink "haproxy" "egde" {}"#],
                 r#"flags-1.hcl:1: sink "haproxy" "egde" needs"#,

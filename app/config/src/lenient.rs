@@ -1,4 +1,4 @@
-//! Keys for which released versions accept any value. A wrong one is a warning, and the default applies.
+//! Keys for which a wrong value is a warning, and the default applies. Only those that protect something cause an error.
 //!
 //! Source: Consul, "Agents configuration file reference".
 
@@ -17,8 +17,12 @@ const FACILITIES: [&str; 24] = [
 ];
 const LOCAL0: usize = 16;
 
-/// Adds them to a configuration.
-pub(super) fn read(keys: &[Setting], config: &mut Config, warnings: &mut Vec<String>) {
+/// Adds them to a configuration. Returns the errors, and adds the warnings.
+pub(super) fn read(
+    keys: &[Setting],
+    config: &mut Config,
+    warnings: &mut Vec<String>,
+) -> Vec<String> {
     let mut values = Values::new(keys);
     if values.truth("enable_syslog") == Some(true) {
         let number = |name: &str| FACILITIES.iter().position(|it| it.eq_ignore_ascii_case(name));
@@ -40,22 +44,25 @@ pub(super) fn read(keys: &[Setting], config: &mut Config, warnings: &mut Vec<Str
         config.members.advertised_timeout = timeout;
     }
 
+    let mut protective = Values::new(keys);
     config.http_api.socket_access = SocketAccess {
-        user: values.text("unix_sockets.user"),
-        group: values.text("unix_sockets.group"),
-        mode: socket_mode::read(&mut values, warnings),
+        user: protective.text("unix_sockets.user"),
+        group: protective.text("unix_sockets.group"),
+        mode: socket_mode::read(&mut protective, warnings),
     };
 
-    let rates = rates(&mut values);
+    let rates = rates(&mut protective);
     if config.server {
         config.http_api.rates = rates;
     } else if rates.mode != Mode::Disabled {
+        // Servers and client agents often share a file.
         values.report("limits.request_limits.mode", "is for servers only");
     }
     config.telemetry = telemetry(&mut values);
 
     warnings.append(&mut values.warnings);
     warnings.extend(values.diagnostics.iter().map(|it| format!("{it}; the default applies")));
+    protective.diagnostics
 }
 
 fn rates(values: &mut Values<'_>) -> RateLimits {

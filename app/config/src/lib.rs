@@ -9,9 +9,11 @@
 //! | one file is read by that table | `reader` |
 //! | the files and flags are merged | `inputs` |
 //! | the values become a [`Config`] | `resolve`, and a module for each feature, such as `acl` or `ports` |
-//! | what is accepted but misses its aim causes a warning | `near_misses` |
+//! | what parses but misses its aim is reported | `near_misses` |
+//! | an agent that strangers could use is refused | `exposure` |
 //! | rutter's own blocks become an [`Own`] | `blocks` |
-//! | blocks for one thing in several files are combined | `layers` |
+//! | blocks for one thing in several files are merged | `layers` |
+//! | what the previous release needs: its names, and the steps of an upgrade | `retired`, `upgrade` |
 
 mod acl;
 mod addresses;
@@ -23,6 +25,7 @@ mod connect;
 mod definitions;
 mod diagnostics;
 pub mod entries;
+pub mod exposure;
 mod flap_damping;
 mod format;
 mod http_api;
@@ -47,11 +50,13 @@ mod recursors;
 mod registrations;
 mod resolve;
 mod restart;
+pub mod retired;
 mod snapshot;
 mod socket_mode;
 pub mod steps;
 pub mod tls;
 mod tls_checks;
+pub mod upgrade;
 mod values;
 mod wan;
 pub mod watches;

@@ -4,6 +4,8 @@ use crate::blocks::Own;
 use crate::config::Config;
 use crate::definitions::{Defined, Definition};
 use crate::diagnostics::Missed;
+use crate::exposure::Exposure;
+use crate::values::OwnSetting;
 use anyhow::anyhow;
 use model::{Check, Folded, Instance};
 use rutter_core::RegisterError;
@@ -27,6 +29,8 @@ pub struct Loaded {
     pub config: Config,
     /// The settings that Consul does not have.
     pub own: Own,
+    /// What strangers on the network could do with this agent.
+    pub exposure: Exposure,
     /// One warning for each key that has no effect.
     pub warnings: Vec<String>,
     /// All settings as they were written, to compare them after a reload.
@@ -35,6 +39,8 @@ pub struct Loaded {
     pub files: Fingerprint,
     /// The definitions, each with its file.
     pub(super) definitions: Vec<(String, Definition)>,
+    /// rutter's own keys and blocks as they were written.
+    pub(super) blocks: Vec<OwnSetting>,
 }
 
 /// An error for each check of a definition that an agent with these settings would reject.

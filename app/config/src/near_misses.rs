@@ -1,9 +1,10 @@
-//! Warns of configuration that is accepted, but does not protect what its author believes it protects.
+//! Finds configuration that parses, but does not do what its author believes it does.
 //!
-//! None of this can be an error, because released versions start with such files. The checks follow the table of keys,
-//! so they cover a new key too. They quote no value that may be a secret.
+//! If it is meant to protect something, it is an error, because nobody reads a warning of an agent that runs. The checks
+//! follow the table of keys, so they cover a new key too. They quote no value that may be a secret.
 
-use crate::keys::{self, Key, Type, own};
+use crate::keys::{self, Key, Leniency, Type, own};
+use crate::protection::is_in_disabled_block;
 use crate::values::{OwnSetting, Setting, is_off, is_off_or_empty, members_of, scalar};
 use algorithms::spelling::nearest;
 use gocompat::tree::{Member, Tree, Value};
@@ -29,7 +30,7 @@ fn is_protective(path: &str) -> bool {
     path.split('.').next().is_some_and(|block| PROTECTIVE.contains(&block))
 }
 
-/// The warning about a key in a block that tolerates unknown keys.
+/// The message about an unknown key in a block that the reader does not check.
 pub(super) fn unknown_key(
     block: &str,
     name: &str,
@@ -39,12 +40,27 @@ pub(super) fn unknown_key(
     format!("{block}.{name} is unknown and has no effect{hint}")
 }
 
-/// Finds the settings that no feature will read.
-pub(super) fn in_settings(settings: &[Setting]) -> Vec<String> {
-    let mut warnings = Vec::new();
-    for setting in settings {
-        if let Some(problem) = problem_of(setting) {
-            warnings.push(format!("{}: {problem}", setting.place));
+/// Finds the settings that no feature will read. Returns the errors, and adds the warnings.
+pub(super) fn in_settings(settings: &[Setting], warnings: &mut Vec<String>) -> Vec<String> {
+    let mut errors = Vec::new();
+    for (n, setting) in settings.iter().enumerate() {
+        let Setting { key, place, tree } = setting;
+
+        if keys::consequence(key).is_some() && !is_off(tree) {
+            warnings.push(format!("{place}: {}", keys::no_effect(key)));
+        }
+
+        let Some(problem) = problem_of(setting) else { continue };
+        let is_overridden = settings[n + 1..].iter().any(|later| later.key == *key);
+        let is_lenient = keys::at(key).is_some_and(|it| it.leniency == Leniency::Lenient);
+        if is_protective(key)
+            && !is_lenient
+            && !is_overridden
+            && !is_in_disabled_block(key, settings)
+        {
+            errors.push(format!("{place}: {problem}"));
+        } else {
+            warnings.push(format!("{place}: {problem}"));
         }
     }
 
@@ -56,7 +72,7 @@ pub(super) fn in_settings(settings: &[Setting]) -> Vec<String> {
             ));
         }
     }
-    warnings
+    errors
 }
 
 fn problem_of(Setting { key: path, tree, .. }: &Setting) -> Option<String> {
@@ -73,7 +89,7 @@ fn problem_of(Setting { key: path, tree, .. }: &Setting) -> Option<String> {
     let is_block = matches!(key.value, Type::Block(_) | Type::OpenBlock(_) | Type::Custom);
 
     if is_choice && is_protective(path) && scalar(tree).as_deref() == Some("") {
-        Some(format!("{path} is empty, so its default applies"))
+        Some(format!("{path} is empty; give it a value, or remove it to get its default"))
     } else if is_off(tree) {
         None
     } else if is_block && members_of(tree).is_none() {
@@ -81,31 +97,29 @@ fn problem_of(Setting { key: path, tree, .. }: &Setting) -> Option<String> {
             "{path} has no effect, because it must be a block of keys, not a {}",
             tree.kind()
         ))
-    } else if key.consequence.is_some() {
-        Some(keys::no_effect(path))
     } else {
         None
     }
 }
 
-/// Finds protective keys that a misplaced brace has put into a block which accepts any key.
+/// Finds protective keys that a misplaced brace has put into a block which accepts any key. Returns the errors.
 pub(super) fn misplaced_keys(file: &Tree, shown: &str) -> Vec<String> {
-    let mut warnings = Vec::new();
-    find_misplaced(file, keys::TOP_LEVEL, shown, &mut warnings);
-    warnings
+    let mut errors = Vec::new();
+    find_misplaced(file, keys::TOP_LEVEL, shown, &mut errors);
+    errors
 }
 
-fn find_misplaced(block: &Tree, known: &'static [Key], file: &str, warnings: &mut Vec<String>) {
+fn find_misplaced(block: &Tree, known: &'static [Key], file: &str, errors: &mut Vec<String>) {
     for outer in members_of(block).into_iter().flatten() {
         let Some(key) = keys::named(known, &outer.key) else { continue };
         if !matches!(key.value, Type::Any | Type::TextMap) {
-            find_misplaced(&outer.tree, key.children(), file, warnings);
+            find_misplaced(&outer.tree, key.children(), file, errors);
             continue;
         }
 
         for inner in members_of(&outer.tree).into_iter().flatten() {
             if looks_protective(inner) {
-                warnings.push(format!(
+                errors.push(format!(
                     "{file}:{}: {} protects nothing inside {}; is a closing brace misplaced?",
                     inner.place.line, inner.key, outer.key
                 ));
@@ -122,35 +136,9 @@ fn looks_protective(member: &Member) -> bool {
     is_protective(key.name) && needs_block == members_of(&member.tree).is_some()
 }
 
-/// Finds the keys that are lost because a later block, such as `cloud_map` or `xds`, replaces an earlier block.
-pub(super) fn in_replaced_blocks(blocks: &[OwnSetting]) -> Vec<String> {
-    const ADDED_TO_EACH_OTHER: [&str; 5] =
-        [own::SNAPSHOT, own::SOURCE, own::SINK, own::WATCHES, own::ZONE_RECURSORS];
-    let last_by_name: BTreeMap<_, _> = blocks.iter().map(|it| (&it.member.key, it)).collect();
-
-    let mut warnings = Vec::new();
-    for OwnSetting { file, member: block } in blocks {
-        if ADDED_TO_EACH_OTHER.contains(&block.key.as_str()) {
-            continue;
-        }
-
-        let last = last_by_name[&block.key];
-        let kept = members_of(&last.member.tree).unwrap_or_default();
-        for Member { key, place, .. } in members_of(&block.tree).into_iter().flatten() {
-            if !kept.iter().any(|it| it.key.eq_ignore_ascii_case(key)) {
-                warnings.push(format!(
-                    "{file}:{}: {}.{key} has no effect, because the block at {}:{} replaces this block; repeat the key there",
-                    place.line, block.key, last.file, last.member.place.line
-                ));
-            }
-        }
-    }
-    warnings
-}
-
 /// Finds the keys of a sink that a later line of the same block sets to another value.
 ///
-/// `join` writes many keys into the block of a load balancer, so a line that a user adds above them would be lost silently.
+/// `join` writes the block of a load balancer, so a line that a user adds at its top would be lost silently.
 pub(super) fn in_repeated_sink_keys(blocks: &[OwnSetting]) -> Vec<String> {
     let mut warnings = Vec::new();
 
@@ -186,20 +174,20 @@ fn overridden_keys(file: &str, settings: &[&Member]) -> Vec<String> {
     warnings
 }
 
-/// Finds the entries of `block_endpoints` that are patterns, lists or relative paths instead of prefixes.
+/// Finds the entries of `block_endpoints` that are patterns, lists or relative paths instead of prefixes. Returns the errors.
 pub(super) fn in_blocked_endpoints(prefixes: &[String]) -> Vec<String> {
-    let mut warnings = Vec::new();
+    let mut errors = Vec::new();
     for (number, prefix) in (1..).zip(prefixes) {
         let is_relative = !prefix.is_empty() && !prefix.starts_with('/');
         let is_pattern_or_list = ["*", "?", ",/", " /"].iter().any(|it| prefix.contains(it));
         if is_relative || is_pattern_or_list || prefix.ends_with(' ') {
-            warnings.push(format!(
-                "entry {number} of http_config.block_endpoints probably blocks nothing; write the literal \
-                 beginning of one path, such as \"/v1/kv/\""
+            errors.push(format!(
+                "entry {number} of http_config.block_endpoints blocks nothing; write the literal beginning of one \
+                 path, such as \"/v1/kv/\""
             ));
         }
     }
-    warnings
+    errors
 }
 
 #[cfg(test)]

@@ -30,7 +30,8 @@ fn enables_protection(setting: &Setting) -> bool {
 }
 
 /// Whether the key's block is disabled, whatever its other keys are: `auto_config { enabled = false … }`.
-fn is_in_disabled_block(path: &str, settings: &[Setting]) -> bool {
+pub(super) fn is_in_disabled_block(path: &str, settings: &[Setting]) -> bool {
+    let path = keys::at(path).and_then(|key| key.alias_of).unwrap_or(path);
     let Some((block, _)) = path.split_once('.') else { return false };
 
     let switch = format!("{block}.enabled");

@@ -91,7 +91,7 @@ pub fn read_tree(tree: Tree, file: &str) -> Contents {
         diagnostics: Vec::new(),
         contents: Contents::default(),
     };
-    reader.contents.warnings = near_misses::misplaced_keys(&tree, file);
+    reader.contents.diagnostics = near_misses::misplaced_keys(&tree, file);
     reader.read_top_level(tree);
     reader.finish()
 }

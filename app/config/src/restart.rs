@@ -89,6 +89,6 @@ mod tests {
     fn another_spelling_and_reloadable_keys_need_no_restart() {
         check(r#"acl_default_policy = "deny""#, "\nACL { default_policy = \"deny\" }", &[]);
         check("", r#"acl { tokens { dns = "s" } } log_level = "warn""#, &[]);
-        check("", "limits { request_limits { read_rate = 1 } }", &[]);
+        check("", "limits { request_limits { mode = \"permissive\" read_rate = 1 } }", &[]);
     }
 }

@@ -631,7 +631,7 @@ fn consequences_of_an_unreadable_file_are_not_reported() {
     ] {
         std::fs::write(&file, bytes).expect("it can be written");
         let paths = vec![file.clone()];
-        let inputs = Inputs { paths, only_checked: true, ..Inputs::default() };
+        let inputs = Inputs { paths, only_checked: true, insecure: true, ..Inputs::default() };
         let error = inputs.load().map(drop).expect_err(message).to_string();
         assert_eq!(error.replace(&shown, ""), message);
     }

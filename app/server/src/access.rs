@@ -1,4 +1,4 @@
-//! The agent's own tokens from the configuration, the API and the data directory; the audit files; and what is open.
+//! The agent's own tokens from the configuration, the API and the data directory; and the audit files.
 
 use crate::admission::ServicesToken;
 use crate::logs::RotatingFile;
@@ -150,30 +150,14 @@ impl AuditLog for AuditFiles {
 }
 
 fn open_audit_files(configured: &[AuditFile]) -> anyhow::Result<Vec<RotatingFile>> {
-    static UNOPENED: Reporter = Reporter::immediate();
-
     let mut files = Vec::new();
-    let mut findings = Vec::new();
 
-    for AuditFile { path, rotation, is_required } in configured {
-        match RotatingFile::open_private(path, "audit.json", *rotation) {
-            Ok(file) => files.push(file),
-            Err(error) if *is_required => {
-                return Err(error)
-                    .context(format!("cannot create the audit file {}", path.display()));
-            }
-            Err(error) => {
-                warn!(path = %path.display(), %error, "audit file cannot be created, so it records nothing");
-
-                let detail =
-                    format!("the audit file {} cannot be created: {error}", path.display());
-                let remedy = "make its directory writable for the agent, and restart that node";
-                findings.push(FindingKind::LogFailing.finding(detail).with_remedy(remedy));
-            }
-        }
+    for AuditFile { path, rotation } in configured {
+        let file = RotatingFile::open_private(path, "audit.json", *rotation);
+        files.push(
+            file.with_context(|| format!("cannot create the audit file {}", path.display()))?,
+        );
     }
-
-    UNOPENED.set(findings);
     Ok(files)
 }
 
@@ -202,25 +186,5 @@ pub fn summary(config: &Config) -> &'static str {
         Acl::Off => "open, unless the servers have ACLs",
         Acl::On(settings) if settings.default_allows => "ACLs, open where no rule denies",
         Acl::On(_) => "ACLs, denied where no rule allows",
-    }
-}
-
-/// Logs what other machines can reach without a token or a key.
-pub fn warn_of_open_ports(config: &Config, is_encrypted: bool) {
-    let denies = matches!(config.access.acl, Acl::On(settings) if !settings.default_allows);
-    if !denies && config.http.iter().any(|address| !address.is_loopback()) {
-        let hint =
-            "run `rutter operator secure`, or set acl.enabled and acl.default_policy = \"deny\"";
-        warn!(
-            access = summary(config),
-            hint, "everyone who reaches the HTTP port can change the catalog"
-        );
-    }
-    if !is_encrypted && !config.members.gossip_bind.is_loopback() {
-        let hint = "set encrypt to a key from `rutter keygen`; ACLs do not protect these ports";
-        warn!(
-            hint,
-            "everyone who reaches the ports of gossip and of the servers can join the cluster"
-        );
     }
 }

@@ -15,9 +15,10 @@ use std::{fs, io};
 use tracing::warn;
 
 /// The files and directories that rutter creates in the data directory.
-const OWN: &str = "acl-tokens.json admission.json adopting agent ca clone cluster held held-changes identity incomplete \
-                   joinable left lock log members node-id node-secret raft recovery.generation recovery.keys \
-                   recovery.secret removed reserve secure.json serf servers services.token snapshots synced wan-members zones.json";
+const OWN: &str = "acl-tokens.json admission.json adopting agent ca clone cluster defaults.json held held-changes \
+                   identity incomplete joinable left lock log members node-id node-secret raft recovery.generation \
+                   recovery.keys recovery.secret removed reserve secure.json serf servers services.token snapshots \
+                   synced wan-members zones.json";
 
 /// Operators often keep their own certificates in a directory of this name, beside the one file that rutter creates.
 const TLS: &str = "tls";

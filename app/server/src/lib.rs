@@ -19,6 +19,7 @@ mod admission;
 mod adoption;
 pub mod banner;
 pub mod data_directory;
+mod exposure;
 mod extensions;
 mod identity;
 pub mod joining;

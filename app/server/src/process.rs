@@ -5,6 +5,7 @@
 
 use crate::access::Tokens;
 use crate::admission::{Cache, ServicesToken};
+use crate::exposure::ExposureWatch;
 use crate::extensions::Extensions;
 use crate::logs::LogLevel;
 use crate::notify::Manager;
@@ -45,6 +46,8 @@ pub struct Process {
     pub version: String,
     /// The last backup that this process knows to have made.
     pub last_backup: LastBackup,
+    /// What strangers on the network can do with this agent.
+    pub exposure: Arc<ExposureWatch>,
     /// Reports that the last reload was rejected.
     rejection: Reporter,
     /// Reports the keys that wait for a restart.
@@ -131,6 +134,7 @@ impl Process {
             started_with: loaded.typed.clone(),
             warned_at_start: loaded.warnings.clone(),
             version,
+            exposure: Arc::new(ExposureWatch::new(loaded)),
             rejection: Reporter::immediate(),
             pending_restart: Reporter::immediate(),
             last_backup: LastBackup::default(),
@@ -329,6 +333,7 @@ impl Process {
             warn!(warning, "configuration");
         }
         self.level.set(loaded.config.log_level);
+        self.exposure.reload(loaded);
 
         let warnings = self.report_unapplied(loaded);
         self.rejection.clear();

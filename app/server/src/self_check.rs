@@ -3,6 +3,7 @@
 //! A part that sees both the beginning and the end of a fault has a `Reporter` of its own instead.
 
 use crate::data_directory;
+use crate::exposure::ExposureWatch;
 use crate::process::Process;
 use catalog::acl::{Access, Resource};
 use catalog::{Token, View};
@@ -31,6 +32,7 @@ pub struct SelfCheck {
     /// The connections of the ports for HTTP, xDS and other nodes.
     connections: Pool,
     data: Option<PathBuf>,
+    exposure: Arc<ExposureWatch>,
 }
 
 impl SelfCheck {
@@ -48,7 +50,11 @@ impl SelfCheck {
             dns: config.ports.dns.or(config.ports.dns_tls).map(|_| dns.clone()),
             connections: connections.clone(),
             data: config.data.clone(),
+            exposure: Arc::clone(&process.exposure),
         };
+
+        // `status` must not succeed in the time before the first poll.
+        check.exposure.report();
         Task::reported("self-check").spawn(check.run());
     }
 
@@ -61,6 +67,7 @@ impl SelfCheck {
             sleep(PERIOD).await;
 
             access.set(self.access_findings());
+            self.exposure.report();
             if let Some(limit) = self.connections.take_refusal() {
                 refusals.repeat(of_refused_connections(limit), REFUSAL_MEMORY);
             }

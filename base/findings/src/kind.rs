@@ -240,6 +240,10 @@ kinds! {
         "set the same primary_datacenter on all nodes and restart them; the other datacenters then replace their policies, \
          roles and global tokens with copies of the primary's";
 
+    /// Strangers on the network can join a node or use its API, and nobody has chosen that.
+    Insecure = "insecure", Problem,
+        "run `rutter operator secure`, or set insecure = true and run `rutter reload` on that node";
+
     /// The cluster has ACLs, but a server does not verify who connects as a server.
     UnverifiedTls = "unverified-tls", Note,
         "run `rutter operator secure`";

@@ -285,10 +285,14 @@ impl Settings {
         Settings(default.collect())
     }
 
-    /// Sets a key to a value; `null` changes nothing. Error messages call the key `shown_as`.
+    /// Sets a key to a value; a map is merged by name, and `null` changes nothing. Error messages call the key `shown_as`.
     pub fn set(&mut self, key: &Key, shown_as: &str, tree: Tree) -> Result<(), InvalidValue> {
-        if let Some(value) = key.read(shown_as, tree)? {
-            self.0.insert(key.name, value);
+        match (key.read(shown_as, tree)?, self.0.get_mut(key.name)) {
+            (None, _) => {}
+            (Some(Setting::TextsByName(added)), Some(Setting::TextsByName(earlier))) => {
+                earlier.extend(added);
+            }
+            (Some(value), _) => drop(self.0.insert(key.name, value)),
         }
         Ok(())
     }

@@ -63,6 +63,7 @@ impl Site {
 
         let mut command = Command::new(&self.program);
         command
+            .env("RUTTER_INSECURE", "1")
             .args(["agent", "-dns-port=-1", "-serf-wan-port=-1", "-retry-interval=1s"])
             .args(["-log-level=warn", "-hcl", "disable_update_check = true"])
             .args([format!("-node=n{index}"), format!("-bind={}", address(index))])

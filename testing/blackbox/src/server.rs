@@ -159,6 +159,8 @@ impl Launch {
         let program = self.program.clone().into_os_string();
         let mut words = words.into_iter().chain([&program]).chain(&self.args);
         let mut command = Command::new(words.next().expect("the program is among the words"));
+        // Most tests set their clusters up by hand, without secrets, in networks of their own.
+        command.env("RUTTER_INSECURE", "1");
         command.args(words).envs(self.env.iter().map(|(n, v)| (n, v))).current_dir(self.dir());
 
         let mut process = Process::capture(&mut command)?;

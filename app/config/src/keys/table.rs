@@ -147,7 +147,7 @@ pub const TOP_LEVEL: &[Key] = &[
     setting("telemetry", Block(TELEMETRY), "[metrics under Consul's names](metrics.md#settings)").lenient(),
     setting("translate_wan_addrs", Boolean, "whether nodes of other datacenters appear with their WAN addresses")
         .lenient(),
-    setting("unix_sockets", Block(UNIX_SOCKETS), "who may use the unix sockets of `addresses.http`").lenient(),
+    setting("unix_sockets", Block(UNIX_SOCKETS), "who may use the unix sockets of `addresses.http`"),
 
     // The web UI.
     page("enable_ui", Boolean, OLDER_NAME).lenient().replaced_by("ui_config.enabled"),
@@ -161,7 +161,7 @@ pub const TOP_LEVEL: &[Key] = &[
     protection("serf_wan_allowed_cidrs"),
 
     // Access control, TLS and the mesh.
-    setting("acl", Block(ACL), "[access control](configuration.md#acls)").lenient(),
+    setting("acl", Block(ACL), "[access control](configuration.md#acls)"),
     setting("acl_agent_master_token", Text, OLDER_NAME)
         .strict_if_used().reloadable().replaced_by("acl.tokens.agent_recovery"),
     setting("acl_agent_token", Text, OLDER_NAME).strict_if_used().reloadable().replaced_by("acl.tokens.agent"),
@@ -174,9 +174,8 @@ pub const TOP_LEVEL: &[Key] = &[
         .strict_if_used().reloadable().replaced_by("acl.tokens.replication"),
     setting("acl_token", Text, OLDER_NAME).strict_if_used().reloadable().replaced_by("acl.tokens.default"),
     setting("acl_ttl", Duration, OLDER_NAME).strict_if_used().alias_of("acl.token_ttl"),
-    setting("audit", Custom, "the files of the [audit log](acl.md#audit)").lenient(),
-    setting("auto_encrypt", Block(AUTO_ENCRYPT), "certificates for client agents from the [cluster's CA](tls.md)")
-        .lenient(),
+    setting("audit", Custom, "the files of the [audit log](acl.md#audit)"),
+    setting("auto_encrypt", Block(AUTO_ENCRYPT), "certificates for client agents from the [cluster's CA](tls.md)"),
     setting("ca_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.ca_file"),
     setting("ca_path", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.ca_path"),
     setting("cert_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.cert_file"),
@@ -187,7 +186,7 @@ pub const TOP_LEVEL: &[Key] = &[
     setting("key_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.key_file"),
     setting("server_name", Text, "the name that checks expect with `enable_agent_tls_for_checks`")
         .lenient().reloadable(),
-    setting("tls", Block(TLS), "[TLS](tls.md)").lenient(),
+    setting("tls", Block(TLS), "[TLS](tls.md)"),
     setting("tls_cipher_suites", Texts, OLDER_NAME)
         .strict_if_used().reloadable().replaced_by("tls.defaults.tls_cipher_suites"),
     setting("tls_min_version", Text, OLDER_NAME)
@@ -219,6 +218,7 @@ pub const TOP_LEVEL: &[Key] = &[
     // rutter's own keys and blocks, and the watches.
     own_key(&own::DISK_RESERVE_BYTES),
     own_key(&own::DRAIN_SCOPE).reloadable(),
+    setting("insecure", Boolean, "whether the agent may run [open to its network](cluster.md#set-up-a-cluster-by-hand)").reloadable(),
     own_key(&own::MAX_FORMAT),
     own_key(&own::REPLICA),
     own_key(&own::REPLICA_IDLE_TIME),
@@ -259,7 +259,7 @@ const ACL: &[Key] = &[
     ignored("policy_ttl").of(Duration),
     ignored("role_ttl").of(Duration),
     setting("token_ttl", Duration, "how long known tokens work before `down_policy` applies").strict_if_used(),
-    setting("tokens", Block(ACL_TOKENS), "the secrets of the [agent's tokens](acl.md#what-agents-may-do)").lenient(),
+    setting("tokens", Block(ACL_TOKENS), "the secrets of the [agent's tokens](acl.md#what-agents-may-do)").strict_if_used(),
 ];
 
 #[rustfmt::skip]
@@ -406,7 +406,7 @@ const LIMITS: &[Key] = &[
     field("txn_max_req_len", Integer, "the largest transaction, in bytes"),
     unused("https_handshake_timeout", FIXED_TIME).of(Duration),
     setting("request_limits", OpenBlock(LIMITS_REQUEST_LIMITS), "the [rate limits](limits.md#requests-a-second) of a server")
-        .lenient().reloadable(),
+        .reloadable(),
     unused("rpc_client_timeout", FIXED_TIME).of(Duration),
     unused("rpc_handshake_timeout", FIXED_TIME).of(Duration),
     unused("rpc_max_burst", NO_RATE_LIMIT),
@@ -416,9 +416,9 @@ const LIMITS: &[Key] = &[
 
 #[rustfmt::skip]
 const LIMITS_REQUEST_LIMITS: &[Key] = &[
-    setting("mode", Text, "`disabled`, `permissive` or `enforcing`").lenient(),
-    setting("read_rate", Number, "the most reads a second").lenient(),
-    setting("write_rate", Number, "the most writes a second").lenient(),
+    setting("mode", Text, "`disabled`, `permissive` or `enforcing`"),
+    setting("read_rate", Number, "the most reads a second"),
+    setting("write_rate", Number, "the most writes a second"),
 ];
 
 #[rustfmt::skip]
@@ -517,13 +517,13 @@ const TELEMETRY: &[Key] = &[
 
 #[rustfmt::skip]
 const TLS: &[Key] = &[
-    setting("defaults", Block(TLS_DEFAULTS), "the settings for all ports").lenient().reloadable(),
+    setting("defaults", Block(TLS_DEFAULTS), "the settings for all ports").reloadable(),
     setting("dialects", Texts, "the further HTTP APIs whose own ports use TLS"),
-    setting("dns", Block(TLS_FOR_CLIENTS), "overrides the defaults for `ports.dns_tls`").lenient().reloadable(),
+    setting("dns", Block(TLS_FOR_CLIENTS), "overrides the defaults for `ports.dns_tls`").reloadable(),
     ignored("grpc").of(Block(TLS_GRPC)),
-    setting("https", Block(TLS_FOR_CLIENTS), "overrides the defaults for HTTPS and xDS").lenient().reloadable(),
+    setting("https", Block(TLS_FOR_CLIENTS), "overrides the defaults for HTTPS and xDS").reloadable(),
     setting("internal_rpc", Block(TLS_INTERNAL_RPC), "overrides the defaults for connections between nodes")
-        .lenient().reloadable(),
+        .reloadable(),
 ];
 
 #[rustfmt::skip]
@@ -608,9 +608,9 @@ const UI_CONFIG_METRICS_PROXY: &[Key] = &[
 
 #[rustfmt::skip]
 const UNIX_SOCKETS: &[Key] = &[
-    setting("group", Text, "the name or number of the group").lenient(),
-    setting("mode", Text, "the permissions, as an octal number").lenient(),
-    setting("user", Text, "the name or number of the owner").lenient(),
+    setting("group", Text, "the name or number of the group"),
+    setting("mode", Text, "the permissions, as an octal number"),
+    setting("user", Text, "the name or number of the owner"),
 ];
 
 /// The manual continues this text with the present name.

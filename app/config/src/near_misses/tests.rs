@@ -120,12 +120,13 @@ fn each_key_in_a_wrong_block_is_named() {
 }
 
 #[test]
-fn near_misses_that_released_versions_accept_start_with_a_warning() {
+fn protection_that_cannot_work_is_refused() {
     for (file, expected) in [
         ("acl = true", "acl has no effect"),
-        (r#"xds = "tls = true""#, "xds is accepted but has no effect"),
         (r#"acl { down_policy = "Deny" }"#, "acl.down_policy must be"),
         (r#"acl { enabled = true default_policy = "" }"#, "acl.default_policy is empty"),
+        (r#"acl_datacenter = "dc1" acl_default_policy = """#, "acl_default_policy is empty"),
+        (r#"verify_incoming = """#, "verify_incoming is empty"),
         ("acl { enable_key_list_policy = true }", "without acl.enabled"),
         (
             r#"acl { initial_token "a" { secret = "s" rules = "acl = \"read\"" } }"#,
@@ -135,20 +136,37 @@ fn near_misses_that_released_versions_accept_start_with_a_warning() {
             r#"acl { enabled = true initial_token "a" { secret = "s" rules = "acls = \"deny\"" } }"#,
             "\"acls\"",
         ),
+        (r#"node_meta { encrypt = "k" }"#, "is a closing brace misplaced?"),
         ("audit { enable = true }", "did you mean enabled?"),
+        ("audit { enabled = true }", "audit has no sink"),
         (r#"audit { enabled = "yes" }"#, "audit.enabled must be"),
         (r#"audit { sink "a" { path = "a" } }"#, "without audit.enabled"),
         (r#"audit { enabled = true sink { path = "a" } }"#, "audit.sink.path has no effect"),
         (r#"audit { enabled = true sink "a" { path = "a" } sink "b" {} }"#, "sink.b has no path"),
         (r#"audit { sink "a" { rotate_byte = 1 } }"#, "did you mean rotate_bytes?"),
         (r#"audit { sink "a" { rotate_duration = 24 } }"#, "rotate_duration must be"),
-        (r#"auto_config { intro_token = "t" }"#, "auto_config.intro_token has no effect"),
-        (r#"connect { ca_config { private_key = ["k"] } }"#, "ca_config.private_key"),
         (r#"http_config { block_endpoints = ["/v1/kv", "v1/acl"] }"#, "entry 2 of"),
         (r#"http_config { block_endpoints = ["/v1/kv/*"] }"#, "entry 1 of"),
         ("limits { request_limits { write_rate = 5 } }", "write_rate limits nothing"),
+        (r#"limits { request_limits { mode = "enforce" } }"#, "mode must be"),
+        (r#"unix_sockets { mode = "rw" }"#, "mode must be"),
+    ] {
+        let error = load(&[file]).err().expect(file).to_string();
+        assert!(error.contains(expected), "{file}: {error}");
+    }
+}
+
+#[test]
+fn a_near_miss_that_leaves_nothing_unprotected_is_a_warning() {
+    for (file, expected) in [
+        (r#"xds = "tls = true""#, "xds is accepted but has no effect"),
+        (r#"acl { enabled = false default_policy = "" }"#, "acl.default_policy is empty"),
+        (r#"acl { enabled = true default_policy = "" default_policy = "deny" }"#, "is empty"),
+        (r#"audit { enabled = false sink "a" { rotate_byte = 1 } }"#, "rotate_bytes?"),
+        (r#"audit { enabled = true sink "a" { path = "a" mode = "0644" } }"#, "always 0600"),
+        (r#"auto_config { intro_token = "t" }"#, "auto_config.intro_token has no effect"),
+        (r#"connect { ca_config { private_key = ["k"] } }"#, "ca_config.private_key"),
         ("\n# ACLs\racl { enabled = true }\n", ":2: this comment hides"),
-        ("xds { tls = true } xds {}", "xds.tls has no effect"),
         (r#"tls { dialects = ["cloud_map"] } tls { dialects = [] }"#, "tls.dialects has an item"),
         (r#"auto_encrypt { ip_san = ["x"] ip_san = ["::1"] }"#, "ip_san has an item"),
         ("unix_sockets { mode = 432 }", "is read as \"0660\""),
@@ -191,6 +209,7 @@ fn each_list_is_appended_across_files() {
             // It is one string in Consul, and appending would allow suites that the later file forbids.
             "tls_cipher_suites" => continue,
             "dialects" => ["cloud_map", "mesos_dns"],
+            "block_endpoints" => ["/v1/a", "/v1/b"],
             "prefix_filter" => ["-a", "-b"],
             "allow_write_http_from" => ["10.0.0.0/8", "127.0.0.0/8"],
             _ => ["127.0.0.2", "127.0.0.3"],
@@ -216,10 +235,6 @@ fn audit_is_merged_across_files() {
     let found: Vec<_> =
         audit.iter().map(|it| (it.path.to_str().unwrap(), it.rotation.bytes)).collect();
     assert_eq!(found, [("a", Some(7)), ("b", None), ("c", None)]);
-
-    files.push(r#"audit { enabled = true sink "d" { path = "d" } }"#);
-    let audit = load(&files).unwrap().config.access.audit;
-    assert_eq!(Vec::from_iter(audit.iter().map(|it| it.is_required)), [false, false, false, true]);
 
     files.push("audit { enabled = false }");
     assert!(load(&files).unwrap().config.access.audit.is_empty());

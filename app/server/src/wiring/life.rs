@@ -6,7 +6,7 @@ use super::{Running, start};
 use crate::banner::{self, Bound};
 use crate::process::Process;
 use crate::sockets::Sockets;
-use crate::{access, identity, logs, pages, pid, sample, zones};
+use crate::{identity, logs, pages, pid, sample, zones};
 use agent::Return;
 use config::{Config, Inputs, Loaded};
 use std::os::fd::OwnedFd;
@@ -119,6 +119,7 @@ async fn run_until_stopped(
 
     config.node_id = identity::node_id(&config)?;
     config.node.id = Some(config.node_id);
+    process.exposure.note_start(&config);
     process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
     process.zones.load(&config);
     config.dns.adopted = zones::adopted(&process, &process.zones.settings());
@@ -179,10 +180,9 @@ async fn run_until_stopped(
     ended.map(|_| restart)
 }
 
-/// Prints and logs that the agent runs, and what is open to others.
+/// Prints and logs that the agent runs.
 fn announce(config: &Config, bound: &Bound, invoked_as: &str) {
     banner::print(config, bound, invoked_as);
-    access::warn_of_open_ports(config, bound.encrypted);
     info!(http = ?bound.http, dns = ?bound.dns, "agent running");
 }
 

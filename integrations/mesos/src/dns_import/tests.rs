@@ -16,7 +16,7 @@ fn loaded(json: &str) -> (String, Loaded) {
     write("mesos.hcl", &converted);
     integration::install(INTEGRATIONS);
     let paths = vec![directory.path().to_owned()];
-    let inputs = Inputs { paths, only_checked: true, ..Inputs::default() };
+    let inputs = Inputs { paths, only_checked: true, insecure: true, ..Inputs::default() };
     let loaded = inputs.load().unwrap_or_else(|why| panic!("{why}\n{converted}"));
     assert_eq!(loaded.warnings, Vec::<String>::new(), "{converted}");
     (converted, loaded)

@@ -219,7 +219,7 @@ fn flags_override_a_configuration_file() -> Result<()> {
 fn invalid_arguments_are_rejected_with_a_reason() -> Result<()> {
     let ports = ["-http-port", "0", "-dns-port", "0", "-server-port", "0"];
     let launch = |words: &[&str]| Launch::bare(words).args(&ports);
-    refused(&launch(&["agent"]), &["data_dir cannot be empty", "rutter dev ", "-data-dir=./data"])?;
+    refused(&launch(&["agent"]), &["data_dir cannot be empty", "rutter dev ", "rutter init "])?;
     refused(&launch(&["agent", "-server", "-bootstrap-expect=1"]), &["data"])?;
     refused(&launch(&["agent", "-dev", "-bootstrap-expect=3"]), &["not allowed in dev mode"])?;
     refused(&launch(&["agent", "-dev", "-encrypt=eA=="]), &["encrypt has invalid key"])?;

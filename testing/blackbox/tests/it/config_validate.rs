@@ -10,14 +10,14 @@ fn valid_files_are_accepted() -> Result<()> {
     let file = launch.dir().join("a.hcl");
     std::fs::write(
         &file,
-        "node_name = \"n\"\ndata_dir = \"/x\"\nbind_addr = \"10.0.0.1\"\nservice { name = \"web\" }",
+        "node_name = \"n\"\ndata_dir = \"/x\"\nbind_addr = \"127.0.0.1\"\nservice { name = \"web\" }",
     )?;
     let (status, output) = launch.clone().args(&[&file]).run()?;
     ensure!(status.success() && output == "Configuration is valid!\n", "{output}");
     let (status, output) = launch.clone().args(&["-quiet"]).args(&[&file]).run()?;
     ensure!(status.success() && output.is_empty(), "{output}");
     let other = launch.dir().join("a.conf");
-    std::fs::write(&other, r#"{"node_name": "n", "data_dir": "/x", "bind_addr": "10.0.0.1"}"#)?;
+    std::fs::write(&other, r#"{"node_name": "n", "data_dir": "/x", "bind_addr": "127.0.0.1"}"#)?;
     let (status, output) = launch.clone().args(&["-config-format=json"]).args(&[&other]).run()?;
     ensure!(status.success() && output == "Configuration is valid!\n", "{output}");
     Ok(())
@@ -34,7 +34,7 @@ fn a_script_gets_errors_and_warnings_as_json() -> Result<()> {
         Case { extra: "enable_script_checks = true", code: 0, errors: 0, warnings: 1 },
         Case { extra: "datacentre = \"x\"\nlog_level = \"loud\"", code: 1, errors: 2, warnings: 0 },
     ] {
-        let valid = "node_name = \"n\"\ndata_dir = \"/x\"\nbind_addr = \"10.0.0.1\"";
+        let valid = "node_name = \"n\"\ndata_dir = \"/x\"\nbind_addr = \"127.0.0.1\"";
         std::fs::write(&file, format!("{valid}\n{extra}"))?;
 
         let ran = Cli::new().run(&["validate", "-json", &path])?;
@@ -58,7 +58,7 @@ struct Case {
 #[test]
 fn the_data_directory_can_be_a_flag_as_for_the_agent() -> Result<()> {
     let launch = Launch::bare(&["validate", "-data-dir=data", "a.hcl"]);
-    std::fs::write(launch.dir().join("a.hcl"), "node_name = \"n\"\nbind_addr = \"10.0.0.1\"")?;
+    std::fs::write(launch.dir().join("a.hcl"), "node_name = \"n\"\nbind_addr = \"127.0.0.1\"")?;
 
     let (status, output) = launch.clone().run()?;
 

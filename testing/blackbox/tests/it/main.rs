@@ -109,6 +109,7 @@ mod metrics;
 mod monitor;
 mod nodes;
 mod older_data;
+mod open_agents;
 mod openapi;
 mod parity;
 mod patroni;

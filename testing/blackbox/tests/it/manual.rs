@@ -249,7 +249,7 @@ fn the_readme_and_the_tutorial_work_in_one_shell_in_their_printed_order() -> Res
 #[test]
 #[ignore = "full tier: the AWS SDK"]
 fn every_configuration_is_valid() -> Result<()> {
-    let validate = Launch::bare(&["validate", "."]);
+    let validate = Launch::bare(&["validate", "-insecure", "."]);
     fs::write(validate.dir().join("agent.hcl"), "data_dir = \"data\"")?;
     let mut wrong = Vec::new();
     for (name, page) in pages()? {

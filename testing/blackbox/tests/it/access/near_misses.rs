@@ -38,22 +38,26 @@ fn a_rule_without_effect_is_named_when_it_is_written_read_and_loaded() -> Result
 }
 
 #[test]
-fn a_key_without_effect_is_named_at_the_start_at_a_reload_and_by_validate() -> Result<()> {
+fn protection_that_cannot_work_is_refused_at_the_start_at_a_reload_and_by_validate() -> Result<()> {
     let launch = Launch::dev();
     let file = launch.dir().join("agent.hcl").display().to_string();
-    std::fs::write(&file, r#"acl = "enabled = true""#)?;
     let launch = launch.args(&["-config-file", &file]);
+
+    std::fs::write(&file, r#"acl = "enabled = true""#)?;
+    let (status, output) = launch.run()?;
+    ensure!(!status.success() && output.contains("agent.hcl:1: acl has no effect"), "{output}");
+
+    std::fs::write(&file, "")?;
     let server = launch.start()?;
-    server.process.wait_for_output(&["agent.hcl:1: acl has no effect"])?;
-
-    let warning = "agent.hcl:1: audit.enable is unknown";
     std::fs::write(&file, r#"data_dir = "data" bind_addr = "127.0.0.1" audit { enable = true }"#)?;
-    let cli = Caller::new(&server, "").cli();
-    let ran = cli.run(&["reload"])?;
-    ensure!(ran.code == 0 && ran.err.contains(warning), "{ran:?}");
-    server.process.wait_for_output(&[warning])?;
 
-    let ran = cli.run(&["validate", &file])?;
-    ensure!(ran.code == 0 && format!("{}{}", ran.out, ran.err).contains(warning), "{ran:?}");
+    let cli = Caller::new(&server, "").cli();
+    for words in [&["reload"][..], &["validate", &file]] {
+        let ran = cli.run(words)?;
+        ensure!(
+            ran.code == 1 && ran.err.contains("agent.hcl:1: audit.enable is unknown"),
+            "{ran:?}"
+        );
+    }
     Ok(())
 }

@@ -47,6 +47,7 @@ mod maint;
 mod manual_pages;
 mod members;
 mod monitor;
+mod next_start;
 mod nodes;
 mod operator;
 mod progress;
@@ -292,7 +293,7 @@ impl Command {
             Command::Sources(command) => client::run(command.run()),
             Command::Status(command) => client::run(command.run()),
             Command::Tls(command) => command.run(),
-            Command::Validate(flags) => flags.run(),
+            Command::Validate(flags) => flags.run(invoked_as),
             Command::Version(command) => command.run(invoked_as, commit),
             Command::Nodes(command) => client::run(command.run()),
             Command::Invite(command) => client::run(command.run()),

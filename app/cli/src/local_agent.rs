@@ -4,6 +4,7 @@
 //! Source: `proc_locks(5)`, `proc_pid_status(5)`.
 
 use anyhow::{Context, bail, ensure};
+use client::{Client, Query};
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::stat::{major, minor};
@@ -20,6 +21,8 @@ use std::time::{Duration, Instant};
 
 /// The file in the data directory that a running agent keeps locked.
 const LOCK: &str = "lock";
+
+const NODE_ID: &str = "node-id";
 
 /// How long an agent may take to end gracefully, or the next program to claim the data directory.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -103,13 +106,24 @@ pub fn find(data: &Path) -> Option<Pid> {
 
 /// The data directory of the running agent with this node ID, if it runs on this machine and this user may inspect it.
 pub fn data_of_node(id: &str) -> Option<PathBuf> {
-    let files = held_locks().into_iter().flat_map(|held| open_files(held.holder));
+    let mut directories = held_locks().into_iter().filter_map(|held| data_of(held.holder));
 
-    files.filter(|file| file.ends_with(LOCK)).find_map(|lock| {
-        let data = lock.parent()?;
-        let stored = fs::read_to_string(data.join("node-id")).ok()?;
-        (stored.trim() == id).then(|| data.to_owned())
-    })
+    directories.find(|data| fs::read_to_string(data.join(NODE_ID)).is_ok_and(|it| it.trim() == id))
+}
+
+/// The data directory of a process, if it is an agent and this user may inspect it.
+pub fn data_of(process: Pid) -> Option<PathBuf> {
+    let locks = open_files(process).into_iter().filter(|file| file.ends_with(LOCK));
+    let mut directories = locks.filter_map(|lock| Some(lock.parent()?.to_owned()));
+
+    directories.find(|data| data.join(NODE_ID).exists())
+}
+
+/// The process of the agent that a client talks to, if it runs on this machine and this user may inspect it.
+pub async fn behind(client: &Client) -> Option<Pid> {
+    let agent = client.get_json("/v1/agent/self", &Query::new()).await.ok()?;
+
+    find(&data_of_node(agent["Config"]["NodeID"].as_str()?)?)
 }
 
 fn held_locks() -> Vec<HeldLock> {

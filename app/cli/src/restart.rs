@@ -2,7 +2,7 @@
 
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::{local_agent, output};
+use super::{local_agent, next_start, output};
 use anyhow::{Context, anyhow, bail};
 use clap::Args;
 use client::{Client, ClientError, Query};
@@ -43,6 +43,13 @@ impl Restart {
 }
 
 async fn restart(client: &Client) -> anyhow::Result<()> {
+    // The agent would refuse too, but one of 0.3 cannot say why the next program does.
+    if let Some(agent) = local_agent::behind(client).await
+        && let Some(Err(error)) = next_start::load(agent)
+    {
+        bail!("the agent could not start again, and keeps running: {error:#}");
+    }
+
     let ending_start = match client.put(ROUTE, &Query::new(), "").await {
         Ok(response) => Some(response.body),
         Err(ClientError::ErrorStatus { code: 404, .. }) => {

@@ -1,8 +1,11 @@
 //! `rutter validate`: checks configuration files and reports every error at once.
 
+use super::agent::allows_open_agent;
 use super::failure::Outcome;
-use super::output;
+use super::flags::variable;
+use super::{local_agent, next_start, output};
 use clap::Args;
+use config::exposure::VARIABLE;
 use config::{Format, Inputs, Loaded, Raw};
 use serde::Serialize;
 use std::path::PathBuf;
@@ -21,6 +24,12 @@ pub struct ValidateFlags {
     /// Data directory, if the agent gets it as a flag instead of from the files
     #[arg(long, value_name = "DIRECTORY")]
     data_dir: Option<PathBuf>,
+    /// Accept an agent that is open to its network, if the agent gets this flag too
+    #[arg(long)]
+    insecure: bool,
+    /// Check the agent that runs with these files' data directory, with its own flags and variables; succeed if none runs
+    #[arg(long, conflicts_with = "insecure")]
+    running: bool,
     /// Print nothing if the files are valid
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     quiet: Option<bool>,
@@ -43,7 +52,7 @@ struct Report {
 
 impl ValidateFlags {
     /// Loads the files and prints their errors and warnings.
-    pub fn run(self) -> Outcome {
+    pub fn run(self, invoked_as: &str) -> Outcome {
         if self.paths.is_empty() {
             return Err("Must specify at least one config file or directory".into());
         }
@@ -53,10 +62,23 @@ impl ValidateFlags {
             format: self.config_format,
             flags: Raw { data_dir: self.data_dir, ..Raw::default() },
             only_checked: true,
+            insecure: self.insecure
+                || allows_open_agent(invoked_as, variable(VARIABLE).as_deref())?,
             ..Inputs::default()
         };
-        let loaded = inputs.load();
         let is_quiet = self.quiet == Some(true);
+
+        let loaded = if self.running {
+            let Some(loaded) = load_running(&inputs) else {
+                if !is_quiet {
+                    output::eprint("No agent that you may inspect runs with this configuration.");
+                }
+                return Ok(());
+            };
+            loaded
+        } else {
+            inputs.load()
+        };
 
         if self.format == output::Format::Json {
             let report = Report::of(&loaded);
@@ -82,6 +104,13 @@ impl ValidateFlags {
         }
         Ok(())
     }
+}
+
+/// The configuration of the next start of the agent that runs with the data directory in these files.
+fn load_running(inputs: &Inputs) -> Option<anyhow::Result<Loaded>> {
+    let data = inputs.written().data_dir?;
+
+    next_start::load(local_agent::find(&data)?)
 }
 
 impl Report {

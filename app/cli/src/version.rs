@@ -21,6 +21,8 @@ pub struct Version {
 impl Version {
     /// Prints the version; invoked as `consul`, the four lines that scripts parse.
     pub fn run(self, invoked_as: &str, commit: &str) -> Outcome {
+        crate::next_start::check_trial()?;
+
         if self.format == Format::Json {
             return output::print_json(
                 &json!({

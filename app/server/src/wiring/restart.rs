@@ -100,11 +100,18 @@ impl Successor {
     }
 }
 
+/// Runs the command that every release has. The next program also loads this agent's configuration then, by its own rules.
 async fn try_program(program: &Path) -> anyhow::Result<()> {
     let trial = os::child::Unguarded::start(tokio::process::Command::new(program).arg("version"))?;
     let output = tokio::time::timeout(TRIAL_LIMIT, trial.output()).await??;
 
-    ensure!(output.status.success(), "its command `version` ended with {}", output.status);
+    let cause = String::from_utf8_lossy(&output.stderr);
+    ensure!(
+        output.status.success(),
+        "its command `version` ended with {}: {}",
+        output.status,
+        cause.trim()
+    );
     Ok(())
 }
 

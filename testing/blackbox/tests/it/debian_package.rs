@@ -11,6 +11,7 @@ use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::{rutter, workspace};
+use blackbox::expect::contains;
 use blackbox::netns::Host;
 use blackbox::server::Process;
 use blackbox::tools::{printed, require, skip};
@@ -184,12 +185,18 @@ fn the_package_is_installed_run_upgraded_with_its_data_removed_and_purged() -> R
         ensure!(served.starts_with("1 1 80 "), "{served:?}");
         Ok(())
     })?;
-    service.stop()?;
 
+    // The upgrade stops before it would restart the service with a configuration that is refused.
     let configuration = machine.path("etc/rutter/rutter.hcl");
     let text = std::fs::read_to_string(&configuration)?;
+    std::fs::write(&configuration, format!("{text}\nclient_addr = \"0.0.0.0\"\n"))?;
+    let refusal = machine.install(&later(&package, machine.path("tmp").as_path())?);
+    let refusal = format!("{:#}", refusal.err().context("the upgrade has succeeded")?);
+    contains(&refusal, &["open to its network", "was not replaced"])?;
+
     std::fs::write(&configuration, format!("{text}\nports {{ http = 8501 dns = 53 }}\n"))?;
-    machine.install(&later(&package, machine.path("tmp").as_path())?)?;
+    machine.run(&["dpkg", "--configure", "rutter"])?;
+    service.stop()?;
     let service = machine.start()?;
     let kept = machine.host.curl(&["http://127.0.0.1:8501/v1/kv/a?raw"])?;
     ensure!(kept == "kept", "{kept}");

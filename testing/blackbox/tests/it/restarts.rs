@@ -3,6 +3,7 @@
 //! These agents replace themselves. `cargo xtask soak system` restarts the packaged service under the real systemd.
 
 mod command;
+mod next_start;
 mod rolling;
 mod service_manager;
 

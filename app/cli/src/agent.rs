@@ -1,5 +1,6 @@
 //! `rutter agent`: Consul's flags, which override the configuration files.
 
+use super::dialect::Dialect;
 use super::entrypoint;
 use super::flags::variable;
 use super::key_flags::KeyFlags;
@@ -149,6 +150,10 @@ pub struct AgentFlags {
 
 /// Runs an agent until it is stopped.
 pub fn run(flags: AgentFlags, invoked_as: &str, commit: &str) -> anyhow::Result<()> {
+    if flags.dev() {
+        crate::dev::become_target(flags.http_port)?;
+    }
+
     let is_in_image = flags.is_in_image;
     let setup_dir = flags.setup_dir.clone();
     let mut inputs = flags.into_inputs();
@@ -183,7 +188,7 @@ pub fn run(flags: AgentFlags, invoked_as: &str, commit: &str) -> anyhow::Result<
 /// Consul's agent is open by default, and its tutorials and scripts rely on that.
 pub(super) fn allows_open_agent(invoked_as: &str, variable: Option<&str>) -> anyhow::Result<bool> {
     match variable {
-        None | Some("") => Ok(invoked_as == "consul"),
+        None | Some("") => Ok(Dialect::of(invoked_as) == Dialect::Consul),
         Some(text) => super::go_bool(text).with_context(|| format!("{VARIABLE} must be 1 or 0")),
     }
 }

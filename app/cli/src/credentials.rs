@@ -66,6 +66,7 @@ impl SavedCredentials {
             output::print(&format!("Removed the credentials for {}.", selected.cluster()));
         } else {
             self.format.print(&without_secrets(&all), || table(&all))?;
+            output::eprint(&crate::dev::way_back().unwrap_or_default());
         }
 
         Ok(())

@@ -5,6 +5,7 @@ mod servers;
 use crate::flags::ClientFlags;
 use crate::output;
 use clap::Args;
+use client::credentials::Store;
 use config::{Inputs, Raw, RawPorts};
 use server::wiring;
 
@@ -37,14 +38,34 @@ pub struct DevFlags {
     log_level: String,
 }
 
+/// On a laptop, sends the user's commands to the development agent, unless that leaves the default port.
+pub fn become_target(http_port: Option<i64>) -> anyhow::Result<()> {
+    const DEFAULT_PORT: i64 = 8500;
+
+    let is_on_laptop = ClientFlags::default().client().is_ok_and(|client| client.is_on_laptop());
+    if !is_on_laptop || http_port.is_some_and(|port| port != DEFAULT_PORT) {
+        return Ok(());
+    }
+
+    Store::of_user()?.switch_to_development()?;
+    output::eprint(&way_back().unwrap_or_default());
+    Ok(())
+}
+
+/// How to reach the saved cluster again; `None` unless [`become_target`] has taken the commands away from it.
+pub fn way_back() -> Option<String> {
+    let store = Store::of_user().ok().filter(Store::is_in_development)?;
+    let cluster = store.load().ok()?.first()?.cluster();
+
+    Some(format!(
+        "Your commands go to the development agent, also after it has stopped. To use your cluster again, run \
+         `rutter credentials -use {cluster}`."
+    ))
+}
+
 /// Runs an in-memory server with a sample service, or several servers, until it is stopped.
 pub fn run(flags: DevFlags, commit: &str) -> anyhow::Result<()> {
-    if ClientFlags::default().client().is_ok_and(|client| client.is_on_laptop()) {
-        output::eprint(
-            "Note: your commands go to the cluster of your saved credentials. To use this agent, set CONSUL_HTTP_ADDR \
-             to its address.",
-        );
-    }
+    become_target(flags.http_port)?;
 
     if flags.servers > 1 || flags.datacenters > 1 {
         return servers::run(flags);

@@ -423,7 +423,8 @@ fn with_advice(mut outcome: Outcome) -> Outcome {
         && !failure.text.is_empty()
         && client::absence::is_agent_absent()
     {
-        failure.text = format!("{}\n{HOW_TO_START}", failure.text);
+        let advice = dev::way_back().unwrap_or_else(|| HOW_TO_START.to_owned());
+        failure.text = format!("{}\n{advice}", failure.text);
     }
     outcome
 }

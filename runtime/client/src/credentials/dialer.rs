@@ -154,6 +154,9 @@ impl Dialer {
             Err(_) => return None,
         };
 
+        // By starting `rutter dev`, the user has named the default address.
+        let address = if store.is_in_development() { Address::Given } else { address };
+
         let state = State {
             endpoints: endpoints(clusters.first()?, &configured, address),
             clusters: clusters.into_iter().map(Arc::new).collect(),

@@ -10,6 +10,9 @@ use std::time::SystemTime;
 
 const FILE: &str = "credentials.json";
 
+/// An empty file beside it, which says that commands go to `rutter dev` and not to the current cluster.
+const DEVELOPMENT_MARKER: &str = "development";
+
 /// The most clusters in the file. A further one is refused, because an entry may be the only copy of a token.
 const MAX_CLUSTERS: usize = 1_000;
 
@@ -108,7 +111,24 @@ impl Store {
             };
 
             all.insert(0, merged);
-        })
+        })?;
+
+        match fs::remove_file(self.directory.join(DEVELOPMENT_MARKER)) {
+            Err(error) if error.kind() != ErrorKind::NotFound => Err(self.inaccessible(error)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Sends commands to the default address, until [`Store::save`] makes a cluster the current one again.
+    ///
+    /// That outlasts the development agent, so that a script which was meant for it never reaches the real cluster.
+    pub fn switch_to_development(&self) -> Result<(), CredentialsError> {
+        fs::write(self.directory.join(DEVELOPMENT_MARKER), "").map_err(|it| self.inaccessible(it))
+    }
+
+    /// Whether commands go to the default address in place of the current cluster.
+    pub fn is_in_development(&self) -> bool {
+        self.directory.join(DEVELOPMENT_MARKER).exists()
     }
 
     /// Removes the credentials of a cluster. Its token stays valid.

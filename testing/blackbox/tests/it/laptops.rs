@@ -4,6 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::server::Process;
 use blackbox::setup::{Machine, Site};
 use serde_json::Value;
 
@@ -144,4 +145,28 @@ fn a_laptop_takes_no_server_for_its_own_machine() -> Result<()> {
     ensure!(server.rutter(&["services", "find", "web"])?.contains("10.0.0.2:80"));
     laptop.rutter(&["services", "deregister", "-id=web"])?;
     laptop.rutter(&["reload", "-http-addr=https://10.0.0.1:8501"]).map(drop)
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_laptop_writes_to_its_cluster_again_only_when_its_user_says_so() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let laptop = site.machine("laptop", 2)?;
+    server.init(&[])?;
+    laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
+    laptop.rutter(&["kv", "put", "mode", "live"])?;
+
+    let development = Process::capture(&mut laptop.command(&["dev"]))?;
+    development.wait_for_output(&["credentials -use", "agent running"])?;
+    eventually("a write to the trial", || laptop.rutter(&["kv", "put", "mode", "trial"]))?;
+    drop(development);
+
+    let refusal = notes(&laptop, &["kv", "put", "mode", "trial"])?;
+    ensure!(server.rutter(&["kv", "get", "mode"])?.trim() == "live");
+
+    let advice = refusal.split('`').nth(1).context("no advice")?;
+    laptop.rutter(&Vec::from_iter(advice.split(' ').skip(1)))?;
+    ensure!(laptop.rutter(&["kv", "get", "mode"])?.trim() == "live");
+    Ok(())
 }

@@ -14,6 +14,7 @@ use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::output::Format;
 use crate::progress::{self, Observation};
+use crate::upgrade;
 use api::{ClusterStatus, StatusPart};
 use clap::Args;
 use client::{Client, ClientError, Query};
@@ -127,7 +128,9 @@ impl Status {
             observed.map_err(|error| format!("Error querying the status: {error}"))?;
 
         if !self.ready {
-            self.print(&summary)?;
+            // They concern the next version, so they change no exit status.
+            let steps = upgrade::steps(&client, &summary.status).await;
+            self.print(&summary, &steps)?;
         }
 
         match (summary.unmet, obstacle) {
@@ -177,7 +180,7 @@ impl Status {
         self.size.obstacle(client, status).await
     }
 
-    fn print(&self, summary: &Summary) -> Outcome {
+    fn print(&self, summary: &Summary, upgrade_steps: &[String]) -> Outcome {
         let mut body = summary.body.clone();
         if let (Some(resolver), Some(fields)) = (&summary.resolver, body.as_object_mut()) {
             fields.insert("Resolver".to_owned(), json!(resolver));
@@ -185,8 +188,13 @@ impl Status {
         if let Some(details) = &summary.details {
             details.add_to(&mut body);
         }
+        if upgrade_steps.is_empty() {
+            return self.format.print(&body, || text::screen(summary));
+        }
 
-        self.format.print(&body, || text::screen(summary))
+        body["UpgradeSteps"] = json!(upgrade_steps);
+        let steps = upgrade::text(upgrade_steps);
+        self.format.print(&body, || format!("{steps}\n\n{}", text::screen(summary)))
     }
 }
 

@@ -64,6 +64,7 @@ mod snapshot;
 mod sources;
 mod stateful_set;
 mod tls;
+mod upgrade;
 mod validate;
 mod version;
 mod watch;

@@ -3,7 +3,7 @@
 use super::agent::allows_open_agent;
 use super::failure::Outcome;
 use super::flags::variable;
-use super::{local_agent, next_start, output};
+use super::{local_agent, next_start, output, upgrade};
 use clap::Args;
 use config::exposure::VARIABLE;
 use config::{Format, Inputs, Loaded, Raw};
@@ -42,12 +42,15 @@ pub struct ValidateFlags {
 }
 
 /// The output of `-format=json`.
-#[derive(Serialize)]
+#[derive(Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Report {
     is_valid: bool,
     errors: Vec<String>,
     warnings: Vec<String>,
+    /// Only on a machine that has not been upgraded from 0.3.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    upgrade_steps: Vec<String>,
 }
 
 impl ValidateFlags {
@@ -80,8 +83,13 @@ impl ValidateFlags {
             inputs.load()
         };
 
+        let upgrade_steps = match &loaded {
+            Ok(loaded) if !is_quiet => upgrade::steps_of(loaded),
+            _ => Vec::new(),
+        };
+
         if self.format == output::Format::Json {
-            let report = Report::of(&loaded);
+            let report = Report { upgrade_steps: upgrade_steps.clone(), ..Report::of(&loaded) };
             if !report.is_valid || !is_quiet {
                 output::print_json(&serde_json::json!(report), "    ")?;
             }
@@ -92,6 +100,9 @@ impl ValidateFlags {
         if prints_text {
             for warning in &loaded.warnings {
                 output::eprint(warning);
+            }
+            if !upgrade_steps.is_empty() {
+                output::print(&upgrade::text(&upgrade_steps));
             }
         }
 
@@ -120,11 +131,12 @@ impl Report {
                 is_valid: loaded.config.errors.is_empty(),
                 errors: loaded.config.errors.clone(),
                 warnings: loaded.warnings.clone(),
+                ..Report::default()
             },
             Err(error) => Report {
                 is_valid: false,
                 errors: format!("{error:#}").lines().map(str::to_owned).collect(),
-                warnings: Vec::new(),
+                ..Report::default()
             },
         }
     }

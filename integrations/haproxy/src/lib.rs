@@ -44,7 +44,6 @@ mod standalone;
 mod templates;
 mod version;
 
-pub use labels::needs_trust;
 #[doc(hidden)] // For the tests of sources.
 pub use served::{ready_servers, ready_servers_of};
 
@@ -55,6 +54,7 @@ use sinks::SinkFactory;
 pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     check_machine: review::check_machine,
+    label_needs_trust: labels::needs_trust,
     clean_up: cleanup::clean_up,
     programs: drop_in::PROGRAMS,
     commands: &[Command::of::<cli::Haproxy>(

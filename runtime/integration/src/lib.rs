@@ -59,6 +59,8 @@ pub struct Integration {
     pub sinks: &'static [sinks::SinkFactory],
     /// Whether this machine can run its sink with these settings. `join` asks before it uses an invitation.
     pub check_machine: fn(&Settings) -> sink_review::Fitness,
+    /// Whether its sinks withhold a service that has this label with this value, unless they trust the service.
+    pub label_needs_trust: fn(&str, &str) -> bool,
     /// Removes what its sink with these settings has left running on this machine. `reset` calls it once the agent has
     /// stopped.
     pub clean_up: fn(&Settings) -> Result<sink_review::Cleanup, sink_review::CleanupError>,
@@ -96,6 +98,7 @@ impl Integration {
             sources: &[],
             sinks: &[],
             check_machine: |_| sink_review::Fitness::Fit,
+            label_needs_trust: |_, _| false,
             clean_up: |_| Ok(sink_review::Cleanup::default()),
             commands: &[],
             join_providers: &[],

@@ -3,12 +3,15 @@
 //! A step uses only keys that 0.3 accepts, so that it can be taken before the upgrade, and taking it ends its mention.
 
 use super::Record;
-use crate::Loaded;
 use crate::blocks::{AdapterBlocks, adapter_blocks, layers_of, merged_blocks};
 use crate::keys::own::{SINK, SNAPSHOT, SOURCE};
 use crate::layers::Layers;
+use crate::steps::Step;
 use crate::values::{is_off, is_off_or_empty, items, scalar};
+use crate::{Config, Loaded};
+use catalog::Acl;
 use gocompat::settings::{Form, Key};
+use rutter_core::TokenUse;
 
 /// A key of a source or sink whose default has changed.
 struct ChangedDefault {
@@ -33,10 +36,11 @@ const fn changed(
 const CHANGED_DEFAULTS: &[ChangedDefault] = &[
     changed("haproxy", "trusted_proxies", r#"["NETWORK"]"#, "ignore the forwarding headers of a CDN or proxy in front of it"),
     changed("haproxy", "trusted_services", r#"["SERVICE"]"#, "withhold each app whose labels have HAProxy's syntax or a file's path"),
-    changed("haproxy", "admin_bind", r#""0.0.0.0:9090""#, "close port 9090, with its health check and metrics, to other machines"),
+    changed("haproxy", "admin_bind", r#""*:9090""#, "close port 9090, with its health check and metrics, to other machines"),
     changed("haproxy", "appid_bind", r#""*:9091""#, "close port 9091 to other machines"),
     changed("haproxy", "dual_stack", "false", "listen on IPv6 too"),
     changed("haproxy", "reuse_connections", "false", "keep its connections to instances open"),
+    changed("haproxy", "stream_responses", "false", "pass each part of a response on at once"),
     changed("haproxy", "log_requests", "true", "log only the requests that fail"),
     changed("haproxy", "timeout_client", r#""30s""#, "wait 10m for a silent client"),
     changed("haproxy", "timeout_server", r#""30s""#, "wait 10m for a silent instance"),
@@ -96,6 +100,20 @@ fn of_node(loaded: &Loaded) -> Vec<String> {
         );
     }
 
+    let denies = matches!(config.access.acl, Acl::On(settings) if !settings.default_allows);
+    let writers = [TokenUse::Agent, TokenUse::Default, TokenUse::Registration];
+    let lacks_token = denies && !writers.iter().any(|of| has_token(config, *of));
+    if !config.server
+        && lacks_token
+        && loaded.definitions.iter().any(|(_, it)| it.token().is_none())
+    {
+        steps.push(
+            "this agent will need a token for the services and checks in its files. Set \
+             acl.tokens.config_file_service_registration"
+                .to_owned(),
+        );
+    }
+
     let cloud_map = layers_of(&loaded.blocks, "cloud_map");
     let has_vpcs = cloud_map.get("vpcs").is_some_and(|it| !is_off_or_empty(&it.tree));
     if has_vpcs && cloud_map.get("vpc_default").is_none() {
@@ -129,10 +147,6 @@ fn of_adapter(loaded: &Loaded, word: &str, blocks: &AdapterBlocks) -> Vec<String
 /// The changes that depend on more than one key.
 fn special_change(loaded: &Loaded, word: &str, kind: &str, layers: &Layers) -> Vec<&'static str> {
     let is_on = |key| layers.get(key).is_some_and(|it| !is_off(&it.tree));
-    let has_value = |key, value: &str| {
-        let given = layers.get(key).map(|it| items(&it.tree)).unwrap_or_default();
-        given.iter().any(|item| scalar(item).as_deref() == Some(value))
-    };
     let mut changes = Vec::new();
 
     if kind == "haproxy" && !is_on("auth_on_all") {
@@ -141,7 +155,7 @@ fn special_change(loaded: &Loaded, word: &str, kind: &str, layers: &Layers) -> V
              auth_on_all = true",
         );
     }
-    if kind == "haproxy" && has_value("groups", "*") {
+    if kind == "haproxy" && texts(layers, "groups").iter().any(|group| group == "*") {
         changes
             .push("open the ports of an app to the network only if it has the label HAPROXY_GROUP");
     }
@@ -150,10 +164,25 @@ fn special_change(loaded: &Loaded, word: &str, kind: &str, layers: &Layers) -> V
             "close its service ports to other machines; to prevent that, set service_port_address = \"0.0.0.0\"",
         );
     }
-    if kind == "template" && has_value("source", "builtin:nginx-services") {
+    if kind == "template" && opens_nginx_everywhere(layers) {
         changes.push(
-            "make nginx listen on loopback only; to prevent that, copy the template into a file, and set `source` to it",
+            "make nginx listen on loopback only; to prevent that, put listen=0.0.0.0:PORT into `variables`, or for \
+             streams address=0.0.0.0",
         );
+    }
+    if word == SOURCE && kind == "kubernetes" && !is_on("service_names") {
+        changes.push(
+            "refuse an annotation that claims a name of another namespace; to share names, list them in `service_names`",
+        );
+    }
+    if word == SOURCE && kind == "ecs" {
+        changes.push(
+            "give separate names to the services that `rutter doctor` reports as merged; to choose the names, tag their \
+             tasks with discovery.service",
+        );
+    }
+    if word == SINK && has_default_token_on_joined_machine(loaded) && !is_on("token") {
+        changes.push("read with the machine's token in place of acl.tokens.default; to prevent that, set `token`");
     }
     if word == SOURCE && loaded.config.server && is_on("token") && !is_on("enforce_permissions") {
         changes.push(
@@ -162,6 +191,35 @@ fn special_change(loaded: &Loaded, word: &str, kind: &str, layers: &Layers) -> V
         );
     }
     changes
+}
+
+/// Whether a built-in template for nginx gets no address, which in 0.3 meant all addresses.
+fn opens_nginx_everywhere(layers: &Layers) -> bool {
+    let has_address = |variable: &String| match variable.split_once('=') {
+        Some(("listen", value)) => value.contains(':'),
+        Some((name, _)) => name == "address",
+        None => false,
+    };
+
+    texts(layers, "source").iter().any(|source| source.starts_with("builtin:nginx-"))
+        && !texts(layers, "variables").iter().any(has_address)
+}
+
+fn has_default_token_on_joined_machine(Loaded { config, .. }: &Loaded) -> bool {
+    config.secured.has(Step::Certificates)
+        && has_token(config, TokenUse::Dns)
+        && has_token(config, TokenUse::Default)
+}
+
+fn has_token(config: &Config, of: TokenUse) -> bool {
+    !config.access.tokens[of as usize].0.is_empty()
+}
+
+/// The items of a key; one for a string, and none if it is not set.
+fn texts(layers: &Layers, key: &str) -> Vec<String> {
+    let given = layers.get(key).map(|it| items(&it.tree)).unwrap_or_default();
+
+    given.iter().filter_map(scalar).collect()
 }
 
 fn required_keys(word: &str, kind: &str) -> Vec<&'static str> {
@@ -254,6 +312,16 @@ mod tests {
                 r#"server = true source "file" "a" { path = "/a" token = "t" }"#,
                 "may not write",
                 r#"source "file" "a" { enforce_permissions = true }"#,
+            ),
+            (
+                r#"sink "template" "a" { source = "builtin:nginx-services" destination = "/a" }"#,
+                "nginx listen on loopback",
+                r#"sink "template" "a" { variables = ["listen=0.0.0.0:7000"] }"#,
+            ),
+            (
+                r#"acl { enabled = true default_policy = "deny" } service { name = "web" }"#,
+                "will need a token",
+                r#"acl { tokens { config_file_service_registration = "t" } }"#,
             ),
             (
                 r#"cloud_map { vpcs { a = ["10.0.0.0/8"] } }"#,

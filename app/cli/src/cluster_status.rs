@@ -194,7 +194,7 @@ impl Status {
 
         body["UpgradeSteps"] = json!(upgrade_steps);
         let steps = upgrade::text(upgrade_steps);
-        self.format.print(&body, || format!("{steps}\n\n{}", text::screen(summary)))
+        self.format.print(&body, || format!("{}\n\n{steps}", text::screen(summary)))
     }
 }
 

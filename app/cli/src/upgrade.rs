@@ -12,9 +12,13 @@ use config::upgrade::Record;
 use serde::Deserialize;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 /// The most routes of one request for their states.
 const ROUTES_AT_ONCE: usize = 100;
+
+/// How long `validate` waits for the running agent, which may be the reason why someone validates.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The labels of one instance, by their names in capitals.
 type Labels = BTreeMap<String, String>;
@@ -32,9 +36,9 @@ pub async fn steps(client: &Client, status: &ClusterStatus) -> Vec<String> {
     }
 
     let mut steps = match local_agent::behind(client).await.and_then(next_start::load) {
-        Some(Ok(loaded)) => config::upgrade::steps(&loaded),
+        Some(Ok(loaded)) if is_previous(&loaded, Some(status)) => config::upgrade::steps(&loaded),
         Some(Err(error)) => vec![format!("this machine's agent would not start: {error:#}")],
-        None => Vec::new(),
+        _ => Vec::new(),
     };
     steps.extend(of_cluster(client).await);
     steps
@@ -42,19 +46,57 @@ pub async fn steps(client: &Client, status: &ClusterStatus) -> Vec<String> {
 
 /// The steps for the machine with this configuration, and for its cluster if its agent runs.
 pub fn steps_of(loaded: &Loaded) -> Vec<String> {
-    let mut steps = config::upgrade::steps(loaded);
-
-    let Some(data) = &loaded.config.data else { return steps };
-    if Record::read(data) != Record::Previous || local_agent::find(data).is_none() {
-        return steps;
+    let of_machine = |status: Option<&ClusterStatus>| {
+        if is_previous(loaded, status) { config::upgrade::steps(loaded) } else { Vec::new() }
+    };
+    if loaded.config.data.as_deref().and_then(local_agent::find).is_none() {
+        return of_machine(None);
     }
 
-    let of_cluster = client::run(async {
+    let with_cluster = client::run(async {
         let client = ClientFlags::default().client()?.without_notice();
-        Ok(of_cluster(&client).await)
+        let query = Query::new().with_timeout(STATUS_TIMEOUT);
+        let status = client.get_typed::<ClusterStatus>("/v1/rutter/status", &query).await;
+        let status = status.map_err(crate::status::reason)?.body;
+        if status.node.as_deref() != Some(loaded.config.node.name.as_str()) {
+            return Err("this command does not reach that agent with a token".into());
+        }
+
+        let mut steps = of_machine(Some(&status));
+        if has_previous_release(&status) {
+            steps.extend(of_cluster(&client).await);
+        }
+        Ok(steps)
     });
-    steps.extend(of_cluster.unwrap_or_else(|failure| vec![unseen(&failure.text)]));
-    steps
+
+    with_cluster.unwrap_or_else(|failure| {
+        let mut steps = of_machine(None);
+        if is_previous(loaded, None) {
+            steps.push(unseen(&failure.text));
+        }
+        steps
+    })
+}
+
+/// Whether this machine runs 0.3. After a downgrade, only its running agent shows that, and not its data directory.
+fn is_previous(loaded: &Loaded, status: Option<&ClusterStatus>) -> bool {
+    let members = status.and_then(|status| status.members.as_ref());
+    let mut listed = members.into_iter().flat_map(|members| &members.listed);
+
+    match listed.find(|member| member.name == loaded.config.node.name.as_str()) {
+        Some(own) => is_previous_version(own.version.as_deref()),
+        None => loaded.config.data.as_deref().map(Record::read) == Some(Record::Previous),
+    }
+}
+
+fn has_previous_release(status: &ClusterStatus) -> bool {
+    let mut versions = status.members.iter().flat_map(|members| &members.versions);
+
+    versions.any(|count| is_previous_version(count.version.as_deref()))
+}
+
+fn is_previous_version(version: Option<&str>) -> bool {
+    version.is_some_and(|version| version.starts_with("0.3."))
 }
 
 async fn of_cluster(client: &Client) -> Vec<String> {
@@ -64,12 +106,6 @@ async fn of_cluster(client: &Client) -> Vec<String> {
 /// Not knowing the steps must not look like having none.
 fn unseen(cause: &str) -> String {
     format!("the steps for the cluster are unknown; run `rutter status` as an operator ({cause})")
-}
-
-fn has_previous_release(status: &ClusterStatus) -> bool {
-    let mut versions = status.members.iter().flat_map(|members| &members.versions);
-
-    versions.any(|count| count.version.as_deref().is_some_and(|it| it.starts_with("0.3.")))
 }
 
 async fn of_catalog(client: &Client) -> Result<Vec<String>, ClientError> {
@@ -143,7 +179,7 @@ async fn closing_ports(
         }
 
         let remedy = if follows_labels {
-            format!("give {service} the label HAPROXY_GROUP=GROUP")
+            format!("give {service} the label HAPROXY_GROUP with their group, usually external")
         } else {
             // A proxy of 0.3 closes a port that has a group.
             format!(

@@ -2,7 +2,6 @@
 //!
 //! A step uses only keys that 0.3 accepts, so that it can be taken before the upgrade, and taking it ends its mention.
 
-use super::Record;
 use crate::blocks::{AdapterBlocks, adapter_blocks, layers_of, merged_blocks};
 use crate::keys::own::{SINK, SNAPSHOT, SOURCE};
 use crate::layers::Layers;
@@ -48,13 +47,8 @@ const CHANGED_DEFAULTS: &[ChangedDefault] = &[
     changed("docker", "explicit", "false", "register only the containers with a SERVICE_NAME"),
 ];
 
-/// The steps for a machine that still runs 0.3; none for any other machine.
+/// The steps for a machine that runs 0.3 with this configuration.
 pub fn steps(loaded: &Loaded) -> Vec<String> {
-    let data = loaded.config.data.as_deref();
-    if data.is_none_or(|data| Record::read(data) != Record::Previous) {
-        return Vec::new();
-    }
-
     let mut steps = of_node(loaded);
 
     for name in merged_blocks() {
@@ -256,7 +250,6 @@ fn of_merging(block: &str, layers: &Layers, required: &[&str]) -> Vec<String> {
 mod tests {
     use super::*;
     use crate::Inputs;
-    use std::collections::BTreeSet;
 
     /// What `rutter join` of 0.3 writes for the load balancer of the production guide.
     const PRODUCTION_BALANCER: &str = r#"sink "haproxy" "edge" {
@@ -264,13 +257,12 @@ mod tests {
         timeout_client = "10m" timeout_server = "10m" log_requests = false auth_on_appid = true trusted_proxies = []
         trusted_services = [] auth_on_all = true admin_bind = "127.0.0.1:9090" appid_bind = "127.0.0.1:9091" }"#;
 
-    fn steps_of(files: &[&str], has_upgraded: bool) -> Vec<String> {
+    fn steps_of(files: &[&str]) -> Vec<String> {
         integration::install(bundle::ALL);
+
+        // An open agent is accepted only with the data directory of 0.3.
         let data = tempfile::tempdir().unwrap();
         std::fs::write(data.path().join("lock"), "").unwrap();
-        if has_upgraded {
-            Record::note_start(data.path(), &BTreeSet::new()).unwrap();
-        }
 
         let mut fragments =
             vec![format!(r#"data_dir = {:?} bind_addr = "127.0.0.1""#, data.path())];
@@ -336,16 +328,15 @@ mod tests {
         ] {
             let is_named = |steps: Vec<String>| steps.iter().any(|it| it.contains(expected));
 
-            assert!(is_named(steps_of(&[configuration], false)), "{configuration}");
-            assert!(!is_named(steps_of(&[configuration, step], false)), "{step}");
+            assert!(is_named(steps_of(&[configuration])), "{configuration}");
+            assert!(!is_named(steps_of(&[configuration, step])), "{step}");
         }
     }
 
     #[test]
-    fn a_machine_from_the_production_guide_and_an_upgraded_machine_have_no_steps() {
+    fn a_machine_from_the_production_guide_has_no_steps() {
         let extension = r#"sink "haproxy" "edge" { maxconn = 99 }"#;
 
-        assert_eq!(steps_of(&[PRODUCTION_BALANCER, extension], false), [""; 0]);
-        assert_eq!(steps_of(&[r#"server = true source "docker" "a" {}"#], true), [""; 0]);
+        assert_eq!(steps_of(&[PRODUCTION_BALANCER, extension]), [""; 0]);
     }
 }

@@ -26,6 +26,10 @@ const EXIT_STATUS: i32 = 75;
 /// How long the next program may take to print its version.
 const TRIAL_LIMIT: Duration = Duration::from_secs(10);
 
+/// What the previous release prints as its version, and the newest format that it reads. It cannot refuse a trial itself.
+const PREVIOUS_VERSION: &str = "rutter v0.3.";
+const PREVIOUS_FORMAT: u32 = 21;
+
 /// Makes the service manager close the sockets of the previous process. An agent that cannot start must call this, so that
 /// clients are refused and turn elsewhere instead of waiting.
 pub fn release_sockets() {
@@ -74,7 +78,12 @@ impl Successor {
             "the data has format {stored} already; remove max_format = {allowed}"
         );
 
-        try_program(program).await.with_context(|| format!("cannot run {}", program.display()))?;
+        let version = try_program(program).await;
+        let version = version.with_context(|| format!("cannot run {}", program.display()))?;
+        ensure!(
+            stored <= PREVIOUS_FORMAT || !version.contains(PREVIOUS_VERSION),
+            "the data has format {stored} already, which version 0.3 cannot read; put the newer program back"
+        );
         Ok(loaded.config)
     }
 
@@ -101,7 +110,9 @@ impl Successor {
 }
 
 /// Runs the command that every release has. The next program also loads this agent's configuration then, by its own rules.
-async fn try_program(program: &Path) -> anyhow::Result<()> {
+///
+/// Returns what it prints.
+async fn try_program(program: &Path) -> anyhow::Result<String> {
     let trial = os::child::Unguarded::start(tokio::process::Command::new(program).arg("version"))?;
     let output = tokio::time::timeout(TRIAL_LIMIT, trial.output()).await??;
 
@@ -112,7 +123,7 @@ async fn try_program(program: &Path) -> anyhow::Result<()> {
         output.status,
         cause.trim()
     );
-    Ok(())
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
 /// The path by which this program was started. Links are not resolved, because an upgrade may redirect them.

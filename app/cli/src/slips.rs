@@ -115,6 +115,7 @@ pub fn find(line: &Line<'_>, typed: &[OsString]) -> Slips {
 
     found.extend(empty_flags(line, guarded));
     found.extend(empty_argument(line));
+    found.extend(mangled_program(line));
     Slips { harmful: found, harmless }
 }
 
@@ -221,8 +222,13 @@ fn empty_argument(line: &Line<'_>) -> Option<String> {
             selects_all.then_some("an empty prefix selects all keys; to delete them, pass -all")
         }
         // The next arguments belong to the program.
-        "lock" => {
-            arguments.first()?.is_empty().then_some("the prefix is empty; for the root, write /")
+        "lock" if arguments.first()?.is_empty() => {
+            Some("the prefix is empty; for the root, write /")
+        }
+        "lock" => arguments.get(1)?.is_empty().then_some("the program is empty"),
+        // `HOST/$UNSET` names the whole site, and `HOST/PATH/` only its path. A pasted URL may end with a slash.
+        "route set" | "route remove" if lacks_path(arguments.first()?) => {
+            Some("the path is empty; for the whole site, leave out the slash")
         }
         "weight" => {
             let name = arguments.first()?.to_str()?;
@@ -241,6 +247,25 @@ fn empty_argument(line: &Line<'_>) -> Option<String> {
         }
     };
     slip.map(str::to_owned)
+}
+
+fn lacks_path(name: &OsString) -> bool {
+    name.to_str().and_then(|name| name.strip_suffix('/')).is_some_and(|host| !host.contains('/'))
+}
+
+/// Finds `lock NAME sh -c 'exit 3'`. As in Consul, the words are joined for a shell, which splits the quoted word again.
+fn mangled_program(line: &Line<'_>) -> Option<String> {
+    if !line.is("lock") || line.flag("shell").is_some() {
+        return None;
+    }
+
+    let arguments = arguments(line);
+    let mut words = arguments.get(2..)?.iter().filter_map(|word| word.to_str());
+    let word = words.find(|word| word.contains(char::is_whitespace))?;
+
+    Some(format!(
+        "a shell would split the argument {word:?}; pass -shell=false, or give the whole command as one argument"
+    ))
 }
 
 fn list_taken_as_name(line: &Line<'_>) -> Option<String> {

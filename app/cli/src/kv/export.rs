@@ -1,7 +1,8 @@
 //! `rutter kv export`: prints the keys while they are received, so memory use does not depend on their number.
 
 use super::one_argument;
-use super::pair::for_each_row;
+use super::pair::{Listing, for_each_row};
+use crate::dialect::Dialect;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::output::escaped_json;
@@ -34,7 +35,7 @@ struct Row {
 
 impl Export {
     /// Prints a JSON array of keys, flags and Base64 values.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(self, dialect: Dialect) -> Outcome {
         let prefix = one_argument(&self.arguments).map_err(|error| format!("Error! {error}"))?;
         let query = self.connection.query().with("recurse", "");
         let client = self.connection.client()?;
@@ -46,7 +47,12 @@ impl Export {
         })
         .await;
         // On an error the array is left unterminated, so that a partial export is not mistaken for a complete one.
-        read.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        let listing = read.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+
+        // An empty export would pass for a backup.
+        if listing == Listing::Hidden && dialect == Dialect::Rutter {
+            return Err("Error: nothing was exported, because the token may read no key there. Use a token with key:read.".into());
+        }
         out.end().unwrap_or_else(closed);
         Ok(())
     }

@@ -125,7 +125,8 @@ impl Get {
             Ok(())
         })
         .await;
-        Ok(listed.map_err(|error| format!("Error querying Consul agent: {error}"))?)
+        listed.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        Ok(())
     }
 }
 

@@ -46,7 +46,7 @@ impl Kv {
     pub async fn run(self, dialect: Dialect) -> Outcome {
         match self.command {
             Command::Delete(command) => command.run().await,
-            Command::Export(command) => command.run().await,
+            Command::Export(command) => command.run(dialect).await,
             Command::Get(command) => command.run().await,
             Command::Import(command) => command.run().await,
             Command::Put(command) => command.run(dialect).await,

@@ -38,12 +38,15 @@ pub async fn for_each_row(
     prefix: &str,
     query: &Query,
     on_row: &mut dyn FnMut(&[u8]) -> Result<(), String>,
-) -> Result<(), ClientError> {
+) -> Result<Listing, ClientError> {
     let query = query.clone().with_timeout(LIST_TIMEOUT);
     let mut response =
         client.begin(Method::GET, &path("/v1/kv/", prefix), &query, Bytes::new()).await?;
     match response.status {
-        StatusCode::NOT_FOUND => return Ok(()),
+        StatusCode::NOT_FOUND => {
+            let is_hidden = response.read_all().await?.may_hide_results();
+            return Ok(if is_hidden { Listing::Hidden } else { Listing::Seen });
+        }
         status if status.is_success() => {}
         _ => return Err(response.read_all().await?.status_error()),
     }
@@ -53,7 +56,17 @@ pub async fn for_each_row(
     while let Some(chunk) = response.next().await? {
         list.feed(&chunk, on_row).map_err(invalid)?;
     }
-    list.end().map_err(invalid)
+    list.end().map_err(invalid)?;
+    Ok(Listing::Seen)
+}
+
+/// What a list has told about its prefix.
+#[derive(PartialEq, Eq)]
+pub enum Listing {
+    /// It has keys, or there are none.
+    Seen,
+    /// It has no key, but ACLs may hide some.
+    Hidden,
 }
 
 impl Pair {

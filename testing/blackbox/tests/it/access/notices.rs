@@ -19,6 +19,7 @@ fn commands_say_that_a_token_may_not_see_everything() -> Result<()> {
             "{line}: {}",
             ran.err
         );
+        ensure!(ran.code == i32::from(line == "kv export"), "{line}: {ran:?}");
         ensure!(root.run(&words)?.err.is_empty(), "{line}");
     }
 

@@ -72,24 +72,26 @@ fn check_protection(view: &View, permissions: &Authorizer, route: &Route) -> Res
     Ok(())
 }
 
-/// Refuses to open a port to the network whose service asks for a password or limits the clients' networks.
+/// Refuses to publish a service that asks for a password or limits the clients' networks, because a route does neither.
 fn check_publication(
     view: &View,
     permissions: &Authorizer,
     before: Option<&StoredRoute>,
     route: &Route,
 ) -> Result<(), Problem> {
-    let was_published = before.is_some_and(|before| before.route.options.group.is_some());
-    let Some(group) = &route.options.group else { return Ok(()) };
-    if route.name.port().is_none() || was_published {
+    let is_public = |route: &Route| route.name.port().is_none() || route.options.group.is_some();
+    let was_public = before.is_some_and(|StoredRoute { route: before, .. }| {
+        is_public(before) && before.service.fold() == route.service.fold()
+    });
+    if was_public || !is_public(route) {
         return Ok(());
     }
 
     let offers = view.service(&ServiceKey::new(permissions.tenant(), &route.service))?;
     match offers.iter().find_map(|offer| protecting_label(offer.instance)) {
         Some(label) => Err(conflict(format!(
-            "{} is protected by {label:?}, and a route with a group would open it to everyone; nothing changed. Give the \
-             service the label HAPROXY_GROUP={group} instead, or use -force",
+            "{} is protected by {label:?}, and a route would open it to everyone; nothing changed. Publish it with the \
+             labels HAPROXY_GROUP and HAPROXY_0_VHOST instead, or use -force",
             route.service
         ))),
         None => Ok(()),

@@ -191,8 +191,9 @@ fn a_group_does_not_open_a_port_that_labels_protect() -> Result<()> {
     play(
         &cli,
         "services register -name=admin -port=80 -service-port=10000 -meta=HAPROXY_0_AUTH=a:b:c | 0 | Registered
-         route set :10000 admin -group=external        | 1 | HAPROXY_GROUP=external instead
+         route set :10000 admin -group=external        | 1 | with the labels HAPROXY_GROUP
          route set :10001 admin -group=external        | 1 | open it to everyone
+         route set shop.example/admin admin            | 1 | open it to everyone
          route set :10001 admin -group=external -force | 0 | leads to admin",
     )
 }

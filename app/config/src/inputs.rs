@@ -137,6 +137,8 @@ impl Inputs {
         let (mut config, own) = self.resolve(&mut all)?;
 
         all.warnings.extend(near_misses::in_repeated_sink_keys(&all.own));
+        all.warnings.extend(near_misses::in_overridden_files(&all.own));
+
         let mut diagnostics = near_misses::in_blocked_endpoints(&config.http_api.block_endpoints);
         diagnostics.extend(crate::lenient::read(&all.settings, &mut config, &mut all.warnings));
         if !diagnostics.is_empty() {

@@ -3,7 +3,9 @@
 //! If it is meant to protect something, it is an error, because nobody reads a warning of an agent that runs. The checks
 //! follow the table of keys, so they cover a new key too. They quote no value that may be a secret.
 
+use crate::blocks::{AdapterBlocks, adapter_blocks};
 use crate::keys::{self, Key, Leniency, Type, own};
+use crate::layers::Layer;
 use crate::protection::is_in_disabled_block;
 use crate::values::{OwnSetting, Setting, is_off, is_off_or_empty, members_of, scalar};
 use algorithms::spelling::nearest;
@@ -148,6 +150,31 @@ pub(super) fn in_repeated_sink_keys(blocks: &[OwnSetting]) -> Vec<String> {
 
         for sink in sinks {
             warnings.extend(overridden_keys(file, &members_of(&sink.tree).unwrap_or_default()));
+        }
+    }
+    warnings
+}
+
+/// Finds the keys of a user's file that a file of `rutter join` overrides, only because its name comes later.
+pub(super) fn in_overridden_files(blocks: &[OwnSetting]) -> Vec<String> {
+    const GENERATED: [&str; 3] = ["/docker-host.hcl", "/load-balancer.hcl", "/proxy.hcl"];
+    let is_generated = |layer: &Layer| GENERATED.iter().any(|name| layer.file.ends_with(name));
+
+    let mut warnings = Vec::new();
+    for AdapterBlocks { layers, .. } in adapter_blocks(blocks, own::SINK, "", &mut Vec::new()) {
+        let Some(position) = layers.0.iter().position(is_generated) else { continue };
+        let generated = layers.0[position];
+
+        for earlier in &layers.0[..position] {
+            for Member { key, place, .. } in earlier.members() {
+                if generated.sets(key) {
+                    let what = format!(
+                        "{key} has no effect here, because {} is read later; change it there, or rename this file",
+                        generated.file
+                    );
+                    warnings.push(earlier.locate(*place, &what));
+                }
+            }
         }
     }
     warnings

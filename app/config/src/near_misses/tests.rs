@@ -280,3 +280,24 @@ fn a_key_of_a_sink_that_a_later_line_overrides_is_named_with_both_lines() {
         assert!(!sink(harmless).contains("sets it again"), "{harmless}");
     }
 }
+
+#[test]
+fn a_key_that_a_generated_file_overrides_is_named() {
+    integration::install(bundle::ALL);
+
+    for (own_file, is_named) in [("custom.hcl", true), ("site.hcl", false)] {
+        let directory = tempfile::tempdir().unwrap();
+        for (name, group) in [("load-balancer.hcl", "external"), (own_file, "mine")] {
+            let block = format!(r#"sink "haproxy" "edge" {{ groups = [{group:?}] }}"#);
+            std::fs::write(directory.path().join(name), block).unwrap();
+        }
+
+        let paths = vec![directory.path().to_owned()];
+        let warnings = Inputs { paths, dev: true, ..Inputs::default() }.load().unwrap().warnings;
+        assert_eq!(
+            warnings.concat().contains("groups has no effect here"),
+            is_named,
+            "{warnings:?}"
+        );
+    }
+}

@@ -13,8 +13,8 @@ const MAX_VERSIONS: usize = 4;
 const MAX_SERVICES: usize = 10;
 const MAX_FINDINGS: usize = 6;
 
-/// The most characters of a finding's causes. Its remedy is never shortened.
-const MAX_CAUSE: usize = 400;
+/// The most characters of the causes of all findings, which share them evenly. A remedy is never shortened.
+const MAX_CAUSES: usize = MAX_FINDINGS * 230;
 
 const NOT_SEEN: &str = "not seen";
 
@@ -213,7 +213,7 @@ fn attention(summary: &Summary) -> String {
     }
 
     let (shown, others) = status.findings.split_at(status.findings.len().min(MAX_FINDINGS));
-    lines.extend(shown.iter().map(finding));
+    lines.extend(shown.iter().map(|it| finding(it, MAX_CAUSES / shown.len())));
     if !others.is_empty() {
         let kinds = others.chunk_by(|one, other| one.kind == other.kind);
         let named = kinds.clone().take(MAX_FINDINGS).map(|same| same[0].kind.clone());
@@ -250,13 +250,13 @@ fn services_below_minimum(services: &ServiceSummary) -> Option<String> {
     Some(item(&cause, "run `rutter why SERVICE` for the cause"))
 }
 
-fn finding(finding: &HealthFinding) -> String {
+fn finding(finding: &HealthFinding, max_cause: usize) -> String {
     // An older agent sends the cause and the remedy as one text.
     let (Some(cause), Some(remedy)) = (&finding.cause, &finding.remedy) else {
         return format!("- {}: {}", finding.kind, finding.text);
     };
 
-    let cause = match cause.char_indices().nth(MAX_CAUSE) {
+    let cause = match cause.char_indices().nth(max_cause) {
         Some((limit, _)) => {
             let end_of_word = cause[..limit].rfind(' ').unwrap_or(limit);
             format!("{} […]", &cause[..end_of_word])

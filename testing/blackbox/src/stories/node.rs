@@ -38,7 +38,14 @@ impl Node {
         });
         let with = |own: Value| {
             let all = [&common, settings, &own].into_iter().flat_map(members);
-            Launch::bare(&["agent"]).config(&all.map(|(key, value)| (key, value.clone())).collect())
+            let mut config: Value = all.map(|(key, value)| (key, value.clone())).collect();
+
+            // The stories were recorded with Consul, whose default differs.
+            let truncates = &mut config["dns_config"]["enable_truncate"];
+            if truncates.is_null() {
+                *truncates = false.into();
+            }
+            Launch::bare(&["agent"]).config(&config)
         };
         let (launch, _upstream) = match role {
             Role::Server => (with(json!({})), None),

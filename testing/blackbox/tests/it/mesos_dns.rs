@@ -110,7 +110,7 @@ fn a_converted_configuration_of_mesos_dns_is_valid() -> Result<()> {
     let original =
         json!({ "zk": "zk://127.0.0.1:2181/mesos", "resolvers": ["127.0.0.1"], "ttl": "30" });
     std::fs::write(file("config.json"), original.to_string())?;
-    std::fs::write(file("agent.hcl"), "data_dir = \"data\"")?;
+    std::fs::write(file("agent.hcl"), "data_dir = \"data\" insecure = true")?;
     let cli = Cli::new();
     let converted = cli.output(&["import", "mesos-dns-config", &file("config.json")])?;
     std::fs::write(file("mesos.hcl"), converted)?;

@@ -56,7 +56,8 @@ fn maintenance_from_the_catalog_is_listed_and_ended_by_the_agent() -> Result<()>
         ensure!(!is_served(&server)?);
         contains(&cli.output(&["maint"])?, &["new disk"])?;
 
-        let ran = cli.run(&["maint", "-disable", "-service", instance])?;
+        let selector: &[&str] = if instance.is_empty() { &[] } else { &["-service", instance] };
+        let ran = cli.run(&[&["maint", "-disable"], selector].concat())?;
         ensure!(ran.code == 0, "{ran:?}");
         ensure!(is_served(&server)?);
     }

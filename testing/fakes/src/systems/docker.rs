@@ -20,7 +20,7 @@ fn id(task: &Task) -> String {
 impl System for Containers {
     fn keys(&self, interval_s: u32) -> String {
         format!(
-            r#"host = {:?} networks = ["lan"] interval = "{interval_s}s" timeout = "3s""#,
+            r#"host = {:?} explicit = false networks = ["lan"] interval = "{interval_s}s" timeout = "3s""#,
             self.0.host()
         )
     }

@@ -42,6 +42,8 @@ fn a_file_follows_the_service_that_a_key_names() -> Result<()> {
     std::fs::write(&source, "{{ service('db') | length }}")?;
     comes_to(&dir.join("out"), "2")?;
 
+    // A file that vanishes while `reload` runs is not written again. Only a newer write makes the wait cover that run.
+    put(&server, "name", "web")?;
     converge(&server)?;
     std::fs::remove_file(dir.join("out"))?;
     comes_to(&dir.join("out"), "2")

@@ -260,7 +260,7 @@ fn notes_on_upload(before: &View, certificate: &SiteCertificate) -> Vec<String> 
         && let Some(name) = unrouted.first()
     {
         notes.push(format!(
-            "{name} has no route, so the hardened load balancers of all groups get the key, for the sites of labels"
+            "{name} has no route, so the load balancers of all groups get the key, for the sites of labels"
         ));
     }
 

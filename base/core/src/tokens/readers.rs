@@ -108,7 +108,7 @@ impl Present {
     /// The token that a joined machine has got for DNS. It reads all services and nodes, on a server too, and no grant
     /// widens it. An agent that was configured by hand has none, because its operator has chosen each token for one purpose.
     fn reading_token_of_machine(&self) -> Option<&Token> {
-        self.configured(TokenUse::Dns).filter(|_| self.is_joined)
+        if self.is_joined { self.configured(TokenUse::Dns) } else { None }
     }
 }
 

@@ -157,8 +157,12 @@ pub fn convert(input: &Input<'_>, config: &Config) -> Converted {
         converted.item.diagnostics.push(diagnostic("annotation is invalid", &what));
     }
 
+    if !annotations.is_synced {
+        return converted;
+    }
+
     let name = requested_name(key, config, &annotations).or_else(|| input.last_name.clone());
-    let Some(name) = name.filter(|_| annotations.is_synced) else { return converted };
+    let Some(name) = name else { return converted };
 
     if let Some(why) = refusal(input, config, &name, converted.is_derived) {
         converted.item.diagnostics.push(diagnostic("name is not allowed", &why));

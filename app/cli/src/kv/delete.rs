@@ -1,11 +1,12 @@
 //! `rutter kv delete`.
 
 use super::one_argument;
+use crate::dialect::Dialect;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
-use crate::output;
+use crate::output::{self, items};
 use clap::Args;
-use client::path;
+use client::{Client, path};
 use http::Method;
 
 /// Deletes a key, or all keys with a prefix.
@@ -21,6 +22,9 @@ pub struct Delete {
     /// Delete only if the key's ModifyIndex still is -modify-index
     #[arg(long)]
     cas: bool,
+    /// With -recurse, delete both a folder and its neighbours whose names begin alike
+    #[arg(long)]
+    force: bool,
     /// Index to compare with; see -cas
     #[arg(long, value_name = "INDEX", default_value_t = 0, hide_default_value = true)]
     modify_index: u64,
@@ -36,14 +40,18 @@ pub struct Delete {
 
 impl Delete {
     /// Deletes the key or keys and confirms it.
-    pub async fn run(mut self) -> Outcome {
+    pub async fn run(mut self, dialect: Dialect) -> Outcome {
         self.recurse |= self.all;
         let key = one_argument(&self.arguments)?;
         self.check(&key)?;
 
+        let client = self.connection.client()?;
+        if dialect == Dialect::Rutter && self.recurse && !self.force {
+            self.spare_neighbours(&client, &key).await?;
+        }
+
         let query = self.connection.write().with_flag("recurse", self.recurse);
         let query = if self.cas { query.with("cas", self.modify_index) } else { query };
-        let client = self.connection.client()?;
         let path = path("/v1/kv/", &key);
         let done = client.request(Method::DELETE, &path, &query, "").await;
         let response = done.map_err(|error| match (self.recurse, self.cas) {
@@ -57,6 +65,31 @@ impl Delete {
         let what = if self.recurse { "keys with prefix" } else { "key" };
         output::print(&format!("Success! Deleted {what}: {key}"));
         Ok(())
+    }
+
+    /// Refuses the prefix `app` if it selects both the folder `app/` and a neighbour such as `app2/`, because its user has
+    /// probably forgotten the slash. A prefix that names no folder, such as `tmp-`, is meant as a prefix.
+    async fn spare_neighbours(&self, client: &Client, prefix: &str) -> Outcome {
+        if prefix.is_empty() || prefix.ends_with('/') {
+            return Ok(());
+        }
+
+        let query = self.connection.query().with("keys", "").with("separator", "/");
+        let found = client.find(&path("/v1/kv/", prefix), &query).await;
+        let found = found.and_then(|response| response.map(|response| response.json()).transpose());
+        let found =
+            found.map_err(|error| format!("Error! Did not delete prefix {prefix}: {error}"))?;
+        let names = Vec::from_iter(found.iter().flat_map(items).filter_map(|name| name.as_str()));
+
+        let folder = format!("{prefix}/");
+        match names.iter().find(|name| **name != prefix && **name != folder) {
+            Some(neighbour) if names.contains(&folder.as_str()) => Err(format!(
+                "Error: the prefix {prefix} also selects {neighbour}; for the folder alone, write {folder}, \
+                 and for all of them, pass -force. Nothing was changed."
+            )
+            .into()),
+            _ => Ok(()),
+        }
     }
 
     fn check(&self, key: &str) -> Result<(), String> {

@@ -45,7 +45,7 @@ impl Kv {
     /// Runs the subcommand.
     pub async fn run(self, dialect: Dialect) -> Outcome {
         match self.command {
-            Command::Delete(command) => command.run().await,
+            Command::Delete(command) => command.run(dialect).await,
             Command::Export(command) => command.run(dialect).await,
             Command::Get(command) => command.run().await,
             Command::Import(command) => command.run().await,

@@ -43,6 +43,28 @@ fn a_slip_changes_nothing_and_names_the_way_to_do_it_on_purpose() -> Result<()> 
 }
 
 #[test]
+fn a_folder_without_its_slash_does_not_take_its_neighbours_along() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    for key in ["app/a", "app2/a", "db", "db/a", "tmp-1/a", "tmp-2", "web/a", "web.conf"] {
+        cli.output(&["kv", "put", key, "1"])?;
+    }
+
+    refuses(&cli, "kv delete -recurse app", "also selects app2/")?;
+    refuses(&cli, "kv delete -recurse web", "also selects web.conf")?;
+    cli.output(&["kv", "delete", "-recurse", "db"])?;
+    cli.output(&["kv", "delete", "-recurse", "tmp-"])?;
+    cli.output(&["kv", "delete", "-recurse", "-force", "web"])?;
+    cli.prints(&["kv", "get", "-recurse"], "app/a:1\napp2/a:1\n")?;
+
+    let directory = tempfile::tempdir()?;
+    let cli = cli.named_consul(directory.path())?;
+    cli.output(&["kv", "delete", "-recurse", "app"])?;
+    cli.prints(&["kv", "get", "-recurse"], "")?;
+
+    server.stop()
+}
+
+#[test]
 fn under_the_name_consul_a_slip_runs_with_a_warning() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let directory = tempfile::tempdir()?;

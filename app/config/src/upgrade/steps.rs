@@ -94,11 +94,8 @@ fn of_node(loaded: &Loaded) -> Vec<String> {
         );
     }
 
-    let denies = matches!(config.access.acl, Acl::On(settings) if !settings.default_allows);
-    let writers = [TokenUse::Agent, TokenUse::Default, TokenUse::Registration];
-    let lacks_token = denies && !writers.iter().any(|of| has_token(config, *of));
-    if !config.server
-        && lacks_token
+    if writes_without_token(config)
+        && !has_token(config, TokenUse::Registration)
         && loaded.definitions.iter().any(|(_, it)| it.token().is_none())
     {
         steps.push(
@@ -178,6 +175,9 @@ fn special_change(loaded: &Loaded, word: &str, kind: &str, layers: &Layers) -> V
     if word == SINK && has_default_token_on_joined_machine(loaded) && !is_on("token") {
         changes.push("read with the machine's token in place of acl.tokens.default; to prevent that, set `token`");
     }
+    if word == SOURCE && writes_without_token(&loaded.config) && !is_on("token") {
+        changes.push("need a token that may write its services; set `token`");
+    }
     if word == SOURCE && loaded.config.server && is_on("token") && !is_on("enforce_permissions") {
         changes.push(
             "remove the services that its token may not write; grant those that `rutter sources` lists as refused, \
@@ -185,6 +185,16 @@ fn special_change(loaded: &Loaded, word: &str, kind: &str, layers: &Layers) -> V
         );
     }
     changes
+}
+
+/// Whether this is a client agent that 0.3 let register anything on its node, although ACLs deny.
+fn writes_without_token(config: &Config) -> bool {
+    let denies = matches!(config.access.acl, Acl::On(settings) if !settings.default_allows);
+
+    denies
+        && !config.server
+        && !has_token(config, TokenUse::Agent)
+        && !has_token(config, TokenUse::Default)
 }
 
 /// Whether a built-in template for nginx gets no address, which in 0.3 meant all addresses.
@@ -314,6 +324,11 @@ mod tests {
                 r#"acl { enabled = true default_policy = "deny" } service { name = "web" }"#,
                 "will need a token",
                 r#"acl { tokens { config_file_service_registration = "t" } }"#,
+            ),
+            (
+                r#"acl { enabled = true default_policy = "deny" } source "docker" "a" {}"#,
+                "will need a token",
+                r#"source "docker" "a" { token = "t" }"#,
             ),
             (
                 r#"cloud_map { vpcs { a = ["10.0.0.0/8"] } }"#,

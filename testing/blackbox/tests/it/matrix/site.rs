@@ -220,7 +220,9 @@ impl Site {
                 )
             }
             Node::WritingAgent => {
-                format!(r#"source "docker" "own" {{ host = {:?} }}"#, self.docker.host())
+                let host = self.docker.host();
+                let token = Caller::ROOT.token();
+                format!(r#"source "docker" "own" {{ host = {host:?} token = "{token}" }}"#)
             }
             Node::ReadingServer | Node::ReadingAgent => self.sinks(node),
         };

@@ -38,7 +38,7 @@ pub struct WayIn {
     pub kind: Kind,
     /// Where requests are sent, or files are written.
     node: Node,
-    /// The rules of its token; `NAME` is the service. Sources need none.
+    /// The rules of its token; `NAME` is the service. Empty for sources, which no caller drives.
     rules: &'static str,
     steps: Steps,
 }
@@ -46,7 +46,8 @@ pub struct WayIn {
 const SERVICE: &str = r#"service "NAME" { policy = "write" }"#;
 const SERVICE_AND_NODE: &str =
     r#"service "NAME" { policy = "write" } node "NAME" { policy = "write" }"#;
-const RELOAD: &str = r#"agent_prefix "" { policy = "write" }"#;
+const SERVICE_AND_RELOAD: &str =
+    r#"service "NAME" { policy = "write" } agent_prefix "" { policy = "write" }"#;
 
 /// The columns of the table.
 pub const WAYS_IN: &[WayIn] = &[
@@ -54,7 +55,7 @@ pub const WAYS_IN: &[WayIn] = &[
     way("agent", Kind::Plain, WritingAgent, SERVICE, AGENT_API),
     way("catalog", Kind::Plain, WritingServer, SERVICE_AND_NODE, CATALOG),
     way("txn", Kind::Plain, WritingServer, SERVICE_AND_NODE, TRANSACTION),
-    way("definition", Kind::Plain, WritingAgent, RELOAD, DEFINITION),
+    way("definition", Kind::Plain, WritingAgent, SERVICE_AND_RELOAD, DEFINITION),
     way("command", Kind::Plain, WritingAgent, SERVICE, COMMAND),
     way("file", Kind::Plain, WritingServer, "", FILE),
     way("Docker", Kind::Plain, WritingAgent, "", DOCKER),
@@ -191,7 +192,9 @@ const TRANSACTION: Steps = Steps {
 
 const DEFINITION: Steps = Steps {
     register: |client, service| {
-        define(client, "config.d", &[service.definition()])?;
+        let mut definition = service.definition();
+        definition["token"] = service.writer.token().into();
+        define(client, "config.d", &[definition])?;
         command(client, &["reload"])
     },
     withdraw: |client, _| {

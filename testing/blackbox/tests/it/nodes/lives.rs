@@ -148,7 +148,9 @@ impl Subject {
     fn can(&self, right: &str) -> Result<bool> {
         let written = match right.strip_prefix("-service=") {
             Some(service) => {
-                self.machine.rutter(&["services", "register", &format!("-name={service}")])
+                // A laptop has no agent whose address the instance could get.
+                let name = format!("-name={service}");
+                self.machine.rutter(&["services", "register", &name, "-address=10.0.0.9"])
             }
             None => self.machine.rutter(&["kv", "put", "settings/probe", "1"]),
         };

@@ -146,8 +146,9 @@ fn the_proxy_of_a_joined_machine_follows_the_tag_and_closes_connections_on_reque
         to_two.expect_reset()?;
         only_reaches("one")?;
 
-        rutter(operator, "route set :5432 pg -group=external -force")?;
-        becomes_closed()
+        // The new tag shows that the proxy has seen the group, and goes on serving the port.
+        rutter(operator, "route set :5432 pg -tag=primary -group=external -force")?;
+        eventually("only the primary", || only_reaches("two"))
     })
 }
 

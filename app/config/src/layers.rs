@@ -93,7 +93,7 @@ impl<'t> Layers<'t> {
     pub fn get(&self, key: &str) -> Option<&'t Member> {
         let members = self.0.iter().flat_map(|layer| layer.members());
 
-        members.filter(|member| member.key.eq_ignore_ascii_case(key)).last()
+        members.rev().find(|member| member.key.eq_ignore_ascii_case(key))
     }
 
     /// The values in effect, to compare them after a reload.

@@ -10,11 +10,16 @@ use client::Query;
 /// The exit code if something needs attention; 1 means that the agent could not be queried.
 const NEEDS_ATTENTION: u8 = 2;
 
+/// The findings about access that is still open. Scripts ask this command whether they may restart or replace the next
+/// server, and open access is no reason to stop halfway. `status` fails for them.
+const OPEN_ACCESS: [&str; 2] = ["anonymous-writes", "insecure"];
+
 /// Shows what in the cluster needs attention.
 #[derive(Args)]
 #[command(
     long_about = "Shows the servers and members of the cluster, and what needs attention. Exits with 0 if nothing \
-                  does, with 2 if something does, and with 1 if the agent cannot be queried.",
+                  does, with 2 if something does, and with 1 if the agent cannot be queried. Access that is still open \
+                  is listed, but only `status` fails for it.",
     after_help = "Examples:\n  $ rutter operator health\n  $ rutter operator health -format=json"
 )]
 pub struct Health {
@@ -34,7 +39,7 @@ impl Health {
             found.map_err(|error| format!("Error querying the cluster's health: {error}"))?;
         self.format.print(&found.json, || pretty(&found.body))?;
 
-        if found.body.findings.is_empty() {
+        if found.body.findings.iter().all(|finding| OPEN_ACCESS.contains(&finding.kind.as_str())) {
             Ok(())
         } else {
             Err(CommandFailure::silent(NEEDS_ATTENTION))

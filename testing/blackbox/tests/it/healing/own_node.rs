@@ -203,7 +203,9 @@ fn the_transition_of_operator_secure_is_a_problem_until_it_ends() -> Result<()> 
         let status = asker.run(&["status"])?;
         ensure!(status.code == 2 && status.out.contains("before-acls"), "{status:?}");
     }
-    Finding::wait_for(&cli, "anonymous-writes", &["keys"])?.ends_by_its_command()?;
+    let finding = Finding::wait_for(&cli, "anonymous-writes", &["keys"])?;
+    ensure!(cli.run(&["operator", "health"])?.code == 0, "a rolling restart would halt");
+    finding.ends_by_its_command()?;
 
     let encryption = "gossip on, TLS between nodes verified, HTTPS optional";
     contains(&cli.run(&["status"])?.out, &["deny by default\n", encryption])

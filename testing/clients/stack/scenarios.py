@@ -202,6 +202,8 @@ def tasks() -> None:
         "--query tasks[0].attachments[0].details[?name=='privateIPv4Address'].value"
     )
     run("ip", "address", "add", address, "dev", "lo")
+    # Unlike the other scenarios, this one has an address outside of loopback, and its gossip has no key.
+    os.environ["RUTTER_INSECURE"] = "1"
     agent(RUTTER, address)
     entry = "provider=aws service=ecs ecs_family=tutorial-task-def tag_key=role tag_value=server"
     agent(RUTTER, join=entry)

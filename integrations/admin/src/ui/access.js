@@ -357,7 +357,9 @@ class Editor {
       ],
       details: word === "policy" && comparison(latest.Rules ?? "", value.Rules),
       verb: id ? "Save" : "Create",
-      requests: () => [{ method: "PUT", target: url(id ? `acl/${word}/` : `acl/${word}`, id, parameters), json: value }],
+      requests: () => [
+        { method: "PUT", target: url(id ? `acl/${word}/` : `acl/${word}`, id, parameters), json: value },
+      ],
       done: id ? showSaved : this.follow,
     });
   }

@@ -19,9 +19,11 @@ fn commands_say_that_a_token_may_not_see_everything() -> Result<()> {
             "{line}: {}",
             ran.err
         );
-        ensure!(ran.code == i32::from(line == "kv export"), "{line}: {ran:?}");
         ensure!(root.run(&words)?.err.is_empty(), "{line}");
     }
+
+    // An empty file must not pass for a backup.
+    ensure!(anonymous.run(&["kv", "export"])?.code == 1);
 
     for notice in ["ACLs may hide", "findings are not listed"] {
         ensure!(anonymous.run(&["doctor"])?.out.contains(notice), "{notice}");

@@ -11,7 +11,6 @@
 //! Source: Consul, `snapshot/archive.go`. Its tools verify such an archive, but cannot load the state.
 
 use super::encryption::{Decrypting, Encrypting, FileKey, encrypted_size};
-use super::tar;
 use crate::protocol::backups::Envelope;
 use catalog::View;
 use catalog::format::{self, Contents, FormatError, SnapshotError};
@@ -23,7 +22,7 @@ use model::acl::Secret;
 use prost::Message;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use std::io::{self, BufReader, ErrorKind, Read, Write};
+use std::io::{self, BufReader, BufWriter, ErrorKind, Read, Write};
 use uuid::Uuid;
 
 const META: &str = "meta.json";
@@ -32,8 +31,11 @@ const SUMS: &str = "SHA256SUMS";
 
 /// The beginning of an encrypted state, which the length of its envelope follows.
 ///
-/// It starts like a snapshot of format 22, so that older versions ask for a newer one instead of reporting damage.
+/// It starts like a snapshot of format 22, so that 0.3 asks for a newer version instead of reporting damage.
 const ENCRYPTED: &[u8] = b"RUTTERSN\x16\0\0\0encrypted 1\n";
+
+/// The largest size that the eleven octal digits of a tar header hold. Version 0.3 reads no larger file.
+const MAX_STATE_BYTES: u64 = (1 << 33) - 1;
 
 /// The most bytes of any file but the state, and of what follows the last file.
 const MAX_SMALL_FILE: u64 = 1 << 20;
@@ -162,7 +164,7 @@ pub(super) fn write(
     let Provenance { cluster, term, time_ms } = provenance;
 
     let size = state_size(view, encryption.as_ref().map(|(envelope, _)| envelope))?;
-    if size > tar::MAX_FILE_BYTES {
+    if size > MAX_STATE_BYTES {
         return Err(io::Error::other("the catalog is larger than the 8 GiB of an archive"));
     }
 
@@ -174,38 +176,72 @@ pub(super) fn write(
         "Rutter": { "Cluster": cluster.simple().to_string(), "UnixMilliseconds": time_ms },
     });
 
-    // Not a file of its own, because older versions and Consul's tools refuse an archive with a further file.
+    // Not a file of its own, because 0.3 and Consul's tools refuse an archive with a further file.
     if let Some(key) = sealed_key {
         meta["Rutter"]["SealedKey"] = key.into();
     }
 
     let meta = format!("{meta}\n");
     let level = if encryption.is_some() { Compression::none() } else { Compression::fast() };
-    let mut out = GzEncoder::new(out, level);
-    let write_text = |out: &mut GzEncoder<_>, name, text: &str| {
-        tar::write_file(out, name, text.len() as u64, seconds, |out| out.write_all(text.as_bytes()))
-    };
+    let mut files = tar::Builder::new(GzEncoder::new(out, level));
+    append(&mut files, META, meta.len() as u64, seconds, meta.as_bytes())?;
 
-    write_text(&mut out, META, &meta)?;
+    // The state is written to a stream, whereas `tar` reads each file. A pipe joins them without a copy in memory.
+    let (state, pipe) = io::pipe()?;
+    let sum = std::thread::scope(|scope| {
+        let encoding = scope.spawn(|| write_state(view, encryption, pipe));
+        append(&mut files, STATE, size, seconds, state)?;
 
-    let mut sum = Sha256::new();
-    tar::write_file(&mut out, STATE, size, seconds, |out| {
-        let mut out = Summed { sum: &mut sum, out };
-        let Some((envelope, key)) = &encryption else {
-            return format::write_snapshot(view, &mut out);
-        };
-
-        out.write_all(&encrypted_head(envelope))?;
-        let mut encrypting = Encrypting::new(*key, out);
-        write_compressed(view, &mut encrypting)?;
-        encrypting.finish()
+        encoding.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic))
     })?;
 
     let sums = sum_lines(meta.as_bytes(), sum).map(|line| line + "\n").concat();
-    write_text(&mut out, SUMS, &sums)?;
+    append(&mut files, SUMS, sums.len() as u64, seconds, sums.as_bytes())?;
 
-    tar::write_end(&mut out)?;
-    out.finish()?.flush()
+    files.into_inner()?.finish()?.flush()
+}
+
+/// Adds a file that only its owner may read. `content` must have `size` bytes.
+fn append(
+    files: &mut tar::Builder<impl Write>,
+    name: &str,
+    size: u64,
+    modified_seconds: u64,
+    content: impl Read,
+) -> io::Result<()> {
+    let mut header = tar::Header::new_ustar();
+    header.set_entry_type(tar::EntryType::Regular);
+    header.set_mode(0o600);
+    header.set_uid(0);
+    header.set_gid(0);
+    header.set_size(size);
+    header.set_mtime(modified_seconds);
+
+    files.append_data(&mut header, name, content)
+}
+
+/// Writes the content of `state.bin`, and returns its sum.
+fn write_state(
+    view: &View,
+    encryption: Option<(Envelope, FileKey)>,
+    out: impl Write,
+) -> io::Result<Sha256> {
+    let mut sum = Sha256::new();
+    let mut out = BufWriter::new(out);
+    let mut summed = Summed { sum: &mut sum, out: &mut out };
+
+    match encryption {
+        Some((envelope, key)) => {
+            summed.write_all(&encrypted_head(&envelope))?;
+            let mut encrypting = Encrypting::new(key, summed);
+            write_compressed(view, &mut encrypting)?;
+            encrypting.finish()?;
+        }
+        None => format::write_snapshot(view, &mut summed)?,
+    }
+
+    out.flush()?;
+    Ok(sum)
 }
 
 fn state_size(view: &View, envelope: Option<&Envelope>) -> io::Result<u64> {
@@ -280,32 +316,34 @@ pub(super) fn decrypt_state(
 
 /// Verifies an archive like [`inspect_archive`], and copies its state.
 pub(super) fn read(source: &mut dyn Read, mut copies: Copies<'_>) -> Result<Archive, ArchiveError> {
-    let mut source = decompress(source)?;
+    let mut files = tar::Archive::new(decompress(source)?);
 
     let mut meta = None;
     let mut sums = None;
     let mut state = None;
-    for _ in 0..MAX_ENTRIES {
-        let Some(header) = tar::read_header(&mut source)? else { break };
+    // Raw entries, because `tar` would otherwise load long names and attributes of any size.
+    for entry in files.entries()?.raw(true).take(MAX_ENTRIES) {
+        let mut entry = entry.map_err(unreadable_header)?;
+        let size = entry.size();
+        let name = String::from_utf8_lossy(&entry.path_bytes()).into_owned();
 
-        match header.name.as_str() {
+        match name.trim_start_matches("./") {
             // An archive that was packed again by hand may contain directories and attributes.
-            _ if !header.is_file => drop(read_small(&mut source, header.size)?),
-            STATE if state.is_none() => {
-                state = Some(read_state(&mut source, header.size, &mut copies)?)
+            _ if !entry.header().entry_type().is_file() => drop(read_small(&mut entry, size)?),
+            STATE if state.is_none() && size <= MAX_STATE_BYTES => {
+                state = Some(read_state(&mut entry, size, &mut copies)?)
             }
             META => {
-                let text = read_small(&mut source, header.size)?;
+                let text = read_small(&mut entry, size)?;
                 meta = Some((parse_meta(&text)?, text));
             }
-            SUMS => sums = Some(read_small(&mut source, header.size)?),
+            SUMS => sums = Some(read_small(&mut entry, size)?),
             name => return Err(ArchiveError::Damaged(format!("unexpected file {name:?}"))),
         }
-        read_small(&mut source, tar::padding(header.size))?;
     }
 
     // Read on to the end of the stream, because only there does the decoder verify gzip's checksum.
-    io::copy(&mut source.take(MAX_SMALL_FILE), &mut io::sink())?;
+    io::copy(&mut files.into_inner().take(MAX_SMALL_FILE), &mut io::sink())?;
 
     let missing = |name| ArchiveError::Damaged(format!("it has no file {name}"));
     let (Meta { provenance, id, index, sealed_key }, meta) = meta.ok_or_else(|| missing(META))?;
@@ -320,6 +358,14 @@ pub(super) fn read(source: &mut dyn Read, mut copies: Copies<'_>) -> Result<Arch
     }
 
     Ok(Archive { provenance, id, size, index, contents, envelope, sealed_key })
+}
+
+/// The errors of `tar` itself have the kind `Other`, and quote the bytes of the header, which may be anything.
+fn unreadable_header(error: io::Error) -> ArchiveError {
+    match error.kind() {
+        ErrorKind::Other => ArchiveError::Damaged("it is not a tar archive".to_owned()),
+        _ => error.into(),
+    }
 }
 
 /// Checks the header of gzip, with the errors of Go's library.

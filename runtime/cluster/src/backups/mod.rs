@@ -5,7 +5,7 @@
 //!
 //! | to find | look in |
 //! |---|---|
-//! | the files of an archive, and how it is verified | `archive`, `tar` |
+//! | the files of an archive, and how it is verified | `archive` |
 //! | how it is encrypted; the keys that open earlier archives | `encryption`; `keyring` |
 //! | how an archive becomes entries of the log | `restoring`; what they do is in `catalog/restore` |
 //! | what `init -restore` needs besides the catalog | `recovery` |
@@ -22,7 +22,6 @@ mod recovery;
 pub(crate) mod restoring;
 mod secret_exchange;
 mod secret_file;
-mod tar;
 
 use crate::authority::Signer;
 use crate::protocol::backups::{BackupKey, BackupKeys, Envelope};

@@ -1,4 +1,4 @@
-//! Encrypted archives: what they reveal, and how each kind of damage is reported.
+//! Archives: what an encrypted one reveals, and how each kind of damage is reported.
 
 use super::*;
 use crate::protocol::backups::BackupKey;
@@ -29,14 +29,24 @@ fn archive(secret: Option<&Secret>) -> Vec<u8> {
 
 /// The names and contents of an archive's files.
 fn unpack(archive: &[u8]) -> Vec<(String, Vec<u8>)> {
-    let mut source = MultiGzDecoder::new(archive);
+    let mut archive = tar::Archive::new(MultiGzDecoder::new(archive));
     let mut files = Vec::new();
 
-    while let Some(header) = tar::read_header(&mut source).unwrap() {
-        files.push((header.name, read_small(&mut source, header.size).unwrap()));
-        read_small(&mut source, tar::padding(header.size)).unwrap();
+    for entry in archive.entries().unwrap() {
+        let mut entry = entry.unwrap();
+        let size = entry.size();
+        files.push((
+            entry.path().unwrap().display().to_string(),
+            read_small(&mut entry, size).unwrap(),
+        ));
     }
     files
+}
+
+fn compress(bytes: &[u8]) -> Vec<u8> {
+    let mut out = GzEncoder::new(Vec::new(), Compression::none());
+    out.write_all(bytes).unwrap();
+    out.finish().unwrap()
 }
 
 /// Changes the state, and gives the archive the sums that match the result.
@@ -45,13 +55,11 @@ fn with_altered_state(archive: &[u8], alter: impl Fn(&mut Vec<u8>)) -> Vec<u8> {
     alter(&mut files[1].1);
     files[2].1 = sum_lines(&files[0].1, Sha256::new_with_prefix(&files[1].1)).join("\n").into();
 
-    let mut out = GzEncoder::new(Vec::new(), Compression::none());
+    let mut out = tar::Builder::new(Vec::new());
     for (name, bytes) in files {
-        tar::write_file(&mut out, &name, bytes.len() as u64, 0, |out| out.write_all(&bytes))
-            .unwrap();
+        append(&mut out, &name, bytes.len() as u64, 0, &bytes[..]).unwrap();
     }
-    tar::write_end(&mut out).unwrap();
-    out.finish().unwrap()
+    compress(&out.into_inner().unwrap())
 }
 
 #[test]
@@ -105,4 +113,30 @@ fn an_altered_state_is_refused_although_its_sums_match() {
         let error = decrypt_archive(&mut &altered[..], &secret("1")).unwrap_err();
         assert!(error.to_string().contains("was altered"), "{error}");
     }
+}
+
+#[test]
+fn a_header_that_announces_too_much_is_refused_before_its_content_is_read() {
+    for (name, kind, size) in [
+        (META, tar::EntryType::Regular, MAX_SMALL_FILE + 1),
+        (STATE, tar::EntryType::Regular, MAX_STATE_BYTES + 1),
+        ("attributes", tar::EntryType::XHeader, MAX_SMALL_FILE + 1),
+        ("name", tar::EntryType::GNULongName, MAX_SMALL_FILE + 1),
+    ] {
+        let mut header = tar::Header::new_gnu();
+        header.set_path(name).unwrap();
+        header.set_entry_type(kind);
+        header.set_size(size);
+        header.set_cksum();
+
+        let error = inspect_archive(&mut &compress(header.as_bytes())[..]).unwrap_err();
+        assert!(error.to_string().contains("unexpected file"), "{name}: {error}");
+    }
+}
+
+#[test]
+fn another_compressed_file_is_not_quoted_in_the_error() {
+    let error = inspect_archive(&mut &compress(&[b'x'; 1024])[..]).unwrap_err();
+
+    assert_eq!(error, ArchiveError::Damaged("it is not a tar archive".to_owned()));
 }

@@ -5,7 +5,7 @@
 //! renewal, and the leader lets others start [`EXPIRY`] after it *received* that renewal. So the two never overlap.
 //!
 //! A lease's *term* is a log index that changes with its holder. Its *tenure* is the stored state that renewals need;
-//! leases in an older format have no tenure. The *job* is the work that the lease guards.
+//! a lease that was stored before format 16 has none until it is taken again. The *job* is the work that the lease guards.
 //!
 //! | to find | look in |
 //! |---|---|

@@ -9,10 +9,10 @@
 //! | the lease that this node had when it crashed | takes it after a successful trial, and otherwise lets it expire |
 //! | the lease of another node | is on standby, and tries the job out while the leader says that the holder fails |
 //! | a lease for another system than this node reaches | reports that, and leaves the lease alone |
-//! | the lease of an older version, which sends no renewals | is on standby until gossip says that the holder has failed |
+//! | a lease without a tenure, which never expires | takes it once gossip says that its holder has failed |
 //!
 //! The *system* is what the job reads or writes, for example one Kubernetes cluster. A *trial* tests whether the job would
-//! work on this node. A lease with a *tenure* must be renewed by its holder; older versions write leases without one.
+//! work on this node. A lease with a *tenure* must be renewed by its holder; only a lease from an earlier format has none.
 //!
 //! If two nodes take the same lease, the catalog gives it to one of them. A single server takes leases too: they show
 //! after a restart which sources it ran, so that it withdraws those that are no longer configured.
@@ -134,7 +134,7 @@ impl Candidate {
             let holder = self.holder.insert(Holder::start(grant, &self.application.job));
             let end = tokio::select! {
                 end = holder.renew(&self.leases, &self.application) => end,
-                _ = reached.wait_for(is_other_system), if grant.has_tenure => End::SystemChanged,
+                _ = reached.wait_for(is_other_system) => End::SystemChanged,
             };
             holder.stop().await;
             self.publish(RunsOn::Undecided);
@@ -143,7 +143,6 @@ impl Candidate {
             match end {
                 End::Lapsed => warn!(lease = %owner, "lease cannot be renewed, its job is stopped"),
                 End::Lost => warn!(lease = %owner, "lease lost, its job is stopped"),
-                End::CanBeRenewed => debug!(lease = %owner, "lease is taken again, with renewals"),
                 End::SystemChanged => {
                     info!(lease = %owner, "lease is taken again, for the system that its job reaches")
                 }
@@ -276,22 +275,6 @@ impl Candidate {
         is_its_turn && (self.leases.is_alone() || is_alive(view, &self.leases.node))
     }
 
-    /// Whether this is a single server on which an older version has run the job.
-    ///
-    /// A mere start must not keep that version from opening the data again. So the lease gets its tenure only when the
-    /// job has succeeded.
-    fn has_older_data(&self, lease: Option<&Lease>) -> bool {
-        if !self.leases.is_alone() {
-            return false;
-        }
-
-        let view = self.leases.reader.view();
-        match lease {
-            Some(lease) => lease.tenure.is_none(),
-            None => view.sources(Tenant::DEFAULT).any(|owner| *owner == self.application.owner),
-        }
-    }
-
     /// Takes the lease; returns `None` if another node was faster or the write failed.
     async fn claim(&mut self, lease: Option<&Lease>) -> Option<Grant> {
         self.denial = None;
@@ -300,11 +283,6 @@ impl Candidate {
         let owner = &self.application.owner;
         let sent = Instant::now();
 
-        let keeps_format = self.has_older_data(lease);
-        if keeps_format && lease.is_none() {
-            return Some(Grant { term: None, has_tenure: false, sent });
-        }
-
         let before = lease.and_then(|lease| lease.tenure.as_deref());
         let system = match *self.reached.borrow() {
             Some(SystemIdentity::Known(system)) => Some(system),
@@ -312,26 +290,15 @@ impl Candidate {
         };
         let tenure =
             tenure(&self.application, before.and_then(|tenure| tenure.last_success), system);
-        let mut take = TakeLease {
+        let take = TakeLease {
             holder: Some(leases.node.clone()),
             expected: lease.map(|lease| lease.term),
-            tenure: if keeps_format { None } else { Some(tenure) },
+            tenure: Some(tenure),
         };
 
-        let mut written = leases.write(owner, take.clone()).await;
-        if matches!(written, Err(WriteError::Unsupported(_))) {
-            // Some server cannot read a tenure yet.
-            take.tenure = None;
-            written = leases.write(owner, take).await;
-        }
-
-        match written {
+        match leases.write(owner, take).await {
             Ok(true) => {}
             Ok(false) => return None,
-            // This single server's `max_format` predates leases. Nobody competes, so the job runs without a lease.
-            Err(WriteError::Unsupported(_)) if lease.is_none() && leases.is_alone() => {
-                return Some(Grant { term: None, has_tenure: false, sent });
-            }
             Err(WriteError::Denied(why)) => {
                 let detail = format!(
                     "{why}; the block's `token` needs service:write for all services, because this node would work for the whole cluster"
@@ -351,7 +318,7 @@ impl Candidate {
         let taken = view.lease(Tenant::DEFAULT, owner)?;
         let is_own = taken.names(&leases.node) && !taken.is_vacant() && Some(taken) != lease;
 
-        is_own.then(|| Grant { term: Some(taken.term), has_tenure: taken.tenure.is_some(), sent })
+        is_own.then_some(Grant { term: taken.term, sent })
     }
 
     /// Tells the leader that this node is on standby, and makes a trial if the leader asks for one.
@@ -426,7 +393,7 @@ impl Candidate {
     ///
     /// The lease then names `holder`, which is the successor, or this node if the lease is left vacant.
     async fn release(&self, holder: NodeName, is_vacant: bool) -> bool {
-        let Some(own) = self.holder.as_ref().filter(|own| own.grant.has_tenure) else {
+        let Some(own) = &self.holder else {
             return false;
         };
 
@@ -434,8 +401,11 @@ impl Candidate {
             is_vacant,
             ..tenure(&self.application, own.last_success, self.named_system())
         };
-        let take =
-            TakeLease { holder: Some(holder), expected: own.grant.term, tenure: Some(tenure) };
+        let take = TakeLease {
+            holder: Some(holder),
+            expected: Some(own.grant.term),
+            tenure: Some(tenure),
+        };
 
         self.leases.write(&self.application.owner, take).await == Ok(true)
     }
@@ -455,7 +425,7 @@ impl Candidate {
 }
 
 /// The tenure with which an application holds its lease.
-pub(super) fn tenure(
+fn tenure(
     application: &Application,
     last_success: Option<Timestamp>,
     system: Option<u64>,

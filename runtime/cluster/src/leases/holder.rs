@@ -2,12 +2,10 @@
 //!
 //! The parent module explains *job*, *term* and *tenure*.
 
-use super::candidate::tenure;
 use super::{Leases, PERIOD, VALIDITY};
 use crate::protocol::leases::{Operation, Renewal};
-use catalog::{Lease, TakeLease};
-use model::{Index, NodeName, Tenant, Timestamp};
-use rutter_core::{Application, Consistency, Job};
+use model::{Index, NodeName, Timestamp};
+use rutter_core::{Application, Job};
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
@@ -21,16 +19,10 @@ use tracing::debug;
 /// The pause after a renewal that has failed.
 const RETRY: Duration = Duration::from_millis(250);
 
-/// How often the holder of a lease without a tenure checks whether all servers have been upgraded.
-const UPGRADE_PERIOD: Duration = Duration::from_secs(30);
-
 /// A lease that this node has taken.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Grant {
-    /// Its term; `None` on a single server whose format has no leases.
-    pub term: Option<Index>,
-    /// Whether the leader expects renewals.
-    pub has_tenure: bool,
+    pub term: Index,
     /// When the write that took it was sent.
     pub sent: Instant,
 }
@@ -44,8 +36,6 @@ pub(super) enum End {
     Lost,
     /// The job keeps failing here, and the named node is ready to take it over.
     Relieved(NodeName),
-    /// The lease can have a tenure now. The job starts again, because it may then write more kinds of rows.
-    CanBeRenewed,
     /// The job now reaches a different external system than the lease records: see the module `system`.
     SystemChanged,
 }
@@ -60,7 +50,6 @@ pub(super) struct Holder {
     deadline: watch::Sender<Instant>,
     /// The job has a task of its own, so that a long computation in it does not delay the renewals.
     work: JoinSet<()>,
-    next_upgrade: Instant,
 }
 
 impl Holder {
@@ -79,14 +68,7 @@ impl Holder {
         let mut work = JoinSet::new();
         work.spawn(Task::reported("leased-job").may_finish().supervise(guarded));
 
-        Holder {
-            grant,
-            has_standby: false,
-            last_success: None,
-            deadline,
-            work,
-            next_upgrade: Instant::now() + UPGRADE_PERIOD,
-        }
+        Holder { grant, has_standby: false, last_success: None, deadline, work }
     }
 
     /// Stops the job, and waits until it has stopped.
@@ -100,13 +82,7 @@ impl Holder {
             let sent = Instant::now();
             let deadline = *self.deadline.borrow();
 
-            let attempt = async {
-                if self.grant.has_tenure {
-                    self.renew_at_leader(leases, application).await
-                } else {
-                    self.confirm_by_reading(leases, application).await
-                }
-            };
+            let attempt = self.renew_at_leader(leases, application);
             let is_confirmed = match timeout_at(deadline, attempt).await {
                 Ok(Ok(is_confirmed)) => is_confirmed,
                 Ok(Err(end)) => return end,
@@ -148,7 +124,7 @@ impl Holder {
         let renewal = Renewal {
             owner: application.owner.to_string(),
             node: leases.node.to_string(),
-            term: self.grant.term.unwrap_or_default().0,
+            term: self.grant.term.0,
             status: application.job.status().into(),
         };
 
@@ -169,44 +145,5 @@ impl Holder {
             Some(successor) => Err(End::Relieved(NodeName::new(successor))),
             None => Ok(true),
         }
-    }
-
-    /// Confirms a lease without a tenure by reading it from the catalog, and periodically tries to add a tenure.
-    /// Returns whether the lease was confirmed. Such a lease does not expire; other nodes take it when gossip says that
-    /// this node has failed.
-    async fn confirm_by_reading(
-        &mut self,
-        leases: &Leases,
-        application: &Application,
-    ) -> Result<bool, End> {
-        let owner = &application.owner;
-
-        let Ok(view) = leases.reader.current(Consistency::Default).await else { return Ok(false) };
-        let term = view.lease(Tenant::DEFAULT, owner).map(|Lease { term, .. }| *term);
-        drop(view);
-        if term != self.grant.term {
-            return Err(End::Lost);
-        }
-
-        // A server that has joined would take a lease that does not exist yet.
-        if term.is_none() && !leases.is_alone() {
-            return Err(End::CanBeRenewed);
-        }
-
-        // Writing a tenure raises the format of the data, which rules out a downgrade. A single server postpones that
-        // until the job has succeeded once.
-        let keeps_format = leases.is_alone() && application.job.status().since_success.is_none();
-        if !keeps_format && Instant::now() >= self.next_upgrade {
-            self.next_upgrade = Instant::now() + UPGRADE_PERIOD;
-
-            let holder = Some(leases.node.clone());
-            let take =
-                TakeLease { holder, expected: term, tenure: Some(tenure(application, None, None)) };
-            if leases.write(owner, take).await == Ok(true) {
-                return Err(End::CanBeRenewed);
-            }
-        }
-
-        Ok(true)
     }
 }

@@ -359,24 +359,6 @@ async fn the_lease_stays_where_it_is_if_all_nodes_fail_alike() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_single_server_keeps_an_older_lease_in_its_format_until_the_job_succeeds() {
-    let world = World::new();
-    world.set_alone(true);
-    let older = TakeLease { holder: Some("n1".into()), expected: None, tenure: None };
-    world.catalog.write_as(owner(), vec![Command::TakeLease(older)]);
-    let has_tenure = || world.lease().expect("it stays").tenure.is_some();
-
-    world.shared.failing.lock().unwrap().insert("n1");
-    let _first = world.compete("n1");
-    world.check_starts(&["n1"]).await;
-    assert!(!has_tenure());
-
-    world.shared.failing.lock().unwrap().clear();
-    world.check_starts(&["n1", "n1"]).await;
-    assert!(has_tenure());
-}
-
-#[tokio::test(start_paused = true)]
 async fn a_lease_moves_only_to_a_node_that_is_known_to_reach_the_same_system() {
     for reached in [SystemIdentity::Known(2), SystemIdentity::Unreachable("refused".to_owned())] {
         let world = World::new();
@@ -413,17 +395,17 @@ async fn a_lease_follows_its_holder_to_a_rebuilt_system() {
     assert_eq!(world.lease().and_then(|lease| lease.system()), Some(2));
 }
 
-/// Rows have the identity of their owner's lease, so this also adopts the rows that the older version has written.
+/// Rows have the identity of their owner's lease, so this also adopts the rows that were written under the stored lease.
 #[tokio::test(start_paused = true)]
-async fn a_lease_of_an_older_version_gets_the_system_of_its_next_holder() {
+async fn a_lease_without_a_tenure_gets_one_with_the_system_of_its_next_holder() {
     for next_holder in ["n1", "n2"] {
         let world = World::new();
-        let older = TakeLease { holder: Some("n1".into()), expected: None, tenure: None };
-        world.catalog.write_as(owner(), vec![Command::TakeLease(older)]);
+        let stored = TakeLease { holder: Some("n1".into()), expected: None, tenure: None };
+        world.catalog.write_as(owner(), vec![Command::TakeLease(stored)]);
         world.set_alive("n1", next_holder == "n1");
 
         world.set_system(next_holder, SystemIdentity::Known(1));
-        let _upgraded = world.compete(next_holder);
+        let _candidate = world.compete(next_holder);
 
         world.check_starts(&[next_holder]).await;
         assert_eq!(world.lease().and_then(|lease| lease.system()), Some(1));

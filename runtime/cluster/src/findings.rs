@@ -69,7 +69,7 @@ pub(crate) async fn of_this(members: &Members) -> Vec<Finding> {
     }
 
     let listed = members.watch().borrow().clone();
-    findings.extend(members.agents.findings(&listed, status.cluster_id));
+    findings.extend(members.agents.findings());
     findings.extend(members.agents.of_own_tokens(own));
     findings.extend(crate::liveness::findings(members));
     findings.extend(of_disks(&listed));
@@ -105,10 +105,7 @@ async fn of_link(
             timeout(LINK_TIMEOUT, messenger.call(to.clone(), Kind::Clock, Bytes::new())).await;
         let response = response.unwrap_or_else(|_| Err(ErrorKind::TimedOut.into()));
 
-        // An older version does not know the request, which is a response too.
-        if let Err(error) = response
-            && error.kind() != ErrorKind::Unsupported
-        {
+        if let Err(error) = response {
             let text = format!("{own} cannot connect to {name}: {error}");
             return Some(kind_of(&error).about(&name, text));
         }

@@ -66,7 +66,7 @@ pub(crate) struct Reports {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct WithoutGossip {
     pub name: NodeName,
-    /// The index of the failure after which it has corrected its rows; `None` for servers and older versions.
+    /// The index of the failure after which it has corrected its rows; `None` for a server.
     pub vouched: Option<Index>,
     /// Whether this has lasted for longer than one witness can lag behind the other.
     pub is_lasting: bool,
@@ -135,15 +135,10 @@ fn publish(liveness: &Liveness, evidence: Evidence) {
 
 /// Responds to the leader's request for this server's roster.
 pub(crate) async fn answer(members: &Members, request: Bytes) -> Bytes {
-    let list = if request.is_empty() {
-        RosterList { names: members.agents.followers(), ..RosterList::default() }
-    } else {
-        let known = RosterRequest::decode(request).unwrap_or_default().known;
-        let list = members.liveness.roster.list_after(known).await;
-        RosterList { server: Some(node_key(members.own.id)), ..list }
-    };
+    let known = RosterRequest::decode(request).unwrap_or_default().known;
+    let list = members.liveness.roster.list_after(known).await;
 
-    list.encode_to_vec().into()
+    RosterList { server: Some(node_key(members.own.id)), ..list }.encode_to_vec().into()
 }
 
 /// The findings about the nodes that a witness misses; none unless this server leads.

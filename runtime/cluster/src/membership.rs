@@ -22,10 +22,6 @@ use tracing::{info, warn};
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
 
 impl Membership for Members {
-    fn agent_rules(&self, view: &catalog::View) -> Option<model::acl::AgentRules> {
-        Some(crate::agents::rules(view, self.consensus.status().cluster_id))
-    }
-
     fn members(&self) -> Vec<Member> {
         self.now().iter().map(shown).collect()
     }

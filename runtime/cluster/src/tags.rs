@@ -141,7 +141,7 @@ pub(crate) fn has_wrong_clock(member: &Member) -> bool {
 }
 
 /// The index at which the leader recorded a failure of this client agent, once the agent has corrected its rows after
-/// that failure. Only then are its instances served again. `None` if the agent's version lacks the tag.
+/// that failure. Only then are its instances served again. `None` for a server.
 pub(crate) fn vouched(member: &Member) -> Option<Index> {
     number(&member.tags, "rutter_vouched").map(Index)
 }
@@ -179,7 +179,7 @@ pub(crate) fn of_recalled_client(id: model::NodeId, server: &Member) -> Tags {
     let mut tags =
         Tags::from([("role".to_owned(), CLIENT.to_owned()), ("id".to_owned(), id.to_string())]);
 
-    // Without the first tag, a member is shown as one of the oldest versions. Without the second, `members` lacks a column.
+    // `status` and `members` show these two tags of every member.
     for name in [VERSION_TAG, "build"] {
         tags.insert(name.to_owned(), "unknown".to_owned());
     }

@@ -13,7 +13,7 @@
 //!
 //! The first certificate enrols the name. Leaving, `force-leave` and `leader/enrolments` free it.
 
-use super::sender::Sender;
+use super::sender::{Sender, agents_need_tokens};
 use crate::invitations::names::is_alive_in_catalog;
 use crate::leader::members::{is_member, is_server};
 use crate::protocol::authority::Signing;
@@ -38,11 +38,11 @@ pub(super) fn admit(
     let objects = view.acl(Tenant::DEFAULT);
     let refused = |why: &str| Err(Denied::Agent(format!("no certificate for {name}: {why}")));
 
-    if sender.is_relayed || (!sender.is_older && !Folded::same(name, &sender.name)) {
+    if sender.is_relayed || !Folded::same(name, &sender.name) {
         return refused("another node requests it");
     }
-    // An older agent states no name of its own, so check that the requested one is not shut out.
-    Sender { name: name.to_owned(), is_server: false, ..sender.clone() }.admit(view)?;
+    // Claiming to be a server must not get a node that is shut out a certificate.
+    Sender { is_server: false, ..sender.clone() }.admit(view)?;
     if is_server(&name.into(), view) != Ok(false) {
         return refused("a server has this name");
     }
@@ -81,7 +81,7 @@ pub(super) fn admit(
                  the node"
             ));
         }
-        if sender.rules(view).need_tokens && sender.is_checked(view) {
+        if agents_need_tokens(view) && sender.is_checked(view) {
             return refused("set acl.tokens.agent to a token that may write the node");
         }
         if let Some(id) = row.and_then(|row| row.id)
@@ -103,15 +103,11 @@ pub(super) fn admit(
         }
     }
 
-    match stated {
-        Some(digest) => {
-            let enrolment = Enrolment { node: name.into(), digest };
-            changes.push(objects.put(Object::Enrolment(enrolment)));
-            Ok(changes)
-        }
-        None if sender.is_older => Ok(Vec::new()),
-        None => refused("the request has no digest of the node's secret"),
-    }
+    let Some(digest) = stated else {
+        return refused("the request has no digest of the node's secret");
+    };
+    changes.push(objects.put(Object::Enrolment(Enrolment { node: name.into(), digest })));
+    Ok(changes)
 }
 
 /// The voucher in a request, unless the name belongs to a living agent that the servers have served.
@@ -138,12 +134,9 @@ fn has_token_for(view: &View, sender: &Sender, name: &str) -> bool {
 /// Whether an agent has already used this node without enrolling it, and the sender cannot be that agent.
 ///
 /// The row alone proves no use: the leader writes a row even for a member that still waits for its first certificate.
-/// Tagged addresses do, because only an agent that the servers have served adds them. A trusted sender at the node's
-/// address passes as that agent, because older versions do not enrol and their certificate may have expired.
+/// Tagged addresses do, because only an agent that the servers have served adds them.
 fn belongs_to_another_agent(view: &View, sender: &Sender, node: &Node) -> bool {
-    let is_trusted =
-        sender.rules(view).are_trusted && node.address.parse() == Ok(sender.peer.address);
-    node.tagged_addresses.is_some() && sender.certificate_fault(view).is_some() && !is_trusted
+    node.tagged_addresses.is_some() && sender.certificate_fault(view).is_some()
 }
 
 /// Whether the sender has a valid certificate for this name.

@@ -59,8 +59,7 @@ impl Agents {
             }
             Operation::Forward(request) => self.forward(sender, request).await,
             Operation::Datacenters(request) => {
-                self.for_federation(sender, request.operation.ok_or_else(RpcFailure::too_new)?)
-                    .await
+                self.for_federation(request.operation.ok_or_else(RpcFailure::too_new)?).await
             }
             Operation::Authority(request) => {
                 self.for_authority(sender, request.operation.ok_or_else(RpcFailure::too_new)?).await
@@ -297,11 +296,10 @@ impl Agents {
 
     async fn for_federation(
         &self,
-        sender: &Sender,
         mut operation: FederationOperation,
     ) -> Result<Response, RpcFailure> {
         if let FederationOperation::Relay(request) = &mut operation {
-            relay::mark(&self.access.reader.view(), sender, request)?;
+            relay::mark(&self.access.reader.view(), request)?;
         }
         self.wan.execute(operation).await
     }
@@ -326,17 +324,8 @@ impl Agents {
 
         let signed = self.signer.for_agent(operation).await?;
 
-        if !enrolment.is_empty() {
-            match self.write_enrolment(sender, enrolment).await {
-                Ok(true) => {}
-                Ok(false) => {
-                    let text = "another request for this name was faster";
-                    return Err(RpcFailure::new(Cause::Busy, text));
-                }
-                // During an upgrade, the other servers cannot read enrolments yet.
-                Err(WriteError::Unsupported(_)) => {}
-                Err(error) => return Err(error.into()),
-            }
+        if !enrolment.is_empty() && !self.write_enrolment(sender, enrolment).await? {
+            return Err(RpcFailure::new(Cause::Busy, "another request for this name was faster"));
         }
 
         Ok(Response { bytes: signed.encode_to_vec().into(), ..Response::default() })

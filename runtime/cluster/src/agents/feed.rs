@@ -186,10 +186,8 @@ impl Feed {
         self.release(&released);
 
         // The agent may have cancelled its last request, so it has either of two states.
-        // An older agent states no fingerprint.
-        let is_stated = |rows: &Rows| {
-            rows.index == from.index && (sender.is_older || rows.fingerprint == request.visibility)
-        };
+        let is_stated =
+            |rows: &Rows| rows.index == from.index && rows.fingerprint == request.visibility;
         self.applied =
             [self.sent.take(), self.applied.take()].into_iter().flatten().find(is_stated);
 

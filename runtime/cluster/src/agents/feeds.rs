@@ -24,13 +24,12 @@ use crate::protocol::agents::{
 use crate::protocol::findings::follower_key;
 use algorithms::sync::lock;
 use bytes::Bytes;
-use catalog::{Interests, Position};
+use catalog::Position;
 use fetch::{Delivery, Serving};
 use frames::Frames;
 use model::Index;
 use rutter_core::{CatalogReader, Consistency, TokenInUse};
 use std::collections::HashMap;
-use std::net::IpAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::Semaphore;
@@ -41,7 +40,7 @@ use tracing::debug;
 /// The limit is short, because the agent's other requests wait meanwhile.
 const CATCH_UP_LIMIT: Duration = Duration::from_secs(1);
 
-/// The heartbeat of older agents, and of those with rows whose changes do not wake them.
+/// The heartbeat of agents with rows whose changes do not wake them.
 const SHORT_HEARTBEAT: Duration = Duration::from_secs(2);
 
 /// Heartbeats end early at a multiple of this time, so that the server wakes once for many agents.
@@ -91,14 +90,6 @@ struct CachedServers {
     read_at: Instant,
 }
 
-/// The key of an agent in [`Feeds::followers`]. Older agents state no name, so their address stands in for it.
-pub(super) fn key_of_agent(name: &str, address: IpAddr) -> u64 {
-    match name {
-        "" => follower_key(&address.to_string()),
-        name => follower_key(name),
-    }
-}
-
 impl Feeds {
     pub fn new(reader: Arc<dyn CatalogReader>, log: impl LogState + 'static) -> Feeds {
         Feeds {
@@ -145,7 +136,7 @@ impl Feeds {
 
         senders
             .filter(|sender| !sender.is_relayed && !sender.is_server)
-            .map(|sender| key_of_agent(&sender.name, sender.peer.address))
+            .map(|sender| follower_key(&sender.name))
             .collect()
     }
 
@@ -212,7 +203,7 @@ impl Feeds {
         let delivery = self.deliver(serving).await?;
         feed.unsent = delivery.changes;
 
-        if request.is_first || request.configured.is_some() || request.changes_interests() {
+        if request.is_first || request.configured.is_some() {
             self.record_subscriber(request.agent, sender, &feed);
         }
 
@@ -248,15 +239,10 @@ impl Feeds {
     }
 
     fn record_subscriber(&self, agent: u64, sender: &Sender, feed: &Feed) {
-        debug!(
-            node = sender.name,
-            interests = feed.interests.len(),
-            "feed's interests or tokens updated"
-        );
+        debug!(node = sender.name, interests = feed.interests.len(), "feed's tokens updated");
 
         let subscriber = Subscriber {
             sender: sender.clone(),
-            interests: feed.interests.clone(),
             tokens: Arc::clone(&feed.presented.configured),
             noted: Instant::now(),
         };
@@ -352,8 +338,7 @@ impl Feeds {
         &self,
         serving: &mut Serving<'_>,
     ) -> Result<Option<EncodedChanges>, RpcFailure> {
-        let is_older_agent = serving.request.max_bytes.is_none();
-        let is_short = is_older_agent || serving.feed.subscription.is_lazy();
+        let is_short = serving.feed.subscription.is_lazy();
         let deadline = self.on_grid(if is_short { SHORT_HEARTBEAT } else { HEARTBEAT });
 
         loop {
@@ -422,7 +407,6 @@ fn unavailable(text: impl Into<String>) -> RpcFailure {
 #[derive(Clone)]
 pub(super) struct Subscriber {
     pub sender: Sender,
-    pub interests: Interests,
     /// The tokens of its configuration and its registrations.
     pub tokens: Arc<Vec<TokenInUse>>,
     /// When this copy was made.

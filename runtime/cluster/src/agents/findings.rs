@@ -4,15 +4,15 @@
 //! The second kind is derived from the rows that an agent maintains, so it is found even while the agent writes
 //! nothing.
 
-use super::feeds::{Feeds, Subscriber, key_of_agent};
+use super::feeds::{Feeds, Subscriber};
 use super::reported::Reported;
-use super::sender::{Sender, rules};
+use super::sender::{Sender, agents_need_tokens};
 use super::writes::node_of;
 use crate::machine::Published;
 use crate::protocol::findings::follower_key;
 use crate::tokens_in_use;
 use algorithms::sync::lock;
-use catalog::{Exposure, Interest, Token, View, Visibility};
+use catalog::{Exposure, Token, View, Visibility};
 use model::{Folded, Index, Owner, Tenant};
 use rutter_core::{Finding, FindingKind};
 use std::collections::{BTreeMap, BTreeSet};
@@ -77,33 +77,6 @@ struct Refusal {
 
 type Refusals = BTreeMap<RefusalKey, Refusal>;
 
-/// The names of the living client agents at each address, for older agents that state no name.
-struct AgentNames<'m>(BTreeMap<IpAddr, Vec<&'m str>>);
-
-impl<'m> AgentNames<'m> {
-    fn new(members: &'m [gossip::Member]) -> AgentNames<'m> {
-        let mut names = BTreeMap::<IpAddr, Vec<&str>>::new();
-        for member in members {
-            if crate::tags::is_client(member) && member.status == gossip::Status::Alive {
-                names.entry(member.address.ip()).or_default().push(&member.name);
-            }
-        }
-        AgentNames(names)
-    }
-
-    /// What to call an agent in a report.
-    fn resolve(&self, stated: &str, address: IpAddr) -> String {
-        if !stated.is_empty() {
-            return stated.to_owned();
-        }
-
-        match self.0.get(&address).map(Vec::as_slice) {
-            Some([only]) => (*only).to_owned(),
-            _ => format!("the node at {address}"),
-        }
-    }
-}
-
 /// The findings of one server.
 pub(crate) struct Findings {
     published: Arc<Published>,
@@ -123,7 +96,7 @@ impl Findings {
     }
 
     /// The keys of the agents that follow this server now.
-    pub fn followers(&self) -> Vec<u64> {
+    fn followers(&self) -> Vec<u64> {
         self.feeds.followers()
     }
 
@@ -179,13 +152,10 @@ impl Findings {
         }
     }
 
-    /// Withdraws the refusal of an activity that is allowed now. A refusal from before the agent's upgrade is stored
-    /// under the empty name, because older versions state no name.
+    /// Withdraws the refusal of an activity that is allowed now.
     pub(super) fn allowed(&self, sender: &Sender, activity: Activity) {
-        let mut refusals = self.refusals();
-        for name in [sender.name.clone(), String::new()] {
-            refusals.remove(&RefusalKey { address: sender.peer.address, activity, node: name });
-        }
+        let key = RefusalKey { address: sender.peer.address, activity, node: sender.name.clone() };
+        self.refusals().remove(&key);
     }
 
     /// Marks the failed members that need no attention. A client agent lacks the admissions to tell that itself.
@@ -203,17 +173,16 @@ impl Findings {
     }
 
     /// All findings now.
-    pub fn findings(&self, listed: &[gossip::Member], cluster: Option<u128>) -> Vec<Finding> {
+    pub fn findings(&self) -> Vec<Finding> {
         let view = self.published.view.load_full();
-        let names = AgentNames::new(listed);
 
         self.forget_absent_writers();
 
         let mut findings = Vec::new();
         for (key, refusal) in self.refusals().iter() {
-            let node = names.resolve(&key.node, key.address);
+            let node = &key.node;
             let text = format!("{node} {}: {}", key.activity.consequence(), refusal.cause);
-            findings.push(FindingKind::AgentRefused.about(&node, text));
+            findings.push(FindingKind::AgentRefused.about(node, text));
         }
 
         if view.acl_settings().is_none() {
@@ -221,11 +190,6 @@ impl Findings {
         }
         findings.extend(crate::leader::acl::of_policies(&view));
         findings.extend(crate::leader::acl::of_transition(&view));
-        if rules(&view, cluster).are_trusted {
-            let text =
-                "the servers trust client agents, so an intruder on one can change everything";
-            findings.push(FindingKind::AgentTrusted.finding(text.to_owned()));
-        }
 
         let mut subscribers: Vec<_> = self.feeds.subscribers().values().cloned().collect();
         // A removed machine has lost its tokens on purpose.
@@ -235,20 +199,19 @@ impl Findings {
         let mut by_name = BTreeMap::new();
         for subscriber in &subscribers {
             let sender = &subscriber.sender;
-            let node = names.resolve(&sender.name, sender.peer.address);
-            by_name.insert((node, sender.is_relayed), subscriber);
+            by_name.insert((&sender.name, sender.is_relayed), subscriber);
         }
 
         let now = self.published.clock.time_of_day();
         for ((node, _), follower) in by_name {
             // The servers of another datacenter report on its nodes.
             if !follower.sender.is_relayed && !follower.sender.is_server {
-                let ending = |used| tokens_in_use::finding(&view, &node, used, now);
+                let ending = |used| tokens_in_use::finding(&view, node, used, now);
                 findings.extend(follower.tokens.iter().filter_map(ending));
             }
 
             for (kind, what) in follower.missing_permissions(&view) {
-                findings.push(kind.about(&node, format!("{node} {what}")));
+                findings.push(kind.about(node, format!("{node} {what}")));
             }
         }
         findings
@@ -265,7 +228,7 @@ impl Findings {
         self.refusals().retain(|key, refusal| {
             key.activity != Activity::Write
                 || refusal.at.elapsed() < ABSENT_WRITER_TIME
-                || followers.contains(&key_of_agent(&key.node, key.address))
+                || followers.contains(&follower_key(&key.node))
         });
     }
 
@@ -290,12 +253,7 @@ impl Subscriber {
     /// What the agent does beyond the permissions of its tokens: at most one finding of each kind.
     fn missing_permissions(&self, view: &View) -> Vec<(FindingKind, String)> {
         let sender = &self.sender;
-        let rules = self.sender.rules(view);
-        if sender.is_older && rules.are_trusted {
-            let text = "runs a version that sends no tokens";
-            return vec![(FindingKind::AgentTrusted, text.to_owned())];
-        }
-        if sender.is_older || sender.is_server {
+        if sender.is_server {
             return Vec::new();
         }
         let Some(node) = sender.node(view) else { return Vec::new() };
@@ -305,15 +263,12 @@ impl Subscriber {
             visibility.add_token(view, &configured.token);
         }
 
-        // The kind of a finding says how the module `writes` treats a write that lacks the permission. The rule for the
-        // agent's own node differs from the general rule.
+        // The kind of a finding says how the module `writes` treats a write that lacks the permission.
         let has_token = sender.own.as_ref().is_some_and(|token| !token.is_anonymous());
-        let in_general =
-            if rules.are_trusted { FindingKind::AgentTrusted } else { FindingKind::AgentRefused };
-        let on_own_node = match has_token {
-            true => in_general,
-            false if rules.need_tokens => FindingKind::AgentRefused,
-            false => FindingKind::AgentWithoutToken,
+        let on_own_node = if has_token || agents_need_tokens(view) {
+            FindingKind::AgentRefused
+        } else {
+            FindingKind::AgentWithoutToken
         };
 
         let mut needs = BTreeMap::new();
@@ -332,7 +287,7 @@ impl Subscriber {
 
         for owner in self.owners(view, &node) {
             let is_agent = owner.as_agent().is_some();
-            if is_agent && !rules.are_trusted && !may_lack_registration_tokens {
+            if is_agent && !may_lack_registration_tokens {
                 continue;
             }
 
@@ -349,15 +304,7 @@ impl Subscriber {
                 text += ", and cannot register them again without one; give their definitions a `token`, or set \
                          acl.tokens.config_file_service_registration";
             }
-            needs.entry(in_general).or_insert(text);
-        }
-
-        let mut nodes = self.interests.iter().filter(|it| matches!(it, Interest::Node(_)));
-        if rules.are_trusted && nodes.any(|interest| visibility.hides(view, interest)) {
-            needs.entry(in_general).or_insert(
-                "has no token that may read all nodes that it follows, as for an alias check"
-                    .to_owned(),
-            );
+            needs.entry(FindingKind::AgentRefused).or_insert(text);
         }
 
         needs.into_iter().collect()

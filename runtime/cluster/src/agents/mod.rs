@@ -51,7 +51,7 @@ use std::sync::Arc;
 pub(crate) use feeds::Feeds;
 pub use feeds::bare::{BareFeed, BareFeeds};
 pub(crate) use findings::Findings;
-pub(crate) use sender::{is_removed, rules};
+pub(crate) use sender::is_removed;
 
 /// Responds to the requests of client agents.
 pub(crate) struct Agents {
@@ -90,25 +90,19 @@ impl Agents {
             self.update_findings(&sender, activity, &result);
         }
 
-        let response = result.unwrap_or_else(|mut failure| {
-            // An older agent does not know these causes, and would take the outcome for unknown.
-            if sender.is_older && failure.denied().is_some() {
-                failure.set_cause(Cause::Unsupported);
-            }
-            Response { failure: Some(failure), ..Response::default() }
-        });
+        let response = result
+            .unwrap_or_else(|failure| Response { failure: Some(failure), ..Response::default() });
         response.encode_to_vec().into()
     }
 
     /// Finds out who sends a request, and takes the sender's statement out of it.
     fn identify(&self, peer: Arc<Peer>, request: &mut Request) -> Sender {
         // A relayed request arrives on a server's connection, but is an agent's.
-        let is_server = request.relayed.is_none()
-            && self.wan.is_server(&peer, request.sender.as_ref().map(|it| it.is_server));
-        let cluster = self.members.identity.load().cluster;
+        let is_server =
+            request.sender.is_server && request.relayed.is_none() && self.wan.is_server(&peer);
         let now = self.access.reader.now();
 
-        Sender { is_server, ..Sender::new(peer, request, cluster, now) }
+        Sender { is_server, ..Sender::new(peer, request, now) }
     }
 
     /// Reports a refusal to operators, or withdraws the report after a success.
@@ -145,10 +139,6 @@ impl Agents {
         // A server without the whole catalog may not know that the cluster has ACLs.
         if !self.access.reader.is_complete() {
             return Err(RpcFailure::new(Cause::Unavailable, "the server has no cluster yet"));
-        }
-        if !request.enforces_acls && view.acl_settings().is_some() {
-            let text = "the cluster has ACLs, which this agent cannot enforce; upgrade it";
-            return Err(RpcFailure::new(Cause::Unsupported, text));
         }
 
         // A sender that is shut out may do nothing. A sender whose certificate is missing or unusable may only request
@@ -194,8 +184,7 @@ impl Agents {
 /// are always reported.
 fn reported_activity(sender: &Sender, request: &Request) -> Option<Activity> {
     let activity = activity_of(request.operation.as_ref()?)?;
-    let is_of_agent = sender.is_older || sender.own.is_some();
-    (is_of_agent || activity == Activity::Snapshot).then_some(activity)
+    (sender.own.is_some() || activity == Activity::Snapshot).then_some(activity)
 }
 
 /// What an agent cannot do if this request is refused.

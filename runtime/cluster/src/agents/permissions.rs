@@ -6,9 +6,9 @@ use super::sender::Sender;
 use crate::protocol::agents::Operation;
 use crate::protocol::authority::Operation as AuthorityOperation;
 use crate::protocol::federation::{KeyChange, Operation as FederationOperation};
+use catalog::View;
 use catalog::acl::Access::{Read, Write};
 use catalog::acl::Resource;
-use catalog::{Exposure, View};
 use rutter_core::Denied;
 
 /// Checks that the sender may make a request, as far as its kind decides that.
@@ -33,14 +33,6 @@ pub(super) fn check(view: &View, sender: &Sender, operation: &Operation) -> Resu
         Operation::NextPage(_) | Operation::NextSaved(_) => Ok(()),
         // Renewing requires `session:write` for the session's node. `execute` looks that node up and checks it.
         Operation::Renew(_) => Ok(()),
-        Operation::Save(_) | Operation::OpenBackup(_)
-            if sender.exposure(view) == Exposure::AllButSecrets =>
-        {
-            Err(Denied::Agent(
-                "a snapshot has all secrets, and this version sends no token; save it at a server"
-                    .to_owned(),
-            ))
-        }
         Operation::Save(_)
         | Operation::AdmitBackup(_)
         | Operation::SecretReplacedAt(())

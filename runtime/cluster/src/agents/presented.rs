@@ -84,8 +84,6 @@ impl Presented {
         self.of_clients.extend(request.tokens.iter().flat_map(Tokens::read));
         if let Some(tokens) = &request.configured {
             let purposes = request.purposes.iter().map(|it| it.chars().take(MAX_PURPOSE).collect());
-            // Older agents state no purposes.
-            let purposes = purposes.chain(std::iter::repeat("its configuration".to_owned()));
             let in_use =
                 tokens.read().zip(purposes).map(|(token, purpose)| TokenInUse { token, purpose });
             self.configured = Arc::new(in_use.collect());
@@ -163,7 +161,7 @@ impl Presented {
         interests: &Interests,
     ) -> Latest {
         let mut visibility = Visibility::new(view, baseline.exposure, baseline.own_node.clone());
-        if !sender.is_older && !sender.is_relayed {
+        if !sender.is_relayed {
             visibility.add_exclusions(view);
         }
         for configured in self.configured.iter() {

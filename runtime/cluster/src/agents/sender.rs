@@ -3,7 +3,6 @@
 //! | sender | known by | may |
 //! |---|---|---|
 //! | an agent | its certificate, or else the name and ID that it states | what its tokens allow, and the exceptions listed in `writes` |
-//! | an agent that sends no tokens | the same, as far as it has them | everything except reading secrets, while agents are trusted |
 //! | a server, also of another datacenter | its certificate, or else its own claim to be a server | everything |
 
 use crate::authority::BACKDATED_SECONDS;
@@ -11,7 +10,6 @@ use crate::leader::members::is_server;
 use crate::protocol::agents::{Request, Statement, Tokens};
 use catalog::acl::{Access, Lack, Resource};
 use catalog::{Authorizer, Exposure, NodeKey, Token, View};
-use model::acl::AgentRules;
 use model::{Folded, Tenant, Timestamp};
 use net::peers::Peer;
 use net::tls::Role;
@@ -26,11 +24,9 @@ const MAX_TOKENS: usize = 16_384;
 #[derive(Clone)]
 pub(crate) struct Sender {
     pub peer: Arc<Peer>,
-    /// The name that it states, or that its certificate has; empty if it has neither.
+    /// The name that it states.
     pub name: String,
     pub is_server: bool,
-    /// Whether its version sends no tokens.
-    pub is_older: bool,
     /// Whether it is an agent of another datacenter.
     pub is_relayed: bool,
     /// The tokens of the request, and after them the agent's own.
@@ -38,19 +34,11 @@ pub(crate) struct Sender {
     /// The agent's `acl.tokens.agent`, which may be the anonymous token. `None` if the agent's own permissions do not
     /// apply to this request.
     pub own: Option<Token>,
-    /// The ID of this cluster.
-    pub cluster: Option<u128>,
 }
 
-/// What the servers of a cluster allow its agents.
-pub(crate) fn rules(view: &View, cluster: Option<u128>) -> AgentRules {
-    // Until an operator decides, a cluster that was founded before servers checked their agents
-    // goes on trusting them.
-    // Newer clusters are recognized by a mark in their ID.
-    let are_trusted = cluster.is_some_and(|id| !consensus::is_marked(id));
-    view.acl(Tenant::DEFAULT)
-        .agent_rules()
-        .unwrap_or(AgentRules { are_trusted, need_tokens: false })
+/// Whether an agent needs a token even for its own node.
+pub(super) fn agents_need_tokens(view: &View) -> bool {
+    view.acl(Tenant::DEFAULT).agent_rules().is_some_and(|rules| rules.need_tokens)
 }
 
 /// Whether an operator has shut this node out, and has not admitted it again.
@@ -67,15 +55,9 @@ pub(crate) fn is_removed(view: &View, peer: &Peer) -> bool {
 
 impl Sender {
     /// Takes the sender's statement out of a request. `is_server` starts as false, and the caller must set it.
-    pub fn new(
-        peer: Arc<Peer>,
-        request: &mut Request,
-        cluster: Option<u128>,
-        now: Timestamp,
-    ) -> Sender {
-        let is_older = request.sender.is_none();
+    pub fn new(peer: Arc<Peer>, request: &mut Request, now: Timestamp) -> Sender {
         let is_relayed = request.relayed.is_some();
-        let Statement { node, tokens, own, .. } = request.sender.take().unwrap_or_default();
+        let Statement { node, tokens, own, .. } = std::mem::take(&mut request.sender);
 
         // A token's expiry is checked against the time at which it was presented.
         let present = |mut token: Token| {
@@ -103,14 +85,7 @@ impl Sender {
             tokens.push(Token::default());
         }
 
-        let certified = || peer.certificate.as_ref()?.agent.clone();
-        let name = if is_older { certified().unwrap_or_default() } else { node };
-        Sender { peer, name, is_server: false, is_older, is_relayed, tokens, own, cluster }
-    }
-
-    /// What the servers allow agents.
-    pub fn rules(&self, view: &View) -> AgentRules {
-        rules(view, self.cluster)
+        Sender { peer, name: node, is_server: false, is_relayed, tokens, own }
     }
 
     /// Checks that the sender is admitted at all. If this fails, it may not even request a certificate.
@@ -122,12 +97,6 @@ impl Sender {
             return Err(Denied::Agent(format!(
                 "an operator has shut {name} out; `rutter operator shut-out -undo {name}` admits it again"
             )));
-        }
-
-        if self.is_older && view.acl_settings().is_some() && !self.rules(view).are_trusted {
-            let text = "its version sends no tokens, and this cluster does not trust agents; \
-                        upgrade it, or run `rutter operator agents -trust=true`";
-            return Err(Denied::Agent(text.to_owned()));
         }
         Ok(())
     }
@@ -186,20 +155,12 @@ impl Sender {
 
     /// Which rows the sender may read regardless of its tokens.
     pub fn exposure(&self, view: &View) -> Exposure {
-        match view.acl_settings() {
-            None => Exposure::All,
-            Some(_) if self.is_server => Exposure::All,
-            Some(_) if !self.rules(view).are_trusted => Exposure::OwnNode,
-            Some(_) if self.is_older => Exposure::AllButSecrets,
-            Some(_) if self.is_relayed => Exposure::OwnNode,
-            Some(_) => Exposure::Registry,
-        }
+        if self.is_checked(view) { Exposure::OwnNode } else { Exposure::All }
     }
 
     /// Whether its tokens decide what it may do.
     pub fn is_checked(&self, view: &View) -> bool {
-        // Exposures are ordered from the fewest rows to the most, so this means `OwnNode` or `Registry`.
-        self.exposure(view) < Exposure::AllButSecrets
+        view.acl_settings().is_some() && !self.is_server
     }
 
     /// Checks that one of its tokens has this access.

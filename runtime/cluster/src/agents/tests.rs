@@ -65,7 +65,7 @@ async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
     let server = Server::start().await;
     let mut dice = fastrand::Rng::with_seed(seed);
     let mut counts = (0, 0);
-    server.put(Object::AgentRules(AgentRules { are_trusted: false, need_tokens })).await;
+    server.put(Object::AgentRules(AgentRules { need_tokens, ..AgentRules::default() })).await;
     for step in 0..600 {
         let teams: Vec<_> = TEAMS.into_iter().filter(|_| dice.u8(..3) == 0).collect();
         let tokens = Tokens {
@@ -84,8 +84,6 @@ async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
         let case = format!("seed {seed}, step {step}, {teams:?}, {stated:?}: {operation:?}");
 
         let before = server.view();
-        let is_older_agent = dice.u8(..20) == 0;
-        let stated = if is_older_agent { None } else { Some(stated) };
         let response = server.send(operation.clone(), stated).await;
         let text = String::from_utf8_lossy(&response.bytes);
         let after = server.view();
@@ -95,11 +93,7 @@ async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
             counts.1 += 1;
         }
         assert!(
-            !is_for_operators
-                || response
-                    .failure
-                    .as_ref()
-                    .is_some_and(|it| it.denied().is_some() || it.text.contains("no tokens")),
+            !is_for_operators || response.failure.as_ref().is_some_and(|it| it.denied().is_some()),
             "{case}"
         );
         if let (Operation::Renew(id), 1..) = (&operation, response.index) {
@@ -139,26 +133,17 @@ async fn an_agent_reads_and_changes_only_what_its_tokens_allow_and_its_own_node(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_trusted_agent_of_an_older_version_gets_everything_except_secrets() {
+async fn a_sender_that_states_nothing_has_the_rights_of_the_anonymous_token() {
     let server = Server::start().await;
-    let follow =
-        |agent| requests::follow(agent, &[catalog::Interest::Everything], Tokens::default());
-    let refusal = server.send(follow(1), None).await.failure.unwrap();
-    assert!(refusal.text.contains("-trust=true"), "{refusal:?}");
 
-    server.put(Object::AgentRules(AgentRules { are_trusted: true, need_tokens: false })).await;
-    let text = String::from_utf8_lossy(&server.send(follow(2), None).await.bytes).into_owned();
-    assert!(
-        text.contains("private-red")
-            && !["secret-of", "method-settings", "agent-rules"].iter().any(|it| text.contains(it))
-    );
-    assert!(server.send(Operation::Save(Default::default()), None).await.failure.is_some());
-    assert_eq!(server.send(Operation::ListServers(()), None).await.failure, None);
-    let findings = server.findings().await;
-    assert!(
-        findings.contains("runs a version that sends no tokens")
-            && findings.contains("gets no snapshot"),
-        "{findings}"
-    );
+    let follow = requests::follow(1, &[catalog::Interest::Everything], Tokens::default());
+    let response = server.send(follow, Statement::default()).await;
+    assert_eq!(response.failure, None);
+    assert!(!String::from_utf8_lossy(&response.bytes).contains("private-"));
+
+    let response = server.send(Operation::Save(Default::default()), Statement::default()).await;
+    assert!(response.failure.is_some_and(|failure| failure.denied().is_some()));
+    assert!(server.findings().await.contains("gets no snapshot"));
+
     server.stop().await;
 }

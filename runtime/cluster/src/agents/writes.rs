@@ -10,13 +10,12 @@
 //! | remove its own rows, and report the results of its own checks | always: a lost token must neither keep dead instances in use, nor healthy ones out of use |
 //! | write the row of its node, but no instance or check on it | it has no `acl.tokens.agent`, and the cluster does not require one |
 //! | have a standard range of virtual IPs created | it has a valid token, and the range is missing |
-//! | write all that sources and sinks do | agents are trusted, unless its token is invalid |
 
-use super::sender::Sender;
+use super::sender::{Sender, agents_need_tokens};
 use crate::protocol::agents::RpcFailure;
 use catalog::acl::machines::{Machine, how_to_grant, is_plain_service_name};
 use catalog::acl::{Forbidden, quotas};
-use catalog::{Authorizer, Claim, Command, Entry, NodeKey, Outcome, Reply, Token, View, vip};
+use catalog::{Authorizer, Claim, Command, Entry, NodeKey, Outcome, Reply, View, vip};
 use model::{Folded, NodeName, Origin, Owner, Tenant, Text};
 use rutter_core::Denied;
 use std::cell::LazyCell;
@@ -28,11 +27,7 @@ const MAX_REQUEST_ID: usize = 128;
 /// Checks that the sender may write an entry, and replaces its author by what the server can verify.
 pub(super) fn authorize(view: &View, sender: &Sender, entry: &mut Entry) -> Result<(), Denied> {
     if !sender.is_checked(view) {
-        return if sender.is_older && !sender.is_server {
-            authorize_older(view, entry)
-        } else {
-            Ok(())
-        };
+        return Ok(());
     }
 
     let node = LazyCell::new(|| sender.node(view));
@@ -206,33 +201,20 @@ fn needs_no_token(
         return false;
     }
 
-    let rules = sender.rules(view);
     // `may_use_owner` has already checked that the owner's node is the sender's.
     let is_owner_on_node = node_of(&entry.owner).is_some();
     if is_owner_on_node && maintains_own_rows(view, &entry.owner, command) {
         return true;
     }
 
-    if let Some(token) = &sender.own
-        && !token.is_anonymous()
-        && !view.authorizer(token).is_unknown()
-        && adds_standard_range(view, command)
-    {
-        return true;
+    let Some(token) = &sender.own else { return false };
+    if !token.is_anonymous() {
+        return !view.authorizer(token).is_unknown() && adds_standard_range(view, command);
     }
 
-    match &sender.own {
-        None => false,
-        Some(token) if token.is_anonymous() && rules.need_tokens => false,
-        Some(token) if rules.are_trusted && !view.authorizer(token).is_unknown() => {
-            is_of_reconciler(command)
-        }
-        Some(token) => {
-            token.is_anonymous()
-                && (is_owner_on_node || entry.owner == Owner::leader())
-                && changes_only_node_row(view, node, command)
-        }
-    }
+    !agents_need_tokens(view)
+        && (is_owner_on_node || entry.owner == Owner::leader())
+        && changes_only_node_row(view, node, command)
 }
 
 /// Whether a command only removes rows of this owner, or reports the result of one of its checks.
@@ -334,28 +316,4 @@ fn set_author(
     {
         author.request = Text::EMPTY;
     }
-}
-
-/// Checks the write of a trusted agent whose version sends no tokens.
-fn authorize_older(view: &View, entry: &mut Entry) -> Result<(), Denied> {
-    for command in &mut entry.commands {
-        match command {
-            // Such an agent has only an alias of a query's token, which its client may write back.
-            Command::CreateQuery(new) | Command::UpdateQuery(new) => {
-                let stored = view.queries(Tenant::DEFAULT).map(|all| all.value).unwrap_or_default();
-                let real = stored
-                    .iter()
-                    .find(|old| Token::older_alias(&old.token).secret().0 == new.token);
-                if let Some(real) = real {
-                    new.token = real.token.clone();
-                }
-            }
-            // That version knows no ACL objects about nodes, and so has no reason to write one.
-            Command::Acl(change) if change.key().is_of_nodes() => {
-                return Err(Denied::Agent("this write needs a token".to_owned()));
-            }
-            _ => {}
-        }
-    }
-    Ok(())
 }

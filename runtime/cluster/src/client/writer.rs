@@ -70,10 +70,9 @@ impl Writer {
         // The guard counts this entry towards the limit on waiting writes until the function
         // returns.
         let _space = self.waiting.admit(entry.len(), priority)?;
-        let kind =
-            if credential.is_unchecked { Operation::UncheckedWrite } else { Operation::Write };
         let request = |is_repeated| {
-            kind(Write { entry: entry.clone(), is_repeated }).authorized_by(credential.clone())
+            Operation::Write(Write { entry: entry.clone(), is_repeated })
+                .authorized_by(credential.clone())
         };
         let response = shared.link.call_repeatedly(request).await?;
         let committed = committed(response.index, &response.bytes)?;

@@ -260,21 +260,14 @@ impl ServerWan {
         }
     }
 
-    /// Whether a peer is a server of any datacenter. `stated` is the peer's own claim, which older versions do not send.
-    pub fn is_server(&self, peer: &Peer, stated: Option<bool>) -> bool {
-        if stated == Some(false) {
-            return false;
-        }
-
-        let pool = self.gossiped();
-        let mut distant = pool.iter().filter(|it| order::datacenter(it) != self.own_name());
-
+    /// Whether a peer that claims to be a server can be one, in any datacenter.
+    pub fn is_server(&self, peer: &Peer) -> bool {
         match (peer.role, &peer.certificate) {
-            (Role::Server, _) => {
-                stated.unwrap_or_else(|| distant.any(|it| it.address.ip() == peer.address))
-            }
+            (Role::Server, _) => true,
             // A server of another datacenter is recognised by the name in its certificate.
             (Role::Agent, Some(certificate)) if certificate.agent.is_none() => {
+                let pool = self.gossiped();
+                let distant = pool.iter().filter(|it| order::datacenter(it) != self.own_name());
                 let peer_datacenter = peer.identity.iter().map(|it| it.datacenter.as_str());
                 let domain = self.remotes.options.domain.trim_matches('.');
                 peer_datacenter

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// The delay before the next request to a server that has not responded, or whose version cannot wait for a change.
+/// The delay before the next request to a server that has not responded.
 const RETRY: Duration = Duration::from_secs(1);
 
 /// The timeout of a request. A silent server is noticed much sooner, by the pings on its connection.
@@ -100,14 +100,11 @@ impl Polls {
         let mut rosters = Rosters::default();
 
         for (id, result) in &self.latest {
-            // A version without rosters refuses the request, which is a sign of life too.
-            if result.as_ref().err().is_none_or(|error| error.kind() == ErrorKind::Unsupported) {
-                rosters.responding.insert(*id);
-            }
-
             let Ok(list) = result else { continue };
-            rosters.has_agents |= !list.agents.is_empty() || !list.names.is_empty();
-            rosters.nodes.extend(list.names.iter().chain(&list.server).map(|key| (*key, None)));
+
+            rosters.responding.insert(*id);
+            rosters.has_agents |= !list.agents.is_empty();
+            rosters.nodes.extend(list.server.map(|key| (key, None)));
 
             // An agent that has just moved is in two rosters.
             for agent in &list.agents {
@@ -121,15 +118,15 @@ impl Polls {
 
     fn ask(&mut self, server: Server) {
         let latest = self.latest.get(&server.id);
-        let known = latest.and_then(|result| result.as_ref().ok()?.version);
-        let is_retry = latest.is_some() && known.is_none();
+        let known = latest.and_then(|result| result.as_ref().ok()).map_or(0, |list| list.version);
+        let is_retry = latest.is_some_and(Result::is_err);
         let members = Arc::clone(&self.members);
 
         self.requests.push(Box::pin(async move {
             if is_retry {
                 sleep(RETRY).await;
             }
-            Polled { server: server.id, result: poll(&members, server, known.unwrap_or(0)).await }
+            Polled { server: server.id, result: poll(&members, server, known).await }
         }));
     }
 }

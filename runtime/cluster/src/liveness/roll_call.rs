@@ -2,7 +2,6 @@
 
 use super::{Reports, WithoutGossip};
 use crate::leader::members::{is_member, is_passing};
-use crate::protocol::findings::follower_key;
 use crate::protocol::roster::node_key;
 use crate::tags::{ServerTags, is_client};
 use catalog::why::LIVENESS;
@@ -19,7 +18,7 @@ const SILENT_AFTER: Duration = Duration::from_secs(12);
 /// Each member adds this much to that time, because a large fleet takes longer to move.
 const MEMBER_DELAY: Duration = Duration::from_millis(3);
 
-/// See [`WithoutGossip::is_lasting`]. An older server lists a dead agent for up to 9 s.
+/// See [`WithoutGossip::is_lasting`].
 const LASTING: Duration = Duration::from_secs(10);
 
 /// A closed gossip port stays known through a gap of this length in the node's reports. A reconnection causes such a gap.
@@ -88,13 +87,10 @@ struct Absence {
 }
 
 impl Rosters {
-    /// The key under which a node reports. Older servers list its name, and the oldest agents state not even that.
-    fn key_of(&self, id: u128, name: &str, address: &dyn ToString) -> Option<u64> {
-        let listed = |key: u64| self.nodes.contains_key(&key).then_some(key);
-
-        listed(node_key(id))
-            .or_else(|| listed(follower_key(name)))
-            .or_else(|| listed(follower_key(&address.to_string())))
+    /// The key under which the node with this ID reports, if it does.
+    fn key_of(&self, id: u128) -> Option<u64> {
+        let key = node_key(id);
+        self.nodes.contains_key(&key).then_some(key)
     }
 }
 
@@ -110,7 +106,7 @@ impl Outcome {
 
         for node in nodes.value {
             if let Some(id) = node.id
-                && let Some(key) = rosters.key_of(id.as_u128(), node.name.as_str(), &node.address)
+                && let Some(key) = rosters.key_of(id.as_u128())
                 && !of_members.contains(&key)
                 && is_member(view, &node.name)
             {
@@ -133,7 +129,7 @@ impl RollCall {
         let mut of_members = HashSet::new();
 
         for member in members {
-            let key = rosters.key_of(member.id, &member.name, &member.address.ip());
+            let key = rosters.key_of(member.id);
             of_members.extend(key);
 
             let has_failed = member.status == Status::Failed;
@@ -293,14 +289,14 @@ mod tests {
     #[test]
     fn a_disagreement_of_the_witnesses_counts_once_it_has_lasted() {
         let members = [
-            agent("At-Older-Server", 1, Status::Alive),
-            agent("nameless", 2, Status::Alive),
+            agent("first", 1, Status::Alive),
+            agent("second", 2, Status::Alive),
             agent("dead", 3, Status::Failed),
             agent("no-rpc", 4, Status::Alive),
             agent("no-gossip", 5, Status::Failed),
             agent("left", 6, Status::Left),
         ];
-        let keys = [follower_key("at-older-server"), follower_key("10.0.0.2"), node_key(5)];
+        let keys = [1, 2, 5].map(node_key);
 
         let began = Instant::now();
         let mut roll_call = RollCall::default();

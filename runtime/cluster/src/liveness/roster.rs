@@ -3,7 +3,6 @@
 //! A living agent always has a request for changes here, and sends the next one as soon as it has the response. So an
 //! agent without a request has fallen silent, and no further message is needed to find that out.
 
-use crate::protocol::findings::follower_key;
 use crate::protocol::roster::{RosterEntry, RosterList, node_key};
 use algorithms::sync::lock;
 use net::peers::Peer;
@@ -62,10 +61,7 @@ impl Default for Roster {
 impl Roster {
     /// Notes that an agent has a request for changes here.
     pub fn attend(&self, peer: &Peer, vouched: Option<u64>) -> Option<Attending<'_>> {
-        let key = match &peer.identity {
-            Some(identity) => node_key(identity.node),
-            None => follower_key(&peer.address.to_string()),
-        };
+        let key = node_key(peer.identity.as_ref()?.node);
 
         let mut state = lock(&self.state);
         if let Some(agent) = state.agents.get_mut(&key) {
@@ -129,7 +125,7 @@ impl State {
             .iter()
             .map(|(key, agent)| RosterEntry { key: *key, vouched: agent.vouched });
 
-        RosterList { version: Some(self.version), agents: agents.collect(), ..Default::default() }
+        RosterList { version: self.version, agents: agents.collect(), server: None }
     }
 }
 
@@ -169,7 +165,7 @@ mod tests {
     async fn the_leader_hears_nothing_until_an_agent_misses_a_request() {
         let roster = Roster::default();
         drop(roster.attend(&peer(), None));
-        let known = roster.list_after(0).await.version.unwrap();
+        let known = roster.list_after(0).await.version;
 
         let agent = async {
             for _ in 0..5 {
@@ -189,7 +185,7 @@ mod tests {
     async fn the_leader_learns_at_once_what_an_agent_has_vouched_for() {
         let roster = Roster::default();
         let _first = roster.attend(&peer(), Some(0));
-        let known = roster.list_after(0).await.version.unwrap();
+        let known = roster.list_after(0).await.version;
         let began = Instant::now();
 
         let _second = roster.attend(&peer(), Some(12));

@@ -32,7 +32,6 @@ pub(crate) const LARGE_BYTES: u64 = 1 << 20;
 /// The bytes of a request.
 pub(crate) fn encode(operation: Operation, sender: Statement) -> Bytes {
     let operation = Some(operation);
-    let sender = Some(sender);
     Request { operation, sender, enforces_acls: true, ..Request::default() }.encode_to_vec().into()
 }
 
@@ -44,12 +43,11 @@ pub(crate) struct Request {
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 20, 21, 30, 31, 32, 33, 34, 35, 36, 40, 50"
     )]
     pub operation: Option<Operation>,
-    /// Whether the agent authorizes its clients; those of versions without ACLs do not.
+    /// Always set, because a server of 0.3 with ACLs refuses a request without it.
     #[prost(bool, tag = "100")]
     pub enforces_acls: bool,
-    /// `None` from versions that send no tokens.
-    #[prost(message, optional, tag = "101")]
-    pub sender: Option<Statement>,
+    #[prost(message, required, tag = "101")]
+    pub sender: Statement,
     /// Added by a server that passes the request on to another datacenter.
     #[prost(message, optional, tag = "102")]
     pub relayed: Option<Relayed>,
@@ -101,7 +99,7 @@ pub(crate) enum Operation {
     /// The faults that the servers see.
     #[prost(message, tag = "8")]
     ListFindings(()),
-    /// A write that the agent could not check, and that an older server must therefore refuse.
+    /// What an agent of 0.3 sends for a write that it could not check. The server checks every write.
     #[prost(message, tag = "9")]
     UncheckedWrite(Write),
     #[prost(message, tag = "10")]
@@ -168,7 +166,7 @@ pub(crate) struct Save {
     pub id: u64,
     #[prost(bool, tag = "2")]
     pub is_stale: bool,
-    /// The secret that encrypts it in place of the recovery secret. An older server saves no key of the root.
+    /// The secret that encrypts it in place of the recovery secret.
     #[prost(message, optional, tag = "3")]
     pub secret: Option<Tokens>,
     /// Whether the agent can verify an archive whose state is encrypted. Version 0.3 would discard it.
@@ -232,10 +230,10 @@ pub(crate) struct Follow {
     /// For the server that passes this on to another datacenter: the names of all queries among the interests.
     #[prost(string, repeated, tag = "19")]
     pub queries: Vec<String>,
-    /// A requested interest whose rows have a larger estimated size is not added. Older versions accept any size.
+    /// A requested interest whose rows have a larger estimated size is not added.
     #[prost(uint64, optional, tag = "20")]
     pub max_bytes: Option<u64>,
-    /// What each of the `configured` tokens is used for. Older versions do not say.
+    /// What each of the `configured` tokens is used for.
     #[prost(string, repeated, tag = "21")]
     pub purposes: Vec<String>,
     /// Whether the server may leave requested interests for a later request, so that they do not delay changes.
@@ -251,11 +249,6 @@ impl Follow {
     /// Whether a writer or a consistent reader waits for the response, even if no row has changed.
     pub fn is_awaited(&self) -> bool {
         self.confirms || self.at_least > 0
-    }
-
-    /// Whether it adds or releases any interest.
-    pub fn changes_interests(&self) -> bool {
-        !self.requested.is_empty() || !self.added.is_empty() || !self.released.is_empty()
     }
 
     /// The position in the history that the agent's rows are from.
@@ -383,8 +376,7 @@ impl Response {
         }
     }
 
-    /// Which root certificates apply after the restore of an admitted backup. An older server always takes the
-    /// backup's.
+    /// Which root certificates apply after the restore of an admitted backup.
     pub fn restored_authority(&self) -> RestoredAuthority {
         match (self.keeps_roots, self.adds_roots) {
             (false, _) => RestoredAuthority::OfBackup,

@@ -28,9 +28,9 @@ pub(super) struct Listed {
     text: String,
     #[prost(string, optional, tag = "4")]
     remedy: Option<String>,
-    /// Older versions send neither this field nor the following ones. The kind then decides the severity.
-    #[prost(bool, optional, tag = "5")]
-    is_note: Option<bool>,
+    /// It is always encoded, because 0.3 would otherwise take the usual severity of the kind.
+    #[prost(bool, required, tag = "5")]
+    is_note: bool,
     #[prost(string, tag = "6")]
     service: String,
     #[prost(string, tag = "7")]
@@ -43,7 +43,7 @@ pub(super) struct Listed {
     is_published: bool,
 }
 
-/// The hash by which a list of followers names an agent. An older agent states no name, and is listed by its address.
+/// The hash by which a list of followers names an agent.
 pub(crate) fn follower_key(name: &str) -> u64 {
     fnv1a(FNV_START, model::Folded::new(name).as_str().as_bytes())
 }
@@ -74,7 +74,7 @@ impl Listed {
             node,
             text,
             remedy: finding.remedy,
-            is_note: Some(finding.severity == Severity::Note),
+            is_note: finding.severity == Severity::Note,
             service,
             instance,
             source,
@@ -98,11 +98,7 @@ impl Listed {
         } = self;
         let kind = FindingKind::named(&kind)?;
 
-        let severity = match is_note {
-            Some(true) => Severity::Note,
-            Some(false) => Severity::Problem,
-            None => kind.severity(),
-        };
+        let severity = if is_note { Severity::Note } else { Severity::Problem };
         let component = source.map(Component::Source).or(sink.map(Component::Sink));
         let subject = Box::new(Subject { service, node, instance, component });
 
@@ -129,10 +125,11 @@ mod tests {
     }
 
     #[test]
-    fn an_older_report_is_read_and_a_newer_kind_is_skipped() {
-        let report = b"\x0a\x10\x0a\x07no-vote\x12\x02n1\x1a\x01x\x0a\x05\x0a\x03new";
+    fn a_kind_of_a_newer_version_is_skipped() {
+        let known = FindingKind::NoVote.about("n1", "x".to_owned());
+        let newer = Listed { kind: "new".to_owned(), ..Listed::default() };
+        let report = Report { findings: vec![Listed::new(known.clone()), newer] };
 
-        let expected = FindingKind::NoVote.about("n1", "x".to_owned());
-        assert_eq!(decode(Bytes::from_static(report)), [expected]);
+        assert_eq!(decode(report.encode_to_vec().into()), [known]);
     }
 }

@@ -1,13 +1,11 @@
 //! The leader's long poll for the client agents that report to another server (`Kind::Followers`).
-//!
-//! An older leader sends no body, and an older server ignores the body and responds at once with only `names`.
 
 use prost::Message;
 
 /// Waits until the roster differs from the one that the leader has.
 #[derive(Message)]
 pub(crate) struct RosterRequest {
-    /// The version that the leader has, or 0. It is always encoded, so that the body is never empty.
+    /// The version that the leader has, or 0. It is always encoded, because 0.3 does not wait after an empty request.
     #[prost(fixed64, required, tag = "1")]
     pub known: u64,
 }
@@ -15,11 +13,8 @@ pub(crate) struct RosterRequest {
 /// The agents that report to one server.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RosterList {
-    /// Between a newer and an older server: the `follower_key` of each agent.
-    #[prost(fixed64, repeated, tag = "1")]
-    pub names: Vec<u64>,
-    #[prost(fixed64, optional, tag = "2")]
-    pub version: Option<u64>,
+    #[prost(fixed64, required, tag = "2")]
+    pub version: u64,
     #[prost(message, repeated, tag = "3")]
     pub agents: Vec<RosterEntry>,
     /// The [`node_key`] of the server itself.
@@ -29,7 +24,7 @@ pub(crate) struct RosterList {
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RosterEntry {
-    /// The agent's [`node_key`], or the `follower_key` of its address if its version states no ID.
+    /// The agent's [`node_key`].
     #[prost(fixed64, tag = "1")]
     pub key: u64,
     /// See `Follow::vouched`.

@@ -58,11 +58,11 @@ impl BareFeeds {
         let peer = Arc::new(Peer { role: Role::Agent, address, identity: None, certificate: None });
         let statement =
             Statement { node: format!("agent-{}", self.agents), ..Statement::default() };
-        let mut request = Request { sender: Some(statement), ..Request::default() };
+        let mut request = Request { sender: statement, ..Request::default() };
 
         BareFeed {
             feeds: Arc::clone(&self.feeds),
-            sender: Sender::new(peer, &mut request, None, Timestamp(0)),
+            sender: Sender::new(peer, &mut request, Timestamp(0)),
             agent: self.agents,
             sequence: 0,
             unsent_tokens: vec![token],

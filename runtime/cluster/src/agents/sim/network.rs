@@ -1,6 +1,6 @@
 //! The connections of one agent to the servers.
 
-use super::servers::{CLUSTER, Server};
+use super::servers::Server;
 use crate::agents::Feeds;
 use crate::agents::sender::Sender;
 use crate::client::SimulatedNetwork;
@@ -96,7 +96,7 @@ impl SimulatedNetwork for Network {
 
 async fn execute(feeds: &Feeds, peer: Arc<Peer>, request: Bytes) -> Result<Response, RpcFailure> {
     let mut request = Request::decode(request).unwrap();
-    let sender = Sender::new(peer, &mut request, Some(CLUSTER), Timestamp(0));
+    let sender = Sender::new(peer, &mut request, Timestamp(0));
 
     match request.operation.unwrap() {
         Operation::Follow(follow) => feeds.follow(&sender, follow, Relayed::default()).await,

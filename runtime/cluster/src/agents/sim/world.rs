@@ -10,7 +10,7 @@ use catalog::acl::{Change, digest};
 use catalog::{
     Command, Interest, Interests, KvCondition, KvRowKey, KvWrite, ServiceKey, Token, View,
 };
-use model::acl::{self, AgentRules, Enabled, Kind, Links, Object, Policy, Secret, Settings};
+use model::acl::{self, Enabled, Kind, Links, Object, Policy, Secret, Settings};
 use model::{Instance, Node, Tenant};
 use rutter_core::{AgentTokens, CatalogReader, TokenUse};
 use std::collections::BTreeSet;
@@ -106,8 +106,7 @@ fn create_token(team: &str) -> Change {
 fn protected_log() -> Log {
     let settings = Settings { default_allows: false, checks_key_lists: false };
     let enabled = Object::Enabled(Enabled { settings, datacenter: "dc1".into() });
-    let rules = Object::AgentRules(AgentRules { are_trusted: false, need_tokens: false });
-    let mut changes = vec![Change::Create(enabled, None), Change::Create(rules, None)];
+    let mut changes = vec![Change::Create(enabled, None)];
     for team in TEAMS {
         changes.push(Change::Create(policy(team, &[team]), None));
         changes.push(create_token(team));

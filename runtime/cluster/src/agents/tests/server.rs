@@ -1,7 +1,7 @@
 //! A server with ACLs and the rows of three teams, and the connection of an agent to it.
 
 use crate::network::Kind;
-use crate::protocol::agents::{Operation, Request, Response, Statement};
+use crate::protocol::agents::{Operation, Response, Statement, encode};
 use crate::{Cluster, Expect, Network, Options, ServerRow};
 use catalog::acl::{Change, digest};
 use catalog::{Acl, Command, KvCondition, KvWrite, Outcome, View};
@@ -165,12 +165,9 @@ impl Server {
         assert_matches!(outcome, Outcome::Done(_));
     }
 
-    /// Sends a request; without a statement as an older version does.
-    pub async fn send(&self, operation: Operation, sender: Option<Statement>) -> Response {
-        let request =
-            Request { operation: Some(operation), sender, enforces_acls: true, relayed: None };
+    pub async fn send(&self, operation: Operation, sender: Statement) -> Response {
         let response =
-            self.peers.call(self.target.clone(), Kind::Agent as u8, request.encode_to_vec().into());
+            self.peers.call(self.target.clone(), Kind::Agent as u8, encode(operation, sender));
         Response::decode(response.await.unwrap()).unwrap()
     }
 

@@ -93,8 +93,7 @@ pub(super) fn reporting_agent(report: &WithoutGossip, view: &View) -> IfCached<O
         return Ok(None);
     };
 
-    // An older version vouches only by gossip. Without that, it gets ample time to correct its rows.
-    let has_vouched = report.vouched.map_or(report.is_lasting, |index| index == old.modified);
+    let has_vouched = report.vouched == Some(old.modified);
     let must_wait = old.status == model::Status::Critical && !has_vouched;
     if must_wait || old.claim == passing || is_server(&report.name, view)? {
         return Ok(None);
@@ -145,10 +144,9 @@ pub(super) fn liveness_of(
     }
 
     // Instances may have ended while the node was away, so the check stays critical until the agent
-    // confirms by gossip that it has corrected its rows after this failure. An older agent cannot
-    // confirm that, and passes at once.
+    // confirms by gossip that it has corrected its rows after this failure.
     let has_failed = old.status == model::Status::Critical;
-    if has_failed && vouched(member).is_some_and(|index| index != old.modified) {
+    if has_failed && vouched(member) != Some(old.modified) {
         return Ok(None);
     }
 

@@ -132,7 +132,7 @@ fn a_failed_agent_is_served_again_when_it_has_vouched_for_its_rows() {
     let failed_at = view.index().0;
 
     for (tag, id, is_served) in [
-        (None, 1, true),
+        (None, 1, false),
         (Some(0), 1, false),
         (Some(failed_at + 1), 1, false),
         (Some(failed_at), 1, true),
@@ -227,7 +227,7 @@ fn gossip_alone_fails_nobody_and_an_agent_can_vouch_without_it() {
         (Some(model::Index(0)), true, false),
         (Some(catalog.view().index()), false, true),
         (None, false, false),
-        (None, true, true),
+        (None, true, false),
     ] {
         let agents = expected(reports_of("c", vouched, is_lasting)).agents;
         assert_eq!(!agents.is_empty(), is_served, "{vouched:?} {is_lasting}");

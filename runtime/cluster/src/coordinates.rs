@@ -4,9 +4,8 @@
 //! first write follows the first measurement soon, and later ones are left out while the coordinate stays in place. So an
 //! idle cluster writes nothing, and neither does a node that is alone.
 
-use crate::tags::ServerTags;
 use catalog::{Command, NodeKey};
-use gossip::{Coordinate, Gossip, Member, Status};
+use gossip::{Coordinate, Gossip, Member};
 use model::{Author, Index, NodeCoordinate, NodeName, Origin, Owner, Tenant, Text};
 use rutter_core::{CatalogAccess, Proposal, evaluate};
 use std::sync::Arc;
@@ -29,10 +28,6 @@ const MOVEMENT_MIN: f64 = 0.0005;
 /// This many writes after the start happen even without movement, because short distances are
 /// learned in steps below `MOVEMENT_MIN`.
 const SETTLING_WRITES: u32 = 3;
-
-/// The log format that introduced coordinates. A server that reads only earlier formats would stop
-/// at such an entry.
-const LOG_FORMAT: u32 = 8;
 
 /// How long a client agent waits for the row of its node.
 const HOLD_LIMIT: Duration = Duration::from_secs(5);
@@ -77,7 +72,6 @@ impl Publisher {
 
             let coordinate = *measured.borrow_and_update();
             if let Some(coordinate) = coordinate
-                && self.all_servers_read_coordinates()
                 && let Err(error) = self.write(coordinate).await
             {
                 debug!(error, "the coordinate of this node was not written");
@@ -93,13 +87,6 @@ impl Publisher {
 
         let [random, ..] = *Uuid::new_v4().as_bytes();
         period + period * u32::from(random) / 256
-    }
-
-    /// False during a rolling upgrade. A server that has failed may return with its old version.
-    fn all_servers_read_coordinates(&self) -> bool {
-        let members = self.members.borrow();
-        let present = members.iter().filter(|member| member.status != Status::Left);
-        present.filter_map(ServerTags::of).all(|tags| tags.format >= LOG_FORMAT)
     }
 
     /// Writes the coordinate, unless the node is not in the catalog or has hardly moved.
@@ -195,12 +182,11 @@ mod tests {
             self.access.reader.view().coordinates(Tenant::DEFAULT).unwrap().value.len()
         }
 
-        fn set_servers(&self, count: usize, format: u32) {
-            let mut tags =
-                gossip::Tags::from([("role".into(), "consul".into()), ("port".into(), "1".into())]);
-            ServerTags { format, ..ServerTags::default() }.add_to(&mut tags);
+        fn set_members(&self, count: usize) {
             let address = ([10, 0, 0, 2], 1).into();
-            let member = Member { name: "n2".into(), id: 2, address, tags, status: Status::Failed };
+            let status = gossip::Status::Failed;
+            let member =
+                Member { name: "n2".into(), id: 2, address, tags: Default::default(), status };
             self.members.send_replace(Arc::new(vec![member; count]));
         }
     }
@@ -216,16 +202,7 @@ mod tests {
         rig.register().await;
         assert_eq!((rig.measure(MINUTES, 0.0).await, rig.stored()), (1, 1));
         assert!((9..=21).contains(&rig.measure(MINUTES, 0.001).await));
-        rig.set_servers(6400, LOG_FORMAT);
+        rig.set_members(6400);
         assert!((1..=4).contains(&rig.measure(MINUTES, 0.001).await));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn nothing_is_written_while_a_server_could_not_read_it() {
-        let rig = Rig::start().await;
-        rig.set_servers(1, LOG_FORMAT - 1);
-        assert_eq!(rig.measure(MINUTES, 0.001).await, 0);
-        rig.set_servers(1, LOG_FORMAT);
-        assert_eq!(rig.measure(Duration::from_secs(4), 0.001).await, 1);
     }
 }

@@ -6,7 +6,7 @@
 //! | `incomplete` | the server has not received the whole catalog yet, and must not serve its part of it |
 //! | `removed` | an operator removed this server from its cluster, and it may not join again with this data |
 //! | `members` | the addresses for gossip of the last known members, a line each |
-//! | `wan-members` | the same for the servers of other datacenters, each with a second line that describes it in JSON |
+//! | `wan-members` | the servers of other datacenters, each as a line of JSON |
 //! | `servers` | the name and address of a client agent, and then its last known servers in JSON, a line each |
 //! | `cluster` | the ID of a client agent's cluster |
 //! | `node-secret` | the secret with which a client agent gets a new certificate after its last certificate has expired |
@@ -156,7 +156,7 @@ impl LocalState {
         self.set_lines("servers", lines.map(|line| line + "\n"));
     }
 
-    /// The addresses of the servers of other datacenters, which is all that older versions have stored.
+    /// The addresses of the servers of other datacenters, if the file is from a release that stored nothing else about them.
     pub fn wan_addresses(&self) -> Vec<SocketAddr> {
         self.addresses("wan-members")
     }
@@ -226,11 +226,10 @@ impl LocalState {
         self.set_lines("members", lines);
     }
 
-    /// Remembers the servers of other datacenters. Older versions read only the lines with the addresses.
+    /// Remembers the servers of other datacenters.
     pub fn set_wan_members(&self, members: &[Member]) {
-        let lines = |member: &Member| format!("{}\n{}\n", member.address, describe_member(member));
-
-        self.set_lines("wan-members", members.iter().take(MAX_WAN_MEMBERS).map(lines));
+        let described = members.iter().take(MAX_WAN_MEMBERS).map(describe_member);
+        self.set_lines("wan-members", described.map(|line| line + "\n"));
     }
 
     fn set_lines(&self, file: &str, lines: impl Iterator<Item = String>) {
@@ -308,10 +307,9 @@ mod tests {
             status: Status::Failed,
         }];
         open().set_wan_members(&far);
-        assert_eq!(
-            (open().wan_members(), open().wan_addresses()),
-            (far.to_vec(), vec![members[1]])
-        );
+        assert_eq!(open().wan_members(), far);
+        fs::write(directory.path().join("wan-members"), "[::1]:8301\n").unwrap();
+        assert_eq!(open().wan_addresses(), [members[1]]);
         let in_memory = LocalState::open(None).unwrap();
         in_memory.set_removed().unwrap();
         assert!(in_memory.is_removed() && in_memory.is_joinable());

@@ -8,7 +8,6 @@ mod followers;
 mod local;
 
 use crate::protocol::proxies::{Question, Response, TOPIC};
-use crate::tags::VERSION_TAG;
 use algorithms::sync::lock;
 use gossip::{Gossip, Member, RequestError, Status, Tags};
 use local::LocalProxies;
@@ -151,22 +150,17 @@ fn tags(host: &ProxyHost) -> Tags {
 }
 
 fn host(member: &Member) -> Option<ProxyHost> {
-    let tag = member.tags.get(TAG);
-    let reach = match (tag, member.status) {
-        (Some(_), Status::Alive) => ProxyReach::Alive,
-        (Some(_), Status::Failed) => ProxyReach::Failed,
-        (Some(_), _) => ProxyReach::Left,
-        // Both tags were introduced by the same release.
-        (None, Status::Alive) if !member.tags.contains_key(VERSION_TAG) => ProxyReach::Older,
-        (None, _) => return None,
+    let serves_service_ports = member.tags.get(TAG)? == WITH_PORTS;
+    let reach = match member.status {
+        Status::Alive => ProxyReach::Alive,
+        Status::Failed => ProxyReach::Failed,
+        Status::Leaving | Status::Left => ProxyReach::Left,
     };
     let route_support = match member.tags.get(ROUTES_TAG).map(String::as_str) {
         Some(WITH_HOSTS) => RouteSupport::HostsAndPorts,
-        Some(_) => RouteSupport::Ports,
-        None => RouteSupport::Outdated,
+        _ => RouteSupport::Ports,
     };
 
-    let serves_service_ports = tag.is_some_and(|value| value == WITH_PORTS);
     Some(ProxyHost { node: member.name.clone(), reach, serves_service_ports, route_support })
 }
 
@@ -197,14 +191,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_member_is_a_host_unless_it_is_known_to_run_no_proxy() {
+    fn a_member_is_a_host_if_it_announces_a_proxy() {
         for (tags, status, expected) in [
-            (&[VERSION_TAG, TAG][..], Status::Alive, Some(ProxyReach::Alive)),
-            (&[VERSION_TAG, TAG], Status::Failed, Some(ProxyReach::Failed)),
-            (&[VERSION_TAG, TAG], Status::Left, Some(ProxyReach::Left)),
-            (&[VERSION_TAG], Status::Alive, None),
-            (&[], Status::Alive, Some(ProxyReach::Older)),
-            (&[], Status::Left, None),
+            (&[TAG][..], Status::Alive, Some(ProxyReach::Alive)),
+            (&[TAG], Status::Failed, Some(ProxyReach::Failed)),
+            (&[TAG], Status::Left, Some(ProxyReach::Left)),
+            (&[], Status::Alive, None),
         ] {
             let member = Member {
                 name: "n1".into(),

@@ -75,7 +75,7 @@ pub(crate) fn finding(
 
 /// The service of the registration that a purpose names; empty if it names none.
 ///
-/// Agents of all versions send a purpose only as text. If the registration has not reached the catalog, its ID stands in for
+/// Agents send a purpose only as text. If the registration has not reached the catalog, its ID stands in for
 /// the service, which it equals by default.
 fn service_of<'v>(view: &'v View, node: &str, purpose: &'v str) -> &'v str {
     let node = NodeKey::new(Tenant::DEFAULT, &node.into());

@@ -75,7 +75,7 @@ impl Exchange {
             let Some(response) = calls.next().await else {
                 return Err(format!(
                     "only {holders} of {voters} servers have stored the key of the new root, so nothing was changed; \
-                     start or upgrade the others"
+                     start the others"
                 ));
             };
             if response == DONE {

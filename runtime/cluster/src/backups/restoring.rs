@@ -131,8 +131,7 @@ impl Restorer {
             RestoredAccess::Unrecorded
         };
 
-        let mut formats = entry_formats(contents.format, protection, keeps_settings);
-        let format = formats.pop().expect("it has the stored format");
+        let format = entry_format(contents.format, protection, keeps_settings);
 
         // The check has relied on the cluster's tokens. Without them, anyone could bootstrap ACLs.
         let needs_own_access = is_bootstrapped != protection.is_bootstrapped && !force;
@@ -146,7 +145,7 @@ impl Restorer {
             self.write(preferred.clone(), &author, &credential).await?;
             preferred
         } else {
-            self.begin(preferred, formats, &author, &credential).await?
+            self.begin(preferred, &author, &credential).await?
         };
 
         let mut index = Index(0);
@@ -161,48 +160,27 @@ impl Restorer {
 
     /// Writes the first chunk, and returns it as it was accepted.
     ///
-    /// During an upgrade, older servers cannot keep the tokens, the authority, or even the settings of ACLs. The restore is then
-    /// done as their version does it, in the highest of the `lower_formats` that they accept.
+    /// A server of 0.3 can neither keep the cluster's tokens nor record whose they are. While there is one, the restore does
+    /// without that.
     async fn begin(
         &self,
         mut first: Restore,
-        mut lower_formats: Vec<u32>,
         author: &Author,
         credential: &Credential,
     ) -> Result<Restore, BackupError> {
-        loop {
-            let error = match self.write(first.clone(), author, credential).await {
-                Ok(_) => return Ok(first),
-                Err(error @ BackupError::Write(WriteError::Unsupported(_))) => error,
-                Err(other) => return Err(other),
-            };
-
-            if first.access != RestoredAccess::Unrecorded {
-                if first.access == RestoredAccess::OfCluster {
-                    warn!(
-                        "not all servers are upgraded, so the restore brings back deleted tokens"
-                    );
-                }
-                first.access = RestoredAccess::Unrecorded;
-            } else if first.format >= Restore::KEEPS_LAPTOPS
-                && let Some(lower) = lower_formats.pop()
-            {
-                warn!(
-                    "not all servers are upgraded, so the restore brings back the deleted tokens of laptops"
-                );
-                first.format = lower;
-            } else if first.authority != RestoredAuthority::OfBackup {
-                warn!(
-                    "not all servers are upgraded, so the restore replaces the certificate authority too"
-                );
-                first.authority = RestoredAuthority::OfBackup;
-            } else if let Some(lower) = lower_formats.pop() {
-                // The leader writes the settings again.
-                first.format = lower;
-            } else {
-                return Err(error);
-            }
+        let written = self.write(first.clone(), author, credential).await;
+        let is_too_new = matches!(written, Err(BackupError::Write(WriteError::Unsupported(_))));
+        if !is_too_new || first.access == RestoredAccess::Unrecorded {
+            return written.map(|_| first);
         }
+
+        if first.access == RestoredAccess::OfCluster {
+            warn!("not all servers are upgraded, so the restore brings back deleted tokens");
+        }
+        first.access = RestoredAccess::Unrecorded;
+
+        self.write(first.clone(), author, credential).await?;
+        Ok(first)
     }
 
     /// Writes one step, and retries it for up to [`TIMEOUT`]. The request key keeps it from being applied twice.
@@ -265,19 +243,17 @@ impl Restorer {
     }
 }
 
-/// The formats that the entries of a restore can have, the preferred one last.
+/// The format of the entries that restore a state of the format `stored`.
 ///
-/// Only entries of newer formats keep the cluster's ACL settings, and the tokens of laptops, through a restore.
-fn entry_formats(stored: u32, protection: Protection, keeps_settings: bool) -> Vec<u32> {
-    let mut formats = vec![stored];
-
-    if keeps_settings {
-        formats.push(stored.max(Restore::KEEPS_SETTINGS));
-    }
+/// The format of an entry also says whether it keeps the cluster's ACL settings, and the tokens of laptops.
+fn entry_format(stored: u32, protection: Protection, keeps_settings: bool) -> u32 {
     if protection.settings.is_some() && stored >= Restore::HAS_LAPTOPS {
-        formats.push(stored.max(Restore::KEEPS_LAPTOPS));
+        stored.max(Restore::KEEPS_LAPTOPS)
+    } else if keeps_settings {
+        stored.max(Restore::KEEPS_SETTINGS)
+    } else {
+        stored
     }
-    formats
 }
 
 /// The key of the active root, if the archive has it and the operator has given the secret.

@@ -56,7 +56,7 @@ pub(crate) struct SecretExchange {
 /// The result of a comparison with another server.
 struct Compared {
     server: Server,
-    /// `None` if the server is unreachable, is of an older version, or does not know this server.
+    /// `None` if the server is unreachable, or does not know this server.
     status: Option<SecretStatus>,
 }
 
@@ -202,8 +202,8 @@ impl SecretExchange {
         let before: Vec<Compared> = self.compare_with_each().collect().await;
         if let Some(others) = self.missing_for_majority(&before, |it| it.status.is_some()) {
             return Err(BackupError::Refused(format!(
-                "most servers must store the recovery secret, but those at {others} are unreachable or of an older \
-                 version; nothing changed. Start or upgrade them"
+                "most servers must store the recovery secret, but those at {others} are unreachable; nothing changed. \
+                 Start them"
             )));
         }
         let Some(secret) = secret else { return Ok(self.holders(before)) };

@@ -1,6 +1,6 @@
 //! This server's copy of the recovery secret, and the rule that decides between two copies.
 //!
-//! The secret's file has only the secret, because operators and older versions read it. A second file has its
+//! The secret's file has only the secret, because operators read it. A second file has its
 //! generation, together with its digest. So a generation never applies to another secret: not after a crash between the
 //! two writes, and not after `join` or an operator has rewritten the first file.
 

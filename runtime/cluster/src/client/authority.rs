@@ -22,7 +22,7 @@ pub(super) struct Remote {
     pub shared: Arc<ClientState>,
     pub members: tokio::sync::watch::Receiver<Arc<Vec<gossip::Member>>>,
     /// Whether the authority's row is pinned in the agent's cache. It is pinned only at its first
-    /// use, because older servers do not know this kind of row.
+    /// use, because most agents never need it.
     pub is_pinned: AtomicBool,
     /// `None` if this is the authority of another datacenter.
     pub proof: Option<NodeProof>,

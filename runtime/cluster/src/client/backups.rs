@@ -102,7 +102,7 @@ impl Destination for ClientBackups {
 
         match self.shared.link.call_repeatedly(|_| request.clone()).await {
             Ok(response) => Ok(response.keeps_access),
-            // An older server could not apply such a restore either.
+            // A server of 0.3 could not apply such a restore either.
             Err(failure) if failure.cause() == Cause::Unsupported => Ok(false),
             Err(failure) => Err(failure.into()),
         }
@@ -127,7 +127,7 @@ impl Destination for ClientBackups {
         let request = Operation::KeepBackupKeys(keys).authorized_by(credential);
 
         match self.shared.link.call_repeatedly(|_| request.clone()).await {
-            // An older server has no keyring, so the next restore needs the secret again.
+            // A server of 0.3 has no keyring, so the next restore needs the secret again.
             Err(failure) if failure.cause() != Cause::Unsupported => Err(failure.into()),
             _ => Ok(()),
         }

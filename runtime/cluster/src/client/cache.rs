@@ -23,7 +23,7 @@ use std::sync::Arc;
 /// From this many interests on, all instances of another datacenter are fetched at once, which saves round trips.
 const MANY: usize = 1024;
 
-/// The secrets of tokens, which an agent holds after it has listed tokens from an older server. They are never saved.
+/// The secrets of tokens, which a server sends only while ACLs are disabled. They are never saved.
 pub(super) const SECRETS: Interest = Interest::Secrets(Tenant::DEFAULT);
 
 /// The rows and the interests of an agent.
@@ -39,8 +39,6 @@ pub(super) struct Cache {
     pub added: Vec<Interest>,
     /// See [`crate::DatacenterOptions::translates`].
     pub translates: bool,
-    /// Whether a server has refused [`Interest::ServiceNames`] since the last sweep, being of an older version.
-    pub lacks_names: bool,
     /// `None` unless these rows are from the datacenter in which this node is a member.
     pub comeback: Option<Comeback>,
     pub withheld: Withheld,
@@ -66,7 +64,6 @@ impl Cache {
             journal: Journal::default(),
             added: Vec::new(),
             translates: false,
-            lacks_names: false,
             comeback: None,
             withheld: Withheld::default(),
             max_bytes,
@@ -114,13 +111,12 @@ impl Cache {
     /// The interest to request in place of this one.
     ///
     /// The names of services can be read from all instances. So the instances are requested instead if all of them
-    /// are held anyway, or if the server is too old to send the names alone.
+    /// are held anyway.
     pub fn available(&self, interest: Interest) -> Interest {
         let held = self.replica.interests();
         match interest {
             Interest::ServiceNames(tenant)
-                if !held.contains(&interest)
-                    && (self.lacks_names || self.replica.covers(&interest)) =>
+                if !held.contains(&interest) && self.replica.covers(&interest) =>
             {
                 Interest::Services(tenant)
             }
@@ -277,26 +273,8 @@ impl Cache {
         self.version += 1;
     }
 
-    /// Makes the next response contain all rows, after a change to an older server that filters nothing.
-    ///
-    /// Interests in single prepared queries are released, because such a server reads each as an interest in all queries.
-    pub fn start_again(&mut self) {
-        let queries =
-            self.replica.interests().iter().filter(|it| matches!(it, Interest::Query(..)));
-        let queries: Vec<_> = queries.cloned().collect();
-        for query in &queries {
-            self.shown.remove(query);
-        }
-        self.replica.release(&queries);
-
-        self.replica.forget_position();
-        self.journal.interrupt();
-    }
-
     /// Releases and returns the interests that nobody requested since the last sweep, and hides the others.
     pub fn sweep(&mut self) -> Vec<Interest> {
-        self.lacks_names = false;
-
         let held = self.replica.interests();
         let is_used = |one: &&Interest| self.shown.contains(one) || self.pinned.contains(one);
         let released: Vec<Interest> = held.iter().filter(|one| !is_used(one)).cloned().collect();

@@ -45,8 +45,7 @@ pub(super) async fn send_for_ever(shared: Arc<ClientState>) {
             continue;
         }
 
-        // A failure needs no retry of its own: a list is refreshed anyway, and expires otherwise. A server of an older
-        // version rejects every such request.
+        // A failure needs no retry of its own: a list is refreshed anyway, and expires otherwise.
         let request = Operation::ReportFindings(encode(findings.clone())).own();
         if let Err(failure) = shared.link.send(&server, request, TIMEOUT).await {
             debug!(error = failure.text, "findings not sent");

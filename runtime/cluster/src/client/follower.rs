@@ -90,11 +90,6 @@ pub(super) enum Resend {
     /// requests.
     #[error("further tokens are in use")]
     NewTokens,
-    #[error("the server must send all rows")]
-    NeedsAllRows,
-    /// The server is too old to send the names of services without their instances.
-    #[error("the server does not send the names of services")]
-    LacksNames,
 }
 
 /// What to do now.

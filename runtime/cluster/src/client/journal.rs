@@ -18,7 +18,7 @@ const MAX_RELEASES: usize = 16;
 /// One response of a server, or one release of interests.
 #[derive(Message)]
 pub(super) struct Entry {
-    /// Empty for a release. An older version cannot decode that, and ignores the rest of the journal.
+    /// Empty for a release.
     #[prost(bytes = "bytes", tag = "1")]
     changes: Bytes,
     #[prost(bytes = "vec", repeated, tag = "2")]

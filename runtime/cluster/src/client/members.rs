@@ -186,7 +186,7 @@ impl Membership for ClientMembers {
             findings.extend(crate::findings::of_own_tasks(own));
             findings.extend(crate::findings::of_own_parts(own));
             if contact.server.is_some() {
-                // The server's copy of this agent's own findings is older, and may be missing on an older server.
+                // The server's copy of this agent's own findings may be outdated.
                 let of_servers = self.log.findings(credential).await;
                 findings.extend(
                     of_servers.into_iter().filter(|it| !it.is_published || it.subject.node != own),

@@ -127,7 +127,7 @@ impl Saved {
 
     /// Saves all changes and the age of the rows, before the agent stops.
     pub async fn finish(&self, shared: &ClientState) {
-        // The next process may be of an older version, which cannot read all of a journal.
+        // All rows are written again, so that the next start has no journal to replay.
         let mut state = self.state.lock().await;
         if state.files.take_if(|files| files.has_journal()).is_some() {
             state.version = None;

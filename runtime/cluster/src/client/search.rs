@@ -166,8 +166,7 @@ impl ClientMembers {
     }
 
     /// The cluster of the living server at this address, if it is not this agent's cluster. Such a
-    /// server can be a member because it had no cluster yet when it was joined, or because it runs
-    /// an older version.
+    /// server can be a member because it had no cluster yet when it was joined.
     fn other_cluster_at(&self, address: SocketAddr) -> Option<u128> {
         let own = self.shared.cluster()?;
         let members = self.now();

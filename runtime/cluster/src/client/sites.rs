@@ -25,11 +25,12 @@ impl SiteCertificates for RemoteSites {
             let request = Operation::DeliverSites(request.into()).own();
             let deadline = Instant::now() + TIMEOUT;
 
-            let response = match self.0.link.call_within(request, deadline, 2 * WAIT_LIMIT).await {
-                Ok(response) => response,
-                Err(failure) if failure.is_too_new() => return Err(DeliveryError::Unsupported),
-                Err(failure) => return Err(unavailable(failure)),
-            };
+            let response = self
+                .0
+                .link
+                .call_within(request, deadline, 2 * WAIT_LIMIT)
+                .await
+                .map_err(unavailable)?;
 
             let delivery = sites::Response::decode(response.bytes).ok().and_then(|it| it.read());
             delivery.ok_or_else(|| {

@@ -145,10 +145,6 @@ impl Transfer {
         let mut replica = std::mem::take(&mut self.replica);
         let translates = self.translates;
         self.replica = exchange::apply(bytes, move |mut changes| async move {
-            if !replica.accepts(&changes) {
-                return Err(RpcFailure::new(Cause::Unsupported, "the server must send all rows"));
-            }
-
             if translates {
                 changes.use_wan_addresses();
             }

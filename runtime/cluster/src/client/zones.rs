@@ -48,7 +48,7 @@ impl Client {
         contact.servers.iter().map(|server| server.address.clone()).collect()
     }
 
-    /// The servers that can be asked for their zones. Older versions cannot, and neither can servers that are starting.
+    /// The servers that can be asked for their zones. A server that is starting cannot.
     pub fn zone_sources(&self) -> Vec<ZoneSource> {
         let listed = self.server_addresses();
         let cluster = *self.shared.cluster.borrow();

@@ -15,7 +15,6 @@ use futures_util::stream::FuturesUnordered;
 use model::Timestamp;
 use rutter_core::{BoxFuture, Finding, FindingKind};
 use std::collections::BTreeMap;
-use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::Duration;
 use tracing::{info, warn};
@@ -37,9 +36,8 @@ pub(crate) struct Comparison {
     clock: Arc<Clock>,
     consensus: Consensus,
     messenger: Arc<dyn Messenger>,
-    /// The last sample of each server. `None` for a server that is too old to report its clock, which is then assumed
-    /// to agree with this server's clock.
-    samples: BTreeMap<u64, Option<Sample>>,
+    /// The last sample of each server.
+    samples: BTreeMap<u64, Sample>,
 }
 
 /// Whether more responses may arrive in a round of requests.
@@ -113,7 +111,7 @@ impl Comparison {
     }
 
     /// Requests the clock of a server. Returns its entry for `samples`, or `None` without a valid response in time.
-    fn read(&self, server: Server) -> BoxFuture<'static, Option<(u64, Option<Sample>)>> {
+    fn read(&self, server: Server) -> BoxFuture<'static, Option<(u64, Sample)>> {
         let id = server.id;
         let clock = Arc::clone(&self.clock);
         let sent = self.clock.monotonic();
@@ -126,10 +124,7 @@ impl Comparison {
             let mut response = tokio::select! {
                 biased;
                 () = end => return None,
-                response = call => match response {
-                    Err(error) if error.kind() == ErrorKind::Unsupported => return Some((id, None)),
-                    response => response.ok()?,
-                },
+                response = call => response.ok()?,
             };
 
             // The server has read its clock about half a round trip ago.
@@ -140,7 +135,7 @@ impl Comparison {
 
             let sample =
                 Sample { wall: offset(wall), settled: (settled > 0).then(|| offset(settled)) };
-            Some((id, Some(sample)))
+            Some((id, sample))
         })
     }
 
@@ -155,9 +150,8 @@ impl Comparison {
 
         let wall = clock.offset(clock.wall());
         let log = clock.offset(clock.now());
-        let samples = self.samples.values().map(|it| it.unwrap_or(Sample { wall, settled: None }));
-        let agreement =
-            agree(Own { wall, log, is_settled: clock.is_settled() }, &samples.collect::<Vec<_>>());
+        let samples = Vec::from_iter(self.samples.values().copied());
+        let agreement = agree(Own { wall, log, is_settled: clock.is_settled() }, &samples);
 
         if round == Round::Complete || agreement.is_certain {
             clock.agree(agreement);

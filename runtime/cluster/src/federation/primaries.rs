@@ -6,7 +6,7 @@ use gossip::{Member, Status};
 use rutter_core::{Finding, FindingKind};
 use std::collections::BTreeMap;
 
-/// The WAN tag in which a server with ACLs names its primary datacenter. Older versions lack it, and are not compared.
+/// The WAN tag in which a server with ACLs names its primary datacenter.
 pub(super) const TAG: &str = "rutter_primary";
 
 /// The most primaries that the finding names.

@@ -14,8 +14,7 @@ use tokio::time::sleep;
 /// The most addresses that are remembered as reached.
 const MAX_REACHED: usize = 4096;
 
-/// Searches until gossip ends. `remembered` are addresses
-/// that an older version has stored without saying which member was at each.
+/// Searches until gossip ends. `remembered` are stored addresses whose members are not known.
 pub(super) async fn run(
     server: Arc<ServerWan>,
     wan: Gossip,

@@ -220,19 +220,15 @@ struct Verified {
     stream: Connection,
     /// The trust domain in its certificate.
     cluster: Option<String>,
-    knows_repetitions: bool,
 }
 
 async fn attempt(errand: &Errand<'_>, servers: &[String]) -> Result<Granted, RedeemError> {
     let Errand { invitation, application, .. } = errand;
-    let Verified { mut stream, cluster, knows_repetitions } =
+    let Verified { mut stream, cluster } =
         first_verified(servers.iter().map(|it| reach_host(invitation, it))).await?;
 
     if errand.cluster.is_some() && errand.cluster != cluster {
         return Err(RedeemError::MemberOfOther);
-    }
-    if application.is_repeated && !knows_repetitions {
-        return Err(RedeemError::Unneeded);
     }
 
     let exchange = async {
@@ -308,20 +304,15 @@ async fn reach(invitation: &Invitation, address: SocketAddr) -> Result<Verified,
     let chain: Vec<_> = presented.iter().map_while(|der| Certificate::from_der(der)).collect();
 
     let mut stream: Connection = Box::new(stream);
-    let introduction = greet(&mut stream, invitation).await.map_err(|_| {
-        unreachable(
-            address,
-            "it accepts no invitations; it may be starting, or run an older version",
-        )
-    })?;
+    let introduction = greet(&mut stream, invitation)
+        .await
+        .map_err(|_| unreachable(address, "it accepts no invitations; it may be starting"))?;
 
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_secs();
     match trust::verify(&invitation.root_hash, &chain, &introduction, now.cast_signed()) {
-        Ok(()) => Ok(Verified {
-            stream,
-            cluster: chain.first().and_then(Certificate::trust_domain),
-            knows_repetitions: introduction.knows_repetitions,
-        }),
+        Ok(()) => {
+            Ok(Verified { stream, cluster: chain.first().and_then(Certificate::trust_domain) })
+        }
         Err(Distrust::OtherCluster) => Err(RedeemError::OtherCluster(address.to_string())),
         Err(Distrust::WrongClock(ahead)) => Err(RedeemError::WrongClock(ahead)),
         Err(Distrust::Expired) => Err(unreachable(address, "its certificate is not valid now")),

@@ -30,7 +30,7 @@ const SAFE_SETTINGS: u8 = 0x80;
 
 /// The bit in the role's byte that asks for a local proxy.
 ///
-/// It is no flag, because older programs ignore unknown flags. They refuse an unknown role, and ask for an upgrade.
+/// It is no flag, because a program ignores unknown flags, whereas it refuses an unknown role and asks for an upgrade.
 const PROXY: u8 = 0x40;
 
 /// The bit in the role's byte that says that a group follows the flags.
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn an_invitation_with_a_group_has_a_role_that_older_programs_refuse() {
+    fn an_invitation_with_a_group_has_a_role_that_version_0_3_refuses() {
         let text = Invitation { group: "inner".parse().ok(), ..sample() }.encode();
 
         let digits = &text[MARK.len() + VERSION.len()..];

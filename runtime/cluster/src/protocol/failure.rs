@@ -20,7 +20,7 @@ pub(crate) struct RpcFailure {
     /// For `Lacks`, the missing permission and the name of the resource. For `OverQuota`, the names of the limit and the quota.
     #[prost(string, repeated, tag = "5")]
     details: Vec<String>,
-    /// With `AgentDenied`: whether an operator has removed the agent's machine. An older agent only shows the text.
+    /// With `AgentDenied`: whether an operator has removed the agent's machine.
     #[prost(bool, tag = "6")]
     pub is_removed: bool,
 }
@@ -40,7 +40,7 @@ pub(crate) enum Cause {
     NoFeed = 7,
     NotFound = 8,
     Refused = 9,
-    /// A token lacks a permission. This cause and the following causes are not sent to older agents.
+    /// A token lacks a permission.
     Lacks = 10,
     UnknownToken = 11,
     OverQuota = 12,
@@ -70,12 +70,6 @@ impl RpcFailure {
             (Cause::AgentDenied, _) => Denied::Agent(self.text.clone()),
             _ => return None,
         })
-    }
-
-    /// Whether this is [`RpcFailure::too_new`]. Older servers report it with the general cause `Unsupported`,
-    /// so its text is a part of the protocol and must not change.
-    pub fn is_too_new(&self) -> bool {
-        *self == RpcFailure::too_new()
     }
 
     /// The failure for a request that the server does not understand, because a newer version has sent it.

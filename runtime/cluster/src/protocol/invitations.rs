@@ -36,7 +36,7 @@ pub(crate) struct Introduction {
     /// The cluster's time of day, in seconds since 1970.
     #[prost(int64, tag = "2")]
     pub time_s: i64,
-    /// Whether the server knows [`Application::is_repeated`]. An older server would take a use for such an application.
+    /// Always set, because a machine of 0.3 sends no [`Application::is_repeated`] without it.
     #[prost(bool, tag = "3")]
     pub knows_repetitions: bool,
 }

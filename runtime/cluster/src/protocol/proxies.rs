@@ -14,9 +14,6 @@ use rutter_core::{
 /// The start of such a request.
 pub(crate) const TOPIC: &[u8] = b"proxies:";
 
-/// The state with which a refusal is sent. Older versions know no refusal, and wait for it as for a withheld instance.
-const REFUSED_STATE: &str = "not published";
-
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Question {
     /// Whether the sender waits until the instances are served, instead of unused.
@@ -27,10 +24,10 @@ pub(crate) struct Question {
     index: u64,
     #[prost(message, repeated, tag = "3")]
     instances: Vec<Instance>,
-    /// The services whose findings the sender wants. Older versions ignore them.
+    /// The services whose findings the sender wants.
     #[prost(string, repeated, tag = "4")]
     services: Vec<String>,
-    /// The names of the routes whose states the sender wants. Older versions ignore them.
+    /// The names of the routes whose states the sender wants.
     #[prost(string, repeated, tag = "5")]
     routes: Vec<String>,
 }
@@ -48,7 +45,6 @@ pub(crate) struct Response {
     /// The proxies that have not reached the goal.
     #[prost(message, repeated, tag = "1")]
     delays: Vec<Delay>,
-    /// Older versions send neither this field nor the following ones.
     #[prost(enumeration = "RoutingCode", optional, tag = "2")]
     routing: Option<i32>,
     #[prost(message, repeated, tag = "3")]
@@ -80,7 +76,7 @@ struct Delay {
     /// Without a cause that the receiver knows, the sink has not applied the index.
     #[prost(oneof = "Cause", tags = "2, 3, 4")]
     cause: Option<Cause>,
-    /// It takes precedence over `cause`. The reasons are not part of the cause, which older versions show to any reader.
+    /// It takes precedence over `cause`.
     #[prost(message, optional, tag = "5")]
     refusal: Option<Refusal>,
 }
@@ -187,7 +183,7 @@ impl From<ProxyDelay> for Delay {
             DelayCause::Withheld(state) => Some(Cause::Withheld(state)),
             DelayCause::Refused(reasons) => {
                 refusal = Some(Refusal { reasons });
-                Some(Cause::Withheld(REFUSED_STATE.to_owned()))
+                None
             }
             DelayCause::Unknown(reason) => Some(Cause::Unknown(reason)),
         };
@@ -218,21 +214,6 @@ mod tests {
     use super::*;
     use rutter_core::{Component, FindingKind};
 
-    /// A response as the versions without refusals, routing and findings read and write it.
-    #[derive(PartialEq, Message)]
-    struct OlderResponse {
-        #[prost(message, repeated, tag = "1")]
-        delays: Vec<OlderDelay>,
-    }
-
-    #[derive(PartialEq, Message)]
-    struct OlderDelay {
-        #[prost(string, tag = "1")]
-        sink: String,
-        #[prost(oneof = "Cause", tags = "2, 3, 4")]
-        cause: Option<Cause>,
-    }
-
     fn refusal() -> ProxyAnswer {
         let finding = FindingKind::BadInput
             .finding("web has the host")
@@ -259,20 +240,5 @@ mod tests {
 
             assert_eq!(read(&Response::from(answer.clone()).encode_to_vec()), answer);
         }
-    }
-
-    #[test]
-    fn an_older_node_waits_for_a_refusal_and_learns_no_reason() {
-        let bytes = Response::from(refusal()).encode_to_vec();
-
-        let cause = Some(Cause::Withheld("not published".into()));
-        let expected =
-            OlderResponse { delays: vec![OlderDelay { sink: "haproxy/edge".into(), cause }] };
-        assert_eq!(OlderResponse::decode(&bytes[..]).unwrap(), expected);
-    }
-
-    #[test]
-    fn the_answer_of_an_older_node_does_not_say_that_an_instance_is_absent() {
-        assert_eq!(read(&OlderResponse::default().encode_to_vec()).routing, None);
     }
 }

@@ -61,7 +61,7 @@ pub(crate) struct SecretOffer {
     /// Sent only after a comparison has shown that the receiver needs it.
     #[prost(string, optional, tag = "4")]
     pub secret: Option<String>,
-    /// The digest of the sender's keyring; `None` from a version without one.
+    /// The digest of the sender's keyring; `None` from 0.3, which has none.
     #[prost(string, optional, tag = "5")]
     pub keyring_digest: Option<String>,
     /// The keyring, which is sent like the secret.

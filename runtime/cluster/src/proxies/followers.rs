@@ -39,7 +39,9 @@ impl Followers {
 
     /// Those that have not reached the goal.
     pub async fn delays(&self, question: &ProxyQuestion) -> Vec<ProxyDelay> {
-        let services = self.services(question);
+        let names = question.services.iter().map(|name| name.as_str().into());
+        let services =
+            names.map(|name| ServiceKey::new(Tenant::DEFAULT, &name)).collect::<BTreeSet<_>>();
         let mut listings = self.listings();
         listings.retain(|listing| services.iter().any(|key| listing.services.contains(key)));
 
@@ -83,16 +85,6 @@ impl Followers {
             }
         }
         listings
-    }
-
-    /// The services of the instances. The drain of an older agent does not name them, so they are looked up too.
-    fn services(&self, question: &ProxyQuestion) -> BTreeSet<ServiceKey> {
-        let view = self.reader.view();
-        let named = question.services.iter().map(|name| name.as_str().into());
-        let rows = question.instances.iter().filter_map(|key| view.state().instance(key));
-
-        let names = named.chain(rows.map(|row| row.service.clone()));
-        names.map(|name| ServiceKey::new(Tenant::DEFAULT, &name)).collect()
     }
 }
 

@@ -54,16 +54,10 @@ impl Replicator {
 
     async fn try_exchange(&mut self, attempt: &Attempt) -> Result<Exchange, RpcFailure> {
         let Prepared { request, mut requested } = self.prepare(attempt.is_first).await;
-        let mut response = match self.send(&attempt.server, request).await {
-            None => return Ok(Exchange::Cancelled),
-            Some(Ok(response)) => response,
-            Some(Err(failure)) => {
-                if failure.is_too_new() && self.drop_names(&requested).await {
-                    return Ok(Exchange::Resend(Resend::LacksNames));
-                }
-                return Err(failure);
-            }
+        let Some(response) = self.send(&attempt.server, request).await else {
+            return Ok(Exchange::Cancelled);
         };
+        let mut response = response?;
         self.accept(&attempt.server, &response)?;
 
         let shared = Arc::clone(&self.shared);
@@ -84,9 +78,7 @@ impl Replicator {
         if attempt.is_first && attempt.may_repeat && has_new_tokens() {
             return Ok(Exchange::Resend(Resend::NewTokens));
         }
-        if let Err(reason) = self.apply(bytes, requested, &response).await? {
-            return Ok(Exchange::Resend(reason));
-        }
+        self.apply(bytes, requested, &response).await?;
 
         let has_leader = response.leader.is_some();
         let is_confirmed = response.is_confirmed;
@@ -123,24 +115,9 @@ impl Replicator {
         }
     }
 
-    /// Drops the interests in the names of services, which an older server refuses. Returns whether there were any.
-    async fn drop_names(&self, requested: &[Interest]) -> bool {
-        let mut cache = self.shared.cache.lock().await;
-        let all = cache.replica.interests().iter().chain(requested);
-        let names: Vec<_> =
-            all.filter(|it| matches!(it, Interest::ServiceNames(_))).cloned().collect();
-        if names.is_empty() {
-            return false;
-        }
-
-        cache.lacks_names = true;
-        cache.release(&names);
-        true
-    }
-
     /// Adopts the cluster ID and the clocks of a response, or fails if it comes from an unexpected cluster.
     ///
-    /// The cluster is checked here because older servers do not state it when the connection is opened.
+    /// The cluster is checked here too, because a server may have had none yet when the connection was opened.
     fn accept(&self, server: &Target, response: &Response) -> Result<(), RpcFailure> {
         let cluster = cluster_id(&response.cluster);
         if server.cluster.is_some() && server.cluster != cluster {
@@ -223,25 +200,18 @@ impl Replicator {
     }
 
     /// Decodes the changes in `bytes` and applies them to the cache.
-    ///
-    /// The outer error is the server's fault. The inner error means that the changes do not fit the agent's rows, so the
-    /// request must be sent again.
     async fn apply(
         &self,
         bytes: Vec<u8>,
         requested: Vec<Interest>,
         response: &Response,
-    ) -> Result<Result<(), Resend>, RpcFailure> {
+    ) -> Result<(), RpcFailure> {
         let shared = Arc::clone(&self.shared);
         let cluster = response.cluster.clone();
 
         exchange::apply(bytes, move |changes| async move {
             shared.metrics.rows.inc_by(changes.rows() as u64);
             let mut cache = shared.cache.lock().await;
-            if !cache.replica.accepts(&changes) {
-                cache.start_again();
-                return Ok(Err(Resend::NeedsAllRows));
-            }
 
             let is_new_history = changes.is_whole();
             let version_before = cache.version;
@@ -255,7 +225,7 @@ impl Replicator {
                 debug!(index = cache.replica.position().index.0, "server has sent all rows");
                 shared.histories.send_modify(|count| *count += 1);
             }
-            Ok(Ok(()))
+            Ok(())
         })
         .await
     }

@@ -28,8 +28,7 @@ struct Contents {
     interests: Vec<Vec<u8>>,
     #[prost(bytes = "bytes", tag = "3")]
     rows: Bytes,
-    /// Holds the cluster's ID in place of `cluster` if a server has filtered the rows. An older version does not know this
-    /// field, so it requests all rows again instead of taking the filtered rows for complete.
+    /// Where 0.3 has stored the cluster's ID if a server had filtered the rows.
     #[prost(bytes = "bytes", tag = "4")]
     filtered_by: Bytes,
     /// The newest format that the writer knew; 0 for versions before format 16.
@@ -170,7 +169,7 @@ pub(super) fn read(path: &Path) -> Result<Snapshot, LoadError> {
     let records = fs::read(journal_path(path)).unwrap_or_default();
     journal::replay(checksum, &records, &mut replica);
 
-    // An older version has skipped the tables and fields that it did not know, so a server must send all rows again.
+    // A writer with a lower format has skipped the tables and fields that it did not know, so a server must send all rows again.
     if contents.format < format::FORMAT {
         replica.forget_position();
     }
@@ -184,17 +183,13 @@ fn encode(Snapshot { cluster, mut replica }: Snapshot) -> Vec<u8> {
         replica.release(&[SECRETS]);
     }
 
-    let mut contents = Contents {
+    let contents = Contents {
+        cluster,
         interests: encode_interests(replica.interests().iter()),
         rows: format::encode_changes(&replica.as_changes()).into(),
         format: format::FORMAT,
         ..Contents::default()
     };
-    if replica.is_filtered() {
-        contents.filtered_by = cluster;
-    } else {
-        contents.cluster = cluster;
-    }
     contents.encode_to_vec()
 }
 

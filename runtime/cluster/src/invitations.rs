@@ -6,7 +6,7 @@
 //! | what the new machine does, and how it verifies the cluster | `redeem`, `trust`; `error` |
 //! | what a server does | `reception`; `throttle` for wrong secrets |
 //! | which machine gets which node name; which tokens | `names`; `catalog/acl/machines` |
-//! | what a machine that asks again is told | `standing` |
+//! | what a machine that asks again is told | `known_machines` |
 //! | who may found a further datacenter, and what it gets | `datacenters` |
 //! | when invitations, records and the tokens of lost nodes are removed | `cleanup` |
 //!
@@ -15,10 +15,10 @@
 pub(crate) mod cleanup;
 mod datacenters;
 mod error;
+mod known_machines;
 pub(crate) mod names;
 mod reception;
 mod redeem;
-mod standing;
 #[cfg(test)]
 mod tests;
 mod text;

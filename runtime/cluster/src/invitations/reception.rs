@@ -7,7 +7,7 @@ use super::datacenters::{self, Federation};
 use super::error::in_words;
 use super::names::{self, Obstacle};
 use super::throttle::{self, Throttle};
-use super::{Provisions, present_servers, standing};
+use super::{Provisions, known_machines, present_servers};
 use crate::agents::enrolment::remove_foreign_names;
 use crate::members::Members;
 use crate::protocol::authority::{Operation, Signing};
@@ -134,7 +134,7 @@ impl Reception {
         let admission = self.admission_for(&view, &invitation, &visit.application, now)?;
         check_removal(&view, &admission, invitation.created)?;
 
-        let is_retry = standing::is_retry(&view, &admission, &invitation);
+        let is_retry = known_machines::is_retry(&view, &admission, &invitation);
         if !is_retry && let Err(refusal) = check_state(&invitation, now) {
             let is_admitted = visit.application.is_repeated && is_admitted(&view, &admission);
             return Err(if is_admitted { Refusal::new(Cause::StillAdmitted, "") } else { refusal });
@@ -375,7 +375,7 @@ impl Reception {
         provisions: Provisions,
         chain: String,
     ) -> Option<Granted> {
-        let machine = standing::of_same_machine(view, requested)?;
+        let machine = known_machines::of_same_machine(view, requested)?;
         let admission = machine.record;
         let secret = |purpose| Some(machine.secret(purpose)?.0.to_string());
         let authority = view.authority().ok()??;
@@ -419,7 +419,7 @@ impl Reception {
 
 /// Whether the machine that sends this admission has a record, and all its tokens.
 fn is_admitted(view: &View, new: &Admission) -> bool {
-    standing::of_same_machine(view, new).is_some_and(machines::Machine::is_intact)
+    known_machines::of_same_machine(view, new).is_some_and(machines::Machine::is_intact)
 }
 
 /// The answer for a client agent that repeats an invitation which the servers no longer have.
@@ -446,7 +446,8 @@ fn without_invitation(view: &View, application: &Application, now: Timestamp) ->
 
 /// Refuses a removed machine, unless the invitation was created after its removal.
 fn check_removal(view: &View, new: &Admission, invited: Timestamp) -> Result<(), Refusal> {
-    let Some(removed) = standing::removal(view, new).filter(|removed| *removed >= invited) else {
+    let Some(removed) = known_machines::removal(view, new).filter(|removed| *removed >= invited)
+    else {
         return Ok(());
     };
 

@@ -18,7 +18,7 @@
 mod awaited;
 mod forgotten;
 pub(crate) mod learning;
-pub mod order;
+mod order;
 mod own_servers;
 pub(crate) mod pool;
 mod primaries;
@@ -27,6 +27,7 @@ pub(crate) mod search;
 
 use crate::client::remote::{Followed, Way};
 use crate::options::DatacenterOptions;
+use crate::tags;
 use algorithms::sync::lock;
 use gossip::Member;
 use model::Node;
@@ -98,7 +99,7 @@ impl Datacenters {
                 Known { datacenter: Arc::new(datacenter), cluster: None, is_joined: false }
             });
 
-            let is_joined = members.iter().any(|it| order::datacenter(it) == name.as_str());
+            let is_joined = members.iter().any(|it| tags::datacenter(it) == name.as_str());
             if is_joined && !known.is_joined {
                 info!(datacenter = name, "datacenter joined");
             }

@@ -141,13 +141,6 @@ fn of_removal(own: &str) -> Finding {
         .with_remedy("stop it; to add it again, move its data directory away and start it")
 }
 
-/// Reports that gossip has rejected the tags of this node.
-pub(crate) fn of_unpublished_tags(error: impl std::fmt::Display) -> Finding {
-    FindingKind::Failing
-        .finding(format!("it cannot publish its state by gossip: {error}"))
-        .with_remedy("restart that node, and report the bug with its log")
-}
-
 /// The client agents that have published a fault of their disk.
 pub(crate) fn of_disks(listed: &[gossip::Member]) -> impl Iterator<Item = Finding> {
     let alive = listed.iter().filter(|member| member.status == gossip::Status::Alive);

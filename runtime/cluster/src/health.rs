@@ -4,27 +4,12 @@
 use crate::log::all;
 use crate::members::Members;
 use crate::network::Kind;
-use crate::protocol::operator::State;
+use crate::protocol::operator::{STATE_LIMIT, State, state_request};
 use bytes::Bytes;
 use rutter_core::{DiskSpace, MembershipError, ServerHealth};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
-
-/// How long a server may take to report its state, besides the round trip. One that takes longer is shown without contact.
-const LIMIT: Duration = Duration::from_secs(1);
-
-/// Whether a request to another server of the log evidently fails. A server that is only slow gets the benefit of the doubt.
-pub(crate) async fn is_unreachable(members: &Members, id: u64) -> bool {
-    let status = members.consensus.status();
-    let Some(server) = all(&status).find(|server| server.id == id) else { return false };
-    let (Some(messenger), Some(cluster)) = (&members.messenger, status.cluster_id) else {
-        return false;
-    };
-
-    let call = messenger.call(server.clone(), Kind::Operate, state_request(cluster).into());
-    matches!(timeout(LIMIT, call).await, Ok(Err(_)))
-}
 
 /// The servers of the log with their state; an error if no leader is elected in time.
 pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, MembershipError> {
@@ -39,7 +24,7 @@ pub(crate) async fn examine(members: &Members) -> Result<Vec<ServerHealth>, Memb
         }
 
         let call = members.messenger.as_ref()?.call(server.clone(), Kind::Operate, request.clone());
-        Some(tokio::spawn(timeout(LIMIT + members.consensus.heartbeat(), call)))
+        Some(tokio::spawn(timeout(STATE_LIMIT + members.consensus.heartbeat(), call)))
     });
     // All are sent before the first response is awaited.
     let requests: Vec<_> = requests.collect();
@@ -87,10 +72,6 @@ pub(crate) fn answer(members: &Members, request: &[u8]) -> Option<Bytes> {
     let is_state_request = request == state_request(cluster).as_bytes();
 
     is_state_request.then(|| own_state(members).encode())
-}
-
-fn state_request(cluster: u128) -> String {
-    format!("{cluster:032x} state")
 }
 
 fn own_state(members: &Members) -> State {

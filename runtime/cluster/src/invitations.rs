@@ -8,15 +8,14 @@
 //! | which machine gets which node name; which tokens | `names`; `catalog/acl/machines` |
 //! | what a machine that asks again is told | `known_machines` |
 //! | who may found a further datacenter, and what it gets | `datacenters` |
-//! | when invitations, records and the tokens of lost nodes are removed | `cleanup` |
+//! | when invitations, records and the tokens of lost nodes are removed | `leader/cleanup` |
 //!
 //! The messages are in `protocol/invitations`. The catalog counts the uses. Decision 0068.
 
-pub(crate) mod cleanup;
 mod datacenters;
 mod error;
 mod known_machines;
-pub(crate) mod names;
+mod names;
 mod reception;
 mod redeem;
 #[cfg(test)]

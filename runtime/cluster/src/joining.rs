@@ -15,7 +15,7 @@
 //! Source: Consul, "-retry-join", "-retry-interval" and "-retry-max".
 
 use crate::error::FatalError;
-use crate::federation::order::datacenter;
+use crate::tags::datacenter;
 use algorithms::Backoff;
 use algorithms::backoff::Jitter;
 use futures_util::future::join_all;

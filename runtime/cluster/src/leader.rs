@@ -5,25 +5,25 @@
 //! keeps this server's own node up to date.
 
 pub(crate) mod acl;
+pub(crate) mod cleanup;
 mod critical;
 pub(crate) mod damping;
 mod enrolments;
 pub(crate) mod holds;
 mod leases;
 pub(crate) mod member_sync;
-pub(crate) mod members;
 mod min_healthy;
 pub(crate) mod own_node;
 mod registration;
 mod renamed;
 pub(crate) mod room;
 pub(crate) mod servers;
-pub(crate) mod sessions;
 pub(crate) mod tombstones;
 mod unconfirmed;
 
 use crate::clock::{COMPARISON_WAIT, Clock};
 use crate::leases::board::Board;
+use crate::session_timers::{Epoch, SessionTimers};
 use catalog::{Command, Watch};
 use consensus::Leadership;
 use critical::{Critical, Overdue};
@@ -34,7 +34,6 @@ use rutter_core::{
     CatalogAccess, Consistency, FindingKind, Proposal, Reporter, Restores, Subscription,
 };
 use servers::LogServers;
-use sessions::{Epoch, SessionTimers};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;

@@ -29,6 +29,7 @@
 //!
 //! Decisions 0001, 0004, 0006, 0022, 0026, 0037, 0038.
 
+mod access;
 mod addresses;
 mod agents;
 mod authority;
@@ -58,6 +59,7 @@ mod log;
 mod machine;
 mod margins;
 mod member_counts;
+mod member_rows;
 mod members;
 mod membership;
 mod metrics;
@@ -70,6 +72,7 @@ mod protocol;
 mod proxies;
 mod reader;
 mod recall;
+mod session_timers;
 #[cfg(test)]
 mod sim;
 mod sites;
@@ -90,7 +93,7 @@ pub use client::{BareClient, BareMembers, BareOptions, Client, start_client};
 pub use coordinates::publish_coordinate;
 pub use error::{FatalError, StartError};
 pub use leader::acl::AclSetup;
-pub use leader::members::ServerRow;
+pub use member_rows::ServerRow;
 pub use metrics::Metrics;
 pub use options::WanOptions;
 pub use options::{ClientOptions, Expect, Join, Network, Options};

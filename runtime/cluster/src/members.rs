@@ -20,7 +20,7 @@ use crate::local_state::LocalState;
 use crate::log::{all, established_cluster};
 use crate::network::{Kind, Messenger, OwnIdentity};
 use crate::port::Port;
-use crate::protocol::operator::{Request, decode};
+use crate::protocol::operator::{Request, STATE_LIMIT, decode, state_request};
 use crate::tags::ServerTags;
 use algorithms::sync::lock;
 use consensus::{ChangeError, Consensus, Server, Status};
@@ -129,7 +129,7 @@ impl Members {
             }
             Err(error) => {
                 error!(%error, "this server cannot publish what others must know of it");
-                UNPUBLISHED_TAGS.set([crate::findings::of_unpublished_tags(error)]);
+                UNPUBLISHED_TAGS.set([crate::tags::of_unpublished_tags(error)]);
             }
         }
     }
@@ -290,7 +290,7 @@ impl Members {
         let changed = match to {
             Some(id) if id == self.consensus.status().node_id => return Ok(()),
             // Its log may be complete, so the leader would step down for it, and the cluster would have to hold an election.
-            Some(id) if crate::health::is_unreachable(self, id).await => {
+            Some(id) if self.is_unreachable(id).await => {
                 let why = "the new leader cannot be reached; nothing changed";
                 return Err(MembershipError::Refused(why.to_owned()));
             }
@@ -298,6 +298,19 @@ impl Members {
             None => self.consensus.hand_over().await,
         };
         changed.map_err(change_error)
+    }
+
+    /// Whether a request to another server of the log evidently fails.
+    /// A server that is only slow gets the benefit of the doubt.
+    async fn is_unreachable(&self, id: u64) -> bool {
+        let status = self.consensus.status();
+        let Some(server) = all(&status).find(|server| server.id == id) else { return false };
+        let (Some(messenger), Some(cluster)) = (&self.messenger, status.cluster_id) else {
+            return false;
+        };
+
+        let call = messenger.call(server.clone(), Kind::Operate, state_request(cluster).into());
+        matches!(timeout(STATE_LIMIT, call).await, Ok(Err(_)))
     }
 
     /// The IDs in the log of the members that are alive.

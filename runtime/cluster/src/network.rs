@@ -93,7 +93,7 @@ pub(crate) fn secrets(keys: &gossip::Keys, tls: &net::tls::Tls, identity: &OwnId
     let identity = Arc::clone(identity);
 
     let current_keys = move || {
-        let mut all = crate::pool::bytes(keys.keyring());
+        let mut all = crate::protocol::key_bytes(keys.keyring());
         // An empty key stands for no encryption, and the first key is the primary one.
         match keys.plain() {
             gossip::Plain::Sent => all.insert(0, Vec::new()),

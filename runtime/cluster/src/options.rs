@@ -1,6 +1,6 @@
 //! The configuration of a server and of a client agent.
 
-use crate::leader::members::ServerRow;
+use crate::member_rows::ServerRow;
 use catalog::{Acl, Interests};
 use consensus::Limits;
 use model::Node;

@@ -3,9 +3,10 @@
 mod reach;
 
 use crate::coordinates::convert;
+use crate::protocol::key_bytes;
 use crate::tags::shown;
 use catalog::Watch;
-use gossip::{Gossip, Key, KeyChange, Keyring};
+use gossip::{Gossip, Key, KeyChange};
 use model::{NodeName, Tenant};
 use rutter_core::{
     BoxFuture, CatalogReader, GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolStats,
@@ -70,7 +71,7 @@ impl GossipPool for Pool {
             let gossip::KeyReport { members, is_sent } =
                 manage_keys(&self.gossip, &*self.reader, self.node.as_str(), change).await;
             let members = members.into_iter().map(|(member, keys)| {
-                (shown(&member), keys.map(bytes).map_err(|error| MemberError(error.0)))
+                (shown(&member), keys.map(key_bytes).map_err(|error| MemberError(error.0)))
             });
             KeyReport { members: members.collect(), is_sent }
         }))
@@ -103,11 +104,6 @@ impl GossipPool for Pool {
             has_key: self.gossip.has_key(),
         }
     }
-}
-
-/// The keys of a keyring, the primary one first.
-pub(crate) fn bytes(keyring: Keyring) -> Vec<Vec<u8>> {
-    keyring.keys.iter().map(|key| key.bytes().to_vec()).collect()
 }
 
 /// A background task that tells gossip which nodes the catalog lists as excluded from the cluster.

@@ -3,12 +3,13 @@
 //! While it is closed, connections are accepted and ended at once, so that others do not wait for a timeout.
 
 use crate::addresses::Addresses;
-use crate::agents::is_removed;
 use crate::invitations::Reception;
 use crate::network::{AgentHandler, Handler, Kind};
 use algorithms::sync::lock;
 use bytes::Bytes;
+use catalog::View;
 use consensus::Consensus;
+use model::Tenant;
 use net::connections::Connections;
 use net::peers::{Answer, Identity, NotAdmitted, Peer, Secrets, Server};
 use net::tls::{Connection, Role};
@@ -19,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tracing::warn;
+use uuid::Uuid;
 
 /// How long to wait after a connection could not be accepted.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -89,6 +91,13 @@ impl Port {
     fn lock(&self) -> MutexGuard<'_, State> {
         lock(&self.0)
     }
+}
+
+/// Whether an operator has removed the machine at the other end. Its name may belong to another machine by now.
+pub(crate) fn is_removed(view: &View, peer: &Peer) -> bool {
+    let id = peer.identity.as_ref().map(|identity| Uuid::from_u128(identity.node));
+
+    id.is_some_and(|id| view.acl(Tenant::DEFAULT).is_barred(id))
 }
 
 /// Accepts connections and closes them at once.

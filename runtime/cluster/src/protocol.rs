@@ -19,6 +19,8 @@ pub mod servers;
 pub(crate) mod sites;
 mod values;
 
+pub(crate) use values::key_bytes;
+
 /// The kinds of requests. Their numbers are part of the protocol between servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Kind {

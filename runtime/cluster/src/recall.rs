@@ -4,7 +4,7 @@
 //! server, or of all nodes, nobody remembers them, although the catalog still has their rows. Operators could then neither
 //! see these members nor remove them with `force-leave`.
 
-use crate::leader::members::{is_member, is_passing, is_server};
+use crate::member_rows::{is_member, is_passing, is_server};
 use crate::members::Members;
 use crate::tags;
 use catalog::{NodeKey, View, Watch};

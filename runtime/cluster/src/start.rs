@@ -1,8 +1,9 @@
 //! Starts and stops a server of the catalog.
 //!
-//! `Core` is the part that also runs in the simulation tests. The rest needs real sockets and tokio's timers: gossip,
-//! the port for other servers (`transport`), and the duties, which are the leader's background tasks.
+//! Unlike `Core`, which also runs in the simulation tests, this needs real sockets and tokio's timers: gossip, the port
+//! for other servers (`transport`), and the duties, which are the leader's background tasks.
 
+use crate::access::{Connected, Core};
 use crate::addresses::{Addresses, Located};
 use crate::agents::{Feeds, Findings};
 use crate::authority::{Local, Signer};
@@ -14,31 +15,25 @@ use crate::clones::Clones;
 use crate::datacenter_trust::DatacenterTrust;
 use crate::error::{FatalError, StartError};
 use crate::federation::pool::ServerWan;
-use crate::forward::{self, Connected};
-use crate::in_flight::InFlight;
 use crate::leader::damping::Damping;
 use crate::leader::member_sync::MemberSync;
 use crate::leader::{Duties, own_node, room};
 use crate::local_state::LocalState;
 use crate::log::established_cluster;
-use crate::machine::{Machine, Published};
+use crate::machine::Published;
 use crate::member_counts::MemberCounts;
 use crate::members::Members;
-use crate::metrics::Metrics;
 use crate::network::{Direct, LogTransport, Messenger, OwnIdentity, secrets};
 use crate::options::{Expect, Network, Options};
 use crate::peers_file;
 use crate::protocol::servers::Claim;
 use crate::sizes::Sizes;
 use crate::transport::{Started, Transport};
-use catalog::{Acl, format};
+use catalog::format;
 use consensus::{Consensus, Limits, Origin, Timing};
-use model::NodeName;
 use net::peers::{Identity, Peers};
 use prometheus_client::registry::Registry;
-use rutter_core::{
-    Backups, BoxFuture, CatalogAccess, Membership, Projection, Surroundings, Waiters,
-};
+use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Release;
 use supervisor::Task;
@@ -395,59 +390,6 @@ async fn end_recovery(members: Arc<Members>, published: Arc<Published>) {
 fn below_dedup(limits: Limits) -> Limits {
     let max_in_flight = catalog::REQUESTS_KEPT / 2;
     Limits { queue_entries: limits.queue_entries.min(max_in_flight), ..limits }
-}
-
-/// The state machine and everything that it notifies. The simulation tests run this part unchanged.
-#[derive(Clone)]
-pub(crate) struct Core {
-    pub published: Arc<Published>,
-    pub waiters: Waiters,
-    pub metrics: Metrics,
-    in_flight: Arc<InFlight>,
-}
-
-impl Core {
-    pub fn new(acl: Acl, projections: Vec<Arc<dyn Projection>>, clock: Clock) -> Core {
-        let waiters = Waiters::default();
-        let published = Published::new(acl, projections, waiters.clone());
-        let published = Arc::new(Published { clock: Arc::new(clock), ..published });
-        Core { published, waiters, metrics: Metrics::default(), in_flight: Arc::default() }
-    }
-
-    /// The server's clock.
-    pub fn clock(&self) -> Arc<Clock> {
-        Arc::clone(&self.published.clock)
-    }
-
-    /// The state machine for the log.
-    pub fn machine(&self) -> Machine {
-        Machine {
-            published: Arc::clone(&self.published),
-            in_flight: Arc::clone(&self.in_flight),
-            metrics: self.metrics.clone(),
-        }
-    }
-
-    /// Connects the catalog with the started log, and with other servers if there is a messenger.
-    pub fn connect(
-        &self,
-        log: Consensus,
-        messenger: Option<Arc<dyn Messenger>>,
-        max_entry_bytes: usize,
-        node: NodeName,
-    ) -> Connected {
-        forward::connect(forward::Parts {
-            node,
-            own: log.status().node_id,
-            log: Arc::new(log),
-            messenger,
-            published: Arc::clone(&self.published),
-            in_flight: Arc::clone(&self.in_flight),
-            metrics: self.metrics.clone(),
-            max_entry_bytes,
-            client: Uuid::new_v4(),
-        })
-    }
 }
 
 impl Cluster {

@@ -22,7 +22,7 @@
 
 use gossip::{Member, Tags};
 use model::Index;
-use rutter_core::{CompletedBackup, MemberStatus, Standing};
+use rutter_core::{CompletedBackup, Finding, FindingKind, MemberStatus, Standing};
 use std::net::SocketAddr;
 use std::str::FromStr;
 
@@ -194,6 +194,19 @@ pub(crate) fn of_recalled_client(id: model::NodeId, server: &Member) -> Tags {
     tags
 }
 
+/// The name of a member's datacenter.
+pub(crate) fn datacenter(member: &Member) -> &str {
+    member.tags.get("dc").map_or("", String::as_str)
+}
+
+/// The tags that a server publishes in the WAN pool, given its tags in its own datacenter.
+pub(crate) fn in_wan(tags: &Tags) -> Tags {
+    tags.iter()
+        .filter(|(name, _)| *name != "wan_join_port")
+        .map(|(name, value)| (name.clone(), value.clone()))
+        .collect()
+}
+
 /// Whether a member is a client agent.
 pub(crate) fn is_client(member: &Member) -> bool {
     member.tags.get("role").is_some_and(|role| role == CLIENT)
@@ -230,6 +243,13 @@ pub(crate) fn shown(member: &Member) -> rutter_core::Member {
             gossip::Status::Failed => MemberStatus::Failed,
         },
     }
+}
+
+/// Reports that gossip has rejected the tags of this node.
+pub(crate) fn of_unpublished_tags(error: impl std::fmt::Display) -> Finding {
+    FindingKind::Failing
+        .finding(format!("it cannot publish its state by gossip: {error}"))
+        .with_remedy("restart that node, and report the bug with its log")
 }
 
 #[cfg(test)]

@@ -1,5 +1,6 @@
 //! Starts what connects a server with others: gossip, the port for other servers, and the tasks that follow both.
 
+use crate::access::Connected;
 use crate::addresses::Addresses;
 use crate::agents::{Agents, Feeds, Findings};
 use crate::autopilot::Settings;
@@ -9,22 +10,21 @@ use crate::clock::Clock;
 use crate::clones::Clones;
 use crate::error::{FatalError, StartError};
 use crate::federation::Datacenters;
-use crate::federation::pool::{self, ServerWan};
+use crate::federation::pool::ServerWan;
 use crate::following::{follow, search};
-use crate::forward::Connected;
 use crate::forward::leading::Answering;
 use crate::invitations::Reception;
 use crate::joining::{Pool, join};
-use crate::leader::members::ServerRow;
 use crate::local_state::LocalState;
 use crate::log::established_cluster;
+use crate::member_rows::ServerRow;
 use crate::members::{Members, REMOVED};
 use crate::membership::Operator;
 use crate::network::{Messenger, OwnIdentity, secrets};
 use crate::options::{DatacenterOptions, Expect, Join, Network};
 use crate::pool::follow_exclusions;
 use crate::port::{Answers, Port};
-use crate::tags::ServerTags;
+use crate::tags::{ServerTags, in_wan};
 use consensus::Consensus;
 use gossip::{Gossip, Member, Status, Tags};
 use std::io;
@@ -70,6 +70,9 @@ struct Pools {
     wan: Option<Gossip>,
 }
 
+/// The name that the WAN pool uses in place of a datacenter name. No real datacenter can have angle brackets in its name.
+const WAN_POOL: &str = "<wan>";
+
 const CLOSED: &str = "no node is joined before `rutter operator allow-join`, because the data is from an older version";
 
 /// Starts gossip in the datacenter and between datacenters, as far as there are ports for them. Both pools start closed
@@ -96,9 +99,9 @@ fn start_gossip(own: &Member, network: &mut Network) -> Result<Pools, StartError
         Some(wan) if name.len() <= gossip::NAME_MAX => {
             let wan_options = gossip::Options {
                 name,
-                datacenter: pool::NAME.to_owned(),
+                datacenter: WAN_POOL.to_owned(),
                 advertise: wan.address,
-                tags: pool::in_wan(&own.tags),
+                tags: in_wan(&own.tags),
                 is_wan: true,
                 timing: wan.timing,
                 ..options.clone()

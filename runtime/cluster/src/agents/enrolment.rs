@@ -14,8 +14,7 @@
 //! The first certificate enrols the name. Leaving, `force-leave` and `leader/enrolments` free it.
 
 use super::sender::{Sender, agents_need_tokens};
-use crate::invitations::names::is_alive_in_catalog;
-use crate::leader::members::{is_member, is_server};
+use crate::member_rows::{is_alive_in_catalog, is_server};
 use crate::protocol::authority::Signing;
 use catalog::acl::{Change, digest, voucher};
 use catalog::{NodeKey, View};
@@ -23,7 +22,6 @@ use model::acl::{Admission, Enrolment, Key, Kind, Object, SecretDigest};
 use model::{Folded, Node, Tenant};
 use net::tls::Role;
 use rutter_core::Denied;
-use std::net::IpAddr;
 
 /// The most enrolled names.
 const MAX_ENROLMENTS: usize = 200_000;
@@ -143,22 +141,4 @@ fn belongs_to_another_agent(view: &View, sender: &Sender, node: &Node) -> bool {
 pub(super) fn has_certificate(view: &View, sender: &Sender, name: &str) -> bool {
     sender.certified().is_some_and(|it| Folded::same(it, name))
         && sender.certificate_fault(view).is_none()
-}
-
-/// Removes the requested addresses and DNS names by which clients of HTTPS would take the agent for another member.
-pub(crate) fn remove_foreign_names(view: &View, from: IpAddr, signing: &mut Signing) {
-    let is_other = |name: &str| !Folded::same(name, &signing.node) && is_member(view, &name.into());
-    let is_foreign = |address: IpAddr| {
-        if address.is_loopback() || address == from {
-            return false;
-        }
-        let nodes = view.nodes(Tenant::DEFAULT).map(|all| all.value).unwrap_or_default();
-        nodes.iter().any(|row| row.address.parse() == Ok(address) && is_other(row.name.as_str()))
-    };
-
-    signing.addresses.retain(|text| !text.parse().is_ok_and(is_foreign));
-    signing.dns_names.retain(|name| {
-        let name = name.to_ascii_lowercase();
-        !is_other(name.split_once(".node.").map_or(&name, |(node, _)| node))
-    });
 }

@@ -3,6 +3,7 @@
 use super::findings::Activity;
 use super::sender::Sender;
 use super::{Agents, enrolment, relay, writes};
+use crate::authority::remove_foreign_names;
 use crate::backups::Coverage;
 use crate::backups::restoring::Destination;
 use crate::protocol::agents::{
@@ -315,11 +316,7 @@ impl Agents {
             && signing.service.is_empty()
         {
             enrolment = self.admit_signing(sender, signing).await?;
-            enrolment::remove_foreign_names(
-                &self.access.reader.view(),
-                sender.peer.address,
-                signing,
-            );
+            remove_foreign_names(&self.access.reader.view(), sender.peer.address, signing);
         }
 
         let signed = self.signer.for_agent(operation).await?;

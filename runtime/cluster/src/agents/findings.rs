@@ -9,6 +9,7 @@ use super::reported::Reported;
 use super::sender::{Sender, agents_need_tokens};
 use super::writes::node_of;
 use crate::machine::Published;
+use crate::port::is_removed;
 use crate::protocol::findings::follower_key;
 use crate::tokens_in_use;
 use algorithms::sync::lock;
@@ -193,7 +194,7 @@ impl Findings {
 
         let mut subscribers: Vec<_> = self.feeds.subscribers().values().cloned().collect();
         // A removed machine has lost its tokens on purpose.
-        subscribers.retain(|it| !super::is_removed(&view, &it.sender.peer));
+        subscribers.retain(|it| !is_removed(&view, &it.sender.peer));
         subscribers.sort_by_key(|it| it.noted);
         // An agent that has just restarted is listed twice. Its newer entry overwrites the older entry.
         let mut by_name = BTreeMap::new();

@@ -15,7 +15,7 @@
 
 mod dispatch;
 mod encoded;
-pub(crate) mod enrolment;
+mod enrolment;
 mod execute;
 mod feed;
 mod feeds;
@@ -36,6 +36,7 @@ pub(crate) mod zones;
 use crate::backups::ServerBackups;
 use crate::members::Members;
 use crate::network::AgentHandler;
+use crate::port::is_removed;
 use crate::protocol::agents::{Cause, Follow, Operation, Request, Response, RpcFailure};
 use crate::protocol::authority::Operation::Sign;
 use crate::writer::Writer;
@@ -51,7 +52,6 @@ use std::sync::Arc;
 pub(crate) use feeds::Feeds;
 pub use feeds::bare::{BareFeed, BareFeeds};
 pub(crate) use findings::Findings;
-pub(crate) use sender::is_removed;
 
 /// Responds to the requests of client agents.
 pub(crate) struct Agents {

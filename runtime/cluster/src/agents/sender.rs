@@ -6,7 +6,7 @@
 //! | a server, also of another datacenter | its certificate, or else its own claim to be a server | everything |
 
 use crate::authority::BACKDATED_SECONDS;
-use crate::leader::members::is_server;
+use crate::member_rows::is_server;
 use crate::protocol::agents::{Request, Statement, Tokens};
 use catalog::acl::{Access, Lack, Resource};
 use catalog::{Authorizer, Exposure, NodeKey, Token, View};
@@ -15,7 +15,6 @@ use net::peers::Peer;
 use net::tls::Role;
 use rutter_core::Denied;
 use std::sync::Arc;
-use uuid::Uuid;
 
 /// The most tokens that are read from one request. It is high because each registration may use a different token.
 const MAX_TOKENS: usize = 16_384;
@@ -44,13 +43,6 @@ pub(super) fn agents_need_tokens(view: &View) -> bool {
 /// Whether an operator has shut this node out, and has not admitted it again.
 pub(super) fn is_shut_out(view: &View, name: &str) -> bool {
     view.acl(Tenant::DEFAULT).exclusion(name).is_some_and(|exclusion| exclusion.lifted.is_none())
-}
-
-/// Whether an operator has removed the machine at the other end. Its name may belong to another machine by now.
-pub(crate) fn is_removed(view: &View, peer: &Peer) -> bool {
-    let id = peer.identity.as_ref().map(|identity| Uuid::from_u128(identity.node));
-
-    id.is_some_and(|id| view.acl(Tenant::DEFAULT).is_barred(id))
 }
 
 impl Sender {

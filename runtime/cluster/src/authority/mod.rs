@@ -39,6 +39,7 @@ use tracing::warn;
 
 pub(crate) use rotation::BACKDATED_SECONDS;
 pub(crate) use signer::Signer;
+pub(crate) use terms::remove_foreign_names;
 
 /// The most services whose certificates a node caches. Beyond it, the least recently requested is dropped.
 const MAX_LEAVES: usize = 4096;

@@ -9,7 +9,10 @@
 //! Source: Consul, `agent/connect/uri_service.go`, `uri_agent.go` and `uri_server.go`.
 
 use super::{AuthoritySetup, refused};
+use crate::member_rows::is_member;
 use crate::protocol::authority::Signing;
+use catalog::View;
+use model::{Folded, Tenant};
 use pki::Terms;
 use rutter_core::CertificateError;
 use std::net::{IpAddr, Ipv4Addr};
@@ -41,6 +44,24 @@ pub(super) fn check_name(what: &str, name: &str) -> Result<(), CertificateError>
         "*" | "." | ".." => Err(refused(format!("{name:?} is not the name of a {what}"))),
         _ => Ok(()),
     }
+}
+
+/// Removes the requested addresses and DNS names by which clients of HTTPS would take the agent for another member.
+pub(crate) fn remove_foreign_names(view: &View, from: IpAddr, signing: &mut Signing) {
+    let is_other = |name: &str| !Folded::same(name, &signing.node) && is_member(view, &name.into());
+    let is_foreign = |address: IpAddr| {
+        if address.is_loopback() || address == from {
+            return false;
+        }
+        let nodes = view.nodes(Tenant::DEFAULT).map(|all| all.value).unwrap_or_default();
+        nodes.iter().any(|row| row.address.parse() == Ok(address) && is_other(row.name.as_str()))
+    };
+
+    signing.addresses.retain(|text| !text.parse().is_ok_and(is_foreign));
+    signing.dns_names.retain(|name| {
+        let name = name.to_ascii_lowercase();
+        !is_other(name.split_once(".node.").map_or(&name, |(node, _)| node))
+    });
 }
 
 /// The names in a certificate; the caller adds the serial number and the times.

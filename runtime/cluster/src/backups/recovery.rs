@@ -2,7 +2,7 @@
 //! agents still accept. It is encrypted together with the key of the root.
 
 use super::Archive;
-use crate::federation::order::datacenter;
+use crate::tags::datacenter;
 use gossip::{Gossip, Keyring, Status};
 use model::acl::Secret;
 use pki::Key;

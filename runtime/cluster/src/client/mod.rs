@@ -378,7 +378,7 @@ impl Client {
                     reporter.clear();
                     if let Err(error) = gossip.set_tags(tags.clone()) {
                         warn!(%error, "this agent cannot publish what the leader must know of it");
-                        reporter.set([crate::findings::of_unpublished_tags(error)]);
+                        reporter.set([crate::tags::of_unpublished_tags(error)]);
                     }
                     published = tags;
                 }

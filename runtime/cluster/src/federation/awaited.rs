@@ -3,7 +3,7 @@
 //! A server that was rebuilt from a backup remembers no members. It must treat those datacenters as unreachable, because
 //! clients would believe that their services do not exist.
 
-use super::order::datacenter;
+use crate::tags::datacenter;
 use gossip::Member;
 use model::authority::PeerAuthority;
 use std::collections::BTreeSet;

@@ -2,7 +2,7 @@
 //!
 //! Only the datacenter's return or an operator's `force-leave` ends that search.
 
-use super::order::datacenter;
+use crate::tags::datacenter;
 use gossip::{Member, Status};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;

@@ -6,6 +6,7 @@ use crate::client::remote::{Home, Way};
 use crate::coordinates::convert;
 use crate::local_state::LocalState;
 use crate::protocol::federation::{Operation, Pool, Replicated};
+use crate::tags;
 use crate::tags::shown;
 use gossip::Status;
 use rutter_core::{BoxFuture, MembershipError, RemoteDatacenter, Replication, Wan, WanMember};
@@ -73,7 +74,7 @@ impl Learning {
 
             // Remember the servers of the other datacenters for the next start.
             let is_other = |name: &str| pool.order.iter().any(|other| *other == name);
-            members.retain(|it| it.status != Status::Left && is_other(order::datacenter(it)));
+            members.retain(|it| it.status != Status::Left && is_other(tags::datacenter(it)));
             let kept = Arc::clone(&self.kept);
             // An error means that the process ends.
             let _ = tokio::task::spawn_blocking(move || kept.set_wan_members(&members)).await;

@@ -1,16 +1,11 @@
 //! Which other datacenters there are among the members of the pool, and in which order. Pure.
 
-use crate::tags::ServerTags;
+use crate::tags::{ServerTags, datacenter};
 use gossip::{Coordinate, Member, Status};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The most other datacenters; the farthest are left out.
 const MAX_DATACENTERS: usize = 256;
-
-/// The name of a member's datacenter.
-pub fn datacenter(member: &Member) -> &str {
-    member.tags.get("dc").map_or("", String::as_str)
-}
 
 /// The other datacenters that have a server which has not left, by the median distance of their servers in whole
 /// milliseconds, and then by name.

@@ -7,11 +7,11 @@
 //! A join does not pass on failed members. So each server is also asked once if it is in the pool, and a datacenter that is
 //! down stays borrowed until it returns or the lender gives it up.
 
-use super::order::datacenter;
-use super::pool::{ServerWan, in_wan};
+use super::pool::ServerWan;
 use super::primaries;
 use crate::protocol::federation::{Operation, Pool};
-use crate::tags::{ServerTags, server_address};
+use crate::tags::datacenter;
+use crate::tags::{ServerTags, in_wan, server_address};
 use algorithms::Backoff;
 use futures_util::future::{join_all, select_ok};
 use gossip::{Expected, Gossip, Member, Status};

@@ -12,6 +12,7 @@ use crate::protocol::agents::{self, Cause, Response, RpcFailure};
 use crate::protocol::federation::{
     KeyChange, Keyrings, Listed, Operation, Pool, Replicated, Request,
 };
+use crate::tags;
 use algorithms::sync::lock;
 use catalog::Watch;
 use gossip::{Gossip, JoinError, Key, Member, Status};
@@ -33,9 +34,6 @@ use supervisor::Task;
 use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
-
-/// The name that the pool uses in place of a datacenter name. No real datacenter can have angle brackets in its name.
-pub(crate) const NAME: &str = "<wan>";
 
 /// How often the other datacenters are sorted by network distance again, if there are several.
 const ORDER_PERIOD: Duration = Duration::from_secs(5);
@@ -131,7 +129,7 @@ impl ServerWan {
     }
 
     pub(super) fn own_name(&self) -> &str {
-        order::datacenter(&self.members.own)
+        tags::datacenter(&self.members.own)
     }
 
     /// The members that this server knows from its own WAN gossip.
@@ -203,7 +201,7 @@ impl ServerWan {
         self.version.store(version, Relaxed);
 
         let is_other =
-            |it: &&Member| it.status != Status::Left && order::datacenter(it) != self.own_name();
+            |it: &&Member| it.status != Status::Left && tags::datacenter(it) != self.own_name();
         members.iter().filter(is_other).cloned().collect()
     }
 
@@ -222,7 +220,7 @@ impl ServerWan {
             let mut others = self.refresh();
             let mut forgotten = self.forgotten();
             // A server outside the pool may have borrowed what its own gossip has forgotten.
-            forgotten.retain(|it| self.remotes.get(order::datacenter(it)).is_none());
+            forgotten.retain(|it| self.remotes.get(tags::datacenter(it)).is_none());
             reporter.set(of_forgotten(&forgotten));
             others.append(&mut forgotten);
 
@@ -267,11 +265,11 @@ impl ServerWan {
             // A server of another datacenter is recognised by the name in its certificate.
             (Role::Agent, Some(certificate)) if certificate.agent.is_none() => {
                 let pool = self.gossiped();
-                let distant = pool.iter().filter(|it| order::datacenter(it) != self.own_name());
+                let distant = pool.iter().filter(|it| tags::datacenter(it) != self.own_name());
                 let peer_datacenter = peer.identity.iter().map(|it| it.datacenter.as_str());
                 let domain = self.remotes.options.domain.trim_matches('.');
                 peer_datacenter
-                    .chain(distant.map(order::datacenter))
+                    .chain(distant.map(tags::datacenter))
                     .any(|name| certificate.has_name(&format!("server.{name}.{domain}")))
             }
             _ => false,
@@ -368,7 +366,7 @@ fn decode_key_change(request: &KeyChange) -> Result<Option<gossip::KeyChange>, R
 /// A finding for each datacenter that these forgotten servers belong to.
 fn of_forgotten(servers: &[Member]) -> Vec<rutter_core::Finding> {
     let datacenters =
-        BTreeMap::from_iter(servers.iter().map(|it| (order::datacenter(it), &it.name)));
+        BTreeMap::from_iter(servers.iter().map(|it| (tags::datacenter(it), &it.name)));
 
     let findings = datacenters.into_iter().map(|(name, server)| {
         super::problem(
@@ -377,14 +375,6 @@ fn of_forgotten(servers: &[Member]) -> Vec<rutter_core::Finding> {
         )
     });
     findings.collect()
-}
-
-/// The tags that a server publishes in the WAN pool, given its tags in its own datacenter.
-pub(crate) fn in_wan(tags: &gossip::Tags) -> gossip::Tags {
-    tags.iter()
-        .filter(|(name, _)| *name != "wan_join_port")
-        .map(|(name, value)| (name.clone(), value.clone()))
-        .collect()
 }
 
 impl Wan for ServerWan {

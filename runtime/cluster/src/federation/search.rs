@@ -1,9 +1,9 @@
 //! How a server finds other datacenters again: those whose servers have all failed, and configured ones that it has never
 //! reached. No timeout ends the search.
 
-use super::order::datacenter;
 use super::pool::ServerWan;
 use crate::joining::{Attempt, expect_known, pauses};
+use crate::tags::datacenter;
 use gossip::{Expected, Gossip, Member, Status};
 use rutter_core::Join;
 use std::collections::BTreeSet;

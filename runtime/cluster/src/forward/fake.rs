@@ -1,6 +1,6 @@
 //! Servers that share a log in memory. The test chooses the leader, and which messages are lost.
 
-use super::{Connected, Parts, connect};
+use crate::access::{Connected, Parts, connect};
 use crate::clock::{Clock, Time};
 use crate::in_flight::InFlight;
 use crate::log::Log;

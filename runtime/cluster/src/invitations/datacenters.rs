@@ -4,9 +4,9 @@
 
 use super::names::RESERVED_MINUTES;
 use super::{PresentServer, Provisions, present_servers, trust};
-use crate::federation::order::datacenter;
 use crate::members::Members;
 use crate::protocol::invitations::Granted;
+use crate::tags::datacenter;
 use catalog::View;
 use gossip::{Member, Status};
 use model::acl::{Admission, Kind};

@@ -1,6 +1,6 @@
 //! Decides what an application means for a machine that the servers already know. This module does no I/O.
 
-use super::cleanup::RETRY_TIME;
+use crate::leader::cleanup::RETRY_TIME;
 use catalog::View;
 use catalog::acl::machines::Machine;
 use model::acl::{Admission, Invitation, InvitationState, TokenPurpose};

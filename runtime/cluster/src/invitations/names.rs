@@ -8,10 +8,9 @@
 //! | belongs to a living node, or to a machine that is about to start | only the machine with that node's secret |
 //! | belongs to a node that has failed or left | any invited machine, which replaces that node |
 
-use crate::leader::members::{is_member, is_server};
+use crate::member_rows::{is_alive_in_catalog, is_server};
 use crate::tags::ServerTags;
 use catalog::acl::machines::Machine;
-use catalog::why::LIVENESS;
 use catalog::{NodeKey, View};
 use gossip::{Member, Status};
 use model::acl::{Admission, InvitedRole};
@@ -119,12 +118,4 @@ pub(super) fn check(view: &View, members: &[Member], new: &Admission) -> Result<
         }
     }
     Ok(())
-}
-
-/// Whether the leader has registered this node as a member, and has not recorded its failure.
-pub(crate) fn is_alive_in_catalog(view: &View, name: &str) -> bool {
-    let key = NodeKey::new(Tenant::DEFAULT, &name.into()).check(&LIVENESS.into());
-    let check = view.check(&key).ok().flatten();
-
-    is_member(view, &name.into()) && check.is_some_and(|it| it.status != model::Status::Critical)
 }

@@ -2,13 +2,13 @@
 //!
 //! Whatever can refuse a machine happens before the one write that takes the use.
 
-use super::cleanup::INVITATION_DAYS;
 use super::datacenters::{self, Federation};
 use super::error::in_words;
 use super::names::{self, Obstacle};
 use super::throttle::{self, Throttle};
 use super::{Provisions, known_machines, present_servers};
-use crate::agents::enrolment::remove_foreign_names;
+use crate::authority::remove_foreign_names;
+use crate::leader::cleanup::INVITATION_DAYS;
 use crate::members::Members;
 use crate::protocol::authority::{Operation, Signing};
 use crate::protocol::invitations::{

@@ -1,7 +1,7 @@
 //! Who gets a name, what its tokens allow, and when they end.
 
-use super::cleanup;
 use super::names::{self, Obstacle};
+use crate::leader::cleanup;
 use catalog::acl::machines::{self, Machine, Mint};
 use catalog::acl::{Change, InvitationChange, digest};
 use catalog::{Acl, Command, Entry, Token, View, apply};

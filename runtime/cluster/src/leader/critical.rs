@@ -224,7 +224,7 @@ mod tests {
         let mut rows = Rows::new();
         let mut critical = Critical::default();
         let node = |rows: &mut Rows, status| {
-            let check = super::super::members::liveness(&"n".into(), status);
+            let check = crate::member_rows::liveness(&"n".into(), status);
             rows.write(Owner::leader().as_str(), Command::PutCheck(Box::new(check)));
         };
         for (owner, id, limit) in [("agent/n", "a", 90), ("agent/n", "never", 0), ("http", "h", 90)]

@@ -4,9 +4,8 @@
 //! The same duty removes old invitations and the tokens of invited nodes that are gone, and creates the records that
 //! older versions have not kept.
 
-use super::Runner;
-use super::members::SERVERS;
-use crate::invitations::cleanup;
+use super::{Runner, cleanup};
+use crate::member_rows::SERVERS;
 use catalog::acl::{Change, machines};
 use catalog::{Command, NodeKey, ServiceKey, View};
 use model::Tenant;

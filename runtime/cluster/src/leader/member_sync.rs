@@ -26,9 +26,9 @@ mod unknown;
 
 pub(crate) use state::SyncState;
 
-use super::members::{PERIOD, ServerRow, liveness};
 use crate::autopilot::Settings;
 use crate::liveness::Evidence;
+use crate::member_rows::{PERIOD, ServerRow, liveness};
 use crate::members::Members;
 use catalog::{Command, IfCached, View};
 use compare::{Knowledge, compare};

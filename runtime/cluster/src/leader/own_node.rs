@@ -2,7 +2,7 @@
 //! the node itself adds the rest, such as its metadata.
 
 use super::RETRY;
-use super::members::PERIOD;
+use crate::member_rows::PERIOD;
 use catalog::why::LIVENESS;
 use catalog::{Command, NodeKey, Outcome, Watch};
 use model::{Author, CheckId, Index, Node, Origin, Owner, Status, Tenant};

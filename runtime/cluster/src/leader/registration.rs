@@ -4,10 +4,10 @@
 //! correct the rest themselves.
 
 use super::member_sync::{Agent, SyncState, fail};
-use super::members::{ServerRow, agent_rows, has_predecessor};
 use super::own_node::{self, OwnNode};
 use super::renamed::FormerName;
 use super::{CHECKS_AT_ONCE, RENAMED_AT_ONCE, Runner};
+use crate::member_rows::{ServerRow, agent_rows, has_predecessor};
 use catalog::acl::Change;
 use catalog::unconfirmed::Doubt;
 use catalog::{Command, View};

@@ -16,7 +16,7 @@
 //!
 //! Source: Consul, `ensureNodeTxn`: the same id under another name renames the node. Decision 0000.
 
-use super::members::{SERVERS, ServerRow};
+use crate::member_rows::{SERVERS, ServerRow};
 use catalog::why::LIVENESS;
 use catalog::{Command, IfCached, NodeKey, ServiceKey, View};
 use model::{CheckId, InstanceId, Node, NodeName, Owner, Row, ServiceName, Tenant};

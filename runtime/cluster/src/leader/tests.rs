@@ -1,7 +1,7 @@
 //! Runs the duties over a catalog in memory, with tokio's paused clock.
 
-use super::members::ServerRow;
 use super::*;
+use crate::member_rows::ServerRow;
 use catalog::{Acl, TakeLease, Tenure, View};
 use doubles::{FakeCatalog, entry};
 use model::{Check, CheckDefinition, Index, Instance, Nanos, Node, Status};

@@ -1,7 +1,7 @@
 //! Compares the rosters of the servers with the members of gossip. This module does no I/O and reads no clock.
 
 use super::{Reports, WithoutGossip};
-use crate::leader::members::{is_member, is_passing};
+use crate::member_rows::{is_member, is_passing};
 use crate::protocol::roster::node_key;
 use crate::tags::{ServerTags, is_client};
 use catalog::why::LIVENESS;

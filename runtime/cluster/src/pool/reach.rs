@@ -3,7 +3,7 @@
 //! A change of the keyring goes only to the members that gossip lists as alive. A node behind a closed gossip port would
 //! miss it, and then lose its connections to the servers too, because they are proven with the same key.
 
-use crate::invitations::names::is_alive_in_catalog;
+use crate::member_rows::is_alive_in_catalog;
 use crate::tags::ServerTags;
 use gossip::{Gossip, Status};
 use model::{Folded, NodeName, Tenant};

@@ -143,9 +143,7 @@ pub(crate) struct Keyrings {
 impl From<gossip::KeyReport> for Keyrings {
     fn from(report: gossip::KeyReport) -> Keyrings {
         let listed = |(member, keys): (Member, Result<_, gossip::RequestError>)| match keys {
-            Ok(keyring) => {
-                Listed { keys: crate::pool::bytes(keyring), ..Listed::new(&member, None) }
-            }
+            Ok(keyring) => Listed { keys: super::key_bytes(keyring), ..Listed::new(&member, None) },
             Err(why) => Listed { error: Some(why.0), ..Listed::new(&member, None) },
         };
         Keyrings {

@@ -81,6 +81,14 @@ pub(crate) fn decode(response: &[u8]) -> Result<(), MembershipError> {
     })
 }
 
+/// How long a server may take to report its state, besides the round trip. One that takes longer is shown without contact.
+pub(crate) const STATE_LIMIT: Duration = Duration::from_secs(1);
+
+/// The request for a server's [`State`].
+pub(crate) fn state_request(cluster: u128) -> String {
+    format!("{cluster:032x} state")
+}
+
 /// A server's response to the request `state`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct State {

@@ -38,3 +38,8 @@ pub(crate) fn millis(time: Duration) -> u64 {
 pub(crate) fn after_epoch(milliseconds: u64) -> Option<SystemTime> {
     UNIX_EPOCH.checked_add(Duration::from_millis(milliseconds))
 }
+
+/// The keys of a keyring, the primary one first.
+pub(crate) fn key_bytes(keyring: gossip::Keyring) -> Vec<Vec<u8>> {
+    keyring.keys.iter().map(|key| key.bytes().to_vec()).collect()
+}

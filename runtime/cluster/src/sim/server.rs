@@ -2,6 +2,7 @@
 
 use super::agent::AgentPort;
 use super::invariants::Invariants;
+use crate::access::Core;
 use crate::clock::comparison::Comparison;
 use crate::clock::{Clock, Time};
 use crate::clones::Clones;
@@ -9,7 +10,6 @@ use crate::forward::leading::Answering;
 use crate::network::{Handler, Kind, LogTransport, Messenger};
 use crate::port::Answers;
 use crate::protocol::servers::Claim;
-use crate::start::Core;
 use bytes::Bytes;
 use catalog::{Acl, format};
 use consensus::sim::{self, Machine, Port, Simulated};

@@ -1,8 +1,8 @@
 //! A log that loses responses after the commit: each write is applied once and returns its first outcome.
 
 use super::*;
+use crate::access::{Parts, connect};
 use crate::clock::Clock;
-use crate::forward::{Parts, connect};
 use crate::in_flight::InFlight;
 use crate::log::Log;
 use crate::machine::{Machine, Published};

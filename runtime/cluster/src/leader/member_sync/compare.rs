@@ -1,10 +1,10 @@
 //! Compares the rows of single members with what is known about them.
 
 use super::{Agent, Expected};
-use crate::leader::members::{
+use crate::liveness::{Evidence, Reports, WithoutGossip};
+use crate::member_rows::{
     ServerRow, agent_rows, has_predecessor, is_member, is_passing, is_server, liveness,
 };
-use crate::liveness::{Evidence, Reports, WithoutGossip};
 use crate::tags::{ServerTags, is_client, vouched};
 use catalog::{IfCached, NodeKey, View};
 use gossip::{Member, Status};

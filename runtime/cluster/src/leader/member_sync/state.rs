@@ -2,8 +2,8 @@
 
 use super::Expected;
 use super::unknown::UnknownNodes;
-use crate::leader::members::is_passing;
 use crate::liveness::{Evidence, Reports};
+use crate::member_rows::is_passing;
 use crate::tags::{is_client, vouched};
 use catalog::assessment::NodeDependence;
 use catalog::{IfCached, NodeKey, View};

@@ -3,8 +3,8 @@
 use super::compare::liveness_of;
 use super::unknown::{UNKNOWN_FOR, UnknownNodes};
 use super::*;
-use crate::leader::members::agent_rows;
 use crate::liveness::{Reports, WithoutGossip};
+use crate::member_rows::agent_rows;
 use crate::tags::ServerTags;
 use catalog::Acl;
 use doubles::FakeCatalog;

@@ -2,8 +2,8 @@
 
 use super::Expected;
 use super::compare::reporting_agent;
-use crate::leader::members::{SERVERS, is_member, is_passing, is_server};
 use crate::liveness::Reports;
+use crate::member_rows::{SERVERS, is_member, is_passing, is_server};
 use catalog::{IfCached, ServiceKey, View};
 use gossip::{MIN_RETAINED, RECONNECT_TIME, RETENTION_LIMIT};
 use model::{Folded, NodeName, Owner, ServiceName, Tenant};

@@ -2,9 +2,9 @@
 
 use crate::clock::Clock;
 use crate::leader::member_sync::MemberSync;
-use crate::leader::members::{SERVERS, ServerRow};
-use crate::leader::sessions::SessionTimers;
 use crate::leader::{Duties, RENAMED_AT_ONCE};
+use crate::member_rows::{SERVERS, ServerRow};
+use crate::session_timers::SessionTimers;
 use catalog::why::LIVENESS;
 use catalog::{Acl, Claim, Command, NodeKey};
 use consensus::Leadership;

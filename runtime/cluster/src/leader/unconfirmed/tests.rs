@@ -2,10 +2,10 @@
 
 use super::super::Duties;
 use super::super::member_sync::MemberSync;
-use super::super::members::ServerRow;
 use super::*;
 use crate::clock::Clock;
 use crate::leases::board::{Board, Moment};
+use crate::member_rows::ServerRow;
 use crate::protocol::leases::{Operation, Renewal};
 use catalog::{Acl, Command, Health, NodeKey, TakeLease, Tenure};
 use consensus::Leadership;

@@ -14,7 +14,7 @@ use std::time::Duration;
 pub(crate) const PERIOD: Duration = Duration::from_secs(60);
 
 /// The service under which servers are registered.
-pub(super) const SERVERS: &str = "consul";
+pub(crate) const SERVERS: &str = "consul";
 
 /// The data with which a server is registered.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -99,7 +99,7 @@ impl ServerRow {
 }
 
 /// The commands that register a client agent, with this liveness check if any; none if its rows are up to date.
-pub(super) fn agent_rows(
+pub(crate) fn agent_rows(
     node: &Node,
     liveness: Option<&Check>,
     view: &View,
@@ -129,7 +129,7 @@ pub(super) fn agent_rows(
 }
 
 /// Whether a member with this node's name but another ID is registered in the catalog.
-pub(super) fn has_predecessor(node: &Node, view: &View) -> IfCached<bool> {
+pub(crate) fn has_predecessor(node: &Node, view: &View) -> IfCached<bool> {
     let row = view.node_row(&NodeKey::new(Tenant::DEFAULT, &node.name))?;
     let has_other_id =
         row.is_some_and(|row| row.id.is_some() && node.id.is_some() && row.id != node.id);
@@ -156,6 +156,14 @@ pub(crate) fn is_member(view: &View, node: &NodeName) -> bool {
     view.check(&key).is_ok_and(|row| row.is_some_and(|row| row.owner == Owner::leader()))
 }
 
+/// Whether the leader has registered this node as a member, and has not recorded its failure.
+pub(crate) fn is_alive_in_catalog(view: &View, name: &str) -> bool {
+    let key = NodeKey::new(Tenant::DEFAULT, &name.into()).check(&LIVENESS.into());
+    let check = view.check(&key).ok().flatten();
+
+    is_member(view, &name.into()) && check.is_some_and(|it| it.status != Status::Critical)
+}
+
 /// Whether a node has a liveness check that is not critical.
 pub(crate) fn is_passing(name: &NodeName, view: &View) -> IfCached<bool> {
     let key = NodeKey::new(Tenant::DEFAULT, name).check(&CheckId::from(LIVENESS));
@@ -163,7 +171,7 @@ pub(crate) fn is_passing(name: &NodeName, view: &View) -> IfCached<bool> {
 }
 
 /// The check that reports whether the node is alive. While it is critical, so are all services on the node.
-pub(super) fn liveness(node: &NodeName, status: Status) -> Check {
+pub(crate) fn liveness(node: &NodeName, status: Status) -> Check {
     let output = match status {
         Status::Critical => "Agent not live or unreachable",
         _ => "Agent alive and reachable",

@@ -12,10 +12,10 @@ use model::acl::{AccessEnd, EndCause, InvitationState, InvitedRole, Kind};
 use model::{Nanos, Tenant, Timestamp};
 
 /// How long an invalid invitation is kept, so that a machine which brings it learns the exact cause.
-pub(super) const INVITATION_DAYS: i64 = 30;
+pub(crate) const INVITATION_DAYS: i64 = 30;
 
 /// How long a machine can repeat its redemption for free.
-pub(super) const RETRY_TIME: Nanos = days(1);
+pub(crate) const RETRY_TIME: Nanos = days(1);
 
 /// The absence after which the tokens of a node end: in an autoscaling group, and otherwise.
 const EPHEMERAL_ABSENCE: Nanos = days(3);

@@ -12,6 +12,7 @@
 //! | how a client agent learns of them | `learning` |
 //! | how one of them is followed | `client/remote` |
 //! | the copy of the primary's ACLs | `replication` |
+//! | the roots and tokens of datacenters that were invited | `trust` |
 //!
 //! Decisions 0031 and 0078.
 
@@ -24,6 +25,7 @@ pub(crate) mod pool;
 mod primaries;
 mod replication;
 pub(crate) mod search;
+pub(crate) mod trust;
 
 use crate::client::remote::{Followed, Way};
 use crate::options::DatacenterOptions;

@@ -22,7 +22,7 @@
 //! | servers of different versions | `formats` |
 //! | the certificate authority | `authority/` |
 //! | how a new machine gets its keys and tokens | `invitations/` |
-//! | other datacenters | `federation/`; `datacenter_trust` for their roots and tokens |
+//! | other datacenters | `federation/`; `federation/trust` for their roots and tokens |
 //! | metrics | `metrics`, `member_counts`, `margins` |
 //! | on which node a source or the writer of a sink runs | `leases` |
 //! | sessions' expiry, tombstones, the servers' own rows | `leader/`, one file each |
@@ -40,7 +40,6 @@ mod client;
 mod clock;
 mod clones;
 mod coordinates;
-mod datacenter_trust;
 mod error;
 mod federation;
 mod findings;
@@ -61,9 +60,9 @@ mod margins;
 mod member_counts;
 mod member_rows;
 mod members;
-mod membership;
 mod metrics;
 mod network;
+mod node;
 mod options;
 mod peers_file;
 mod pool;
@@ -76,8 +75,6 @@ mod session_timers;
 #[cfg(test)]
 mod sim;
 mod sites;
-mod sizes;
-mod start;
 mod tags;
 mod tokens_in_use;
 mod transport;
@@ -89,18 +86,16 @@ pub use authority::AuthoritySetup;
 pub use backups::{Archive, ArchiveError, Provenance, decrypt_archive, inspect_archive};
 pub use backups::{RECOVERY_SECRET_FILE, Recovery, RecoveryError};
 pub use client::zones::{ReceivedZones, ZoneSource};
-pub use client::{BareClient, BareMembers, BareOptions, Client, start_client};
+pub use client::{BareClient, BareMembers, BareOptions, Client, ClientOptions, start_client};
 pub use coordinates::publish_coordinate;
 pub use error::{FatalError, StartError};
 pub use leader::acl::AclSetup;
 pub use member_rows::ServerRow;
 pub use metrics::Metrics;
-pub use options::WanOptions;
-pub use options::{ClientOptions, Expect, Join, Network, Options};
-pub use options::{DatacenterOptions, DatacenterProjection};
+pub use node::{Cluster, Options, start};
+pub use options::{DatacenterOptions, DatacenterProjection, Expect, Join, Network, WanOptions};
 pub use peers_file::{PeersFileError, lacks_catalog};
 pub use pool::pool;
 pub use protocol::agents::ZoneRequest;
 pub use proxies::ClusterProxies;
-pub use start::{Cluster, start};
 pub use tags::{VERSION_TAG, backup_tags};

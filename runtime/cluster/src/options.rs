@@ -1,70 +1,11 @@
-//! The configuration of a server and of a client agent.
+//! How a node reaches other servers and other datacenters.
 
-use crate::member_rows::ServerRow;
-use catalog::{Acl, Interests};
-use consensus::Limits;
-use model::Node;
 use net::connections::Connections;
 use rutter_core::Projection;
 pub use rutter_core::{Expect, Join};
 use std::net::{SocketAddr, TcpListener};
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-
-/// The configuration of a server of the catalog.
-pub struct Options {
-    /// The data directory; `None` keeps everything in memory.
-    pub data: Option<PathBuf>,
-    /// The data with which this server registers itself.
-    pub server: ServerRow,
-    /// The access control.
-    pub acl: Acl,
-    /// What this server needs to set up access control as the leader.
-    pub acl_setup: crate::AclSetup,
-    /// The settings of flap damping, by which the leader withholds instances whose health keeps changing.
-    pub damping: catalog::damping::Settings,
-    /// The newest data format that this server reads and allows its cluster to write. The program must support it.
-    pub format: u32,
-    /// The certificate authority.
-    pub authority: crate::AuthoritySetup,
-    /// The log's limits.
-    pub limits: Limits,
-    /// Projections, which are updated with each view before waiting requests are woken.
-    pub projections: Vec<Arc<dyn Projection>>,
-    /// The connections to other servers; `None` for a server that is always alone.
-    pub network: Option<Network>,
-}
-
-/// The configuration of a client agent.
-pub struct ClientOptions {
-    /// The data directory; `None` keeps everything in memory.
-    pub data: Option<PathBuf>,
-    /// Its row in the catalog.
-    pub node: Node,
-    /// The access control.
-    pub acl: Acl,
-    /// Projections, which are updated with each view before waiting requests are woken.
-    pub projections: Vec<Arc<dyn Projection>>,
-    /// Its own tokens.
-    pub tokens: rutter_core::AgentTokens,
-    /// Its gossip settings. The gossip keys also secure its connections to the servers.
-    pub gossip: gossip::Options,
-    /// The port for gossip.
-    pub sockets: gossip::Sockets,
-    /// The nodes to join.
-    pub join: Join,
-    /// Whether it joins the members of its last run also after it has left them.
-    pub rejoins: bool,
-    /// The rows that it holds although nobody requests them.
-    pub pinned: Interests,
-    /// Other rows are released when nobody has requested them for this time, or for up to twice as long.
-    pub idle_time: Duration,
-    /// The most bytes of catalog rows that it caches, not counting the pinned rows.
-    pub max_bytes: u64,
-    /// How it follows other datacenters.
-    pub remotes: DatacenterOptions,
-}
 
 /// How a server finds the servers of other datacenters.
 pub struct WanOptions {
@@ -80,7 +21,7 @@ pub struct WanOptions {
 
 /// How a server finds other servers and is reached by them.
 pub struct Network {
-    /// The port for other servers. The advertised one is in [`ServerRow`].
+    /// The port for other servers. The advertised one is in [`ServerRow`](crate::ServerRow).
     pub listener: TcpListener,
     /// Limits the connections of client agents beyond the first few hundred.
     pub connections: Connections,

@@ -19,11 +19,12 @@ use crate::local_state::LocalState;
 use crate::log::established_cluster;
 use crate::member_rows::ServerRow;
 use crate::members::{Members, REMOVED};
-use crate::membership::Operator;
 use crate::network::{Messenger, OwnIdentity, secrets};
+use crate::node::answers::Answers;
+use crate::node::membership::Operator;
 use crate::options::{DatacenterOptions, Expect, Join, Network};
 use crate::pool::follow_exclusions;
-use crate::port::{Answers, Port};
+use crate::port::Port;
 use crate::tags::{ServerTags, in_wan};
 use consensus::Consensus;
 use gossip::{Gossip, Member, Status, Tags};
@@ -200,7 +201,7 @@ impl Transport<'_> {
         let stopping = stop_as_clone(Arc::clone(&members), Arc::clone(&clones), failed.clone());
         let mut tasks = vec![Task::fatal("clone-guard").may_finish().spawn(stopping)];
 
-        members.port.set(network.listener, secrets, network.connections, answers)?;
+        members.port.set(network.listener, secrets, network.connections, Arc::new(answers))?;
         if is_open {
             members.port.open()?;
             gossip.iter().chain(&members.wan).for_each(Gossip::open);

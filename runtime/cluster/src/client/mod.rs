@@ -39,6 +39,7 @@ mod link;
 mod log_servers;
 mod members;
 mod metrics;
+mod options;
 mod reader;
 pub(crate) mod remote;
 mod replicator;
@@ -62,7 +63,6 @@ use crate::local_state::LocalState;
 use crate::machine::Published;
 use crate::network::OwnIdentity;
 use crate::network::secrets;
-use crate::options::ClientOptions;
 use crate::pool::follow_exclusions;
 use crate::tags::{add_failed_task, add_wrong_clock, with_standing};
 use cache::Cache;
@@ -90,6 +90,7 @@ use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 pub use bare::{BareClient, BareMembers, BareOptions};
+pub use options::ClientOptions;
 
 #[cfg(test)]
 pub(crate) use link::SimulatedNetwork;

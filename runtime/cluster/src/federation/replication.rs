@@ -252,7 +252,7 @@ fn copy(object: &Object, now: Timestamp) -> Option<Object> {
         Object::Token(token) if token.is_local || token.expires.is_some_and(|end| end <= now) => {
             None
         }
-        // `datacenter_trust` copies such a token from its home.
+        // `federation/trust` copies such a token from its home.
         Object::Token(token) if !token.home.is_empty() => None,
         // Auth methods are not replicated, so the copy must not refer to one.
         Object::Token(token) => {

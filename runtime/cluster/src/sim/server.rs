@@ -8,7 +8,7 @@ use crate::clock::{Clock, Time};
 use crate::clones::Clones;
 use crate::forward::leading::Answering;
 use crate::network::{Handler, Kind, LogTransport, Messenger};
-use crate::port::Answers;
+use crate::node::answers::Answers;
 use crate::protocol::servers::Claim;
 use bytes::Bytes;
 use catalog::{Acl, format};

@@ -1,10 +1,11 @@
 //! The requests of operators about members and servers, from this node's API or from another server.
 
+use super::findings;
+use crate::health;
 use crate::members::{Members, alone};
 use crate::network::{Handler, Kind};
 use crate::protocol::operator::{Request, encode};
 use crate::tags::shown;
-use crate::{findings, health};
 use bytes::Bytes;
 use gossip::Gossip;
 use model::{Autopilot, Index};

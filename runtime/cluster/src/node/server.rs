@@ -1,0 +1,196 @@
+//! A running server, as the rest of the program sees it.
+
+use super::sizes::Sizes;
+use crate::access::Core;
+use crate::agents::Feeds;
+use crate::agents::zones::ZoneOffer;
+use crate::authority::{Local, Signer};
+use crate::backups::ServerBackups;
+use crate::error::FatalError;
+use crate::federation::pool::ServerWan;
+use crate::leader::damping::Damping;
+use crate::leader::{Duties, own_node};
+use crate::member_counts::MemberCounts;
+use crate::members::Members;
+use consensus::Consensus;
+use prometheus_client::registry::Registry;
+use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
+use std::sync::Arc;
+use tokio::sync::watch;
+use tokio::task::JoinHandle;
+
+/// A running server of the catalog. Cloning shares it.
+#[derive(Clone)]
+pub struct Cluster {
+    pub(super) consensus: Consensus,
+    pub(super) access: CatalogAccess,
+    pub(super) duties: Arc<Duties>,
+    pub(super) own_node: watch::Sender<model::Node>,
+    pub(super) surroundings: watch::Receiver<Surroundings>,
+    pub(super) damping: Damping,
+    pub(super) core: Core,
+    pub(super) members: Arc<Members>,
+    pub(super) feeds: Arc<Feeds>,
+    pub(super) certificates: Arc<Local>,
+    pub(super) wan: Arc<ServerWan>,
+    pub(super) signer: Arc<Signer>,
+    pub(super) backups: Arc<ServerBackups>,
+    /// Receives the reason if this server must stop: it could not join the configured nodes, or it is a clone.
+    pub(super) failure: watch::Receiver<Option<FatalError>>,
+    pub(super) tasks: Arc<Vec<JoinHandle<()>>>,
+}
+
+impl Cluster {
+    /// The interfaces to this server's catalog.
+    pub fn access(&self) -> &CatalogAccess {
+        &self.access
+    }
+
+    /// The facts about this node that its agent needs to keep its registrations in sync with the catalog
+    /// (anti-entropy).
+    pub fn surroundings(&self) -> watch::Receiver<Surroundings> {
+        self.surroundings.clone()
+    }
+
+    /// The state of the log.
+    pub fn status(&self) -> consensus::Status {
+        self.consensus.status()
+    }
+
+    /// The other datacenters.
+    pub fn wan(&self) -> Arc<dyn rutter_core::Wan> {
+        Arc::clone(&self.wan) as _
+    }
+
+    /// The certificate authority.
+    pub fn certificates(&self) -> Arc<dyn rutter_core::Certificates> {
+        Arc::<Local>::clone(&self.certificates)
+    }
+
+    /// The certificates for this server's load balancer.
+    pub fn site_certificates(&self) -> Arc<dyn rutter_core::SiteCertificates> {
+        Arc::new(crate::sites::OwnSites(Arc::clone(&self.access().reader)))
+    }
+
+    /// The members of the datacenter and the servers of the log.
+    pub fn membership(&self) -> Arc<dyn Membership> {
+        Arc::clone(&self.members) as Arc<dyn Membership>
+    }
+
+    /// Saves and restores the catalog.
+    pub fn backups(&self) -> Arc<dyn Backups> {
+        Arc::clone(&self.backups) as Arc<dyn Backups>
+    }
+
+    /// Records that this server's scheduled backups use the secret in this file, so that a replacement of the recovery
+    /// secret can say so. Only the first call has an effect.
+    pub fn note_secret_file(&self, file: &std::path::Path) {
+        self.backups.secret.scheduled_with.get_or_init(|| file.display().to_string());
+    }
+
+    /// Sets the API that executes the HTTP requests that client agents forward. Only the first call has an effect.
+    pub fn serve_api(&self, api: Arc<dyn rutter_core::ServerApi>) {
+        self.members.api.get_or_init(|| api);
+    }
+
+    /// Sets the description of this server's DNS zones that client agents get from now on.
+    pub fn offer_zones(&self, offer: ZoneOffer) {
+        *algorithms::sync::lock(&self.members.zones) = Some(offer);
+    }
+
+    /// Admits invited machines from now on. Only the first call has an effect.
+    pub fn serve_invitations(&self, host: Arc<dyn crate::invitations::Host>) {
+        self.members.host.get_or_init(|| host);
+    }
+
+    /// Drafts this server's invitations.
+    pub fn inviter(&self) -> crate::invitations::Inviter {
+        crate::invitations::Inviter(Arc::clone(&self.members))
+    }
+
+    /// Trusts the CAs of other datacenters, and creates this datacenter's CA if there is none.
+    pub async fn trust(
+        &self,
+        peers: &[model::authority::PeerAuthority],
+    ) -> Result<(), rutter_core::CertificateError> {
+        self.signer.put_peers(peers).await
+    }
+
+    /// The value of [`model::acl::Token::home`] for the tokens of this datacenter's machines.
+    pub fn home_of_tokens(&self) -> &str {
+        self.signer.home_of_tokens()
+    }
+
+    /// This node's gossip; `None` if it has no port for it.
+    pub fn gossip(&self) -> Option<gossip::Gossip> {
+        self.members.gossip.clone()
+    }
+
+    /// Its gossip with the servers of all datacenters; `None` if it has no port for that.
+    pub fn wan_gossip(&self) -> Option<gossip::Gossip> {
+        self.members.wan.clone()
+    }
+
+    /// Replaces the metadata of this node.
+    pub fn set_node_meta(&self, meta: Option<model::TextMap>) {
+        own_node::set_meta(&self.own_node, meta);
+    }
+
+    /// Replaces the settings of flap damping, which apply while this server is the leader.
+    pub fn configure_damping(&self, settings: catalog::damping::Settings) {
+        self.damping.configure(settings);
+    }
+
+    /// The subscriptions of waiting requests.
+    pub fn waiters(&self) -> &Waiters {
+        &self.core.waiters
+    }
+
+    /// Adds the metrics to a registry; `docs/manual/metrics.md` lists them.
+    pub fn register(&self, registry: &mut Registry) {
+        let published = Arc::clone(&self.core.published);
+        let consensus = self.consensus.clone();
+        let feeds = Arc::clone(&self.feeds);
+        let sizes = Sizes { published, consensus, feeds };
+        self.core.metrics.register(registry, sizes);
+
+        self.damping.register(registry);
+        registry.register_collector(Box::new(crate::margins::Overdue::new(self.consensus.clone())));
+        self.certificates.register(registry, Some(Arc::clone(&self.signer)));
+        registry.register_collector(Box::new(MemberCounts(Arc::clone(&self.members))));
+    }
+
+    /// Waits until this server has caught up with the log and its own rows are in the catalog; it is then ready for
+    /// requests. A server without a cluster waits until it has one.
+    pub fn ready(&self) -> BoxFuture<'_, ()> {
+        Box::pin(self.duties.ready())
+    }
+
+    /// Waits for an error after which the process must exit.
+    pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
+        let engine = self.consensus.fatal();
+        let joining = rutter_core::first_failure(self.failure.clone());
+
+        Box::pin(async move {
+            tokio::select! {
+                error = engine => FatalError::Log(error),
+                error = joining => error,
+            }
+        })
+    }
+
+    /// Stops the duties, then the log, then the connections to others.
+    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            self.duties.stop().await;
+            self.tasks.iter().for_each(JoinHandle::abort);
+            self.wan.remotes.stop();
+
+            self.consensus.shutdown().await;
+            self.members.shutdown().await;
+            if let Some(wan) = &self.members.wan {
+                wan.shutdown().await;
+            }
+        })
+    }
+}

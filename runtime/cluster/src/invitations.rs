@@ -24,7 +24,6 @@ mod text;
 mod throttle;
 mod trust;
 
-use crate::members::Members;
 use crate::protocol::invitations::{Application, Hello, Introduction, Verdict};
 use crate::tags::{ServerTags, server_address, servers};
 use catalog::View;
@@ -61,7 +60,7 @@ pub trait Host: Send + Sync {
 }
 
 /// Drafts the invitations of a server.
-pub struct Inviter(pub(crate) Arc<Members>);
+pub struct Inviter(pub(crate) Arc<Reception>);
 
 impl Inviter {
     /// Gives an invitation its ID, its secret and the active root.
@@ -71,10 +70,10 @@ impl Inviter {
         terms: acl::Invitation,
         instructions: &JoinInstructions,
     ) -> Result<DraftInvitation, SecuringError> {
-        let members = &self.0;
+        let Reception { members, signer, .. } = &*self.0;
 
         let present = if terms.grant.role == InvitedRole::Datacenter {
-            let federation = datacenters::Federation::of(members)?;
+            let federation = datacenters::Federation::of(members, &signer.setup)?;
             federation.check_name(view, &terms.grant.datacenter)?;
             federation.own_servers()
         } else {

@@ -34,8 +34,8 @@ const MEMBER_PAUSE: Duration = Duration::from_micros(50);
 const MAX_PAUSE: Duration = Duration::from_secs(1);
 
 /// A server's part in it.
-#[derive(Default)]
 pub(crate) struct Liveness {
+    members: Arc<Members>,
     pub roster: Roster,
     /// Empty unless this server leads.
     pub evidence: watch::Sender<Arc<Evidence>>,
@@ -72,33 +72,41 @@ pub(crate) struct WithoutGossip {
     pub is_lasting: bool,
 }
 
+impl Liveness {
+    pub fn new(members: Arc<Members>) -> Liveness {
+        Liveness { members, roster: Roster::default(), evidence: watch::Sender::default() }
+    }
+}
+
 /// A background task. While this server leads, it keeps [`Liveness::evidence`] up to date.
-pub(crate) async fn follow(members: Arc<Members>, reader: Arc<dyn CatalogReader>) {
+pub(crate) async fn follow(liveness: Arc<Liveness>, reader: Arc<dyn CatalogReader>) {
+    let members = &liveness.members;
     let Some(gossip) = &members.gossip else { return };
     let mut leadership = members.consensus.leadership();
 
     while leadership.wait_for(|now| now.is_leader).await.is_ok() {
         tokio::select! {
-            () = lead(&members, gossip, &*reader) => {}
+            () = lead(&liveness, gossip, &*reader) => {}
             _ = leadership.wait_for(|now| !now.is_leader) => {}
         }
 
         gossip.set_attendance(None);
-        members.liveness.evidence.send_replace(Arc::default());
+        liveness.evidence.send_replace(Arc::default());
     }
 }
 
 /// Calls the roll after each change of a roster, a member or a verdict, until the future is dropped.
-async fn lead(members: &Arc<Members>, gossip: &Gossip, reader: &dyn CatalogReader) {
+async fn lead(liveness: &Arc<Liveness>, gossip: &Gossip, reader: &dyn CatalogReader) {
     let mut listed = gossip.members();
     let mut verdicts = gossip.verdicts();
-    let mut polls = Polls::new(Arc::clone(members));
+    let mut polls = Polls::new(Arc::clone(liveness));
     let mut roll_call = RollCall::default();
 
     loop {
         let all = Arc::clone(&listed.borrow_and_update());
         let rosters = polls.update(&all);
-        let now = Moment { instant: Instant::now(), time_of_day: members.clock.time_of_day() };
+        let now =
+            Moment { instant: Instant::now(), time_of_day: liveness.members.clock.time_of_day() };
         let result = roll_call.take(&all, &rosters, &reader.view(), now);
         let pause = MEMBER_PAUSE * u32::try_from(all.len()).unwrap_or(u32::MAX);
         drop(all);
@@ -107,7 +115,7 @@ async fn lead(members: &Arc<Members>, gossip: &Gossip, reader: &dyn CatalogReade
         gossip.set_attendance(rosters.has_majority.then_some(result.attendance));
 
         let judged = verdicts.borrow_and_update().clone();
-        publish(&members.liveness, Evidence { verdicts: judged, reports: result.reports });
+        publish(liveness, Evidence { verdicts: judged, reports: result.reports });
         sleep(pause.min(MAX_PAUSE)).await;
 
         tokio::select! {
@@ -134,16 +142,17 @@ fn publish(liveness: &Liveness, evidence: Evidence) {
 }
 
 /// Responds to the leader's request for this server's roster.
-pub(crate) async fn answer(members: &Members, request: Bytes) -> Bytes {
+pub(crate) async fn answer(liveness: &Liveness, request: Bytes) -> Bytes {
     let known = RosterRequest::decode(request).unwrap_or_default().known;
-    let list = members.liveness.roster.list_after(known).await;
+    let list = liveness.roster.list_after(known).await;
 
-    RosterList { server: Some(node_key(members.own.id)), ..list }.encode_to_vec().into()
+    RosterList { server: Some(node_key(liveness.members.own.id)), ..list }.encode_to_vec().into()
 }
 
 /// The findings about the nodes that a witness misses; none unless this server leads.
-pub(crate) fn findings(members: &Members) -> Vec<Finding> {
-    let evidence = Arc::clone(&members.liveness.evidence.borrow());
+pub(crate) fn findings(liveness: &Liveness) -> Vec<Finding> {
+    let members = &liveness.members;
+    let evidence = Arc::clone(&liveness.evidence.borrow());
     let now = members.clock.time_of_day();
     let mut findings = Vec::new();
 

@@ -10,6 +10,7 @@
 //!
 //! Each request begins with the cluster's ID. The response is `ok` or an error. `protocol/operator` encodes both.
 
+use crate::addresses::Addresses;
 use crate::autopilot::Settings;
 use crate::autopilot::has_majority_without;
 use crate::clock::Clock;
@@ -77,20 +78,10 @@ pub(crate) struct Members {
     /// What this server remembers about its cluster across restarts.
     pub kept: LocalState,
     pub port: Port,
-    /// What this server has found about its agents.
-    pub agents: crate::agents::findings::Findings,
-    /// Which agents report to this server, and what it concludes about all nodes while it leads.
-    pub liveness: crate::liveness::Liveness,
     /// The TLS between nodes; `None` if this server is always alone.
     pub tls: Option<net::tls::Tls>,
-    /// The certificate authority.
-    pub signer: Arc<crate::authority::Signer>,
-    /// The description of this server's DNS zones, once its catalog is complete.
-    pub zones: Mutex<Option<crate::ZoneOffer>>,
-    /// Executes the requests that agents pass on, once the HTTP API runs.
-    pub api: std::sync::OnceLock<Arc<dyn rutter_core::ServerApi>>,
-    /// Supplies what invited machines need from this process, once it runs.
-    pub host: std::sync::OnceLock<Arc<dyn crate::invitations::Host>>,
+    /// The addresses at which gossip currently sees the servers.
+    pub addresses: Arc<Addresses>,
     pub autopilot: Arc<Settings>,
     /// Held during a change of the log's servers, also by the leader's duty.
     pub changing: Arc<tokio::sync::Mutex<()>>,

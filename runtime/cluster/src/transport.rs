@@ -1,33 +1,28 @@
 //! Starts what connects a server with others: gossip, the port for other servers, and the tasks that follow both.
+//!
+//! That takes two steps, because the parts that answer requests need the [`Members`]: [`Transport::start`] creates the
+//! members while other nodes are still kept out, and [`open`] lets those nodes in.
 
-use crate::access::Connected;
 use crate::addresses::Addresses;
-use crate::agents::{Agents, Feeds, Findings};
 use crate::autopilot::Settings;
-use crate::backups::ServerBackups;
-use crate::client::remote::Way;
 use crate::clock::Clock;
 use crate::clones::Clones;
 use crate::error::{FatalError, StartError};
-use crate::federation::Datacenters;
-use crate::federation::pool::ServerWan;
 use crate::following::{follow, search};
-use crate::forward::leading::Answering;
-use crate::invitations::Reception;
 use crate::joining::{Pool, join};
 use crate::local_state::LocalState;
 use crate::log::established_cluster;
 use crate::member_rows::ServerRow;
 use crate::members::{Members, REMOVED};
 use crate::network::{Messenger, OwnIdentity, secrets};
-use crate::node::answers::Answers;
-use crate::node::membership::Operator;
-use crate::options::{DatacenterOptions, Expect, Join, Network};
+use crate::options::{Expect, Join, Network};
 use crate::pool::follow_exclusions;
 use crate::port::Port;
 use crate::tags::{ServerTags, in_wan};
 use consensus::Consensus;
 use gossip::{Gossip, Member, Status, Tags};
+use net::peers::Answer;
+use rutter_core::CatalogReader;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
@@ -45,23 +40,10 @@ pub(crate) struct Transport<'s> {
     pub clock: Arc<Clock>,
     pub clones: Option<Arc<Clones>>,
     pub kept: LocalState,
-    pub signer: Arc<crate::authority::Signer>,
     pub addresses: Arc<Addresses>,
     pub autopilot: Arc<Settings>,
     /// The newest format that this server reads.
     pub format: u32,
-    pub backups: Arc<ServerBackups>,
-    pub agents: Findings,
-}
-
-/// The running connections of a server.
-pub(crate) struct Started {
-    /// The connection to other datacenters. Its field `members` holds the members of this datacenter.
-    pub wan: Arc<ServerWan>,
-    /// The tasks to abort at shutdown.
-    pub tasks: Vec<JoinHandle<()>>,
-    /// Receives the reason if this server must stop.
-    pub failure: watch::Receiver<Option<FatalError>>,
 }
 
 /// A server's gossip within its datacenter, and between datacenters.
@@ -116,119 +98,24 @@ fn start_gossip(own: &Member, network: &mut Network) -> Result<Pools, StartError
     Ok(Pools { lan: Some(lan), wan: wan.transpose()? })
 }
 
-/// Connects each kind of request on the server port with the part that handles it.
-fn answers(
-    wan: &Arc<ServerWan>,
-    connected: &Connected,
-    feeds: &Arc<Feeds>,
-    clones: &Arc<Clones>,
-    addresses: &Arc<Addresses>,
-    backups: Arc<ServerBackups>,
-) -> Answers {
-    let members = &wan.members;
-    let recovery_secret = Arc::new(backups.secret.clone());
-    let agents = Agents {
-        signer: Arc::clone(&members.signer),
-        access: connected.access.clone(),
-        writer: Arc::clone(&connected.writer),
-        board: Arc::clone(&connected.board),
-        members: Arc::clone(members),
-        feeds: Arc::clone(feeds),
-        backups,
-        wan: Arc::clone(wan),
-    };
-
-    Answers {
-        consensus: members.consensus.clone(),
-        forward: Arc::new(Answering(Arc::clone(&connected.leading))),
-        clock: Arc::<Clock>::clone(&members.clock),
-        clones: Arc::<Clones>::clone(clones),
-        addresses: Arc::clone(addresses),
-        root_keys: members.signer.key_handler(),
-        recovery_secret,
-        agents: Arc::new(agents),
-        reception: Some(Arc::new(Reception::new(connected.access.clone(), Arc::clone(members)))),
-        reader: Some(Arc::clone(&connected.access.reader)),
-        servers: Arc::new(Operator(Arc::clone(members))),
-    }
-}
-
 impl Transport<'_> {
-    /// Starts gossip, the server port and their tasks. Without a network, this node is the only member.
-    pub fn start(
-        self,
-        network: Option<Network>,
-        connected: &Connected,
-        feeds: &Arc<Feeds>,
-    ) -> Result<Started, StartError> {
-        let (failed, failure) = watch::channel(None);
-        let own = self.own_member(network.as_ref());
-        let node = self.server.node.clone();
-        let access = &connected.access;
-
-        let Some((mut network, clones)) = network.zip(self.clones.clone()) else {
-            let members = Arc::new(self.members(own, Pools::default(), None));
-            let datacenters = Datacenters::new(
-                DatacenterOptions::default(),
-                node,
-                Way::Direct(Default::default()),
-            );
-            let wan = ServerWan::new(datacenters, members, access);
-            return Ok(Started { wan, tasks: Vec::new(), failure });
+    /// Starts gossip with the sockets of `network`. Without a network, this node is the only member.
+    pub fn start(self, network: Option<&mut Network>) -> Result<Arc<Members>, StartError> {
+        let own = self.own_member(network.as_deref());
+        let Some(network) = network else {
+            return Ok(Arc::new(self.members(own, Pools::default(), None)));
         };
 
-        let is_open = may_join(&self.kept, &network)?;
         if self.kept.is_removed() {
             error!("{REMOVED}");
         }
 
-        let secrets = secrets(&network.keys, &network.tls, &self.identity);
-        let addresses = Arc::clone(&self.addresses);
-        let backups = Arc::clone(&self.backups);
-        let wan_options = network.remotes.clone();
-        let wan_join = network.wan.as_ref().map(|wan| wan.join.clone());
-
-        let pools = start_gossip(&own, &mut network)?;
-        let gossip = pools.lan.clone();
+        let pools = start_gossip(&own, network)?;
         info!(node = own.name, address = %own.address, "member joined");
 
-        let members = Arc::new(self.members(own, pools, Some(network.tls.clone())));
-        let datacenters = Datacenters::new(wan_options, node, Way::Direct(secrets.clone()));
-        let wan = ServerWan::new(datacenters, Arc::clone(&members), access);
-        let answers = answers(&wan, connected, feeds, &clones, &addresses, backups);
+        let members = self.members(own, pools, Some(network.tls.clone()));
         members.publish();
-
-        let stopping = stop_as_clone(Arc::clone(&members), Arc::clone(&clones), failed.clone());
-        let mut tasks = vec![Task::fatal("clone-guard").may_finish().spawn(stopping)];
-
-        members.port.set(network.listener, secrets, network.connections, Arc::new(answers))?;
-        if is_open {
-            members.port.open()?;
-            gossip.iter().chain(&members.wan).for_each(Gossip::open);
-        } else if !network.join.is_empty() {
-            warn!("{CLOSED}");
-        }
-
-        tasks.extend(wan.start(wan_join, failed.clone()));
-        if let Some(gossip) = gossip {
-            if is_open {
-                tasks.extend(start_joining(&members, gossip.clone(), network.join, failed));
-            }
-            tasks.push(
-                Task::reported("clone-detection")
-                    .may_finish()
-                    .spawn(clones.follow_gossip(gossip.clone())),
-            );
-            tasks.push(
-                Task::reported("exclusions")
-                    .spawn(follow_exclusions(Arc::clone(&access.reader), gossip.clone())),
-            );
-            tasks.push(
-                Task::fatal("members").may_finish().spawn(follow(members, gossip, addresses)),
-            );
-        }
-
-        Ok(Started { wan, tasks, failure })
+        Ok(Arc::new(members))
     }
 
     fn members(self, own: Member, pools: Pools, tls: Option<net::tls::Tls>) -> Members {
@@ -245,13 +132,8 @@ impl Transport<'_> {
             search: Default::default(),
             kept: self.kept,
             port: Port::default(),
-            agents: self.agents,
-            liveness: Default::default(),
             tls,
-            signer: self.signer,
-            zones: Default::default(),
-            api: Default::default(),
-            host: Default::default(),
+            addresses: self.addresses,
             autopilot: self.autopilot,
             changing: Arc::default(),
         }
@@ -282,6 +164,44 @@ impl Transport<'_> {
             status: Status::Alive,
         }
     }
+}
+
+/// Opens the server port and gossip, if other servers may join this one, and starts the tasks that follow the members.
+/// `failed` gets the reason if this server must stop.
+pub(crate) fn open(
+    members: &Arc<Members>,
+    network: Network,
+    clones: Arc<Clones>,
+    answers: Arc<dyn Answer>,
+    reader: Arc<dyn CatalogReader>,
+    failed: watch::Sender<Option<FatalError>>,
+) -> Result<Vec<JoinHandle<()>>, StartError> {
+    let is_open = may_join(&members.kept, &network)?;
+
+    let stopping = stop_as_clone(Arc::clone(members), Arc::clone(&clones), failed.clone());
+    let mut tasks = vec![Task::fatal("clone-guard").may_finish().spawn(stopping)];
+
+    let secrets = secrets(&network.keys, &network.tls, &members.identity);
+    members.port.set(network.listener, secrets, network.connections, answers)?;
+    if is_open {
+        members.port.open()?;
+        members.gossip.iter().chain(&members.wan).for_each(Gossip::open);
+    } else if !network.join.is_empty() {
+        warn!("{CLOSED}");
+    }
+
+    let Some(gossip) = &members.gossip else { return Ok(tasks) };
+    if is_open {
+        tasks.extend(start_joining(members, gossip.clone(), network.join, failed));
+    }
+
+    let following = follow(Arc::clone(members), gossip.clone(), Arc::clone(&members.addresses));
+    tasks.extend([
+        Task::reported("clone-detection").may_finish().spawn(clones.follow_gossip(gossip.clone())),
+        Task::reported("exclusions").spawn(follow_exclusions(reader, gossip.clone())),
+        Task::fatal("members").may_finish().spawn(following),
+    ]);
+    Ok(tasks)
 }
 
 /// Starts two tasks: to join the configured nodes, and to search for the other members whenever contact with them is

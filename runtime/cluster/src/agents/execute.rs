@@ -21,8 +21,8 @@ use model::acl::{Kind, Secret};
 use model::{Author, Folded, Index, Origin, Owner, SessionId, Tenant, Timestamp};
 use prost::Message;
 use rutter_core::{
-    ApiResponse, Backup, Committed, Consistency, Credential, Denied, Membership, Proposal,
-    SaveRequest, ServerRef, WriteError,
+    ApiResponse, Backup, Committed, Consistency, Credential, Denied, Proposal, SaveRequest,
+    ServerRef, WriteError,
 };
 use std::sync::atomic::Ordering::Relaxed;
 use tracing::debug;
@@ -40,7 +40,7 @@ impl Agents {
         operation: Operation,
         failovers: Relayed,
     ) -> Result<Response, RpcFailure> {
-        let roster = &self.members.liveness.roster;
+        let roster = &self.liveness.roster;
         let _attending = match &operation {
             _ if sender.is_relayed || sender.is_server => None,
             Operation::Follow(follow) => roster.attend(&sender.peer, follow.vouched),
@@ -80,7 +80,7 @@ impl Agents {
             }
             Operation::KeepsAccess(backup) => self.keeps_access(backup).await,
             Operation::ListServers(()) => {
-                let servers = self.members.servers_at_leader(OWN).await?;
+                let servers = self.membership.servers_at_leader(OWN).await?;
                 let servers = servers.into_iter().map(Into::into).collect();
                 Ok(Response { servers, ..Response::default() })
             }
@@ -89,17 +89,17 @@ impl Agents {
             Operation::ReadZones(request) => self.read_zones(sender, request),
             Operation::DeliverSites(request) => self.deliver_sites(sender, request).await,
             Operation::ReadAutopilot(is_stale) => {
-                let (configuration, index) = self.members.autopilot(OWN, is_stale).await?;
+                let (configuration, index) = self.membership.autopilot(OWN, is_stale).await?;
                 let bytes = format::encode_autopilot(&configuration).into();
                 Ok(Response { index: index.0, bytes, ..Response::default() })
             }
             Operation::RemoveServer(server) => {
                 let server = Option::<ServerRef>::from(server).ok_or_else(RpcFailure::too_new)?;
-                self.members.remove_server(OWN, server).await?;
+                self.membership.remove_server(OWN, server).await?;
                 Ok(Response::default())
             }
             Operation::TransferLeadership(to) => {
-                self.members.transfer_leadership(OWN, to.into()).await?;
+                self.membership.transfer_leadership(OWN, to.into()).await?;
                 Ok(Response::default())
             }
         }
@@ -107,7 +107,7 @@ impl Agents {
 
     /// Responds with the findings of all servers, without the details that the sender's tokens may not read.
     async fn list_findings(&self, sender: &Sender) -> Response {
-        let mut findings = self.members.findings(OWN).await;
+        let mut findings = self.membership.findings(OWN).await;
 
         let view = self.access.reader.view();
         for finding in &mut findings {
@@ -130,7 +130,7 @@ impl Agents {
             return Err(WriteError::TooLarge { size: report.len(), limit: MAX_REPORT_BYTES }.into());
         }
 
-        self.members.agents.accept(&sender.name, decode(report));
+        self.findings.accept(&sender.name, decode(report));
         Ok(Response::default())
     }
 
@@ -182,7 +182,7 @@ impl Agents {
                 debug!(node = sender.name, error = failure.text, "feed request failed");
             })?;
 
-        let clock = &self.members.clock;
+        let clock = &self.clock;
         let clock_ms = Some(clock.time_of_day().0);
         let log_clock_ms = clock.is_known().then(|| clock.now().0);
         Ok(Response { pool: self.wan.version.load(Relaxed), clock_ms, log_clock_ms, ..changes })
@@ -205,7 +205,7 @@ impl Agents {
                     // operators, so this refusal is reported here.
                     if failure.denied().is_some() && entry.owner.is_source() {
                         let cause = writes::refusal_with_advice(&view, sender, &failure);
-                        self.members.agents.refused(sender, Activity::Write, &cause);
+                        self.findings.refused(sender, Activity::Write, &cause);
                     }
                     if entry.owner.as_agent().is_some() {
                         failure.text =
@@ -235,7 +235,7 @@ impl Agents {
         // A retry is exempt, because its first attempt may have been applied. So are writes that do not come from the
         // HTTP API, because the results of health checks must not be dropped.
         let is_limited = !is_repeated && entry.author.origin == Origin::Http;
-        if is_limited && self.members.api.get().is_some_and(|api| !api.admits_write()) {
+        if is_limited && self.api.get().is_some_and(|api| !api.admits_write()) {
             return Err(WriteError::Busy);
         }
 
@@ -247,7 +247,7 @@ impl Agents {
         }
 
         // An agent must not move the time of the log, at which tokens expire.
-        let latest = self.members.clock.now().max(Timestamp(view.time().0 + 1));
+        let latest = self.clock.now().max(Timestamp(view.time().0 + 1));
         entry.first_tried = Some(entry.first_tried.unwrap_or(entry.time).min(latest));
         self.writer.relay(entry, is_repeated).await
     }
@@ -276,7 +276,7 @@ impl Agents {
 
     /// Executes a request of the HTTP API. The rest of a long response is paged like a backup.
     async fn forward(&self, sender: &Sender, request: Forwarded) -> Result<Response, RpcFailure> {
-        let Some(api) = self.members.api.get() else {
+        let Some(api) = self.api.get() else {
             return Err(RpcFailure::new(Cause::Unavailable, "the server is starting"));
         };
 

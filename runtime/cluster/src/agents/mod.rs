@@ -19,7 +19,7 @@ mod enrolment;
 mod execute;
 mod feed;
 mod feeds;
-pub(crate) mod findings;
+mod findings;
 mod leases;
 mod log_state;
 mod pace;
@@ -33,8 +33,11 @@ mod turns;
 mod writes;
 pub(crate) mod zones;
 
+use crate::authority::Signer;
 use crate::backups::ServerBackups;
-use crate::members::Members;
+use crate::clock::Clock;
+use crate::federation::pool::ServerWan;
+use crate::liveness::Liveness;
 use crate::network::AgentHandler;
 use crate::port::is_removed;
 use crate::protocol::agents::{Cause, Follow, Operation, Request, Response, RpcFailure};
@@ -45,9 +48,9 @@ use catalog::View;
 use findings::Activity;
 use net::peers::Peer;
 use prost::Message;
-use rutter_core::{BoxFuture, CatalogAccess, Consistency, Denied};
+use rutter_core::{BoxFuture, CatalogAccess, Consistency, Denied, Membership, ServerApi};
 use sender::{Sender, is_shut_out};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, OnceLock};
 
 pub(crate) use feeds::Feeds;
 pub use feeds::bare::{BareFeed, BareFeeds};
@@ -59,11 +62,19 @@ pub(crate) struct Agents {
     pub writer: Arc<Writer>,
     /// Passes requests about leases to the leader.
     pub board: Arc<dyn crate::leases::BoardAccess>,
-    pub members: Arc<Members>,
+    pub clock: Arc<Clock>,
+    pub liveness: Arc<Liveness>,
+    /// Executes the requests of operators.
+    pub membership: Arc<dyn Membership>,
     pub feeds: Arc<Feeds>,
-    pub signer: Arc<crate::authority::Signer>,
+    pub findings: Arc<Findings>,
+    pub signer: Arc<Signer>,
     pub backups: Arc<ServerBackups>,
-    pub wan: Arc<crate::federation::pool::ServerWan>,
+    pub wan: Arc<ServerWan>,
+    /// The description of this server's DNS zones, once its catalog is complete.
+    pub zones: Mutex<Option<zones::ZoneOffer>>,
+    /// Executes the requests that agents pass on, once the HTTP API runs.
+    pub api: OnceLock<Arc<dyn ServerApi>>,
 }
 
 impl AgentHandler for Agents {
@@ -82,7 +93,7 @@ impl Agents {
 
         // The agent repeats a refused write with its new tokens. If that fails too, it is reported again.
         if let Some(Operation::Follow(Follow { configured: Some(_), .. })) = &request.operation {
-            self.members.agents.allowed(&sender, Activity::Write);
+            self.findings.allowed(&sender, Activity::Write);
         }
 
         let result = self.authorize_and_execute(&sender, request).await;
@@ -120,10 +131,10 @@ impl Agents {
 
         match result {
             Err(failure) if failure.denied().is_some() && !is_expected() => {
-                self.members.agents.refused(sender, activity, &failure.text);
+                self.findings.refused(sender, activity, &failure.text);
             }
             // A successful write withdraws nothing, because the agent's other writes may still be refused.
-            Ok(_) if activity != Activity::Write => self.members.agents.allowed(sender, activity),
+            Ok(_) if activity != Activity::Write => self.findings.allowed(sender, activity),
             _ => {}
         }
     }
@@ -151,7 +162,7 @@ impl Agents {
             && activity_of(&operation) != Some(Activity::Certificate)
         {
             if sender.certified().is_some() {
-                self.members.agents.refused(sender, Activity::Following, &fault);
+                self.findings.refused(sender, Activity::Following, &fault);
             }
             return Err(RpcFailure::new(Cause::Unavailable, fault));
         }

@@ -51,7 +51,7 @@ impl Agents {
         sender: &Sender,
         request: ZoneRequest,
     ) -> Result<Response, RpcFailure> {
-        let Some(offer) = lock(&self.members.zones).clone() else {
+        let Some(offer) = lock(&self.zones).clone() else {
             return Err(RpcFailure::new(Cause::Unavailable, "the server is still starting"));
         };
 

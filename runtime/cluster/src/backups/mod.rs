@@ -70,7 +70,7 @@ pub(crate) struct ServerBackups {
     reader: Arc<dyn CatalogReader>,
     consensus: Consensus,
     signer: Arc<Signer>,
-    pub recovery: RecoverySource,
+    recovery: RecoverySource,
     pub secret: SecretExchange,
     saves: Arc<Semaphore>,
     restorer: Restorer,

@@ -2,12 +2,12 @@
 //! agents still accept. It is encrypted together with the key of the root.
 
 use super::Archive;
+use crate::authority::AuthoritySetup;
 use crate::tags::datacenter;
 use gossip::{Gossip, Keyring, Status};
 use model::acl::Secret;
 use pki::Key;
 use serde_json::{Value, json};
-use std::sync::OnceLock;
 
 /// The most servers of other datacenters that a backup names. Reaching one of them is enough.
 const MAX_WAN_SERVERS: usize = 16;
@@ -88,39 +88,20 @@ impl Recovery {
 
 /// Where a running server finds its current [`Recovery`].
 pub(crate) struct RecoverySource {
-    datacenter: String,
-    domain: String,
-    keys: Option<gossip::Keys>,
-    primary: Option<String>,
-    wan: OnceLock<Gossip>,
-    retry_join_wan: Vec<String>,
+    pub setup: AuthoritySetup,
+    pub keys: Option<gossip::Keys>,
+    /// The WAN pool, whose servers a backup names.
+    pub wan: Option<Gossip>,
+    pub retry_join_wan: Vec<String>,
 }
 
 impl RecoverySource {
-    pub fn new(options: &crate::Options) -> RecoverySource {
-        let wan = options.network.as_ref().and_then(|network| network.wan.as_ref());
-
-        RecoverySource {
-            datacenter: options.authority.datacenter.clone(),
-            domain: options.authority.domain.clone(),
-            keys: options.network.as_ref().map(|network| network.keys.clone()),
-            primary: options.authority.primary.clone(),
-            wan: OnceLock::new(),
-            retry_join_wan: wan.map(|wan| wan.join.addresses.clone()).unwrap_or_default(),
-        }
-    }
-
-    /// Names the servers of this WAN pool in later backups.
-    pub fn follow_wan(&self, wan: &Gossip) {
-        self.wan.get_or_init(|| wan.clone());
-    }
-
     fn wan_servers(&self) -> Vec<String> {
-        let Some(wan) = self.wan.get() else { return Vec::new() };
+        let Some(wan) = &self.wan else { return Vec::new() };
 
         let mut others = wan.members().borrow().to_vec();
         others.retain(|member| {
-            member.status != Status::Left && datacenter(member) != self.datacenter
+            member.status != Status::Left && datacenter(member) != self.setup.datacenter
         });
         if others.is_empty() {
             // The first scheduled backup of a new datacenter can precede its first contact with the primary.
@@ -137,11 +118,11 @@ impl RecoverySource {
         let keys = Vec::from_iter(keyring.keys.iter().map(|key| hex::encode(key.bytes())));
 
         let note = json!({
-            "Datacenter": self.datacenter,
-            "Domain": self.domain,
+            "Datacenter": self.setup.datacenter,
+            "Domain": self.setup.domain,
             "GossipKeys": keys,
             "KeyringVersion": keyring.version,
-            "PrimaryDatacenter": self.primary,
+            "PrimaryDatacenter": self.setup.primary,
             "WanServers": self.wan_servers(),
         });
         note.to_string()

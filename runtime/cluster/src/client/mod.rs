@@ -55,7 +55,6 @@ pub(crate) mod zones;
 use crate::authority::Local;
 use crate::backups::restoring::Restorer;
 use crate::error::{FatalError, StartError};
-use crate::federation::learning::Learning;
 use crate::joining::{Pool, join};
 use crate::leader::own_node::{self, OwnNode};
 use crate::leases::Leases;
@@ -63,6 +62,7 @@ use crate::local_state::LocalState;
 use crate::machine::Published;
 use crate::network::OwnIdentity;
 use crate::network::secrets;
+use crate::options::DatacenterOptions;
 use crate::pool::follow_exclusions;
 use crate::tags::{add_failed_task, add_wrong_clock, with_standing};
 use cache::Cache;
@@ -104,7 +104,7 @@ pub struct Client {
     shared: Arc<ClientState>,
     members: Arc<ClientMembers>,
     certificates: Arc<Local>,
-    wan: Arc<Learning>,
+    wan: Arc<dyn OtherDatacenters>,
     saved: Option<Arc<Saved>>,
     surroundings: watch::Receiver<Surroundings>,
     /// The tags of its configuration.
@@ -140,12 +140,27 @@ struct ClientState {
     remote_datacenter: Option<String>,
 }
 
-/// Starts a client agent: loads the rows of its last run, joins the others, and follows a server.
-pub fn start_client(options: ClientOptions) -> BoxFuture<'static, Result<Client, StartError>> {
-    Box::pin(async move { assemble(options) })
+/// The other datacenters of a client agent. `federation` follows them with the parts of this module.
+pub(crate) trait OtherDatacenters: rutter_core::Wan + 'static {
+    /// Begins with the datacenters of the last run.
+    fn new(
+        options: DatacenterOptions,
+        node: &Node,
+        home: remote::Home,
+        kept: Arc<LocalState>,
+    ) -> Self
+    where
+        Self: Sized;
+
+    /// Keeps the list of datacenters up to date. Never returns.
+    fn run(self: Arc<Self>) -> BoxFuture<'static, ()>;
+
+    /// Stops following all of them.
+    fn stop(&self);
 }
 
-fn assemble(options: ClientOptions) -> Result<Client, StartError> {
+/// Builds all parts of a client agent, and starts their background tasks.
+pub(crate) fn assemble<D: OtherDatacenters>(options: ClientOptions) -> Result<Client, StartError> {
     let ClientOptions { data, node, acl, projections, gossip: network, .. } = options;
     let lock = data.as_deref().map(claim).transpose()?;
     let kept = Arc::new(LocalState::open(data.clone())?);
@@ -171,7 +186,8 @@ fn assemble(options: ClientOptions) -> Result<Client, StartError> {
     let access = access(&shared);
 
     let members = ClientMembers::open(gossip, &shared, Arc::clone(&kept), identity);
-    let wan = Learning::new(options.remotes, &shared.node, remote::Home(Arc::clone(&shared)), kept);
+    let home = remote::Home(Arc::clone(&shared));
+    let wan = Arc::new(D::new(options.remotes, &shared.node, home, kept));
 
     let (failed, failure) = watch::channel(None);
     let (changed, surroundings) = watch::channel(Surroundings::default());
@@ -318,7 +334,7 @@ impl Client {
 
     /// The other datacenters.
     pub fn wan(&self) -> Arc<dyn rutter_core::Wan> {
-        Arc::<Learning>::clone(&self.wan)
+        Arc::clone(&self.wan) as _
     }
 
     /// The certificate authority.
@@ -446,7 +462,7 @@ impl Client {
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
             self.tasks.iter().for_each(JoinHandle::abort);
-            self.wan.remotes.stop();
+            self.wan.stop();
             if let Some(saved) = &self.saved {
                 saved.finish(&self.shared).await;
             }

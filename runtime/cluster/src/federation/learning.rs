@@ -2,6 +2,7 @@
 //! version of the pool, and the agent requests the members when that version changes.
 
 use super::{Datacenters, order, own_servers};
+use crate::client::OtherDatacenters;
 use crate::client::remote::{Home, Way};
 use crate::coordinates::convert;
 use crate::local_state::LocalState;
@@ -25,19 +26,18 @@ const NO_VERSION: u64 = 2;
 
 /// The other datacenters of a client agent.
 pub(crate) struct Learning {
-    pub remotes: Datacenters,
-    pub home: Home,
+    remotes: Datacenters,
+    home: Home,
     kept: Arc<LocalState>,
 }
 
-impl Learning {
-    /// Begins with the datacenters of the last run.
-    pub fn new(
+impl OtherDatacenters for Learning {
+    fn new(
         options: crate::options::DatacenterOptions,
         node: &model::Node,
         home: Home,
         kept: Arc<LocalState>,
-    ) -> Arc<Learning> {
+    ) -> Learning {
         let remotes = Datacenters::new(options, node.clone(), Way::Through(home.clone()));
         let members = kept.wan_members();
         // Only other datacenters were saved, so none is excluded. Without coordinates they are
@@ -46,11 +46,21 @@ impl Learning {
 
         // A list from a server counts even if it is from an earlier run.
         remotes.set_known(!members.is_empty() || home.has_had_contact());
-        Arc::new(Learning { remotes, home, kept })
+        Learning { remotes, home, kept }
     }
 
+    fn run(self: Arc<Self>) -> BoxFuture<'static, ()> {
+        Box::pin(self.follow())
+    }
+
+    fn stop(&self) {
+        self.remotes.stop();
+    }
+}
+
+impl Learning {
     /// Follows the pool for ever.
-    pub async fn run(self: Arc<Self>) {
+    async fn follow(self: Arc<Self>) {
         let mut known = NO_VERSION;
 
         // Most clusters have one datacenter, and their agents need not ask.

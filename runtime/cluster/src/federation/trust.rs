@@ -8,6 +8,7 @@
 mod roots;
 mod tokens;
 
+use crate::authority::Signer;
 use crate::members::Members;
 use catalog::acl::Change;
 use catalog::{Command, Outcome, Reply, View, Watch};
@@ -58,6 +59,7 @@ fn not_written(cause: impl ToString) -> Failure {
 pub(crate) struct DatacenterTrust {
     pub access: CatalogAccess,
     pub members: Arc<Members>,
+    pub signer: Arc<Signer>,
     pub wan: Arc<dyn Wan>,
 }
 
@@ -129,7 +131,7 @@ impl DatacenterTrust {
             evaluate(reader, view, FETCH_LIMIT, |view| Ok(view.authority()?.cloned())).await?;
         let Some(their_authority) = their_authority else { return Ok(()) };
 
-        let setup = &self.members.signer.setup;
+        let setup = &self.signer.setup;
         self.write_peers(
             &own,
             &roots::learned(setup, our_authority, &remote.name, &their_authority),
@@ -174,7 +176,7 @@ impl DatacenterTrust {
         let Ok(Some(authority)) = view.authority() else { return Ok(()) };
 
         // The other datacenters learn of an exclusion together with the roots.
-        if self.members.signer.setup.primary.is_none() {
+        if self.signer.setup.primary.is_none() {
             self.write_peers(view, &roots::with_exclusions(authority, view)).await?;
         }
 
@@ -187,7 +189,7 @@ impl DatacenterTrust {
     /// Writes nothing if the authority has changed since this view. That change triggers the next round.
     async fn write_peers(&self, view: &View, peers: &[PeerAuthority]) -> Result<(), Failure> {
         if let Ok(Some(authority)) = view.authority() {
-            self.members.signer.put_peers_into(authority, peers).await.map_err(not_written)?;
+            self.signer.put_peers_into(authority, peers).await.map_err(not_written)?;
         }
         Ok(())
     }

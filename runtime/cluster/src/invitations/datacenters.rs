@@ -4,6 +4,7 @@
 
 use super::names::RESERVED_MINUTES;
 use super::{PresentServer, Provisions, present_servers, trust};
+use crate::authority::AuthoritySetup;
 use crate::members::Members;
 use crate::protocol::invitations::Granted;
 use crate::tags::datacenter;
@@ -81,8 +82,7 @@ pub(super) struct Federation {
 
 impl Federation {
     /// Fails if this server cannot invite datacenters.
-    pub fn of(members: &Members) -> Result<Federation, Obstacle> {
-        let setup = &members.signer.setup;
+    pub fn of(members: &Members, setup: &AuthoritySetup) -> Result<Federation, Obstacle> {
         if let Some(primary) = &setup.primary {
             return Err(Obstacle::NotPrimary(primary.clone()));
         }

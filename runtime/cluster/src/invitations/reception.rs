@@ -6,8 +6,8 @@ use super::datacenters::{self, Federation};
 use super::error::in_words;
 use super::names::{self, Obstacle};
 use super::throttle::{self, Throttle};
-use super::{Provisions, known_machines, present_servers};
-use crate::authority::remove_foreign_names;
+use super::{Host, Provisions, known_machines, present_servers};
+use crate::authority::{Signer, remove_foreign_names};
 use crate::leader::cleanup::INVITATION_DAYS;
 use crate::members::Members;
 use crate::protocol::authority::{Operation, Signing};
@@ -28,7 +28,7 @@ use net::tls::Connection;
 use rutter_core::{CatalogAccess, CertificateError, Consistency, Credential, Proposal};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -55,7 +55,10 @@ const INVITE_AGAIN: &str = "create a new one with `rutter invite` on a server";
 /// Receives invited machines.
 pub(crate) struct Reception {
     access: CatalogAccess,
-    members: Arc<Members>,
+    pub(super) members: Arc<Members>,
+    pub(super) signer: Arc<Signer>,
+    /// Supplies what invited machines need from this process, once it runs.
+    pub host: OnceLock<Arc<dyn Host>>,
     throttle: Mutex<Throttle>,
 }
 
@@ -67,8 +70,8 @@ struct Visit {
 }
 
 impl Reception {
-    pub fn new(access: CatalogAccess, members: Arc<Members>) -> Reception {
-        Reception { access, members, throttle: Mutex::default() }
+    pub fn new(access: CatalogAccess, members: Arc<Members>, signer: Arc<Signer>) -> Reception {
+        Reception { access, members, signer, host: OnceLock::new(), throttle: Mutex::default() }
     }
 
     /// Holds the one conversation that this connection allows.
@@ -171,7 +174,8 @@ impl Reception {
         is_retry: bool,
     ) -> Result<Granted, Refusal> {
         // Another server may have the WAN port that this server lacks.
-        let federation = Federation::of(&self.members).map_err(Refusal::temporary)?;
+        let federation =
+            Federation::of(&self.members, &self.signer.setup).map_err(Refusal::temporary)?;
         let name = admission.grant.datacenter.clone();
         federation.check_name(view, &name).map_err(Refusal::lasting)?;
         datacenters::check_reservation(view, &admission).map_err(Refusal::lasting)?;
@@ -182,7 +186,7 @@ impl Reception {
             self.commit(self.redemption(view, admission, &provisions, visit)?, visit).await?;
         }
         if let Some(peer) = peer {
-            self.members.signer.put_peers(&[peer]).await.map_err(Refusal::temporary)?;
+            self.signer.put_peers(&[peer]).await.map_err(Refusal::temporary)?;
             info!(datacenter = %name, "the certificate authority of a new datacenter is trusted");
         }
 
@@ -258,8 +262,7 @@ impl Reception {
         grant: &Grant,
         application: &Application,
     ) -> Result<Provisions, Refusal> {
-        let host =
-            self.members.host.get().ok_or_else(|| Refusal::temporary("the server is starting"))?;
+        let host = self.host.get().ok_or_else(|| Refusal::temporary("the server is starting"))?;
         // Another server may have what this one lacks.
         let provisions = host.provisions(grant.role).await.map_err(Refusal::temporary)?;
 
@@ -296,7 +299,7 @@ impl Reception {
         let mut signing =
             Signing { node: name, public_key, dns_names, addresses, ..Signing::default() };
 
-        let signer = &*self.members.signer;
+        let signer = &*self.signer;
         let signed = if role == InvitedRole::Server {
             crate::authority::Server::execute(signer, Credential::OWN, Operation::Sign(signing))
                 .await
@@ -335,7 +338,7 @@ impl Reception {
 
         let mint = Mint {
             datacenter: &provisions.datacenter,
-            home: self.members.signer.home_of_tokens(),
+            home: self.signer.home_of_tokens(),
             now: admission.created,
             random_id: &Uuid::new_v4,
         };
@@ -410,7 +413,7 @@ impl Reception {
             service_token: secret(TokenPurpose::Services),
             load_balancer_token: secret(TokenPurpose::LoadBalancer),
             backup_secret: provisions.backup_secret.map(|secret| secret.0.to_string()),
-            primary: self.members.signer.setup.primary.clone(),
+            primary: self.signer.setup.primary.clone(),
             wan_addresses: Vec::new(),
             peers,
         })

@@ -27,7 +27,7 @@ mod unknown;
 pub(crate) use state::SyncState;
 
 use crate::autopilot::Settings;
-use crate::liveness::Evidence;
+use crate::liveness::{Evidence, Liveness};
 use crate::member_rows::{PERIOD, ServerRow, liveness};
 use crate::members::Members;
 use catalog::{Command, IfCached, View};
@@ -100,6 +100,7 @@ impl MemberSync {
         own: ServerRow,
         acl: super::acl::AclSetup,
         members: &Members,
+        liveness: &Liveness,
         forgotten_after: Duration,
     ) -> MemberSync {
         MemberSync {
@@ -107,7 +108,7 @@ impl MemberSync {
             own,
             acl,
             members: members.watch(),
-            evidence: members.liveness.evidence.subscribe(),
+            evidence: liveness.evidence.subscribe(),
             log: Some(members.consensus.clone()),
             autopilot: Some(Arc::clone(&members.autopilot)),
             forgotten_after,

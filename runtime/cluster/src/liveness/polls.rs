@@ -1,9 +1,9 @@
 //! The leader's long polls for the rosters of all servers. A server that holds such a request thereby reports too.
 
+use super::Liveness;
 use super::roll_call::Rosters;
 use super::roster::POLL_LIMIT;
 use crate::log::all;
-use crate::members::Members;
 use crate::network::Kind;
 use crate::protocol::roster::{RosterList, RosterRequest};
 use crate::tags::{server_address, servers};
@@ -28,7 +28,7 @@ const TIMEOUT: Duration = POLL_LIMIT.saturating_add(Duration::from_secs(5));
 
 /// The requests of one term. Servers are named by their IDs in the log.
 pub(super) struct Polls {
-    members: Arc<Members>,
+    liveness: Arc<Liveness>,
     requests: FuturesUnordered<BoxFuture<'static, Polled>>,
     /// The servers that have a request.
     asked: BTreeSet<u64>,
@@ -41,9 +41,9 @@ struct Polled {
 }
 
 impl Polls {
-    pub fn new(members: Arc<Members>) -> Polls {
+    pub fn new(liveness: Arc<Liveness>) -> Polls {
         Polls {
-            members,
+            liveness,
             requests: FuturesUnordered::new(),
             asked: BTreeSet::new(),
             latest: BTreeMap::new(),
@@ -64,7 +64,7 @@ impl Polls {
             self.record(polled);
         }
 
-        let status = self.members.consensus.status();
+        let status = self.liveness.members.consensus.status();
         let living = living_servers(listed, status.cluster_id);
         let mut targets: BTreeMap<_, _> = all(&status).map(|it| (it.id, it.clone())).collect();
         for server in &living {
@@ -120,13 +120,13 @@ impl Polls {
         let latest = self.latest.get(&server.id);
         let known = latest.and_then(|result| result.as_ref().ok()).map_or(0, |list| list.version);
         let is_retry = latest.is_some_and(Result::is_err);
-        let members = Arc::clone(&self.members);
+        let liveness = Arc::clone(&self.liveness);
 
         self.requests.push(Box::pin(async move {
             if is_retry {
                 sleep(RETRY).await;
             }
-            Polled { server: server.id, result: poll(&members, server, known).await }
+            Polled { server: server.id, result: poll(&liveness, server, known).await }
         }));
     }
 }
@@ -140,9 +140,10 @@ fn living_servers(listed: &[Member], cluster: Option<u128>) -> Vec<Server> {
         .collect()
 }
 
-async fn poll(members: &Members, server: Server, known: u64) -> io::Result<RosterList> {
+async fn poll(liveness: &Liveness, server: Server, known: u64) -> io::Result<RosterList> {
+    let members = &liveness.members;
     if server.id == members.consensus.status().node_id {
-        return Ok(members.liveness.roster.list_after(known).await);
+        return Ok(liveness.roster.list_after(known).await);
     }
 
     let messenger = members.messenger.as_ref().ok_or(ErrorKind::NotConnected)?;

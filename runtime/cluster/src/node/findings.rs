@@ -3,6 +3,8 @@
 //! Each request makes a server test its connections to the other servers anew, so no finding
 //! outlives its cause.
 
+use super::membership::Operator;
+use crate::agents::Findings;
 use crate::findings::{
     LINK_TIMEOUT, kind_of, of_agent_clocks, of_agent_tasks, of_disks, of_gossip, of_own_parts,
     of_own_tasks,
@@ -26,21 +28,23 @@ const REPORT_TIMEOUT: Duration = Duration::from_secs(5);
 const SLOW_ROUND_TRIPS: usize = 3;
 
 /// The findings of this server, followed by those of the other servers that respond.
-pub(super) async fn of_all(members: &Members) -> Vec<Finding> {
+pub(super) async fn of_all(operator: &Operator) -> Vec<Finding> {
+    let Operator { members, agents, .. } = operator;
     let status = members.consensus.status();
     let others = all(&status).filter(|server| server.id != status.node_id).map(async |server| {
         let call = members.messenger.as_ref()?.call(server.clone(), Kind::Findings, Bytes::new());
         Some(decode(timeout(REPORT_TIMEOUT, call).await.ok()?.ok()?))
     });
 
-    let (mut own, others) = tokio::join!(of_this(members), join_all(others));
-    own.extend(members.agents.of_departures(&members.now()));
+    let (mut own, others) = tokio::join!(of_this(operator), join_all(others));
+    own.extend(agents.of_departures(&members.now()));
 
     own.into_iter().chain(others.into_iter().flatten().flatten()).collect()
 }
 
 /// What this server sees.
-pub(super) async fn of_this(members: &Members) -> Vec<Finding> {
+pub(super) async fn of_this(operator: &Operator) -> Vec<Finding> {
+    let Operator { members, liveness, agents, signer } = operator;
     let status = members.consensus.status();
     let own = members.own.name.as_str();
 
@@ -57,7 +61,7 @@ pub(super) async fn of_this(members: &Members) -> Vec<Finding> {
     let pools =
         Vec::from_iter(members.gossip.iter().chain(&members.wan).map(|it| of_gossip(it, own)));
     let (of_links, of_root, of_pools) =
-        tokio::join!(join_all(links), members.signer.finding(), join_all(pools));
+        tokio::join!(join_all(links), signer.finding(), join_all(pools));
     let mut findings: Vec<_> = of_links.into_iter().flatten().chain(of_root).collect();
     findings.extend(members.clock.findings(own, status.is_leader));
     findings.extend(status.slow_sync.map(|sync| of_slow_disk(own, sync)));
@@ -67,17 +71,17 @@ pub(super) async fn of_this(members: &Members) -> Vec<Finding> {
     }
 
     let listed = members.watch().borrow().clone();
-    findings.extend(members.agents.findings());
-    findings.extend(members.agents.of_own_tokens(own));
-    findings.extend(crate::liveness::findings(members));
+    findings.extend(agents.findings());
+    findings.extend(agents.of_own_tokens(own));
+    findings.extend(crate::liveness::findings(liveness));
     findings.extend(of_disks(&listed));
     findings.extend(of_agent_clocks(&listed));
     findings.extend(of_own_tasks(own));
     findings.extend(of_own_parts(own));
-    findings.extend(members.agents.reported());
+    findings.extend(agents.reported());
     findings.extend(of_agent_tasks(&listed));
 
-    findings.extend(of_tls(members));
+    findings.extend(of_tls(members, agents));
     findings.extend(members.clones.as_ref().and_then(|clones| clones.finding()));
     findings.extend(of_pools.into_iter().flatten());
     if members.consensus.leadership().borrow().leader.is_none() {
@@ -141,10 +145,10 @@ fn of_removal(own: &str) -> Finding {
 
 /// Reports a reachable server that uses ACLs without verifying the certificates of other servers.
 /// ACLs protect nothing from a machine that can pass for a server.
-fn of_tls(members: &Members) -> Option<Finding> {
+fn of_tls(members: &Members, agents: &Findings) -> Option<Finding> {
     let tls = members.tls.as_ref()?;
     let is_reachable = members.gossip.is_some() && !members.own.address.ip().is_loopback();
-    if !is_reachable || !members.agents.has_acls() || tls.verifies_servers() {
+    if !is_reachable || !agents.has_acls() || tls.verifies_servers() {
         return None;
     }
 

@@ -1,7 +1,10 @@
 //! The requests of operators about members and servers, from this node's API or from another server.
 
 use super::findings;
+use crate::agents::Findings;
+use crate::authority::Signer;
 use crate::health;
+use crate::liveness::Liveness;
 use crate::members::{Members, alone};
 use crate::network::{Handler, Kind};
 use crate::protocol::operator::{Request, encode};
@@ -22,15 +25,25 @@ use tracing::{info, warn};
 /// How long a server that leaves waits until the others have removed it.
 const LEAVE_LIMIT: Duration = Duration::from_secs(3);
 
-impl Membership for Members {
+/// Executes the requests of operators, and those that other servers send on their behalf.
+#[derive(Clone)]
+pub(super) struct Operator {
+    pub members: Arc<Members>,
+    pub liveness: Arc<Liveness>,
+    /// What this server has found about its agents.
+    pub agents: Arc<Findings>,
+    pub signer: Arc<Signer>,
+}
+
+impl Membership for Operator {
     fn members(&self) -> Vec<Member> {
-        self.now().iter().map(shown).collect()
+        self.members.now().iter().map(shown).collect()
     }
 
     fn join(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {
-            let Some(gossip) = &self.gossip else { return Err(alone()) };
-            if !self.kept.is_joinable() && self.port.is_closed() {
+            let Some(gossip) = &self.members.gossip else { return Err(alone()) };
+            if !self.members.kept.is_joinable() && self.members.port.is_closed() {
                 return Err(MembershipError::Refused(
                     "this server's data is from a version without clusters; run `rutter operator allow-join` first"
                         .to_owned(),
@@ -45,9 +58,9 @@ impl Membership for Members {
     }
 
     fn force_leave(&self, name: String, prune: bool) -> BoxFuture<'_, Result<(), MembershipError>> {
-        let is_known = match &self.gossip {
+        let is_known = match &self.members.gossip {
             Some(gossip) => gossip.force_leave(&name, prune),
-            None => self.own.name == name,
+            None => self.members.own.name == name,
         };
 
         let done = if is_known { Ok(()) } else { Err(MembershipError::NotFound(name)) };
@@ -56,12 +69,14 @@ impl Membership for Members {
 
     fn leave(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let Some(gossip) = &self.gossip else { return };
-            let status = self.consensus.status();
+            let Some(gossip) = &self.members.gossip else { return };
+            let status = self.members.consensus.status();
 
             tokio::join!(
                 gossip.leave(),
-                futures_util::future::OptionFuture::from(self.wan.as_ref().map(Gossip::leave))
+                futures_util::future::OptionFuture::from(
+                    self.members.wan.as_ref().map(Gossip::leave)
+                )
             );
 
             let is_alone = status.voters.iter().all(|voter| voter.id == status.node_id);
@@ -70,7 +85,7 @@ impl Membership for Members {
             }
 
             let removed =
-                timeout(LEAVE_LIMIT, self.at_leader(&Request::Leave(status.node_id))).await;
+                timeout(LEAVE_LIMIT, self.members.at_leader(&Request::Leave(status.node_id))).await;
             match removed {
                 Ok(Ok(())) => info!("left the cluster"),
                 Ok(Err(error)) => warn!(%error, "the other servers keep this one in their log"),
@@ -80,14 +95,14 @@ impl Membership for Members {
     }
 
     fn servers(&self) -> Vec<LogServer> {
-        self.list(&self.consensus.status())
+        self.members.list(&self.members.consensus.status())
     }
 
     fn servers_at_leader(
         &self,
         _: Credential,
     ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
-        Box::pin(health::examine(self))
+        Box::pin(health::examine(&self.members))
     }
 
     fn findings(&self, _: Credential) -> BoxFuture<'_, Vec<Finding>> {
@@ -99,7 +114,7 @@ impl Membership for Members {
         _: Credential,
         is_stale: bool,
     ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
-        Box::pin(self.autopilot.read(is_stale))
+        Box::pin(self.members.autopilot.read(is_stale))
     }
 
     fn remove_server(
@@ -108,8 +123,8 @@ impl Membership for Members {
         server: ServerRef,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {
-            let id = self.find(&server)?;
-            self.at_leader(&Request::Remove(id)).await
+            let id = self.members.find(&server)?;
+            self.members.at_leader(&Request::Remove(id)).await
         })
     }
 
@@ -119,20 +134,20 @@ impl Membership for Members {
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {
-            let to = to.map(|server| self.find(&server)).transpose()?;
-            self.at_leader(&Request::Transfer(to)).await
+            let to = to.map(|server| self.members.find(&server)).transpose()?;
+            self.members.at_leader(&Request::Transfer(to)).await
         })
     }
 
     fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>> {
         Box::pin(async move {
-            let Some(gossip) = &self.gossip else { return Err(alone()) };
+            let Some(gossip) = &self.members.gossip else { return Err(alone()) };
             let refused = |error: std::io::Error| MembershipError::Refused(error.to_string());
 
-            self.kept.allow_joining().map_err(refused)?;
+            self.members.kept.allow_joining().map_err(refused)?;
             gossip.open();
-            self.wan.iter().for_each(Gossip::open);
-            self.port.open().map_err(refused)?;
+            self.members.wan.iter().for_each(Gossip::open);
+            self.members.port.open().map_err(refused)?;
 
             info!("other servers may join this one");
             Ok(())
@@ -140,25 +155,22 @@ impl Membership for Members {
     }
 }
 
-/// Handles the requests of other servers.
-pub(crate) struct Operator(pub Arc<Members>);
-
 impl Handler for Operator {
     fn answer(&self, kind: Kind, request: Bytes) -> BoxFuture<'static, Bytes> {
-        let members = Arc::clone(&self.0);
+        let this = self.clone();
         Box::pin(async move {
             if kind == Kind::Findings {
-                return crate::protocol::findings::encode(findings::of_this(&members).await);
+                return crate::protocol::findings::encode(findings::of_this(&this).await);
             }
             if kind == Kind::Followers {
-                return crate::liveness::answer(&members, request).await;
+                return crate::liveness::answer(&this.liveness, request).await;
             }
             // What remains is `Kind::Operate`: either a query for this server's state, or a change of the servers.
-            if let Some(state) = health::answer(&members, &request) {
+            if let Some(state) = health::answer(&this.members, &request) {
                 return state;
             }
 
-            encode(execute_change(&members, &request).await)
+            encode(execute_change(&this.members, &request).await)
         })
     }
 }

@@ -1,13 +1,11 @@
 //! A running server, as the rest of the program sees it.
 
+use super::rooms::Rooms;
 use super::sizes::Sizes;
 use crate::access::Core;
-use crate::agents::Feeds;
 use crate::agents::zones::ZoneOffer;
-use crate::authority::{Local, Signer};
-use crate::backups::ServerBackups;
 use crate::error::FatalError;
-use crate::federation::pool::ServerWan;
+use crate::invitations::{Host, Inviter};
 use crate::leader::damping::Damping;
 use crate::leader::{Duties, own_node};
 use crate::member_counts::MemberCounts;
@@ -30,11 +28,7 @@ pub struct Cluster {
     pub(super) damping: Damping,
     pub(super) core: Core,
     pub(super) members: Arc<Members>,
-    pub(super) feeds: Arc<Feeds>,
-    pub(super) certificates: Arc<Local>,
-    pub(super) wan: Arc<ServerWan>,
-    pub(super) signer: Arc<Signer>,
-    pub(super) backups: Arc<ServerBackups>,
+    pub(super) rooms: Rooms,
     /// Receives the reason if this server must stop: it could not join the configured nodes, or it is a clone.
     pub(super) failure: watch::Receiver<Option<FatalError>>,
     pub(super) tasks: Arc<Vec<JoinHandle<()>>>,
@@ -59,12 +53,12 @@ impl Cluster {
 
     /// The other datacenters.
     pub fn wan(&self) -> Arc<dyn rutter_core::Wan> {
-        Arc::clone(&self.wan) as _
+        Arc::clone(&self.rooms.wan) as _
     }
 
     /// The certificate authority.
     pub fn certificates(&self) -> Arc<dyn rutter_core::Certificates> {
-        Arc::<Local>::clone(&self.certificates)
+        Arc::clone(&self.rooms.certificates) as _
     }
 
     /// The certificates for this server's load balancer.
@@ -74,38 +68,38 @@ impl Cluster {
 
     /// The members of the datacenter and the servers of the log.
     pub fn membership(&self) -> Arc<dyn Membership> {
-        Arc::clone(&self.members) as Arc<dyn Membership>
+        Arc::clone(&self.rooms.operator) as Arc<dyn Membership>
     }
 
     /// Saves and restores the catalog.
     pub fn backups(&self) -> Arc<dyn Backups> {
-        Arc::clone(&self.backups) as Arc<dyn Backups>
+        Arc::clone(&self.rooms.backups) as Arc<dyn Backups>
     }
 
     /// Records that this server's scheduled backups use the secret in this file, so that a replacement of the recovery
     /// secret can say so. Only the first call has an effect.
     pub fn note_secret_file(&self, file: &std::path::Path) {
-        self.backups.secret.scheduled_with.get_or_init(|| file.display().to_string());
+        self.rooms.backups.secret.scheduled_with.get_or_init(|| file.display().to_string());
     }
 
     /// Sets the API that executes the HTTP requests that client agents forward. Only the first call has an effect.
     pub fn serve_api(&self, api: Arc<dyn rutter_core::ServerApi>) {
-        self.members.api.get_or_init(|| api);
+        self.rooms.agents.api.get_or_init(|| api);
     }
 
     /// Sets the description of this server's DNS zones that client agents get from now on.
     pub fn offer_zones(&self, offer: ZoneOffer) {
-        *algorithms::sync::lock(&self.members.zones) = Some(offer);
+        *algorithms::sync::lock(&self.rooms.agents.zones) = Some(offer);
     }
 
     /// Admits invited machines from now on. Only the first call has an effect.
-    pub fn serve_invitations(&self, host: Arc<dyn crate::invitations::Host>) {
-        self.members.host.get_or_init(|| host);
+    pub fn serve_invitations(&self, host: Arc<dyn Host>) {
+        self.rooms.reception.host.get_or_init(|| host);
     }
 
     /// Drafts this server's invitations.
-    pub fn inviter(&self) -> crate::invitations::Inviter {
-        crate::invitations::Inviter(Arc::clone(&self.members))
+    pub fn inviter(&self) -> Inviter {
+        Inviter(Arc::clone(&self.rooms.reception))
     }
 
     /// Trusts the CAs of other datacenters, and creates this datacenter's CA if there is none.
@@ -113,12 +107,12 @@ impl Cluster {
         &self,
         peers: &[model::authority::PeerAuthority],
     ) -> Result<(), rutter_core::CertificateError> {
-        self.signer.put_peers(peers).await
+        self.rooms.signer.put_peers(peers).await
     }
 
     /// The value of [`model::acl::Token::home`] for the tokens of this datacenter's machines.
     pub fn home_of_tokens(&self) -> &str {
-        self.signer.home_of_tokens()
+        self.rooms.signer.home_of_tokens()
     }
 
     /// This node's gossip; `None` if it has no port for it.
@@ -150,13 +144,13 @@ impl Cluster {
     pub fn register(&self, registry: &mut Registry) {
         let published = Arc::clone(&self.core.published);
         let consensus = self.consensus.clone();
-        let feeds = Arc::clone(&self.feeds);
+        let feeds = Arc::clone(&self.rooms.agents.feeds);
         let sizes = Sizes { published, consensus, feeds };
         self.core.metrics.register(registry, sizes);
 
         self.damping.register(registry);
         registry.register_collector(Box::new(crate::margins::Overdue::new(self.consensus.clone())));
-        self.certificates.register(registry, Some(Arc::clone(&self.signer)));
+        self.rooms.certificates.register(registry, Some(Arc::clone(&self.rooms.signer)));
         registry.register_collector(Box::new(MemberCounts(Arc::clone(&self.members))));
     }
 
@@ -184,7 +178,7 @@ impl Cluster {
         Box::pin(async move {
             self.duties.stop().await;
             self.tasks.iter().for_each(JoinHandle::abort);
-            self.wan.remotes.stop();
+            self.rooms.wan.remotes.stop();
 
             self.consensus.shutdown().await;
             self.members.shutdown().await;

@@ -1,25 +1,24 @@
-//! Starts a server of the catalog.
+//! Starts a server or a client agent.
 //!
 //! Unlike `Core`, which also runs in the simulation tests, this needs real sockets and tokio's timers: gossip, the port
 //! for other servers (`transport`), and the duties, which are the leader's background tasks.
 
 use super::options::Options;
+use super::rooms::{Rooms, Setup};
 use super::server::Cluster;
 use crate::access::{Connected, Core};
 use crate::addresses::{Addresses, Located};
-use crate::agents::{Feeds, Findings};
-use crate::authority::{AuthoritySetup, Signer};
 use crate::autopilot::Settings;
-use crate::backups::{RecoverySource, SecretExchange, ServerBackups};
+use crate::client::{self, Client, ClientOptions};
 use crate::clock::Clock;
 use crate::clock::comparison::Comparison;
 use crate::clones::Clones;
 use crate::error::StartError;
-use crate::federation::pool::ServerWan;
-use crate::federation::trust::DatacenterTrust;
+use crate::federation::learning::Learning;
 use crate::leader::damping::Damping;
 use crate::leader::member_sync::MemberSync;
 use crate::leader::{Duties, own_node, room};
+use crate::liveness::{self, Liveness};
 use crate::local_state::LocalState;
 use crate::log::established_cluster;
 use crate::machine::Published;
@@ -28,7 +27,7 @@ use crate::network::{Direct, LogTransport, Messenger, OwnIdentity, secrets};
 use crate::options::{Expect, Network};
 use crate::peers_file;
 use crate::protocol::servers::Claim;
-use crate::transport::{Started, Transport};
+use crate::transport::{self, Transport};
 use catalog::format;
 use consensus::{Consensus, Limits, Origin, Timing};
 use net::peers::{Identity, Peers};
@@ -43,6 +42,11 @@ use uuid::Uuid;
 /// Starts a server: loads the snapshot, replays the log, joins the others, and takes up the leader's duties.
 pub fn start(options: Options) -> BoxFuture<'static, Result<Cluster, StartError>> {
     Box::pin(assemble(options))
+}
+
+/// Starts a client agent: loads the rows of its last run, joins the others, and follows a server.
+pub fn start_client(options: ClientOptions) -> BoxFuture<'static, Result<Client, StartError>> {
+    Box::pin(async move { client::assemble::<Learning>(options) })
 }
 
 /// The log after its replay, and what it needs to reach other servers.
@@ -151,9 +155,7 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let opened = open_log(&mut options).await?;
     let clones = opened.look_for_original(&options).await?;
     let Opened { consensus, core, kept, addresses, messenger, identity } = opened;
-    let recovery = RecoverySource::new(&options);
-    let Options { authority, data, server, acl_setup, format, limits, network, .. } = options;
-    let secrets = SecretsSetup { authority, data, recovery };
+    let Options { authority, data, server, acl_setup, format, limits, mut network, .. } = options;
 
     // The comparison of this server's clock with the other servers' clocks must exist before anything can append an
     // entry.
@@ -163,99 +165,69 @@ async fn assemble(mut options: Options) -> Result<Cluster, StartError> {
     let connected =
         core.connect(consensus.clone(), messenger.clone(), limits.max_entry_bytes, node);
     let access = connected.access.clone();
-    let autopilot = autopilot_settings(network.as_ref(), &access);
     let gossip_timing = network.as_ref().map(|network| network.timing.clone()).unwrap_or_default();
-
-    let Keepers { signer, backups } =
-        Keepers::new(secrets, &access, &core, &consensus, messenger.as_ref());
-    let certificates = signer.local(server.node.name.to_string());
-    let feeds = Arc::new(Feeds::new(Arc::clone(&access.reader), consensus.clone()));
+    let wan_join = network.as_ref().and_then(|network| Some(network.wan.as_ref()?.join.clone()));
 
     let transport = Transport {
-        agents: Findings::new(Arc::clone(&core.published), Arc::clone(&feeds)),
-        signer: Arc::clone(&signer),
         consensus: &consensus,
         server: &server,
         messenger,
         identity,
         clock: core.clock(),
-        clones,
+        clones: clones.clone(),
         kept,
         addresses,
-        autopilot,
+        autopilot: autopilot_settings(network.as_ref(), &access),
         format,
-        backups: Arc::clone(&backups),
     };
-
-    let Started { wan, mut tasks, failure } = transport.start(network, &connected, &feeds)?;
-    let members = Arc::clone(&wan.members);
+    let members = transport.start(network.as_mut())?;
+    let liveness = Arc::new(Liveness::new(Arc::clone(&members)));
     connected.leading.format.follow(consensus.clone(), members.watch(), format);
+
+    let setup = Setup {
+        authority,
+        data,
+        node: &server.node,
+        network: network.as_ref(),
+        wan_join: wan_join.as_ref(),
+    };
+    let rooms = Rooms::new(setup, &core, &connected, &members, &liveness);
+
+    let (failed, failure) = watch::channel(None);
+    let mut tasks = Vec::new();
+    if let Some((network, clones)) = network.zip(clones) {
+        let answers = Arc::new(rooms.answers(&connected, &members, Arc::clone(&clones)));
+        let reader = Arc::clone(&access.reader);
+        tasks.extend(transport::open(&members, network, clones, answers, reader, failed.clone())?);
+        tasks.extend(rooms.wan.start(wan_join, failed));
+    }
+
     let comparing = Task::reported("clock-comparison").may_finish();
     tasks.extend(comparison.map(|comparison| comparing.spawn(comparison.run())));
-    tasks.extend(start_upkeep(&core, &wan, &feeds, &backups));
-    let surroundings = follow_nodes(&members, &access, &server.node, &mut tasks);
+    tasks.extend(rooms.start_upkeep());
+    tasks.extend(follow_log(&core, &members));
+    let surroundings = follow_nodes(&members, &liveness, &access, &server.node, &mut tasks);
 
-    let member_sync = MemberSync::new(server, acl_setup, &members, gossip_timing.remember);
+    let member_sync =
+        MemberSync::new(server, acl_setup, &members, &liveness, gossip_timing.remember);
     let own_node = member_sync.own_node.clone();
     let damping = Damping::new(options.damping);
-    let duties = start_duties(&connected, &members, member_sync, damping.clone());
+    let duties = Arc::new(start_duties(&connected, &members, member_sync, damping.clone()));
 
+    let tasks = Arc::new(tasks);
     Ok(Cluster {
-        own_node,
-        surroundings,
-        wan,
-        certificates,
-        signer,
         consensus,
         access,
-        duties: Arc::new(duties),
+        duties,
+        own_node,
+        surroundings,
         damping,
         core,
         members,
-        feeds,
-        backups,
+        rooms,
         failure,
-        tasks: Arc::new(tasks),
+        tasks,
     })
-}
-
-/// Where a server finds the root's key and the recovery secret.
-struct SecretsSetup {
-    authority: AuthoritySetup,
-    data: Option<std::path::PathBuf>,
-    recovery: RecoverySource,
-}
-
-/// The parts that hold the secrets which are not in the log, and that exchange them with the other servers.
-struct Keepers {
-    signer: Arc<Signer>,
-    backups: Arc<ServerBackups>,
-}
-
-impl Keepers {
-    fn new(
-        SecretsSetup { authority, data, recovery }: SecretsSetup,
-        access: &CatalogAccess,
-        core: &Core,
-        consensus: &Consensus,
-        messenger: Option<&Arc<dyn Messenger>>,
-    ) -> Keepers {
-        let reader = Arc::clone(&access.reader);
-        let secret =
-            SecretExchange::new(data.clone(), reader, consensus.clone(), messenger.cloned());
-        let signer = Signer::new(
-            authority,
-            data,
-            access.clone(),
-            core.clock(),
-            consensus.clone(),
-            messenger.cloned(),
-        );
-        let backups =
-            ServerBackups::new(access, consensus.clone(), Arc::clone(&signer), recovery, secret);
-
-        Keepers { signer, backups: Arc::new(backups) }
-    }
 }
 
 fn start_duties(
@@ -275,48 +247,21 @@ fn start_duties(
     )
 }
 
-/// Starts the tasks that serve client agents, maintain the certificate authority and the recovery secret, record when
-/// this server has caught up, count elections, and exchange roots with other datacenters.
-fn start_upkeep(
-    core: &Core,
-    wan: &Arc<ServerWan>,
-    feeds: &Arc<Feeds>,
-    backups: &ServerBackups,
-) -> [JoinHandle<()>; 7] {
-    let members = &wan.members;
+/// Starts the tasks that record when this server has caught up, and count elections.
+fn follow_log(core: &Core, members: &Arc<Members>) -> [JoinHandle<()>; 2] {
+    let catching_up = end_recovery(Arc::clone(members), Arc::clone(&core.published));
+    let counting = core.metrics.clone().count_leaders(members.consensus.leadership());
 
     [
-        Task::reported("feed-expiry").spawn(Arc::clone(feeds).forget_idle()),
-        Task::fatal("feed-dispatcher").spawn(Arc::clone(feeds).dispatch()),
-        Task::reported("certificate-authority").spawn(Arc::clone(&members.signer).maintain()),
-        Task::reported("recovery-secret").spawn(backups.secret.clone().maintain()),
-        Task::fatal("catching-up")
-            .may_finish()
-            .spawn(end_recovery(Arc::clone(members), Arc::clone(&core.published))),
-        Task::reported("leader-metrics")
-            .may_finish()
-            .spawn(core.metrics.clone().count_leaders(members.consensus.leadership())),
-        start_datacenter_trust(wan, backups),
+        Task::fatal("catching-up").may_finish().spawn(catching_up),
+        Task::reported("leader-metrics").may_finish().spawn(counting),
     ]
-}
-
-/// Starts what datacenters that are joined by invitation need.
-fn start_datacenter_trust(wan: &Arc<ServerWan>, backups: &ServerBackups) -> JoinHandle<()> {
-    if let Some(pool) = &wan.members.wan {
-        backups.recovery.follow_wan(pool);
-    }
-
-    let trust = DatacenterTrust {
-        access: wan.access.clone(),
-        members: Arc::clone(&wan.members),
-        wan: Arc::<ServerWan>::clone(wan),
-    };
-    Task::reported("datacenter-trust").spawn(trust.run())
 }
 
 /// Starts the tasks that watch this node, its disk and the client agents. Returns what the node's own agent depends on.
 fn follow_nodes(
     members: &Arc<Members>,
+    liveness: &Arc<Liveness>,
     access: &CatalogAccess,
     own: &model::Node,
     tasks: &mut Vec<JoinHandle<()>>,
@@ -332,7 +277,7 @@ fn follow_nodes(
     tasks.push(
         Task::fatal("liveness")
             .may_finish()
-            .spawn(crate::liveness::follow(Arc::clone(members), reader())),
+            .spawn(liveness::follow(Arc::clone(liveness), reader())),
     );
     tasks.push(
         Task::reported("failed-members")

@@ -1,31 +1,47 @@
 //! Connects consensus and catalog: writes, reads, notifications, and the leader's duties.
 //!
+//! The crate has three layers: the core, the *rooms* that are built on it, and `node/`, which assembles a server or a
+//! client agent from both. Imports point down only, and the top-level modules form no cycle. `tests/it/rooms.rs` checks that.
+//!
+//! # The rooms
+//!
+//! Each may import the core and the rooms before it.
+//!
+//! | room | holds |
+//! |---|---|
+//! | `authority/` | the certificate authority |
+//! | `invitations/` | how a new machine gets its keys and tokens |
+//! | `backups/` | saving and restoring the catalog, and the recovery secret |
+//! | `client/` | a client agent |
+//! | `federation/` | other datacenters, which a node follows with the parts of a client agent |
+//! | `agents/` | what a server does for client agents, whose requests reach into the other rooms |
+//!
+//! # The core
+//!
 //! | to find | look in |
 //! |---|---|
 //! | how a committed batch becomes a view, and the order of notifications | `machine` |
-//! | the messages between nodes | `protocol` |
+//! | the messages between nodes; how gossip and the server port are opened | `protocol`; `transport`, `port` |
 //! | how a write becomes an entry, and what is retried | `writer` |
 //! | how a read gets an up-to-date view | `reader` |
 //! | what happens to a request if another server leads | `forward/` |
+//! | how these parts become a server's `CatalogAccess` | `access` |
 //! | how a cluster is created, and how nodes are joined | `bootstrap`, `joining` |
-//! | the members of the datacenter and the servers of the log, for operators | `membership` |
+//! | the members of the datacenter and the servers of the log; their rows in the catalog | `members`; `member_rows` |
 //! | what a server does with the members: as the leader, and otherwise | `leader/servers`, `leader/member_sync`; `following` |
 //! | how a restarted server knows the members that have failed | `recall` |
 //! | the configuration of autopilot, and the health of servers | `autopilot`, `health` |
-//! | two servers with one identity; faults between nodes, for operators | `clones`; `findings` |
+//! | two servers with one identity; faults that gossip has noticed | `clones`; `findings` |
 //! | which nodes report to a server; tokens that expire | `liveness`; `tokens_in_use` |
 //! | why the leader hands over when its disk is full | `leader/room` |
 //! | the time of day and the log's time | `clock` |
 //! | events, keys, and when a node writes its coordinate | `pool`, `coordinates` |
-//! | a client agent, and what a server does for it | `client/`; `agents/` |
-//! | backups; recovery from a lost majority | `backups/`; `peers_file` |
+//! | recovery from a lost majority | `peers_file` |
 //! | servers of different versions | `formats` |
-//! | the certificate authority | `authority/` |
-//! | how a new machine gets its keys and tokens | `invitations/` |
-//! | other datacenters | `federation/`; `federation/trust` for their roots and tokens |
 //! | metrics | `metrics`, `member_counts`, `margins` |
 //! | on which node a source or the writer of a sink runs | `leases` |
-//! | sessions' expiry, tombstones, the servers' own rows | `leader/`, one file each |
+//! | when sessions expire | `session_timers` |
+//! | tombstones, the servers' own rows, and the leader's other duties | `leader/`, one file each |
 //!
 //! Decisions 0001, 0004, 0006, 0022, 0026, 0037, 0038.
 

@@ -1,5 +1,6 @@
 //! Tests complete servers of the catalog, in memory and on disk.
 
+mod rooms;
 mod several;
 
 use catalog::{Acl, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outcome, Touched, View};

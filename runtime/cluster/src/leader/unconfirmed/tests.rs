@@ -7,12 +7,14 @@ use crate::clock::Clock;
 use crate::leases::board::{Board, Moment};
 use crate::member_rows::ServerRow;
 use crate::protocol::leases::{Operation, Renewal};
+use crate::tags::with_standing;
+use catalog::why::LIVENESS;
 use catalog::{Acl, Command, Health, NodeKey, TakeLease, Tenure};
 use consensus::Leadership;
 use doubles::FakeCatalog;
 use gossip::{Member, Status};
 use model::{Author, Instance, Mesos, Node, NodeId, Tenant, Timestamp};
-use rutter_core::{CatalogReader, JobStatus, Proposal};
+use rutter_core::{CatalogReader, JobStatus, Proposal, Standing};
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -102,9 +104,15 @@ impl World {
         self.catalog.write_as(Owner::source(kind, "main"), commands);
     }
 
+    /// Lists the worker with this status. Its agent has already corrected its rows after any failure.
     fn gossip(&self, machine: u128, status: Status) {
+        let view = self.catalog.view();
+        let liveness = NodeKey::new(Tenant::DEFAULT, &WORKER.into()).check(&LIVENESS.into());
+        let vouched = view.check(&liveness).unwrap().map(|row| row.modified);
+
         let id = NodeId::from_u128(machine).to_string();
         let tags = [("role".to_owned(), "node".to_owned()), ("id".to_owned(), id)].into();
+        let tags = with_standing(&tags, &Standing { vouched, ..Standing::default() });
         let address = "10.0.0.2:8301".parse().unwrap();
 
         let worker = Member { name: WORKER.into(), id: machine, address, tags, status };

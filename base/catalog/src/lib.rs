@@ -34,7 +34,6 @@ mod entry;
 pub mod format;
 mod interest;
 mod keys;
-pub mod legacy;
 pub mod mesh;
 pub mod min_healthy;
 mod past;
@@ -63,6 +62,7 @@ pub use apply::{Applied, apply, replay};
 pub use entry::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Reply, TakeLease,
 };
+pub use format::legacy;
 pub use interest::{Holdings, IfCached, Interest, Interests, NotCached};
 pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 pub use past::{PastView, ValueDigest, Window};

@@ -16,6 +16,7 @@ mod digest;
 mod entry;
 mod error;
 mod frame;
+pub mod legacy;
 mod lowest;
 mod mesos;
 mod queries;

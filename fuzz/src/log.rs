@@ -5,7 +5,6 @@ use catalog::format::{
     FORMAT, decode_check, decode_entry, decode_instance, decode_outcome, encode_check,
     encode_entry, encode_instance, encode_outcome, read_snapshot, write_snapshot,
 };
-use catalog::legacy::{self, Encoding};
 use catalog::{Acl, Entry, State, View};
 use std::sync::LazyLock;
 
@@ -17,7 +16,6 @@ pub fn entry(bytes: &[u8]) {
     match choice % 4 {
         0 => {
             if let Ok(entry) = decode_entry(bytes) {
-                let entry = as_appended(entry);
                 entry_survives(&entry);
                 // Applied or rejected: no entry of a log may end a server.
                 let applied = world::write(&VIEW, entry);
@@ -43,16 +41,6 @@ pub fn entry(bytes: &[u8]) {
             }
         }
     }
-}
-
-/// The entry as a leader appends it. Arbitrary bytes can have a fact that contradicts the texts of its check, which no node
-/// writes and the old encoding cannot carry.
-pub fn as_appended(mut entry: Entry) -> Entry {
-    let is_typed = entry.encoding == Encoding::Typed;
-
-    legacy::choose_encoding(&mut entry, || false);
-    legacy::choose_encoding(&mut entry, || is_typed);
-    entry
 }
 
 fn outcomes_survive(outcomes: &[catalog::Outcome]) {

@@ -53,11 +53,12 @@ fn check(json: &json::Json) -> Option<Vec<Command>> {
     Some(vec![Command::PutCheck(Box::new(check))])
 }
 
-fn execute(commands: Vec<Command>) {
+fn execute(mut commands: Vec<Command>) {
+    commands.iter_mut().for_each(catalog::format::normalize);
+
     let names: Vec<String> = commands.iter().filter_map(name_of).collect();
     let repeatable = is_repeatable(&commands);
     let entry = catalog::Entry { author: Author::default(), ..entry(commands) };
-    let entry = log::as_appended(entry);
     log::entry_survives(&entry);
     let first = world::write(&VIEW, entry.clone());
     if let [Outcome::Done(_)] = first.outcomes[..] {

@@ -1,7 +1,6 @@
 //! Applies log entries: a pure function from a view and a batch of entries to the next view.
 
 use crate::entry::{Claim, Command, Entry, Outcome, Reply};
-use crate::legacy::Encoding;
 use crate::state::{State, Tx};
 use crate::tables::Before;
 use crate::tables::config_entries::ConfigEntries;
@@ -58,9 +57,6 @@ fn apply_one(state: &mut State, position: Index, entry: Entry, touched: &mut Tou
     state.time = time;
     state.requests.forget(time);
     state.restores.forget(time);
-    if entry.encoding == Encoding::Typed {
-        state.encoding = Encoding::Typed;
-    }
 
     // A retry gets the outcome of the first attempt. `tables::requests` explains why it is never applied twice.
     if let Some(outcome) = entry.request.and_then(|request| state.requests.outcome(&request)) {

@@ -15,7 +15,7 @@ pub mod succession;
 pub use selection::{Ids, Scope, Selection};
 
 use crate::assessment::CheckRole;
-use crate::{View, legacy};
+use crate::{View, fact_texts};
 use model::{Check, CheckId, Fact, Instance, InstanceId, Row, Status, Tenant, Text, Timestamp};
 use std::sync::Arc;
 
@@ -29,7 +29,7 @@ pub fn check_id(instance: &InstanceId) -> CheckId {
 
 /// The check that drains an instance, to be written with the HTTP API as its owner. Its output is the reason.
 pub fn check(instance: &Instance, reason: &str, since: Timestamp) -> Check {
-    let check = Check {
+    let mut check = Check {
         node: instance.node.clone(),
         id: check_id(&instance.id),
         name: Text::new("Draining"),
@@ -39,7 +39,8 @@ pub fn check(instance: &Instance, reason: &str, since: Timestamp) -> Check {
         ..Check::default()
     };
 
-    legacy::with_fact(check, Fact::Draining { since })
+    fact_texts::set_fact(&mut check, Fact::Draining { since });
+    check
 }
 
 /// Whether the removal of this check ends the kept drain of its instance.

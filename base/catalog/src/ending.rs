@@ -68,11 +68,11 @@ mod tests {
     use super::EndingKind::{Crashed, Lost, Stopped};
     use super::*;
     use crate::tables::rig::{Rig, put_instance, put_node};
-    use crate::{Command, legacy};
+    use crate::{Command, fact_texts};
     use model::{Fact, Status};
 
     fn put(id: &str, status: Status, fact: Fact) -> Command {
-        let check = Check {
+        let mut check = Check {
             node: "n1".into(),
             id: id.into(),
             instance: "a".into(),
@@ -80,7 +80,8 @@ mod tests {
             ..Check::default()
         };
 
-        Command::PutCheck(Box::new(legacy::with_fact(check, fact)))
+        fact_texts::set_fact(&mut check, fact);
+        Command::PutCheck(Box::new(check))
     }
 
     fn report(kind: EndingKind) -> Command {

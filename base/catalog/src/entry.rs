@@ -4,7 +4,6 @@
 //! a CAS with a stale index) is not a refusal: the reply is [`Reply::ConditionFailed`], and the other
 //! commands are applied.
 
-use crate::legacy::Encoding;
 use crate::min_healthy::SetMinimum;
 use crate::{Operation, Rejection, Shown, Silence, Tenure, cloud_map};
 use model::{
@@ -34,8 +33,6 @@ pub struct Entry {
     pub first_tried: Option<Timestamp>,
     /// The term of the lease under which a source writes; `None` if its owner has no lease.
     pub fence: Option<Index>,
-    /// How its typed state is stored. The leader decides that when it appends the entry.
-    pub encoding: Encoding,
     /// The commands; either all are applied or none.
     pub commands: Vec<Command>,
 }
@@ -52,7 +49,6 @@ impl Entry {
             request: None,
             first_tried: None,
             fence: None,
-            encoding: Encoding::Legacy,
             commands,
         }
     }
@@ -152,8 +148,7 @@ pub enum Command {
     PutSilence(Box<Silence>),
     /// Remove the silence that selects the same findings as this one.
     RemoveSilence(Box<Silence>),
-    /// Write the coordinates of nodes; those of unknown nodes are ignored. The first such entry raises
-    /// the data directory to format 8, which older programs cannot open.
+    /// Write the coordinates of nodes; those of unknown nodes are ignored.
     PutCoordinates(Vec<NodeCoordinate>),
     /// Assign the names of virtual IPs addresses in this range from now on. A name without instances keeps its
     /// address for this time. The condition fails if there are too many ranges.

@@ -16,7 +16,7 @@
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
 //! `query` finds and executes a prepared query, for DNS and HTTP alike. `ending` reads how a program has ended, and
 //! `min_healthy` how many healthy instances a service needs (decision 0074). `departures` decides which failed machines
-//! need no attention. `legacy` converts typed state from and to the encodings of older versions (decision 0087).
+//! need no attention. `fact_texts` has the texts that show the fact of a check (decision 0087).
 //!
 //! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0065, 0088.
 
@@ -31,6 +31,7 @@ pub mod departures;
 pub mod drain;
 pub mod ending;
 mod entry;
+pub mod fact_texts;
 pub mod format;
 mod interest;
 mod keys;
@@ -62,7 +63,6 @@ pub use apply::{Applied, apply, replay};
 pub use entry::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Reply, TakeLease,
 };
-pub use format::legacy;
 pub use interest::{Holdings, IfCached, Interest, Interests, NotCached};
 pub use keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
 pub use past::{PastView, ValueDigest, Window};

@@ -82,7 +82,7 @@ impl Restore {
     pub const HAS_LAPTOPS: u32 = 15;
 
     /// The format from which a restore also keeps the present tokens of laptops, and not only those of nodes.
-    pub const KEEPS_LAPTOPS: u32 = crate::format::RECORDS;
+    pub const KEEPS_LAPTOPS: u32 = 19;
 }
 
 /// What a step of a restore does.
@@ -303,7 +303,7 @@ impl TableIndexes {
     /// After a restore, any row may have changed or may be gone.
     fn restored_at(self, index: Index) -> TableIndexes {
         TableIndexes {
-            // These indexes raise the format, which a backup without such rows must not do.
+            // Readers take an index of 0 to mean that the cluster has never had such a row.
             routes: if self.routes > Index(0) { index } else { Index(0) },
             sites: if self.sites > Index(0) { index } else { Index(0) },
             nodes: index,

@@ -3,12 +3,13 @@
 //! The node's liveness check stays passing, because the instances probably still run. Its fact says since when their
 //! results are not updated. So every reader of the node can tell, with no other permission and no request to a server.
 
-use crate::legacy;
+use crate::fact_texts;
 use model::{Check, Fact, Timestamp};
 
 /// The same liveness check for an agent that was last heard at this time. Clients see whole seconds, so only these are kept.
-pub fn mark(liveness: Check, since: Timestamp) -> Check {
+pub fn mark(mut liveness: Check, since: Timestamp) -> Check {
     let since = Timestamp(since.0 - since.0 % 1000);
 
-    legacy::with_fact(liveness, Fact::Silent { since })
+    fact_texts::set_fact(&mut liveness, Fact::Silent { since });
+    liveness
 }

@@ -8,7 +8,6 @@
 
 use crate::entry::HistoryLimits;
 use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
-use crate::legacy::Encoding;
 use crate::min_healthy::Minimum;
 use crate::restore::Restores;
 use crate::same_task::lone::LoneTasks;
@@ -39,8 +38,6 @@ use std::sync::Arc;
 pub struct State {
     pub(crate) index: Index,
     pub(crate) time: Timestamp,
-    /// That of its snapshots. It becomes typed with the first typed entry, which proves that all servers read that.
-    pub(crate) encoding: Encoding,
     pub(crate) tables: TableIndexes,
     pub(crate) nodes: OrdMap<NodeKey, Arc<Row<Node>>>,
     pub(crate) node_marks: OrdMap<NodeKey, Index>,

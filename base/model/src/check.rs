@@ -36,7 +36,7 @@ pub struct Check {
 }
 
 /// The fields that few checks set, and that do not change with each result.
-#[derive(Debug, Clone, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CheckDetails {
     /// Notes for people.
     pub notes: Text,
@@ -48,19 +48,8 @@ pub struct CheckDetails {
     pub timeout: Text,
     /// The port on which a sidecar exposes it; 0 for none.
     pub exposed_port: i64,
-    /// The state of flap damping, in the leader's check for it.
-    pub damping: Option<Box<crate::damping::Mark>>,
     /// Its meaning, if rutter has created it.
     pub fact: Option<Box<Fact>>,
-}
-
-/// The notes show all of `damping`. So a client's copy of such a check equals itself after it was stored.
-impl PartialEq for CheckDetails {
-    fn eq(&self, to: &CheckDetails) -> bool {
-        let CheckDetails { notes, kind, interval, timeout, exposed_port, damping: _, fact } = self;
-        (notes, kind, interval, timeout, exposed_port, fact)
-            == (&to.notes, &to.kind, &to.interval, &to.timeout, &to.exposed_port, &to.fact)
-    }
 }
 
 impl Fields for CheckDetails {
@@ -70,7 +59,6 @@ impl Fields for CheckDetails {
         interval: Text::EMPTY,
         timeout: Text::EMPTY,
         exposed_port: 0,
-        damping: None,
         fact: None,
     };
 }
@@ -87,10 +75,7 @@ impl Check {
         self.id.share_with(&similar.id);
         self.name.share(&similar.name);
         self.output.share(&similar.output);
-        // Details that differ only in `damping` compare as equal.
-        if self.damping.is_none() && similar.damping.is_none() {
-            self.details.share(&similar.details);
-        }
+        self.details.share(&similar.details);
     }
 }
 

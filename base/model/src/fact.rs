@@ -2,6 +2,7 @@
 //!
 //! Clients of Consul's API see a fact as the name, the notes or the output of its check. Our own code reads only the fact.
 
+use crate::damping::Mark;
 use crate::{Check, Status, Timestamp};
 
 /// The meaning of a check that rutter has created.
@@ -24,6 +25,8 @@ pub enum Fact {
         /// When the drain began.
         since: Timestamp,
     },
+    /// The leader withholds the instance because it flaps.
+    Flapping(Mark),
 }
 
 /// How a program has ended.
@@ -53,6 +56,16 @@ impl EndingKind {
     pub const ALL: [EndingKind; 4] =
         [EndingKind::Crashed, EndingKind::Stopped, EndingKind::Finished, EndingKind::Lost];
 
+    /// The value by which `rutter run` reports it to its agent.
+    pub fn name(self) -> &'static str {
+        match self {
+            EndingKind::Crashed => "crashed",
+            EndingKind::Stopped => "stopped",
+            EndingKind::Finished => "finished",
+            EndingKind::Lost => "lost",
+        }
+    }
+
     /// Whether operators should hear of it.
     pub fn is_crash(self) -> bool {
         matches!(self, EndingKind::Crashed | EndingKind::Lost)
@@ -60,6 +73,16 @@ impl EndingKind {
 }
 
 impl Ending {
+    /// The most bytes of the text of an ending. Any client of the agent can register a report.
+    const MAX_TEXT: usize = 200;
+
+    /// An ending that a client has reported. A long text is cut.
+    pub fn reported(kind: EndingKind, text: &str) -> Ending {
+        let text = &text[..text.floor_char_boundary(Ending::MAX_TEXT)];
+
+        Ending { kind, text: text.to_owned() }
+    }
+
     /// The ending of a program whose wrapper has sent no report.
     pub fn lost() -> Ending {
         let text = "lost its `rutter run`, which was killed or cannot reach the agent";
@@ -101,6 +124,14 @@ impl Check {
     pub fn draining_since(&self) -> Option<Timestamp> {
         match self.fact.as_deref()? {
             Fact::Draining { since } => Some(*since),
+            _ => None,
+        }
+    }
+
+    /// The state of flap damping, if the leader withholds the instance with this check.
+    pub fn damping(&self) -> Option<Mark> {
+        match self.fact.as_deref()? {
+            Fact::Flapping(mark) => Some(*mark),
             _ => None,
         }
     }

@@ -36,6 +36,13 @@ pub struct Row<T> {
     pub modified: Index,
 }
 
+impl<T> Row<T> {
+    /// A row with the same owner and indexes, and another claim.
+    pub fn with_claim<U>(&self, claim: U) -> Row<U> {
+        Row { claim, owner: self.owner.clone(), created: self.created, modified: self.modified }
+    }
+}
+
 impl<T> Deref for Row<T> {
     type Target = T;
 

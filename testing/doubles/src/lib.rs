@@ -173,7 +173,6 @@ impl FakeCatalog {
             request: proposal.request,
             first_tried: None,
             fence: proposal.fence,
-            encoding: catalog::legacy::Encoding::Legacy,
             commands: proposal.commands,
         };
         let applied = apply(&inner.view, [(index, entry)]);

@@ -3,7 +3,7 @@
 //! Source: Consul, "Config HTTP API", and `canWriteDiscoveryChain`.
 
 use super::{Access, Authorizer, Lack, Resource};
-use crate::legacy;
+use crate::tables::shown_as_entries::SILENCE;
 use gocompat::json::{Json, parse};
 use model::ConfigEntry;
 
@@ -26,7 +26,7 @@ pub fn read(permissions: &Authorizer, kind: &str, name: &str) -> Result<(), Lack
         "proxy-defaults" | "mesh" => Ok(()),
         ConfigEntry::IMPORT => permissions.require(Resource::Acl, "", Access::Write),
         // The history shows a silence as a config entry.
-        _ if legacy::is_silence(kind) => permissions.require(Resource::Operator, "", Access::Read),
+        SILENCE => permissions.require(Resource::Operator, "", Access::Read),
         // The intentions of `*` concern every service.
         INTENTIONS if name == "*" && permissions.allows_any(Resource::Intention, Access::Read) => {
             Ok(())

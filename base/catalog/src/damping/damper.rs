@@ -115,7 +115,7 @@ impl Damper {
         for check in view.state().checks.of(Tenant::DEFAULT).filter(|check| is_damping(check)) {
             let key = NodeKey::new(Tenant::DEFAULT, &check.node).instance(&check.instance);
             let Some(row) = view.state().instance(&key) else { continue };
-            let mark = check.damping.as_deref().copied();
+            let mark = check.damping();
             let flaps = Flaps::suppressed(mark.map(|mark| mark.suppression));
             let known = mark.map_or(Index(0), |mark| mark.index);
             tracked.insert(key, Tracked { flaps, known, is_marked: true, ..Tracked::new(row) });
@@ -259,11 +259,7 @@ impl Tracked {
         let mark = Mark { suppression, end: settings.end(&suppression), index };
         let is_current = |check: &Check| {
             check.service_tags == row.tags
-                && check
-                    .damping
-                    .as_deref()
-                    .copied()
-                    .is_some_and(|old| Mark { index, ..old } == mark)
+                && check.damping().is_some_and(|old| Mark { index, ..old } == mark)
         };
         let action = match check {
             None => Action::Withhold(suppression.failures),

@@ -4,12 +4,10 @@
 //! instance. Its output is for people. Its [`Mark`] has the numbers, from which the next leader continues.
 
 use super::Settings;
-use crate::View;
 use crate::assessment::CheckRole;
+use crate::{View, fact_texts};
 use model::damping::{Mark, Suppression};
-use model::{
-    Check, CheckDetails, CheckId, Instance, InstanceId, Row, Status, Tenant, Text, Timestamp,
-};
+use model::{Check, CheckId, Fact, Instance, InstanceId, Row, Status, Tenant, Text, Timestamp};
 use std::sync::Arc;
 
 /// The start of the id of the check; the instance's id follows.
@@ -45,26 +43,24 @@ pub(super) fn check(mark: Mark, instance: &Instance, settings: &Settings) -> Che
         gocompat::duration::format(stable),
         written(settings.latest(&mark.suppression))
     );
-    let details = CheckDetails {
-        notes: crate::format::damping::notes(&mark).into(),
-        damping: Some(Box::new(mark)),
-        ..CheckDetails::default()
-    };
-    Check {
+
+    let mut check = Check {
         node: instance.node.clone(),
         id: check_id(&instance.id),
         name: Text::new(CHECK_NAME),
         status: Status::Critical,
         output: Text::from(output),
         instance: instance.id.clone(),
-        details: details.into(),
         ..Check::default()
-    }
+    };
+
+    fact_texts::set_fact(&mut check, Fact::Flapping(mark));
+    check
 }
 
 /// How often the instance of the check failed and until when it is withheld; short, because DNS responses contain it.
 pub(crate) fn summary(check: &Check) -> String {
-    let Some(Mark { suppression, end, .. }) = check.damping.as_deref().copied() else {
+    let Some(Mark { suppression, end, .. }) = check.damping() else {
         return "it flapped".to_owned();
     };
     let how = if suppression.up_since.is_some() { "withheld" } else { "withheld at most" };

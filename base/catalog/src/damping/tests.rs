@@ -95,7 +95,6 @@ impl World {
             request: None,
             first_tried: None,
             fence: None,
-            encoding: crate::legacy::Encoding::Legacy,
             commands: plan.changes.into_iter().filter_map(|change| change.command).collect(),
         };
         self.writes += entry.commands.len();

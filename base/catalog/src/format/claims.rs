@@ -8,7 +8,7 @@ use super::mesos::named_task;
 use super::wire::{
     self, optional_uuid, shared_tags, strings, text_list, text_map, texts, uuid, uuid_bytes,
 };
-use crate::legacy;
+use super::{encode_name, upgrade_decoded_check};
 use model::cloud_map::Membership;
 use model::{
     Behavior, Check, CheckDefinition, CheckDetails, CheckId, Instance, InstanceDetails, InstanceId,
@@ -29,28 +29,15 @@ pub fn decode_instance(bytes: &[u8]) -> Result<Instance, FormatError> {
     message.and_then(Instance::try_from).map_err(|fault| fault.of("instance"))
 }
 
-/// Encodes a single check so that every version reads it.
+/// Encodes a single check, as in the log.
 pub fn encode_check(check: &Check) -> Vec<u8> {
-    check_for_all_versions(check).encode_to_vec()
-}
-
-/// The message of a check, with its fact only in its texts.
-pub(super) fn check_for_all_versions(check: &Check) -> wire::Check {
-    let mut check = check.clone();
-    legacy::downgrade_check(&mut check);
-
-    wire::Check::from(&check)
-}
-
-/// Reads what [`check_for_all_versions`] has written. Like the older versions, it skips the field of the fact.
-pub(super) fn check_of_all_versions(check: wire::Check) -> Result<Check, Fault> {
-    Check::try_from(wire::Check { fact: None, ..check })
+    wire::Check::from(check).encode_to_vec()
 }
 
 /// Decodes a check that [`encode_check`] encoded.
 pub fn decode_check(bytes: &[u8]) -> Result<Check, FormatError> {
     let message = wire::Check::decode(bytes).map_err(Fault::from);
-    message.and_then(check_of_all_versions).map_err(|fault| fault.of("check"))
+    message.and_then(Check::try_from).map_err(|fault| fault.of("check"))
 }
 
 /// The phases by their number in messages.
@@ -281,7 +268,7 @@ impl From<&Check> for wire::Check {
         wire::Check {
             node: check.node.as_str().to_owned(),
             id: check.id.as_str().to_owned(),
-            name: check.name.as_str().to_owned(),
+            name: encode_name(check),
             status: check.status.as_str().to_owned(),
             notes: check.notes.as_str().to_owned(),
             output: check.output.as_str().to_owned(),
@@ -302,7 +289,6 @@ impl TryFrom<wire::Check> for Check {
     type Error = Fault;
 
     fn try_from(check: wire::Check) -> Result<Self, Fault> {
-        let damping = super::damping::decode(&check.id, &check.notes);
         let fact = check.fact.map(model::Fact::try_from).transpose()?;
 
         let mut check = Check {
@@ -316,7 +302,6 @@ impl TryFrom<wire::Check> for Check {
             service_tags: shared_tags(check.service_tags),
             definition: check.definition.map(|definition| Box::new((*definition).into())),
             details: CheckDetails {
-                damping,
                 fact: fact.map(Box::new),
                 notes: check.notes.into(),
                 kind: check.kind.into(),
@@ -327,7 +312,7 @@ impl TryFrom<wire::Check> for Check {
             .into(),
         };
 
-        legacy::upgrade_check(&mut check);
+        upgrade_decoded_check(&mut check);
         Ok(check)
     }
 }

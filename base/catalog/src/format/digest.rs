@@ -6,7 +6,7 @@ use sha2::{Digest, Sha256};
 use std::io;
 
 impl View {
-    /// A digest of the whole state: equal on all servers that have applied the log up to the same index.
+    /// A digest of the whole state: equal on all servers of one version that have applied the log up to the same index.
     ///
     /// It is computed from the bytes of a snapshot, which takes about as long as writing one: some
     /// milliseconds for a thousand instances.

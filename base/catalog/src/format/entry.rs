@@ -3,11 +3,10 @@
 use super::error::{Fault, FormatError};
 use super::frame::snapshot_format;
 use super::wire::{self, CommandKind, OutcomeKind, RejectionKind, optional_uuid, uuid, uuid_bytes};
-use super::{FORMAT, lowest};
-use crate::legacy::{self, Encoding};
+use super::{FORMAT, KEPT_ACCESS, PREVIOUS_FORMAT, normalize};
 use crate::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Rejection, Reply,
-    TakeLease,
+    RestoredAccess, TakeLease,
 };
 use bytes::Bytes;
 use model::authority::Authority;
@@ -16,17 +15,11 @@ use model::{
     Tenant, Text, Timestamp,
 };
 use prost::Message;
-use std::borrow::Cow;
 
 /// Encodes an entry for the log.
 pub fn encode_entry(entry: &Entry) -> Bytes {
-    let mut commands = Cow::from(&entry.commands);
-    if entry.encoding == Encoding::Legacy && commands.iter().any(legacy::is_typed) {
-        commands.to_mut().iter_mut().for_each(legacy::downgrade_command);
-    }
-
     let message = wire::Entry {
-        format: lowest::of_entry(entry, &commands),
+        format: entry.commands.iter().map(format_of_command).fold(PREVIOUS_FORMAT, u32::max),
         time: entry.time.0,
         author: Some((&entry.author).into()),
         owner: entry.owner.as_str().to_owned(),
@@ -36,12 +29,20 @@ pub fn encode_entry(entry: &Entry) -> Bytes {
         },
         tenant: entry.tenant.0,
         request: entry.request.as_ref().map(Into::into),
-        commands: commands.iter().map(Into::into).collect(),
+        commands: entry.commands.iter().map(Into::into).collect(),
         first_tried: entry.first_tried.map(|time| time.0),
         fence: entry.fence.map(|term| term.0),
-        is_typed: entry.encoding == Encoding::Typed,
     };
     message.encode_to_vec().into()
+}
+
+/// The format that a server must read to apply a command.
+fn format_of_command(command: &Command) -> u32 {
+    match command {
+        Command::Restore(restore) if restore.access == RestoredAccess::Unrecorded => restore.format,
+        Command::Restore(restore) => restore.format.max(KEPT_ACCESS),
+        _ => PREVIOUS_FORMAT,
+    }
 }
 
 /// Decodes an entry.
@@ -56,7 +57,7 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry, FormatError> {
 
         let commands = message.commands.into_iter().map(Command::try_from);
         let mut commands: Vec<Command> = commands.collect::<Result<_, _>>()?;
-        commands.iter_mut().for_each(legacy::upgrade_command);
+        commands.iter_mut().for_each(normalize);
 
         Ok(Entry {
             time: Timestamp(message.time),
@@ -71,7 +72,6 @@ pub fn decode_entry(bytes: &[u8]) -> Result<Entry, FormatError> {
             request: message.request.map(RequestKey::try_from).transpose()?,
             first_tried: message.first_tried.map(Timestamp),
             fence: message.fence.map(Index),
-            encoding: if message.is_typed { Encoding::Typed } else { Encoding::Legacy },
             commands,
         })
     };
@@ -94,7 +94,7 @@ pub fn decode_outcome(bytes: &[u8]) -> Result<Outcome, FormatError> {
 /// The format of an encoded entry, outcome or snapshot, of which the beginning is enough; 0 if the bytes
 /// are none of these.
 ///
-/// An older program cannot read a data directory with them if it reads only lower formats.
+/// A program that reads only lower formats cannot open a data directory with them.
 pub fn format_of(bytes: &[u8]) -> u32 {
     snapshot_format(bytes).or_else(|| message_format(bytes).ok()).unwrap_or(0)
 }
@@ -422,7 +422,7 @@ impl From<&Outcome> for wire::Outcome {
             }),
             Outcome::Refused(refusal) => OutcomeKind::Refused(refusal.into()),
         };
-        wire::Outcome { format: lowest::of_outcome(outcome), kind: Some(kind) }
+        wire::Outcome { format: PREVIOUS_FORMAT, kind: Some(kind) }
     }
 }
 

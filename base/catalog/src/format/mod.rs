@@ -11,13 +11,11 @@ mod acl;
 mod backup;
 mod claims;
 mod cloud_map;
-pub(crate) mod damping;
 mod digest;
 mod entry;
 mod error;
 mod frame;
-pub mod legacy;
-mod lowest;
+mod legacy;
 mod mesos;
 mod queries;
 mod record;
@@ -31,8 +29,9 @@ pub use backup::{Contents, TableSize, inspect_snapshot};
 pub use claims::{decode_check, decode_instance, encode_check, encode_instance};
 pub use entry::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
 pub use error::{FormatError, SnapshotError};
-pub use lowest::TYPED;
-pub(crate) use lowest::{RECORDS, needs_sites};
+pub(crate) use legacy::weight_of_output;
+pub use legacy::{add_fact_of_wrapper, normalize, shows_expiry};
+use legacy::{encode_name, upgrade_decoded_check, upgrade_row};
 pub(crate) use replica::encode_head_for;
 pub use replica::{
     decode_changes, decode_interest, encode_changes, encode_head, encode_interest, encode_items,
@@ -41,6 +40,11 @@ pub use snapshot::{format_of_view, read_snapshot, write_snapshot};
 pub use wire::authority::{decode_authority_settings, encode_authority_settings};
 pub use wire::autopilot::{decode_autopilot, encode_autopilot};
 
-/// The newest format that this version reads. Data is written in the lowest that can represent it
-/// (`lowest`). `docs/durability.md` lists the changes of each format.
+/// The newest format that this version reads. `docs/durability.md` lists the changes of each format.
 pub const FORMAT: u32 = 22;
+
+/// The newest format that the previous release reads. Everything is written in it, unless it needs a newer one.
+pub const PREVIOUS_FORMAT: u32 = 21;
+
+/// The format since which a restore can keep the tokens of the running cluster, and records when it replaces them.
+const KEPT_ACCESS: u32 = 22;

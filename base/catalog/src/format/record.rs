@@ -4,9 +4,9 @@
 
 use super::error::Fault;
 use super::frame::Table;
+use super::upgrade_row;
 use super::wire::{self, Claimed, uuid, uuid_bytes};
 use crate::keys::{CheckKey, ConfigEntryKey, InstanceKey, KvRowKey, NodeKey, ServiceKey};
-use crate::legacy::{self, Encoding};
 use crate::past::ValueDigest;
 use crate::state::TableIndexes;
 use crate::tables::history::PastRow;
@@ -48,13 +48,8 @@ macro_rules! define {
         }
 
         /// The table and the record of a row.
-        pub(super) fn record_of(row: &Before, encoding: Encoding) -> (Table, wire::Record) {
-            let downgraded = match encoding {
-                Encoding::Legacy => legacy::downgraded_row(row),
-                Encoding::Typed => None,
-            };
-
-            match downgraded.as_ref().unwrap_or(row) {
+        pub(super) fn record_of(row: &Before) -> (Table, wire::Record) {
+            match row {
                 $(Before::$name(key, row) => (Table($number), write(key, row.as_ref())),)*
             }
         }
@@ -70,7 +65,7 @@ macro_rules! define {
                 _ => Err(damaged("a row in a table without rows")),
             }?;
             correct_key(&mut row);
-            Ok(legacy::upgrade_row(row))
+            Ok(upgrade_row(row))
         }
     };
 }
@@ -112,20 +107,20 @@ fn correct_key(row: &mut Before) {
 }
 
 /// The record of a row of the history, which has only the digest of a value.
-pub(super) fn past_record_of(row: &PastRow, encoding: Encoding) -> wire::PastRow {
+pub(super) fn past_record_of(row: &PastRow) -> wire::PastRow {
     let (table, record, digest) = match row {
         PastRow::Row(before) => {
-            let (table, record) = record_of(before, encoding);
+            let (table, record) = record_of(before);
             (table, record, None)
         }
         PastRow::Kv(key, None) => {
-            let (table, record) = record_of(&Before::Kv(key.clone(), None), encoding);
+            let (table, record) = record_of(&Before::Kv(key.clone(), None));
             (table, record, None)
         }
         PastRow::Kv(key, Some(past)) => {
             let (row, digest) = &**past;
             let row = Before::Kv(key.clone(), Some(Arc::new(row.clone())));
-            let (table, record) = record_of(&row, encoding);
+            let (table, record) = record_of(&row);
             (table, record, Some(digest))
         }
     };

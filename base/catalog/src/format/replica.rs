@@ -9,7 +9,6 @@ use super::record::{Owners, past_record_of, past_row_of, record_of, row_of};
 use super::wire;
 use crate::interest::Interest;
 use crate::keys::{KvRowKey, NodeKey, ServiceKey};
-use crate::legacy::Encoding;
 use crate::replica::{Changes, Omitted, Position};
 use crate::service_names::{Listing, ServiceTags};
 use crate::tables::history::HistoryEntry;
@@ -132,15 +131,14 @@ pub(crate) fn encode_head_for(
 
 /// Appends the rest, which is the same for changes of which [`Changes::has_items_of`] is true.
 pub fn encode_items(changes: &Changes, mut bytes: Vec<u8>) -> Vec<u8> {
-    // One response may go to agents of several versions.
-    let encoding = Encoding::Legacy;
-
-    let rows = changes.rows.iter().map(|row| record_of(row, encoding)).map(|(table, record)| {
-        Item { table: table.0.into(), record: Some(record), ..Item::default() }
+    let rows = changes.rows.iter().map(record_of).map(|(table, record)| Item {
+        table: table.0.into(),
+        record: Some(record),
+        ..Item::default()
     });
     let history = changes.history.iter().map(|(index, entry)| Item {
         entry: Some(super::snapshot::head_of(*index, entry)),
-        past: entry.rows.iter().map(|row| past_record_of(row, encoding)).collect(),
+        past: entry.rows.iter().map(past_record_of).collect(),
         ..Item::default()
     });
     let spelling = |it: &ServiceTags| Spelling {

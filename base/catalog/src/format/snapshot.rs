@@ -6,8 +6,7 @@
 use super::error::{Fault, SnapshotError};
 use super::frame::{FrameReader, FrameWriter, Table, WHAT, damaged, next_record};
 use super::record::{Owners, past_record_of, past_row_of, record_of, row_of};
-use super::{lowest, wire};
-use crate::legacy::{self, Encoding};
+use super::{KEPT_ACCESS, PREVIOUS_FORMAT, wire};
 use crate::restore::Upload;
 use crate::state::State;
 use crate::tables::Before;
@@ -18,19 +17,16 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-/// The format in which [`write_snapshot`] writes this view.
+/// The format in which [`write_snapshot`] writes this view. It depends only on the state, so it is equal on all servers.
 pub fn format_of_view(view: &View) -> u32 {
-    lowest::of_state(view.state())
+    if view.state().restores.access.is_some() { KEPT_ACCESS } else { PREVIOUS_FORMAT }
 }
 
 /// Writes a snapshot of a view. After an error, `out` has an incomplete snapshot.
 pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
-    let state = &match view.state().encoding {
-        Encoding::Legacy => legacy::with_merged_settings(view.state()),
-        Encoding::Typed => view.state().clone(),
-    };
+    let state = view.state();
+    let format = format_of_view(view);
 
-    let format = lowest::of_state(state);
     let mut frames = FrameWriter::begin(out, format)?;
     let head = wire::Head {
         index: state.index.0,
@@ -39,15 +35,15 @@ pub fn write_snapshot(view: &View, out: &mut dyn io::Write) -> io::Result<()> {
         history_limits: Some((&state.history.limits).into()),
         history_dropped: state.history.dropped.0,
         requests_forgotten: state.requests.forgotten.map(|time| time.0),
-        format: if format < 3 { 0 } else { format },
+        format,
         offset: state.restores.offset,
         restored_from: state.restores.origin.as_ref().map(wire::uuid_bytes),
-        is_typed: state.encoding == Encoding::Typed,
+        is_typed: true,
         access_import: state.restores.access.map(Into::into),
     };
     frames.record(Table::HEAD, &head)?;
     for row in state.rows() {
-        let (table, record) = record_of(&row, state.encoding);
+        let (table, record) = record_of(&row);
         frames.record(table, &record)?;
     }
     for (key, time, outcome) in state.requests.iter() {
@@ -72,7 +68,7 @@ fn write_history(state: &State, frames: &mut FrameWriter<'_>) -> io::Result<()> 
     for (index, entry) in &state.history.entries {
         frames.record(Table::HISTORY, &head_of(*index, entry))?;
         for row in &entry.rows {
-            frames.record(Table::PAST_ROWS, &past_record_of(row, state.encoding))?;
+            frames.record(Table::PAST_ROWS, &past_record_of(row))?;
         }
     }
     Ok(())
@@ -214,7 +210,6 @@ impl Loader {
         }
         self.state.index = Index(head.index);
         self.state.time = Timestamp(head.time);
-        self.state.encoding = if head.is_typed { Encoding::Typed } else { Encoding::Legacy };
         self.state.tables = head.tables.unwrap_or_default().into();
         self.state.history.limits = head.history_limits.ok_or_else(|| missing("limits"))?.into();
         self.state.history.dropped = Index(head.history_dropped);

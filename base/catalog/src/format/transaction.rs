@@ -166,9 +166,7 @@ impl From<&Shown> for wire::Shown {
                 (Vec::new(), stamp(row), wire::Claim::Instance(Box::new((&row.claim).into())))
             }
             AnyRow::Check(row) => {
-                // An outcome may go to a node of any version.
-                let check = super::claims::check_for_all_versions(row);
-                (Vec::new(), stamp(row), wire::Claim::Check(Box::new(check)))
+                (Vec::new(), stamp(row), wire::Claim::Check(Box::new((&row.claim).into())))
             }
             AnyRow::Kv(key, row) => {
                 (key.as_bytes().to_vec(), stamp(row), wire::Claim::Kv((&row.claim).into()))
@@ -188,9 +186,7 @@ impl TryFrom<wire::Shown> for Shown {
             wire::Claim::Instance(instance) => {
                 AnyRow::Instance(row((*instance).try_into()?, stamp))
             }
-            wire::Claim::Check(check) => {
-                AnyRow::Check(row(super::claims::check_of_all_versions(*check)?, stamp))
-            }
+            wire::Claim::Check(check) => AnyRow::Check(row((*check).try_into()?, stamp)),
             wire::Claim::Kv(entry) => {
                 AnyRow::Kv(KvKey::new(&shown.key), row(entry.try_into()?, stamp))
             }

@@ -68,9 +68,7 @@ impl Rows for Checks {
         let Some(check) = row else { return 0 };
         let body = check.definition.as_ref().map_or(0, |d| d.http.len() + d.body.len() + 512);
 
-        // Servers of all versions must trim the history alike.
-        let output = crate::legacy::output_of(check);
-        448 + (output.len() + check.notes.len() + body) as u64
+        448 + (crate::format::weight_of_output(check) + check.notes.len() + body) as u64
     }
 }
 

@@ -1,9 +1,11 @@
 //! How many healthy instances each service needs. `min_healthy` says where these rows come from.
 
+use super::config_entries::weight_of_entry;
 use super::rows::{Name, Rows, Visible, stored_in};
+use super::shown_as_entries;
 use crate::min_healthy::Minimum;
 use crate::state::State;
-use crate::{IfCached, Interest, ServiceKey, View, Watch, legacy};
+use crate::{IfCached, Interest, ServiceKey, View, Watch};
 use model::{Row, Tenant};
 use std::sync::Arc;
 
@@ -18,10 +20,10 @@ impl Rows for Minimums {
     const VISIBLE: Visible<Self> =
         |by, key, row| row.is_some() && by.any(|token| token.service_read(key.service.as_str()));
     const REPORTS_HIDDEN: bool = true;
-    const NAME: Name<Self> = |key| Some(legacy::minimum_key(key).path());
+    const NAME: Name<Self> = |key| Some(shown_as_entries::key_of_minimum(key).path());
 
     fn weight(key: &ServiceKey, row: Option<&Self::Row>) -> u64 {
-        row.map_or(0, |row| legacy::weight_of_minimum(key, row))
+        row.map_or(0, |row| weight_of_entry(&shown_as_entries::minimum(key, row)))
     }
 }
 

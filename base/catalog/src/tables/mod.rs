@@ -82,6 +82,7 @@ mod rows;
 pub(crate) mod services;
 pub(crate) mod sessions;
 mod sharing;
+pub(crate) mod shown_as_entries;
 pub(crate) mod silences;
 pub(crate) mod sites;
 pub(crate) mod sorted;

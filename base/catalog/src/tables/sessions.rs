@@ -194,7 +194,6 @@ impl Tx<'_> {
 mod tests {
     use crate::Rejection;
     use crate::entry::{Command, KvCondition};
-    use crate::format::format_of_view;
     use crate::tables::rig::{Rig, put_check, put_instance, put_kv, put_node, session_id};
     use model::{Behavior, Check, CheckDefinition, CheckId, ServiceCheck, Session, Status, Text};
 
@@ -308,7 +307,6 @@ mod tests {
         let status = |rig: &Rig| rig.check("n1", "leader").unwrap().status.clone();
         let mut rig = rig();
         rig.does(put_session_check("db"));
-        assert_eq!(format_of_view(&rig.view), 16);
 
         rig.does(named_session(1, "another"));
         assert_eq!(status(&rig), Status::Critical);
@@ -339,7 +337,6 @@ mod tests {
         let mut rig = rig();
         rig.does(put_session_check(""));
 
-        assert_eq!(format_of_view(&rig.view), 1);
         assert_eq!(
             rig.refuses(named_session(1, "")),
             Rejection::SessionCheckCritical("leader".into())

@@ -1,8 +1,10 @@
 //! The findings that an operator has declared as intended, so that they raise no alert and no exit code.
 
+use super::config_entries::weight_of_entry;
 use super::rows::{Name, OfTenant, Rows, Visible, stored_in};
+use super::shown_as_entries;
 use crate::state::State;
-use crate::{IfCached, Interest, View, Watch, legacy};
+use crate::{IfCached, Interest, View, Watch};
 use model::{Folded, Row, Tenant, Timestamp};
 use std::sync::Arc;
 
@@ -63,10 +65,10 @@ impl Rows for Silences {
     const VISIBLE: Visible<Self> =
         |by, _, row| row.is_some() && by.any(|token| token.operator_read());
     const REPORTS_HIDDEN: bool = true;
-    const NAME: Name<Self> = |key| Some(legacy::silence_key(key).path());
+    const NAME: Name<Self> = |key| Some(shown_as_entries::key_of_silence(key).path());
 
     fn weight(_: &SilenceKey, row: Option<&Self::Row>) -> u64 {
-        row.map_or(0, |row| legacy::weight_of_silence(row))
+        row.map_or(0, |row| weight_of_entry(&shown_as_entries::silence(row)))
     }
 }
 

@@ -1,11 +1,12 @@
 //! A row of any table that people look at, as it was at some index.
 
 use crate::acl::Stored;
+use crate::min_healthy::Minimum;
 use crate::routes::{DomainRule, StoredRoute};
 use crate::steering::Steering;
 use crate::tables::history::PastRow;
-use crate::tables::{Before, RowKey};
-use crate::{ServiceKey, ValueDigest, View, legacy};
+use crate::tables::{Before, RowKey, shown_as_entries};
+use crate::{ServiceKey, Silence, ValueDigest, View};
 use model::acl::Invitation;
 use model::route::Route;
 use model::{
@@ -102,9 +103,10 @@ impl Version {
             PastRow::Row(Before::Query(_, row)) => row.clone().map(Version::Query),
             PastRow::Row(Before::ConfigEntry(_, row)) => row.clone().map(Version::ConfigEntry),
             PastRow::Row(Before::Acl(_, row)) => Version::of_object(row.as_ref()?),
-            PastRow::Row(row @ (Before::Minimum(..) | Before::Silence(..))) => {
-                Version::of_setting(row)
+            PastRow::Row(Before::Minimum(key, row)) => {
+                Some(Version::of_minimum(key, row.as_ref()?))
             }
+            PastRow::Row(Before::Silence(_, row)) => row.as_deref().map(Version::of_silence),
             PastRow::Row(Before::Route(_, row)) => row.clone().map(Version::Route),
             PastRow::Row(Before::Steering(key, row)) => Version::of_steering(key, row.as_ref()?),
             PastRow::Row(Before::DomainRule(_, row)) => row.clone().map(Version::DomainRule),
@@ -112,30 +114,26 @@ impl Version {
         }
     }
 
-    /// Scripts know minimums and silences in the history as config entries.
-    fn of_setting(row: &Before) -> Option<Version> {
-        match legacy::downgraded_row(row)? {
-            Before::ConfigEntry(_, entry) => entry.map(Version::ConfigEntry),
-            _ => None,
-        }
+    fn of_minimum(key: &ServiceKey, row: &Row<Minimum>) -> Version {
+        Version::ConfigEntry(Arc::new(row.with_claim(shown_as_entries::minimum(key, row))))
+    }
+
+    fn of_silence(row: &Row<Silence>) -> Version {
+        Version::ConfigEntry(Arc::new(row.with_claim(shown_as_entries::silence(row))))
     }
 
     /// Of the settings of a service, only its port has versions.
     fn of_steering(key: &ServiceKey, row: &Row<Steering>) -> Option<Version> {
-        let claim = StoredRoute::of_steering(key, row)?.route;
-        let row =
-            Row { claim, owner: row.owner.clone(), created: row.created, modified: row.modified };
+        let route = StoredRoute::of_steering(key, row)?.route;
 
-        Some(Version::Route(Arc::new(row)))
+        Some(Version::Route(Arc::new(row.with_claim(route))))
     }
 
     /// Of all objects of access control, only invitations have versions.
     fn of_object(row: &Stored) -> Option<Version> {
-        let claim = row.invitation()?.clone();
-        let row =
-            Row { claim, owner: row.owner.clone(), created: row.created, modified: row.modified };
+        let invitation = row.invitation()?.clone();
 
-        Some(Version::Invitation(Arc::new(row)))
+        Some(Version::Invitation(Arc::new(row.with_claim(invitation))))
     }
 
     /// The row that a view has.
@@ -161,12 +159,8 @@ impl Version {
             RowKey::DomainRule(key) => {
                 state.routes.rules.get(key).cloned().map(Version::DomainRule)
             }
-            RowKey::Minimum(key) => {
-                Version::of_setting(&Before::Minimum(key.clone(), state.minimums.get(key).cloned()))
-            }
-            RowKey::Silence(key) => {
-                Version::of_setting(&Before::Silence(key.clone(), state.silences.get(key).cloned()))
-            }
+            RowKey::Minimum(key) => Some(Version::of_minimum(key, state.minimums.get(key)?)),
+            RowKey::Silence(key) => Some(Version::of_silence(state.silences.get(key)?)),
             _ => None,
         }
     }

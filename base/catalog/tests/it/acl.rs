@@ -1,7 +1,7 @@
 //! Rules decide as Consul's do, and tokens follow their policies through every change, snapshot and replica.
 
 use crate::bytes::{load, save};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use crate::samples::entry;
 use catalog::acl::{Access, Change, Resource, Rules, templates};
 use catalog::format::{decode_entry, encode_entry};
@@ -261,12 +261,12 @@ fn everything() -> Vec<Change> {
 }
 
 #[test]
-fn the_entry_and_the_snapshot_keep_their_bytes() {
+fn the_golden_entry_and_snapshot_are_read() {
     let bytes = encode_entry(&entry_of(everything()));
-    check_bytes(11, "entry-acl.bin", &bytes);
+    check_golden(11, "entry-acl.bin", &bytes);
     assert_eq!(decode_entry(&bytes), Ok(entry_of(everything())));
     let view = after(&View::default(), everything());
-    check_bytes(11, "snapshot.bin", &save(&view));
+    check_golden(11, "snapshot.bin", &save(&view));
     assert_eq!(&load(&save(&view)).expect("read"), view.state());
 }
 

@@ -1,9 +1,9 @@
-//! The certificate authority keeps its bytes, and raises the format only when it exists.
+//! The certificate authority is read from its golden files, and created only once.
 
 use crate::bytes::{load, save};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use crate::samples::entry;
-use catalog::format::{decode_entry, encode_entry, format_of};
+use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, View, apply};
 use model::Index;
 use model::authority::{Authority, KeyKind, Root, Settings};
@@ -38,27 +38,27 @@ fn put(unchanged: u64) -> Entry {
 }
 
 #[test]
-fn the_entry_and_the_snapshot_keep_their_bytes() {
+fn the_golden_entry_and_snapshot_are_read() {
     let bytes = encode_entry(&put(4));
-    check_bytes(13, "entry-put-authority.bin", &bytes);
+    check_golden(13, "entry-put-authority.bin", &bytes);
     assert_eq!(decode_entry(&bytes), Ok(put(4)));
     let view = apply(&View::default(), [(Index(4), put(0)), (Index(5), put(4))]).view;
     let bytes = save(&view);
-    check_bytes(13, "snapshot.bin", &bytes);
+    check_golden(13, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
 }
 
 #[test]
 fn of_two_servers_that_create_the_authority_only_the_first_succeeds() {
     let view = apply(&View::default(), [(Index(3), put(1))]).view;
-    assert_eq!((view.authority(), format_of(&save(&view))), (Ok(None), 1));
+    assert_eq!(view.authority(), Ok(None));
     let view = apply(&view, [(Index(4), put(0)), (Index(5), put(0))]).view;
     let row = view.authority().expect("held").expect("created");
     assert_eq!([row.modified, row.roots[0].created, row.roots[1].created], [4, 2, 4].map(Index));
 }
 
 #[test]
-fn peers_and_bridges_are_stored_in_a_format_that_older_servers_refuse() {
+fn peers_and_bridges_are_stored() {
     let peer = model::authority::PeerAuthority {
         datacenter: "dc2".into(),
         roots: "roots".into(),
@@ -71,6 +71,5 @@ fn peers_and_bridges_are_stored_in_a_format_that_older_servers_refuse() {
 
     let view = apply(&View::default(), [(Index(1), written)]).view;
     let bytes = save(&view);
-    assert_eq!(format_of(&bytes), 17);
     assert_eq!(&load(&bytes).expect("read"), view.state());
 }

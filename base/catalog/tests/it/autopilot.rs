@@ -1,9 +1,9 @@
-//! The configuration of autopilot keeps its bytes, and raises the format only when it is set.
+//! The configuration of autopilot is read from its golden files, and written only with the right index.
 
 use crate::bytes::{load, save};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use crate::samples::entry;
-use catalog::format::{decode_entry, encode_entry, format_of};
+use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, View, apply};
 use model::{Autopilot, Index, Nanos};
 
@@ -23,13 +23,13 @@ fn put(unchanged: Option<u64>) -> Entry {
 }
 
 #[test]
-fn the_entry_and_the_snapshot_keep_their_bytes() {
+fn the_golden_entry_and_snapshot_are_read() {
     let bytes = encode_entry(&put(Some(1)));
-    check_bytes(10, "entry-put-autopilot.bin", &bytes);
+    check_golden(10, "entry-put-autopilot.bin", &bytes);
     assert_eq!(decode_entry(&bytes), Ok(put(Some(1))));
     let view = apply(&View::default(), [(Index(4), put(Some(1))), (Index(5), put(None))]).view;
     let bytes = save(&view);
-    check_bytes(10, "snapshot.bin", &bytes);
+    check_golden(10, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
 }
 
@@ -37,7 +37,7 @@ fn the_entry_and_the_snapshot_keep_their_bytes() {
 fn a_write_with_another_index_changes_nothing() {
     let modified = |view: &View| view.autopilot().map(|row| row.modified.0);
     let view = apply(&View::default(), [(Index(4), put(Some(0))), (Index(5), put(Some(2)))]).view;
-    assert_eq!((modified(&view), format_of(&save(&view))), (None, 1));
+    assert_eq!(modified(&view), None);
     let view = apply(&view, [(Index(6), put(Some(1))), (Index(7), put(Some(1)))]).view;
     assert_eq!(modified(&view), Some(6));
     assert_eq!(modified(&apply(&view, [(Index(8), put(Some(6)))]).view), Some(8));

@@ -1,7 +1,7 @@
 //! Cloud Map's changes, outcomes and tables: their bytes stay the same, and a snapshot restores all of them.
 
 use crate::bytes::{load, save, table};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use crate::logs::Dice;
 use crate::samples::entry;
 use catalog::cloud_map::{Change, CloudMapError, Quota, Quotas, Request, Tagged, service_id};
@@ -92,12 +92,12 @@ fn entry_of(number: u64, change: Change) -> Entry {
 }
 
 #[test]
-fn changes_and_their_tables_keep_their_bytes() {
+fn golden_changes_and_their_tables_are_read() {
     let mut view = View::default();
     for (number, (name, change)) in (1..).zip(changes()) {
         let entry = entry_of(number, change);
         let bytes = encode_entry(&entry);
-        check_bytes(7, &format!("entry-{name}.bin"), &bytes);
+        check_golden(7, &format!("entry-{name}.bin"), &bytes);
         assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry), "{name}");
         let applied = apply(&view, [(Index(number), entry)]);
         let is_refused = matches!(applied.outcomes[..], [Outcome::Refused(_)]);
@@ -105,7 +105,7 @@ fn changes_and_their_tables_keep_their_bytes() {
         view = applied.view;
     }
     let bytes = save(&view);
-    check_bytes(7, "snapshot.bin", &bytes);
+    check_golden(7, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
     for number in 16..=20 {
         assert!(!table(&bytes, number).is_empty(), "nothing in table {number}");
@@ -113,7 +113,7 @@ fn changes_and_their_tables_keep_their_bytes() {
 }
 
 #[test]
-fn outcomes_keep_their_bytes() {
+fn golden_outcomes_are_read() {
     let id = || Text::new("id");
     let kind = OperationKind::UpdateService;
     let rejections = [
@@ -140,7 +140,7 @@ fn outcomes_keep_their_bytes() {
     let refused = rejections.map(|rejection| Outcome::Refused(rejection.into()));
     for (number, outcome) in std::iter::once(done).chain(refused).enumerate() {
         let bytes = encode_outcome(&outcome);
-        check_bytes(7, &format!("outcome-{number:02}.bin"), &bytes);
+        check_golden(7, &format!("outcome-{number:02}.bin"), &bytes);
         assert_eq!(decode_outcome(&bytes), Ok(outcome));
     }
 }

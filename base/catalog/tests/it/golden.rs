@@ -1,14 +1,13 @@
-//! Compares the encoding with golden files: every version must read those of all formats, and write the
-//! same bytes in the lowest format that can represent them.
+//! Golden files: every version must read those of all formats.
 //!
 //! `tests/golden/format-N` has what the first version with format N wrote. `UPDATE_GOLDEN=1` writes the
-//! files of the newest format that are missing or differ. This is only for a format that has not been
+//! files of the newest format that are missing. This is only for a format that has not been
 //! released yet; a new command, outcome or table after that needs a new format.
 
 use crate::bytes::{load, save};
 use crate::samples::{self, commands, entry, outcomes};
 use catalog::format::{
-    FORMAT, decode_entry, decode_outcome, encode_entry, encode_outcome, format_of,
+    FORMAT, PREVIOUS_FORMAT, decode_entry, decode_outcome, encode_entry, encode_outcome, format_of,
 };
 use catalog::{
     Claim, Command, Entry, KvCondition, KvWrite, Outcome, REQUEST_WINDOW, Rejection, View, apply,
@@ -33,17 +32,29 @@ fn path(format: u32, name: &str) -> PathBuf {
     golden.join(format!("format-{format}")).join(name)
 }
 
-/// Checks that these bytes are in this format and equal to its golden file.
+/// Checks that the golden file of a format has the same entry, outcome or state as the bytes that this version writes.
 #[track_caller]
 #[allow(clippy::disallowed_methods, reason = "a test reads what is committed beside it")]
-pub fn check_bytes(format: u32, name: &str, now: &[u8]) {
-    if format == FORMAT && std::env::var_os("UPDATE_GOLDEN").is_some() {
-        let path = path(format, name);
+pub fn check_golden(format: u32, name: &str, now: &[u8]) {
+    let path = path(format, name);
+    if format == FORMAT && std::env::var_os("UPDATE_GOLDEN").is_some() && !path.exists() {
         fs::create_dir_all(path.parent().expect("it has a directory")).expect("made");
         fs::write(&path, now).expect("golden bytes are written");
     }
-    assert_eq!(format_of(now), format, "{name}");
-    assert!(of_format(format, name) == now, "{name}: its bytes are not those that were committed");
+
+    let golden = of_format(format, name);
+    assert_eq!(format_of(&golden), format, "{name}");
+    assert_eq!(format_of(now), format.max(PREVIOUS_FORMAT), "{name}");
+
+    if name.starts_with("snapshot") {
+        assert_eq!(load(&golden).expect("read"), load(now).expect("read"), "{name}");
+    } else if format >= PREVIOUS_FORMAT {
+        assert!(golden == now, "{name}: its bytes are not those that were committed");
+    } else if name.starts_with("outcome") {
+        assert_eq!(decode_outcome(&golden).expect("read"), decode_outcome(now).expect("read"));
+    } else {
+        assert_eq!(decode_entry(&golden).expect("read"), decode_entry(now).expect("read"));
+    }
 }
 
 /// Checks that all golden files of an older format are read. The snapshot is of `view`, and the
@@ -80,55 +91,51 @@ fn files_of_older_formats_are_read() {
     check_format(5, &since_6, &view_with_app());
 }
 
-/// The lowest format that has everything in the sample of this command.
-fn format_of_command(name: &str) -> u32 {
-    match name {
-        "hold-instance" | "end-holds" => 3,
-        // These instances are tasks of Mesos.
-        "put-instance" | "put-instance-with-ports" => 4,
-        name if MESOS.contains(&name) => 4,
-        "put-task-of-app" => 5,
-        "take-lease" => 6,
-        _ => 1,
-    }
-}
-
 #[test]
-fn entries_are_written_as_by_the_first_version_that_could_read_them() {
+fn entries_and_outcomes_are_written_in_the_format_of_the_previous_release() {
     for (name, command) in commands() {
         let entry = entry(vec![command]);
         let bytes = encode_entry(&entry);
-        check_bytes(format_of_command(name), &format!("entry-{name}.bin"), &bytes);
+
+        assert_eq!(format_of(&bytes), PREVIOUS_FORMAT, "{name}");
         assert_eq!(decode_entry(&bytes), Ok(entry), "{name}");
+    }
+
+    for outcome in outcomes() {
+        let bytes = encode_outcome(&outcome);
+
+        assert_eq!(format_of(&bytes), PREVIOUS_FORMAT, "{outcome:?}");
+        assert_eq!(decode_outcome(&bytes), Ok(outcome));
     }
 }
 
 #[test]
-fn entries_with_a_fence_or_the_time_of_the_first_try_need_format_6() {
+fn entries_with_a_lease_a_fence_or_the_time_of_the_first_try_are_read() {
     let plain = entry(vec![Command::EnsureNode("n1".into())]);
     let fenced = Entry { fence: Some(Index(7)), ..plain.clone() };
     let forwarded = Entry { first_tried: Some(Timestamp(1_699_999_999_999)), ..plain };
-    for (name, entry) in [("entry-fenced.bin", fenced), ("entry-forwarded.bin", forwarded)] {
+    let (_, take) = commands().into_iter().find(|(name, _)| *name == "take-lease").unwrap();
+
+    for (name, entry) in [
+        ("entry-fenced.bin", fenced),
+        ("entry-forwarded.bin", forwarded),
+        ("entry-take-lease.bin", entry(vec![take])),
+    ] {
         let bytes = encode_entry(&entry);
-        check_bytes(6, name, &bytes);
+        check_golden(6, name, &bytes);
         assert_eq!(decode_entry(&bytes), Ok(entry), "{name}");
     }
 }
 
 #[test]
-fn outcomes_are_written_as_by_the_first_version_that_could_read_them() {
-    for (number, outcome) in outcomes().into_iter().enumerate() {
-        // One returns an instance that is a task of Mesos.
-        let format = if format!("{outcome:?}").contains("MesosTask") { 4 } else { 1 };
-        check_bytes(format, &format!("outcome-{number:02}.bin"), &encode_outcome(&outcome));
-    }
+fn outcomes_about_a_lost_lease_are_read() {
     for (name, holder) in
         [("outcome-lease-lost.bin", Some("n2".into())), ("outcome-lease-free.bin", None)]
     {
         let owner = Owner::source("marathon", "main");
         let outcome = Outcome::Refused(Rejection::LeaseLost { owner, holder });
         let bytes = encode_outcome(&outcome);
-        check_bytes(6, name, &bytes);
+        check_golden(6, name, &bytes);
         assert_eq!(decode_outcome(&bytes), Ok(outcome));
     }
 }
@@ -227,15 +234,10 @@ fn view_with_lease() -> View {
 }
 
 #[test]
-fn snapshots_are_written_in_the_lowest_format_and_keep_their_bytes() {
-    let plain =
-        apply(&View::default(), [(Index(1), entry(vec![Command::EnsureNode("n1".into())]))]);
-    for (format, view) in [(1, plain.view), (4, view_with_task()), (5, view_with_app())] {
-        assert_eq!(format_of(&save(&view)), format);
-    }
+fn a_snapshot_with_rows_in_all_tables_of_format_6_is_read() {
     let view = view_with_lease();
     let bytes = save(&view);
-    check_bytes(6, "snapshot.bin", &bytes);
+    check_golden(6, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
     for table in 1..=15 {
         let rows = crate::bytes::table(&bytes, table);
@@ -244,14 +246,14 @@ fn snapshots_are_written_in_the_lowest_format_and_keep_their_bytes() {
 }
 
 #[test]
-fn a_snapshot_that_forgot_requests_keeps_its_bytes() {
+fn a_snapshot_that_forgot_requests_is_read() {
     let view = full_view();
     let mut later = entry(vec![Command::KvDelete(KvKey::new(b"plain"), None)]);
     later.time = Timestamp(view.time().0 + REQUEST_WINDOW);
     later.request = None;
     let view = apply(&view, [(Index(100), later)]).view;
     let bytes = save(&view);
-    check_bytes(4, "snapshot-forgotten.bin", &bytes);
+    check_golden(4, "snapshot-forgotten.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
     assert!(crate::bytes::table(&bytes, 11).is_empty(), "every request was forgotten");
 }

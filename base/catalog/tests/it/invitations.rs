@@ -2,7 +2,7 @@
 
 use crate::acl::entry_of;
 use crate::bytes::{load, save};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use crate::restores::restore;
 use catalog::acl::{Change, InvitationChange, NewObject, Redemption, digest};
 use catalog::format::{decode_entry, encode_entry};
@@ -115,7 +115,7 @@ fn a_late_cleanup_spares_the_next_machine_of_the_same_name() {
 }
 
 #[test]
-fn entries_and_snapshots_keep_their_bytes() {
+fn golden_entries_and_snapshots_are_read() {
     let view = invited(|it| {
         it.description = "group".into();
         it.grant =
@@ -138,10 +138,10 @@ fn entries_and_snapshots_keep_their_bytes() {
     ];
 
     let entry = entry_of(changes.clone());
-    check_bytes(17, "entry-with-invitations.bin", &encode_entry(&entry));
+    check_golden(17, "entry-with-invitations.bin", &encode_entry(&entry));
     assert_eq!(decode_entry(&encode_entry(&entry)), Ok(entry));
 
     let view = after(&view, changes);
-    check_bytes(17, "snapshot.bin", &save(&view));
+    check_golden(17, "snapshot.bin", &save(&view));
     assert_eq!(&load(&save(&view)).unwrap(), view.state());
 }

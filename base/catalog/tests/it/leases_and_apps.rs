@@ -1,7 +1,7 @@
-//! Leases with a tenure, apps and the ends of tasks keep their bytes, and a snapshot restores them. Rows age.
+//! Leases with a tenure, apps and the ends of tasks are read from golden entries and snapshots. Rows age.
 
 use crate::bytes::{load, save, table};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use catalog::ageing::{self, Age};
 use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, TakeLease, Tenure, View, apply};
@@ -50,7 +50,7 @@ fn put_task(id: &str) -> Command {
 }
 
 #[test]
-fn entries_and_snapshots_keep_their_bytes() {
+fn golden_entries_and_snapshots_are_read() {
     let mut view = View::default();
     let of_mesos =
         vec![take_lease(None), Command::EnsureNode("n1".into()), put_task("mesos:web.1")];
@@ -65,14 +65,14 @@ fn entries_and_snapshots_keep_their_bytes() {
     for (index, (kind, commands)) in (1..).zip([("mesos", of_mesos), ("marathon", of_marathon)]) {
         let entry = entry(kind, commands);
         let bytes = encode_entry(&entry);
-        check_bytes(FORMAT, &format!("entry-of-{kind}.bin"), &bytes);
+        check_golden(FORMAT, &format!("entry-of-{kind}.bin"), &bytes);
         assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
 
         view = apply(&view, [(Index(index), entry)]).view;
     }
 
     let bytes = save(&view);
-    check_bytes(FORMAT, "snapshot.bin", &bytes);
+    check_golden(FORMAT, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
     assert!(NEW_TABLES.into_iter().all(|number| !table(&bytes, number).is_empty()));
 }
@@ -81,7 +81,7 @@ fn entries_and_snapshots_keep_their_bytes() {
 fn a_lease_keeps_the_identity_of_its_system() {
     let entry = entry("kubernetes", vec![take_lease(Some(7))]);
     let bytes = encode_entry(&entry);
-    check_bytes(FORMAT, "entry-with-system.bin", &bytes);
+    check_golden(FORMAT, "entry-with-system.bin", &bytes);
     assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
 
     let view = apply(&View::default(), [(Index(1), entry)]).view;

@@ -165,7 +165,6 @@ impl Writer {
             request: (!self.dice.one_in(3)).then_some(request),
             first_tried: self.dice.one_in(5).then_some(known),
             fence: if self.dice.one_in(10) { Some(Index(self.index)) } else { lease },
-            encoding: catalog::legacy::Encoding::Legacy,
             commands: (0..count).map(|_| self.command()).collect(),
         }
     }

@@ -2,9 +2,9 @@
 
 use crate::acl::{after, entry_of, links, permissions, policy, token};
 use crate::bytes::{load, save};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use catalog::acl::{Change, digest};
-use catalog::format::{decode_entry, encode_entry, format_of};
+use catalog::format::{decode_entry, encode_entry};
 use catalog::{Acl, Command, Entry, Operation, View, apply};
 use model::acl::{AgentRules, Enrolment, Exclusion, Object};
 use model::{Check, ConfigEntry, Index, Instance, Timestamp};
@@ -83,9 +83,9 @@ fn directing_traffic_needs_the_right_to_read_its_target() {
 }
 
 #[test]
-fn the_objects_about_nodes_keep_their_bytes() {
+fn golden_objects_about_nodes_are_read() {
     let objects = [
-        Object::AgentRules(AgentRules { are_trusted: false, need_tokens: true }),
+        Object::AgentRules(AgentRules { need_tokens: true }),
         Object::Enrolment(Enrolment { node: "A".into(), digest: digest("secret") }),
         Object::Exclusion(Exclusion { node: "b".into(), ..Exclusion::default() }),
         Object::Exclusion(Exclusion {
@@ -97,8 +97,8 @@ fn the_objects_about_nodes_keep_their_bytes() {
     let changes = objects.map(|object| Change::Create(object, None));
     let bytes = encode_entry(&entry_of(changes.clone()));
     let view = after(&View::default(), changes.clone());
-    check_bytes(15, "entry-nodes.bin", &bytes);
-    check_bytes(15, "snapshot.bin", &save(&view));
-    assert_eq!((format_of(&bytes), decode_entry(&bytes)), (15, Ok(entry_of(changes))));
+    check_golden(15, "entry-nodes.bin", &bytes);
+    check_golden(15, "snapshot.bin", &save(&view));
+    assert_eq!(decode_entry(&bytes), Ok(entry_of(changes)));
     assert_eq!(&load(&save(&view)).expect("read"), view.state());
 }

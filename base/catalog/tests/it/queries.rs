@@ -2,9 +2,9 @@
 //! and each change touches only the watch of its table.
 
 use crate::bytes::{load, save, table};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use crate::samples::{self, entry};
-use catalog::format::{decode_entry, decode_outcome, encode_entry, encode_outcome, format_of};
+use catalog::format::{decode_entry, decode_outcome, encode_entry, encode_outcome};
 use catalog::{
     Command, Entry, Holdings, Interest, NotCached, Outcome, Rejection, Reply, View, Watch, apply,
 };
@@ -74,17 +74,16 @@ fn commands(tenant: Tenant) -> Vec<(&'static str, Command, Watch)> {
 }
 
 #[test]
-fn entries_and_snapshots_keep_their_bytes() {
+fn golden_entries_and_snapshots_are_read() {
     let session = Session { id: samples::SESSION, node: "n1".into(), ..Session::default() };
     let first =
         entry(vec![Command::EnsureNode("n1".into()), Command::CreateSession(Box::new(session))]);
     let tenant = first.tenant;
     let mut view = apply(&View::default(), [(Index(1), first)]).view;
-    assert_eq!(format_of(&save(&view)), 1);
     for (name, command, watch) in commands(tenant) {
         let entry = Entry { request: None, ..entry(vec![command]) };
         let bytes = encode_entry(&entry);
-        check_bytes(8, &format!("entry-{name}.bin"), &bytes);
+        check_golden(8, &format!("entry-{name}.bin"), &bytes);
         assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry), "{name}");
         let applied = apply(&view, [(Index(view.index().0 + 1), entry)]);
         assert_eq!(applied.outcomes, [Outcome::Done(vec![Reply::Done])], "{name}");
@@ -92,18 +91,18 @@ fn entries_and_snapshots_keep_their_bytes() {
         view = applied.view;
     }
     let bytes = save(&view);
-    check_bytes(8, "snapshot.bin", &bytes);
+    check_golden(8, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
     assert!((21..=23).all(|number| !table(&bytes, number).is_empty()));
 }
 
 #[test]
-fn refusals_keep_their_bytes() {
+fn golden_refusals_are_read() {
     let taken = ("name-taken", Rejection::QueryNameTaken("web".into()));
     for (name, refusal) in [taken, ("name-is-id", Rejection::QueryNameIsId("0-0".into()))] {
         let outcome = Outcome::Refused(refusal);
         let bytes = encode_outcome(&outcome);
-        check_bytes(8, &format!("outcome-{name}.bin"), &bytes);
+        check_golden(8, &format!("outcome-{name}.bin"), &bytes);
         assert_eq!(decode_outcome(&bytes), Ok(outcome));
     }
 }

@@ -201,7 +201,6 @@ fn check() -> impl Strategy<Value = (Check, bool)> {
                     interval: text(),
                     timeout: text(),
                     exposed_port,
-                    damping: None,
                     fact: None,
                 }
                 .into(),

@@ -1,7 +1,7 @@
-//! A restore replaces all rows, raises every index, and keeps its bytes.
+//! A restore replaces all rows, and raises every index.
 
-use crate::bytes::{load, save, table};
-use crate::golden::{check_bytes, of_format};
+use crate::bytes::{edited, load, save, table};
+use crate::golden::{check_golden, of_format};
 use crate::logs::log;
 use crate::samples;
 use catalog::acl::Change;
@@ -169,30 +169,41 @@ fn a_restore_that_is_damaged_overtaken_or_abandoned_changes_no_row() {
 }
 
 #[test]
-fn entries_and_snapshots_keep_their_bytes() {
+fn golden_entries_and_snapshots_are_read() {
     let backup = apply(&View::default(), [(Index(70), put("saved"))]).view.for_backup();
-    let snapshot = save(&backup);
+    let snapshot = in_format_1(&save(&backup));
     assert_eq!(inspect_snapshot(&mut &snapshot[..]).expect("read").tables["Kv"].rows, 1);
     let steps = steps(1, &snapshot);
     for (name, entry) in
         [("entry-restore-piece.bin", &steps[0]), ("entry-restore-finish.bin", &steps[3])]
     {
-        check_bytes(12, name, &encode_entry(entry));
+        check_golden(12, name, &encode_entry(entry));
         assert_eq!(decode_entry(&encode_entry(entry)).as_ref(), Ok(entry));
     }
     let refused = Outcome::Refused(Rejection::NotRestored("why".into()));
-    check_bytes(12, "outcome-not-restored.bin", &encode_outcome(&refused));
+    check_golden(12, "outcome-not-restored.bin", &encode_outcome(&refused));
     assert_eq!(decode_outcome(&encode_outcome(&refused)), Ok(refused));
     // One restore is complete, and a second one is halfway.
     let restored = restore(&View::default(), &backup);
-    assert!(format_of(&save(&restored.for_backup())) < 12, "a backup has no trace of a restore");
+    assert_eq!(restored.for_backup().restored_from(), None, "a backup has no trace of a restore");
     let view = run(&restored, steps[..2].to_vec()).0;
     let bytes = save(&view);
-    check_bytes(12, "snapshot.bin", &bytes);
+    check_golden(12, "snapshot.bin", &bytes);
     assert!(!table(&bytes, 254).is_empty());
     let loaded = view.replaced_by(load(&bytes).expect("read"));
     assert_eq!(loaded.state(), view.state());
     assert_matches!(run(&loaded, steps[2..].to_vec()).1, Outcome::Done(_));
+}
+
+/// A simple backup with the bytes of format 1, which the golden chunks hold. Its head lacks the last two fields.
+fn in_format_1(snapshot: &[u8]) -> Vec<u8> {
+    let head = table(snapshot, 1);
+    let other_frames = &snapshot[12 + 9 + head.len()..];
+    let head = head.strip_suffix(&[7 << 3, 21, 10 << 3, 1]).expect("it ends with these fields");
+
+    let length = u32::try_from(head.len()).unwrap().to_le_bytes();
+    let start = [&snapshot[..8], &1_u32.to_le_bytes(), &[1], &length, &[0; 4]].concat();
+    edited([&start, head, other_frames].concat(), |_, _| {})
 }
 
 /// A catalog whose authority has roots with these names, the active one last.
@@ -211,14 +222,14 @@ fn with_roots(names: &str) -> View {
 fn the_entry_decides_which_roots_a_cluster_has_after_a_restore() {
     use RestoredAuthority::{OfBackup, OfBoth, OfCluster};
 
-    for (running, saved, choice, expected, format) in [
-        ("bc", "a", OfBackup, "a", 13),
-        ("bc", "a", OfCluster, "bc", 16),
-        ("bc", "", OfCluster, "bc", 16),
-        ("n", "ab", OfBoth, "nab", 16),
-        ("a", "ab", OfBoth, "ab", 16),
-        ("n", "", OfBoth, "n", 16),
-        ("", "a", OfBoth, "a", 16),
+    for (running, saved, choice, expected) in [
+        ("bc", "a", OfBackup, "a"),
+        ("bc", "a", OfCluster, "bc"),
+        ("bc", "", OfCluster, "bc"),
+        ("n", "ab", OfBoth, "nab"),
+        ("a", "ab", OfBoth, "ab"),
+        ("n", "", OfBoth, "n"),
+        ("", "a", OfBoth, "a"),
     ] {
         let mut entries = steps(1, &save(&with_roots(saved).for_backup()));
         for entry in &mut entries {
@@ -226,7 +237,7 @@ fn the_entry_decides_which_roots_a_cluster_has_after_a_restore() {
             restore.authority = choice;
 
             let bytes = encode_entry(entry);
-            assert_eq!((format_of(&bytes), decode_entry(&bytes).as_ref()), (format, Ok(&*entry)));
+            assert_eq!(decode_entry(&bytes).as_ref(), Ok(&*entry));
         }
 
         let (after, _) = run(&with_roots(running), entries);
@@ -384,12 +395,15 @@ fn restores_that_decide_about_access_keep_their_bytes() {
         ("entry-restore-with-access-of-backup.bin", RestoredAccess::OfBackup(backup.index())),
         ("entry-restore-with-access-of-cluster.bin", RestoredAccess::OfCluster),
     ] {
-        let finish = steps_with_access(&backup, ORIGIN, access).pop().expect("it has steps");
-        check_bytes(22, name, &encode_entry(&finish));
+        let mut finish = steps_with_access(&backup, ORIGIN, access).pop().expect("it has steps");
+        let [Command::Restore(restore)] = &mut finish.commands[..] else { panic!("not a step") };
+        restore.format = 11;
+
+        check_golden(22, name, &encode_entry(&finish));
         assert_eq!(decode_entry(&encode_entry(&finish)), Ok(finish));
     }
 
     let restored = restore_from(&View::default(), &backup, ORIGIN);
-    check_bytes(22, "snapshot.bin", &save(&restored));
-    assert!(format_of(&save(&restored.for_backup())) < 22, "older versions read its backups");
+    check_golden(22, "snapshot.bin", &save(&restored));
+    assert_eq!(format_of(&save(&restored.for_backup())), 21, "0.3 reads its backups");
 }

@@ -2,11 +2,11 @@
 
 use crate::acl::{after, links, permissions, policy, token};
 use crate::bytes::{load, save};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use crate::replicas::view_of;
 use crate::restores::restore;
 use crate::visibility::{acl, follow, visibility};
-use catalog::format::{decode_entry, encode_entry, format_of};
+use catalog::format::{decode_entry, encode_entry};
 use catalog::routes::{Change, LABEL_MEMORY, MAX_ROUTES_OF_SERVICE, MAX_SERVICES_OF_DOMAIN};
 use catalog::routes::{Request, Rights};
 use catalog::timeline::Subject;
@@ -184,11 +184,10 @@ fn a_label_keeps_its_host_or_port_for_ten_minutes() {
 }
 
 #[test]
-fn before_the_first_route_the_history_protects_a_label_and_the_format_stays() {
+fn before_the_first_route_the_history_protects_a_label() {
     let mut server = Server::new();
     server.write(labelled("web", "HAPROXY_0_VHOST=shop.example"));
     server.write(stopped("web"));
-    assert_eq!(format_of(&save(&server.view)), 1);
 
     let taking = change("set shop.example staging");
     let needed_at = |now| server.view.requirements(TENANT, &taking, now).unwrap();
@@ -246,9 +245,7 @@ fn a_plain_port_keeps_its_old_row_until_it_gets_a_tag() {
     let mut server = Server::new();
     let key = ServiceKey::new(TENANT, &"pg".into());
 
-    for (text, format, old_port) in
-        [(":5432 pg", 16, Some(5432)), (":5432 pg primary", FORMAT, None)]
-    {
+    for (text, old_port) in [(":5432 pg", Some(5432)), (":5432 pg primary", None)] {
         let request = request("pg", Change::Set(route(text), None));
         let command = server.view.route_command(TENANT, request).unwrap();
         assert!(server.write(vec![command]));
@@ -256,7 +253,6 @@ fn a_plain_port_keeps_its_old_row_until_it_gets_a_tag() {
         let stored = server.view.steering(&key).unwrap().and_then(|row| row.port);
         assert_eq!(stored.map(u16::from), old_port, "{text}");
         assert_eq!(routes_of(&server.view), [route(text)]);
-        assert_eq!(format_of(&save(&server.view)), format, "{text}");
     }
 
     server.play("other cannot set :5432 other");
@@ -343,15 +339,15 @@ fn sample_entry() -> Entry {
 }
 
 #[test]
-fn entries_and_snapshots_keep_their_bytes() {
+fn golden_entries_and_snapshots_are_read() {
     let entry = sample_entry();
     let bytes = encode_entry(&entry);
-    check_bytes(FORMAT, "entry-with-routes.bin", &bytes);
+    check_golden(FORMAT, "entry-with-routes.bin", &bytes);
     assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
 
     let view = catalog::apply(&View::default(), [(Index(1), entry)]).view;
     let bytes = save(&view);
-    check_bytes(FORMAT, "snapshot.bin", &bytes);
+    check_golden(FORMAT, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).unwrap(), view.state());
     for table in 36..=39 {
         assert!(!crate::bytes::table(&bytes, table).is_empty(), "nothing in table {table}");

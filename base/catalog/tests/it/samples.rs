@@ -34,7 +34,6 @@ pub fn entry(commands: Vec<Command>) -> Entry {
         request: Some(RequestKey { client: Uuid::from_u128(7), sequence: 42 }),
         first_tried: None,
         fence: None,
-        encoding: catalog::legacy::Encoding::Legacy,
         commands,
     }
 }
@@ -240,7 +239,6 @@ pub fn check() -> Check {
             interval: Text::new("10s"),
             timeout: Text::new("2s"),
             exposed_port: 21500,
-            damping: None,
             fact: None,
         }
         .into(),

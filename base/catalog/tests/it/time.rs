@@ -1,8 +1,8 @@
-//! The entry that sets the time keeps its bytes, and no request is applied twice because of it.
+//! The entry that sets the time is read from its golden file, and no request is applied twice because of it.
 
 use crate::bytes::{load, save};
-use crate::golden::check_bytes;
-use catalog::format::{decode_entry, encode_entry, format_of};
+use crate::golden::check_golden;
+use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, KvCondition, KvWrite, Outcome, Reply, View, apply};
 use model::{Index, KvKey, RequestKey, Timestamp};
 
@@ -26,10 +26,10 @@ fn create(day: u64, number: u8) -> Entry {
 }
 
 #[test]
-fn the_entry_keeps_its_bytes() {
+fn the_golden_entry_is_read() {
     let bytes = encode_entry(&set_back());
-    check_bytes(14, "entry-set-time.bin", &bytes);
-    assert_eq!((format_of(&bytes), decode_entry(&bytes)), (14, Ok(set_back())));
+    check_golden(14, "entry-set-time.bin", &bytes);
+    assert_eq!(decode_entry(&bytes), Ok(set_back()));
 }
 
 #[test]

@@ -1,14 +1,14 @@
-//! The ranges and addresses of virtual IPs keep their bytes, and a snapshot restores them.
+//! The ranges and addresses of virtual IPs are read from golden entries and snapshots.
 
 use crate::bytes::{load, save, table};
-use crate::golden::check_bytes;
+use crate::golden::check_golden;
 use crate::samples::entry;
-use catalog::format::{decode_entry, encode_entry, format_of};
+use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, View, apply};
 use model::{Index, Instance, Nanos, Text};
 
 #[test]
-fn entries_and_snapshots_keep_their_bytes() {
+fn golden_entries_and_snapshots_are_read() {
     let entry = |commands| Entry { request: None, ..entry(commands) };
     let put = |name: &str| {
         let meta = Some([(Text::new("VIP_0"), format!("{name}:80").into())].into_iter().collect());
@@ -20,17 +20,16 @@ fn entries_and_snapshots_keep_their_bytes() {
     };
     let first = entry(vec![Command::EnsureNode("n1".into()), put("web"), put("gone")]);
     let view = apply(&View::default(), [(Index(1), first)]).view;
-    assert_eq!(format_of(&save(&view)), 1, "labels alone raise no format");
     let range =
         |text: &str| Command::PutVipRange(text.parse().expect("a range"), Nanos::seconds(60));
     let ranges = entry(vec![range("11.0.0.0/8"), range("fd01:c::/64")]);
     let bytes = encode_entry(&ranges);
-    check_bytes(9, "entry-put-vip-range.bin", &bytes);
+    check_golden(9, "entry-put-vip-range.bin", &bytes);
     assert_eq!(decode_entry(&bytes).as_ref(), Ok(&ranges));
     let removal = entry(vec![Command::RemoveInstance("n1".into(), "gone".into())]);
     let view = apply(&view, [(Index(2), ranges), (Index(3), removal)]).view;
     let bytes = save(&view);
-    check_bytes(9, "snapshot.bin", &bytes);
+    check_golden(9, "snapshot.bin", &bytes);
     assert_eq!(&load(&bytes).expect("read"), view.state());
     assert!((24..=25).all(|number| !table(&bytes, number).is_empty()));
 }

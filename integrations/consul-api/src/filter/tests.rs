@@ -75,7 +75,6 @@ fn check_row() -> Check {
             interval: "10s".into(),
             timeout: "1s".into(),
             exposed_port: 5,
-            damping: None,
             fact: None,
         }
         .into(),

@@ -48,7 +48,6 @@ impl World {
             request: None,
             first_tried: None,
             fence: None,
-            encoding: catalog::legacy::Encoding::Legacy,
             commands,
         };
         let applied = apply(&self.view, [(index, entry)]);

@@ -294,7 +294,6 @@ fn rows_that_are_not_held_are_obtained_and_returned() {
         request: None,
         first_tried: None,
         fence: None,
-        encoding: catalog::legacy::Encoding::Legacy,
         commands: vec![catalog::Command::PutNode(node)],
     };
     let held = running.world.catalog.view();

@@ -3,28 +3,17 @@
 //! The `service_tags` of such a check hold its selections. `apply` replaces that field when it writes the check, so
 //! clients never see them. The drain of a tag is a check on an invented node.
 
-use super::checks::{downgrade_check, upgrade_check};
-use crate::drain::kept::{InstanceDrain, KeptDrain, TagDrain};
-use crate::drain::{Ids, Selection, check};
+use super::checks;
+use crate::drain::kept::{KeptDrain, TagDrain};
+use crate::drain::{Ids, Selection};
 use crate::steering::{Change, Selector};
-use model::{Folded, Instance, InstanceId, NodeName, Text, empty_tags};
+use model::{Folded, Text, empty_tags};
 
 /// The node of the check that stands for the drain of a tag. Its instance is `TAG@NODE`.
 const PLACEHOLDER_NODE: &str = "_drain:tag";
 
 /// The first of the five tags of a selection. The node, the address, the tag and the ids follow it.
 const SELECTION_MARK: &str = "_drain:selection";
-
-pub(super) fn is_typed(change: &Change) -> bool {
-    match change {
-        Change::KeepDrain(drain) => match &**drain {
-            KeptDrain::Instance(own) => !own.selections.is_empty() || own.check.fact.is_some(),
-            KeptDrain::Tag(_) => true,
-        },
-        Change::ForgetTagDrain(_) => true,
-        _ => false,
-    }
-}
 
 pub(super) fn upgrade_change(change: &mut Change) {
     match change {
@@ -38,17 +27,7 @@ pub(super) fn upgrade_change(change: &mut Change) {
     }
 }
 
-pub(super) fn downgrade_removal(change: &mut Change) {
-    let Change::ForgetTagDrain(Selector { tag, node, .. }) = change else { return };
-
-    // Older servers ignore the tag of this selector. It says where to split an id with several `@`.
-    *change = Change::ForgetDrains(Selector {
-        id: Folded::new(&format!("{tag}@{node}")),
-        node: Folded::new(PLACEHOLDER_NODE),
-        tag: tag.clone(),
-    });
-}
-
+/// The tag of the selector says where to split an id with several `@`.
 fn tag_of_placeholder(placeholder: &Selector) -> Option<Selector> {
     let id = placeholder.id.as_str();
     let at =
@@ -61,7 +40,7 @@ fn tag_of_placeholder(placeholder: &Selector) -> Option<Selector> {
 
 pub(super) fn upgrade(drain: &mut KeptDrain) {
     let KeptDrain::Instance(own) = drain else { return };
-    upgrade_check(&mut own.check);
+    checks::upgrade(&mut own.check);
     if !own.selections.is_empty() {
         return;
     }
@@ -83,44 +62,6 @@ pub(super) fn upgrade(drain: &mut KeptDrain) {
             since,
         });
     }
-}
-
-pub(super) fn downgrade(drain: &mut KeptDrain) {
-    let InstanceDrain { mut check, selections } = match &*drain {
-        KeptDrain::Instance(own) => own.clone(),
-        KeptDrain::Tag(of_tag) => placeholder(of_tag),
-    };
-
-    downgrade_check(&mut check);
-    if !selections.is_empty() {
-        check.service_tags = selections.iter().flat_map(encode_selection).collect();
-    }
-
-    *drain = KeptDrain::Instance(InstanceDrain { check, selections: Vec::new() });
-}
-
-fn placeholder(drain: &TagDrain) -> InstanceDrain {
-    let instance = Instance {
-        node: NodeName::new(PLACEHOLDER_NODE),
-        id: InstanceId::new(format!("{}@{}", drain.tag, drain.node)),
-        ..Instance::default()
-    };
-
-    let mut check = check(&instance, &drain.reason, drain.since);
-    check.service = drain.service.clone();
-
-    InstanceDrain { check, selections: vec![drain.selection()] }
-}
-
-fn encode_selection(selection: &Selection) -> [Text; 5] {
-    let Selection { node, address, tag, ids } = selection;
-    let ids = match ids {
-        Ids::Any => String::new(),
-        Ids::Exactly(id) => format!("={id}"),
-        Ids::Generated(stem) => format!("^{stem}"),
-    };
-
-    [SELECTION_MARK, node.as_str(), address.as_str(), tag.as_str(), &ids].map(Text::new)
 }
 
 /// `None` for ordinary tags, which version 0.1 has left in that field.

@@ -2,6 +2,7 @@
 
 use crate::format::error::Fault;
 use crate::min_healthy;
+use model::damping::{Mark, Suppression};
 use model::{EndingKind, Folded, Index, Timestamp};
 use prost::{Message, Oneof};
 
@@ -16,6 +17,25 @@ pub(in crate::format) enum Fact {
     SilentSince(u64),
     #[prost(uint64, tag = "18")]
     DrainingSince(u64),
+    /// Version 0.3 skips this one without a loss, because the notes of the check show the same numbers.
+    #[prost(message, tag = "19")]
+    Flapping(Flapping),
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(in crate::format) struct Flapping {
+    #[prost(uint32, tag = "1")]
+    pub failures: u32,
+    #[prost(uint64, tag = "2")]
+    pub first: u64,
+    #[prost(uint64, tag = "3")]
+    pub began: u64,
+    #[prost(uint64, optional, tag = "4")]
+    pub up_since: Option<u64>,
+    #[prost(uint64, tag = "5")]
+    pub end: u64,
+    #[prost(uint64, tag = "6")]
+    pub index: u64,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -70,6 +90,7 @@ impl From<&model::Fact> for Fact {
             }
             model::Fact::Silent { since } => Fact::SilentSince(since.0),
             model::Fact::Draining { since } => Fact::DrainingSince(since.0),
+            model::Fact::Flapping(mark) => Fact::Flapping(mark.into()),
         }
     }
 }
@@ -86,7 +107,34 @@ impl TryFrom<Fact> for model::Fact {
             }
             Fact::SilentSince(time) => model::Fact::Silent { since: Timestamp(time) },
             Fact::DrainingSince(time) => model::Fact::Draining { since: Timestamp(time) },
+            Fact::Flapping(mark) => model::Fact::Flapping(mark.into()),
         })
+    }
+}
+
+impl From<&Mark> for Flapping {
+    fn from(Mark { suppression, end, index }: &Mark) -> Self {
+        Flapping {
+            failures: suppression.failures,
+            first: suppression.first.0,
+            began: suppression.began.0,
+            up_since: suppression.up_since.map(|time| time.0),
+            end: end.0,
+            index: index.0,
+        }
+    }
+}
+
+impl From<Flapping> for Mark {
+    fn from(mark: Flapping) -> Self {
+        let suppression = Suppression {
+            failures: mark.failures,
+            first: Timestamp(mark.first),
+            began: Timestamp(mark.began),
+            up_since: mark.up_since.map(Timestamp),
+        };
+
+        Mark { suppression, end: Timestamp(mark.end), index: Index(mark.index) }
     }
 }
 

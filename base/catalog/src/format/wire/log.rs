@@ -214,9 +214,7 @@ pub(in crate::format) struct Entry {
     /// Since format 6.
     #[prost(uint64, optional, tag = "10")]
     pub fence: Option<u64>,
-    /// Since format 18.
-    #[prost(bool, tag = "11")]
-    pub is_typed: bool,
+    // Formats 18 to 21 have used the number 11.
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -172,7 +172,7 @@ pub(in crate::format) struct Check {
     #[prost(message, optional, boxed, tag = "14")]
     pub definition: Option<Box<CheckDefinition>>,
     /// Since format 18.
-    #[prost(oneof = "super::facts::Fact", tags = "15, 16, 17, 18")]
+    #[prost(oneof = "super::facts::Fact", tags = "15, 16, 17, 18, 19")]
     pub fact: Option<super::facts::Fact>,
 }
 

@@ -69,7 +69,7 @@ pub(in crate::format) enum Kind {
     ForgetTagDrain(Rule),
 }
 
-/// A drain that is only a check, which format 16 can represent.
+/// A drain without selections, which is stored as its check.
 fn write_bare(drain: &kept::KeptDrain) -> Option<Check> {
     let drain = drain.of_instance()?;
 

@@ -36,7 +36,7 @@ pub(in crate::format) struct Head {
     /// The cluster whose backup was restored last.
     #[prost(bytes = "vec", optional, tag = "9")]
     pub restored_from: Option<Vec<u8>>,
-    /// Since format 18.
+    /// Always set. A server of 0.3 that loads the snapshot then writes the same bytes for the same state.
     #[prost(bool, tag = "10")]
     pub is_typed: bool,
     /// Since format 22.

@@ -10,7 +10,7 @@ use super::names::{check_check, check_registration};
 use super::services::agent_service;
 use super::sidecar;
 use super::types::{AgentService, CheckShape};
-use super::{local_rows, permissions};
+use super::{facts, local_rows, permissions};
 use model::{Check, CheckId, Instance, Registration, Status, Text};
 use rutter_core::{ExistingChecks, GuestId, RegisterError};
 use rutter_http::answer::Answer;
@@ -21,7 +21,9 @@ use rutter_http::streaming::{self, Rows, member};
 /// `PUT service/register`: a service and its sidecar.
 pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     let body = call.json().await?;
-    let (registration, sidecar) = agent_service(&body)?;
+    let (mut registration, sidecar) = agent_service(&body)?;
+    facts::add_heartbeat(&mut registration, &call.query)?;
+
     let registrar = &call.context.registrar;
     let sidecar = sidecar
         .map(|given| sidecar::complete(*given, &registration.instance, &registrar.instances()));
@@ -103,6 +105,7 @@ pub async fn register_check(mut call: Call) -> Result<Answer, Problem> {
     allow_check(&call, instance.as_ref().map(|instance| instance.service.as_str()))?;
 
     let mut check = definition.into_check_of_request();
+    facts::add_ending(&mut check, &call.query)?;
     check_check(&check)?;
     permissions::allow_replacing(&call, &call.authorizer(), &check)?;
     call.translate_addresses(None, std::slice::from_mut(&mut check)).await?;

@@ -19,6 +19,7 @@ pub mod definitions;
 pub mod error;
 mod event;
 mod event_log;
+mod facts;
 mod filter;
 mod hashed;
 mod health;

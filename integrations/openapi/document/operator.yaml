@@ -272,8 +272,8 @@ paths:
       tags: [operator]
       summary: Compute a digest of a server's data
       description: >-
-        Servers with the same index must have the same digest. This takes as long as writing a snapshot, and a client
-        agent refuses it.
+        Servers with the same version and index must have the same digest. This takes as long as writing a snapshot, and a
+        client agent refuses it.
       x-permissions: "`operator:read`."
       x-traits: [dc, consistency]
       responses:

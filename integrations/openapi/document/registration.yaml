@@ -20,6 +20,12 @@ paths:
           in: query
           schema: { type: boolean }
           description: Removes the instance's checks that are not in this request.
+        - name: heartbeat
+          in: query
+          schema: { type: string }
+          description: >-
+            Only in rutter. The ID of a TTL check in this request that `rutter run` keeps passing. If it expires, the program
+            counts as lost.
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/ServiceDefinition" } } }
@@ -188,6 +194,12 @@ paths:
       summary: Register a check
       x-permissions: "`service:write` for a check of an instance, or `node:write` for a check of the node."
       x-traits: [body]
+      parameters:
+        - name: ending
+          in: query
+          schema: { type: string, enum: [crashed, stopped, finished, lost] }
+          description: >-
+            Only in rutter. The check reports how the program of the instance `ServiceID` has ended, and `Notes` has the cause.
       requestBody:
         required: true
         content:

@@ -77,7 +77,7 @@ impl Guests {
         }
     }
 
-    /// A single server shares nothing, so its data stays readable for older versions.
+    /// A single server has nobody to share its guests with, and saves the writes.
     fn has_other_servers(&self) -> bool {
         self.access.reader.view().service_mark(&servers()).is_ok_and(|mark| mark.count > 1)
     }

@@ -6,7 +6,6 @@
 
 use crate::checks::{Kind, Spec};
 use crate::time::WallTime;
-use catalog::legacy;
 use imbl::{OrdMap, OrdSet};
 use model::acl::Secret;
 use model::{
@@ -80,6 +79,8 @@ pub struct TtlState {
     pub output: Text,
     /// When it expires.
     pub expires: WallTime,
+    /// Whether this is a heartbeat whose TTL has passed, so that the status and the output are the agent's own.
+    pub has_expired: bool,
 }
 
 /// A check in the agent's state.
@@ -232,6 +233,10 @@ impl Local {
             Operation::TtlState(state) => {
                 let id = state.id.fold();
                 self.observe(&id, state.status, state.output, Some(state.expires));
+                if let Some(held) = self.checks.get_mut(&id) {
+                    Arc::make_mut(held).check.set_expired(state.has_expired);
+                }
+
                 touched.watched.extend(self.checks.get(&id).map(|held| held.check.instance.fold()));
                 touched.checks.push(id);
             }
@@ -261,8 +266,6 @@ impl Local {
         held.check.status = status;
         held.check.output = output;
         held.check.set_expired(expires.is_none());
-        // The store and other servers keep a result without its fact.
-        legacy::upgrade_check(&mut held.check);
 
         let changes = if held.check.status != before.status || held.unproven {
             held.new_causes = 0;
@@ -482,9 +485,6 @@ impl Local {
         let definition = check.definition.take().map(|definition| Arc::new(*definition));
         set_service(&mut check, instance);
 
-        // `rutter run` registers through Consul's API, which has no field for a fact.
-        legacy::upgrade_check(&mut check);
-
         LocalCheck {
             check,
             definition,
@@ -554,8 +554,9 @@ impl LocalCheck {
         Some(TtlState {
             id: self.check.id.clone(),
             status: self.check.status.clone(),
-            output: legacy::output_of(&self.check),
+            output: self.check.output.clone(),
             expires: self.expires?,
+            has_expired: self.check.is_expired_heartbeat(),
         })
     }
 }

@@ -5,6 +5,7 @@
 use super::program::Exit;
 use super::trouble::within;
 use catalog::ending::{Ending, EndingKind};
+use catalog::fact_texts::report_name;
 use client::{Client, ClientError, Query, path};
 use serde_json::json;
 use std::time::Duration;
@@ -41,12 +42,15 @@ pub async fn report(client: &Client, instance: &str, ending: &Ending) -> Result<
     let check = json!({
         "ID": format!("run:{instance}:{suffix}"),
         "ServiceID": instance,
-        "Name": catalog::legacy::report_name(ending.kind),
+        "Name": report_name(ending.kind),
         "Notes": ending.text,
         "TTL": "24h",
     });
 
-    client.put("/v1/agent/check/register", &Query::new(), check.to_string()).await.map(drop)
+    // An agent of 0.3 refuses an unknown member of the body, but ignores an unknown parameter.
+    let query = Query::new().with("ending", ending.kind.name());
+
+    client.put("/v1/agent/check/register", &query, check.to_string()).await.map(drop)
 }
 
 /// Reports an earlier wrapper as lost if its instance is still there. A quick restart comes before its heartbeat expires.

@@ -16,7 +16,7 @@ use super::{Run, ending, warn};
 use crate::output::text;
 use crate::service_token;
 use crate::services::{host_and_port, warnings};
-use catalog::legacy::HEARTBEAT_NAME;
+use catalog::fact_texts::HEARTBEAT_NAME;
 use client::{Client, ClientError, Query, path};
 use serde_json::{Value, json};
 use std::cell::{Cell, RefCell};
@@ -130,7 +130,7 @@ impl<'r> Registration<'r> {
         let response = within(REQUEST_LIMIT, self.user.get("/v1/rutter/rows", &query)).await?;
         let address = response.header("x-rutter-address").ok_or_else(|| {
             ClientError::InvalidResponse(
-                "the agent is too old to name its address; use -address".to_owned(),
+                "the agent has not named its address; use -address".to_owned(),
             )
         })?;
 
@@ -160,8 +160,8 @@ impl<'r> Registration<'r> {
         }
 
         self.stage.set(Stage::Uncertain);
-        within(REQUEST_LIMIT, client.put("/v1/agent/service/register", &Query::new(), definition))
-            .await?;
+        let query = Query::new().with("heartbeat", &self.heartbeat);
+        within(REQUEST_LIMIT, client.put("/v1/agent/service/register", &query, definition)).await?;
 
         self.accepted.replace(Some(client));
         self.stage.set(Stage::Registered);

@@ -37,7 +37,7 @@ impl Departures {
         let Some((kind, report)) = reports.min_by_key(|(kind, _)| *kind) else { return };
 
         let key = NodeKey::new(Tenant::DEFAULT, local.node()).check(&report.id);
-        let is_written = matches!(view.check(&key), Ok(Some(row)) if row.notes == report.notes);
+        let is_written = matches!(view.check(&key), Ok(Some(row)) if row.fact == report.fact);
         let hides_crash = !kind.is_crash() && self.0.get(id).is_some_and(|it| it.kind.is_crash());
         if is_written || hides_crash || self.0.len() >= MAX_DEPARTURES {
             return;

@@ -51,7 +51,7 @@ impl EventLoop {
         let Some(Kind::Ttl(ttl)) = spec.map(|spec| spec.kind) else {
             // This returns the error, because only TTL checks accept reports.
             let expires = WallTime::default();
-            let state = TtlState { id, status, output: output.into(), expires };
+            let state = TtlState { id, status, output: output.into(), expires, has_expired: false };
             return answer(Some(reply), self.local.admits(&Operation::TtlState(state)).map(drop));
         };
         count(&self.metrics.reports);

@@ -196,6 +196,7 @@ async fn an_old_report_outlives_a_crash_only_if_heartbeats_arrived_until_shortly
             status: Passing,
             output: "".into(),
             expires: WallTime(1),
+            has_expired: false,
         };
 
         let (store, ..) = Store::open(&data.path().join("agent")).unwrap();

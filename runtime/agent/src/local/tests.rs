@@ -44,6 +44,7 @@ fn report(id: &str, status: Status, output: &str, expires: u64) -> Operation {
         status,
         output: output.into(),
         expires: WallTime(expires),
+        has_expired: false,
     })
 }
 

@@ -156,6 +156,7 @@ fn continuous_lazy_writes_are_synced_nevertheless() {
         status: Status::Passing,
         output: "fine".into(),
         expires: WallTime(5),
+        has_expired: false,
     });
     let limit = Instant::now() + Duration::from_secs(10);
     while store.syncs() < 1 {

@@ -2,13 +2,12 @@
 //! format.
 //!
 //! Instances and checks are encoded as in the replicated log, so there is only one definition of
-//! each. An older version ignores fields that it does not know, and would drop them when it
-//! compacts the store. Therefore operations with such fields have a record type of their own, and
-//! an older version refuses to start with them.
+//! each. The previous release ignores fields that it does not know, and drops them when it compacts the
+//! store. So a new field that must not be lost needs a new kind of record, with which that release refuses to start.
 
 use crate::local::{Operation, TtlState};
 use crate::time::WallTime;
-use catalog::format::{decode_check, decode_instance, encode_check, encode_instance};
+use catalog::format::{decode_check, decode_instance, encode_check, encode_instance, shows_expiry};
 use model::acl::Secret;
 use model::{CheckId, InstanceId, Registration, Status};
 use prost::Message;
@@ -25,7 +24,7 @@ struct Records {
 struct Record {
     #[prost(oneof = "Kind", tags = "1, 2, 3, 4, 5, 6, 7, 8, 9")]
     kind: Option<Kind>,
-    /// The token of a registration. An older version needs none, so it may drop this.
+    /// The token of a registration.
     #[prost(string, optional, tag = "100")]
     token: Option<String>,
 }
@@ -49,10 +48,10 @@ enum Kind {
     /// An encoded check from the agent's files.
     #[prost(bytes, tag = "7")]
     DefineCheck(Vec<u8>),
-    /// Like `Register`, for an instance with named ports.
+    /// Like `Register`. Version 0.3 writes it for an instance with named ports.
     #[prost(message, tag = "8")]
     RegisterWithPorts(RegisterRecord),
-    /// Like `Define`, for an instance with named ports.
+    /// Like `Define`. Version 0.3 writes it for an instance with named ports.
     #[prost(message, tag = "9")]
     DefineWithPorts(RegisterRecord),
 }
@@ -79,6 +78,9 @@ struct TtlRecord {
     output: String,
     #[prost(uint64, tag = "4")]
     expires_ms: u64,
+    /// Absent in the records of 0.3.
+    #[prost(bool, optional, tag = "5")]
+    has_expired: Option<bool>,
 }
 
 /// Encodes operations.
@@ -99,19 +101,9 @@ impl From<&Operation> for Record {
     fn from(operation: &Operation) -> Record {
         let kind = match operation {
             Operation::Register(registration, existing) => {
-                let record = written(registration, *existing == ExistingChecks::Replace);
-                match registration.instance.ports.is_empty() {
-                    true => Kind::Register(record),
-                    false => Kind::RegisterWithPorts(record),
-                }
+                Kind::Register(written(registration, *existing == ExistingChecks::Replace))
             }
-            Operation::Define(registration) => {
-                let record = written(registration, false);
-                match registration.instance.ports.is_empty() {
-                    true => Kind::Define(record),
-                    false => Kind::DefineWithPorts(record),
-                }
-            }
+            Operation::Define(registration) => Kind::Define(written(registration, false)),
             Operation::DefineCheck(check, _) => Kind::DefineCheck(encode_check(check)),
             Operation::Deregister(id) => Kind::Deregister(id.as_str().to_owned()),
             Operation::RegisterCheck(check, _) => Kind::RegisterCheck(encode_check(check)),
@@ -121,6 +113,7 @@ impl From<&Operation> for Record {
                 status: state.status.as_str().to_owned(),
                 output: state.output.to_string(),
                 expires_ms: state.expires.0,
+                has_expired: Some(state.has_expired),
             }),
         };
         let token = match operation {
@@ -164,13 +157,21 @@ fn operation(kind: Kind, token: Option<Secret>) -> Option<Operation> {
             Operation::RegisterCheck(Box::new(decode_check(&check).ok()?), token)
         }
         Kind::DeregisterCheck(id) => Operation::DeregisterCheck(CheckId::new(id)),
-        Kind::TtlState(record) => Operation::TtlState(TtlState {
-            id: CheckId::new(record.id),
-            status: Status::parse(&record.status),
-            output: record.output.into(),
-            expires: WallTime(record.expires_ms),
-        }),
+        Kind::TtlState(record) => Operation::TtlState(ttl_state(record)),
     })
+}
+
+fn ttl_state(record: TtlRecord) -> TtlState {
+    let status = Status::parse(&record.status);
+    let has_expired = record.has_expired.unwrap_or_else(|| shows_expiry(&status, &record.output));
+
+    TtlState {
+        id: CheckId::new(record.id),
+        status,
+        output: record.output.into(),
+        expires: WallTime(record.expires_ms),
+        has_expired,
+    }
 }
 
 #[cfg(test)]
@@ -196,29 +197,52 @@ mod tests {
         assert_eq!(decode(&encode(&operations)), Some(operations));
     }
 
+    /// Decodes a store that has only this record.
+    fn decoded(kind: Kind) -> Operation {
+        let records = vec![Record { kind: Some(kind), token: None }];
+
+        decode(&Records { records }.encode_to_vec()).unwrap().remove(0)
+    }
+
     #[test]
-    fn named_ports_have_a_record_type_that_older_versions_reject() {
-        let registration = |ports| {
-            let mut instance = Instance { id: "web".into(), ..Instance::default() };
-            instance.name_ports(ports).expect("one of them is the default");
-            Box::new(Registration { instance, checks: Vec::new(), token: None })
-        };
-        let kinds = |operation| {
-            let bytes = encode(&[operation]);
-            Records::decode(&*bytes).expect("it was written here").records[0].kind.clone()
-        };
-        let register = |ports| Operation::Register(registration(ports), ExistingChecks::Keep);
-        let http = || {
-            let name = "http".into();
-            vec![NamedPort { name, number: 80, is_default: true, ..NamedPort::default() }]
-        };
-        assert_matches!(kinds(register(Vec::new())), Some(Kind::Register(_)));
-        assert_matches!(kinds(register(http())), Some(Kind::RegisterWithPorts(_)));
-        assert_matches!(kinds(Operation::Define(registration(Vec::new()))), Some(Kind::Define(_)));
-        let define = Operation::Define(registration(http()));
-        assert_matches!(kinds(define.clone()), Some(Kind::DefineWithPorts(_)));
-        let operations = vec![register(http()), define];
+    fn named_ports_are_read_from_both_kinds_of_record() {
+        let http =
+            NamedPort { name: "http".into(), number: 80, is_default: true, ..NamedPort::default() };
+        let mut instance = Instance { id: "web".into(), ..Instance::default() };
+        instance.name_ports(vec![http]).unwrap();
+
+        let registration = Box::new(Registration { instance, checks: Vec::new(), token: None });
+        let record = written(&registration, false);
+        let operations = vec![
+            Operation::Register(registration.clone(), ExistingChecks::Keep),
+            Operation::Define(registration),
+        ];
+
+        let of_0_3 = [Kind::RegisterWithPorts(record.clone()), Kind::DefineWithPorts(record)];
+        assert_eq!(of_0_3.map(decoded), operations[..]);
         assert_eq!(decode(&encode(&operations)), Some(operations));
+    }
+
+    #[test]
+    fn only_a_record_of_0_3_has_its_expiry_in_the_output() {
+        for (stated, output, expected) in [
+            (None, "TTL expired", true),
+            (None, "disk full", false),
+            (Some(false), "TTL expired", false),
+            (Some(true), "", true),
+        ] {
+            let record = TtlRecord {
+                status: "critical".to_owned(),
+                output: output.to_owned(),
+                has_expired: stated,
+                ..TtlRecord::default()
+            };
+
+            assert_matches!(
+                decoded(Kind::TtlState(record)),
+                Operation::TtlState(state) if state.has_expired == expected
+            );
+        }
     }
 
     #[test]

@@ -24,6 +24,7 @@ fn report(id: &str) -> Operation {
         status: Status::Passing,
         output: "fine".into(),
         expires: WallTime(5),
+        has_expired: false,
     })
 }
 
@@ -312,7 +313,7 @@ prop_compose! {
             status: Status::parse(&t(2)),
             output: t(4),
             instance: t(5).as_str().into(),
-            definition: definition.map(Box::new), details: CheckDetails { damping: None, fact: None, notes: t(3), kind: t(6), interval: t(7), timeout: t(8), exposed_port }.into(),
+            definition: definition.map(Box::new), details: CheckDetails { fact: None, notes: t(3), kind: t(6), interval: t(7), timeout: t(8), exposed_port }.into(),
             ..Check::default()
          }
     }
@@ -333,6 +334,7 @@ proptest! {
             status: lone.status.clone(),
             output: lone.output.clone(),
             expires: WallTime(expires),
+has_expired: false,
         };
         let operations = vec![
             Operation::Deregister(instance.id.clone()),

@@ -343,8 +343,10 @@ async fn crashes_without_a_leader_reach_the_history_and_spare_their_successors()
     world.catalog.set_leadership(Leadership::default());
     world.register("never-synced", vec![]).await.unwrap();
     for id in ["gone", "never-synced", "restarted"] {
-        let name = catalog::legacy::report_name(EndingKind::Crashed).into();
-        let report = Check { name, instance: id.into(), ..ttl(id, 60) };
+        let mut report = Check { instance: id.into(), ..ttl(id, 60) };
+        let crash = model::Ending::reported(EndingKind::Crashed, "");
+        catalog::fact_texts::set_fact(&mut report, model::Fact::Ended(crash));
+
         world.registrar.register_check(report, None, Author::default()).await.unwrap();
         world.deregister(id).await.unwrap();
     }

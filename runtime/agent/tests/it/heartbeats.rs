@@ -3,12 +3,13 @@
 use crate::world::{World, catalog, ttl};
 use agent::Config;
 use catalog::NodeKey;
-use catalog::legacy::HEARTBEAT_NAME;
-use model::{Check, Ending, Status, Tenant};
+use catalog::fact_texts::set_fact;
+use model::{Ending, Fact, Status, Tenant};
 use rutter_core::CatalogReader;
 
 async fn register_wrapper(world: &World, seconds: i64) {
-    let heartbeat = Check { name: HEARTBEAT_NAME.into(), ..ttl("run", seconds) };
+    let mut heartbeat = ttl("run", seconds);
+    set_fact(&mut heartbeat, Fact::Heartbeat { has_expired: false });
 
     world.register("web", vec![heartbeat]).await.unwrap();
 }

@@ -143,11 +143,6 @@ impl Token {
         Token { digest: SecretDigest(digest(&text).0.map(|half| !half)), ..Token::new(&text) }
     }
 
-    /// The same for an agent of a version that knows no aliases.
-    pub fn older_alias(secret: &str) -> Token {
-        Token::new(&format!("{:032x}", digest(&format!("older alias {secret}")).0[0]))
-    }
-
     /// Whether no secret was sent.
     pub fn is_anonymous(&self) -> bool {
         self.secret.0.is_empty()

@@ -1,8 +1,7 @@
 //! Routes: which service a host name or a port leads to, and who may change that.
 //!
-//! Readers see one list. A plain service port is stored with its service's settings (`steering`), where older versions
-//! find it; every other route is a row of `tables/routes`. `ownership` has the rules for changes.
-//! Decision 0096.
+//! Readers see one list. A plain service port is stored with its service's settings (`steering`); every other route is a
+//! row of `tables/routes`. `ownership` has the rules for changes. Decision 0096.
 
 mod ownership;
 
@@ -215,7 +214,7 @@ impl View {
         Ok(own.map(|(_, row)| &row.claim))
     }
 
-    /// The command for a request. For a plain service port it is one that older servers and proxies understand.
+    /// The command for a request. For a plain service port it changes the settings of the service.
     pub fn route_command(&self, tenant: Tenant, request: Request) -> IfCached<Command> {
         self.holds(|| Interest::Services(tenant))?;
 
@@ -251,7 +250,7 @@ impl State {
                     return None;
                 }
 
-                // A service has one such port, and the older command cannot take a port from another route.
+                // A service has one such port, and its settings cannot take a port from another route.
                 let key = ServiceKey::new(tenant, &route.service);
                 let fits = match self.steering.get(&key).and_then(|row| row.port) {
                     Some(own) => own == port,
@@ -264,7 +263,7 @@ impl State {
                 };
                 fits.then(|| Steer { service: route.service.clone(), change })
             }
-            // The older command needs the right to the service, which an operator may lack.
+            // A change of the settings needs the right to the service, which an operator may lack.
             Change::Remove(name) if !request.rights.is_operator => {
                 let service = self.service_port(tenant, name.port()?)?.route.service;
                 Some(Steer { service, change: steering::Change::SetPort(None) })

@@ -177,8 +177,6 @@ pub struct Enabled {
 /// What servers allow client agents beyond their tokens.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct AgentRules {
-    /// Whether agents that send no tokens are served, and the others may write what their configuration needs.
-    pub are_trusted: bool,
     /// Whether an agent needs a token even for its own node.
     pub need_tokens: bool,
 }

@@ -10,7 +10,7 @@ use std::num::NonZeroU16;
 use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
-/// The tagged address by which a server marks an agentless instance. Older versions store it and pass it on unchanged.
+/// The tagged address by which a server marks an agentless instance.
 const AGENTLESS: &str = "rutter_agentless";
 
 /// An instance of a service; its key is (tenant, node, id).

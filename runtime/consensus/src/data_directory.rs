@@ -16,7 +16,7 @@
 //!
 //! The identity changes while the server runs: it gets another cluster's ID when that cluster adds
 //! the server, and a higher format before the first entry or snapshot in that format is written. So
-//! an older program can open the directory until then.
+//! the previous release can open the directory until then.
 
 use algorithms::sync::lock;
 use std::fs::{self, File, TryLockError};
@@ -29,18 +29,14 @@ use tracing::{info, warn};
 
 use crate::disk::{self, Disk};
 use crate::error::StartError;
-use crate::types::Membership;
 
 /// The version of the directory's layout.
 const LAYOUT: u32 = 1;
 const FILE: &str = "identity";
-/// The line of a server that has no cluster yet. Programs of one server ignore it: they create a
-/// cluster with the ID in the file.
+/// The line of a server that has no cluster yet.
 const WAITING: &str = "waiting";
 /// The first version of the state machine's formats, in which a directory begins.
 const FIRST_FORMAT: u32 = 1;
-/// The first format whose programs connect to other servers. Older ones would wait for them forever.
-const FORMAT_OF_SEVERAL_SERVERS: u32 = 6;
 
 /// The identity of a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -51,7 +47,7 @@ pub(crate) struct Identity {
     pub node: u64,
     /// Whether no cluster has added the server yet. `cluster` is then the ID of no cluster.
     pub is_waiting: bool,
-    /// The ID of the node that the directory belongs to. Older programs ignore this line and the next.
+    /// The ID of the node that the directory belongs to.
     pub owner: Option<u128>,
     /// The cluster's ID before a recovery.
     pub former: Option<u128>,
@@ -65,14 +61,8 @@ fn random_id() -> io::Result<u128> {
     Ok(u128::from_be_bytes(seed))
 }
 
-/// The last 32 bits of the ID of a cluster that was founded by a version whose servers check their agents. So all servers
-/// know that from the first moment on, without an entry of the log (decision 0028).
+/// The last 32 bits of the ID of a new cluster. A server of 0.3 trusts all agents in a cluster whose ID lacks them.
 const MARK: u32 = 0xac10_0001;
-
-/// Whether a cluster was founded by a version whose servers check their agents.
-pub fn is_marked(cluster: u128) -> bool {
-    cluster as u32 == MARK
-}
 
 /// A random ID with the mark.
 fn cluster_id() -> io::Result<u128> {
@@ -172,12 +162,6 @@ impl IdentityFile {
         self.newest
     }
 
-    /// The format of a membership.
-    pub(crate) fn format_of_members(&self, members: &Membership) -> u32 {
-        let has_several = members.nodes().nth(1).is_some();
-        if has_several { FORMAT_OF_SEVERAL_SERVERS.min(self.newest) } else { FIRST_FORMAT }
-    }
-
     /// Whether data in this format can be written without raising the directory's format.
     pub(crate) fn has_format(&self, format: u32) -> bool {
         format <= self.format.load(Relaxed)
@@ -216,7 +200,7 @@ impl IdentityFile {
 
     /// The same for a cluster that continues the present one.
     pub(crate) fn succeed_cluster(&self) -> io::Result<()> {
-        let cluster = if is_marked(self.get().cluster) { cluster_id()? } else { random_id()? };
+        let cluster = cluster_id()?;
         self.change(|held| Identity {
             cluster,
             former: Some(held.cluster),

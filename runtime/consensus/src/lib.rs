@@ -66,7 +66,7 @@ pub mod sim;
 #[cfg(test)]
 mod tests;
 
-pub use data_directory::{Lock as DirectoryLock, claim, is_marked, owner, stored_format};
+pub use data_directory::{Lock as DirectoryLock, claim, owner, stored_format};
 pub use error::{ChangeError, FatalError, ProposeError, ReadError, StartError};
 pub use fsm::{Command, Fsm, FsmError, FsmSnapshot};
 pub use handle::{Applied, Consensus, Leadership, Progress, Server, Status};

@@ -145,7 +145,7 @@ impl<H: Host> Running<H> {
     }
 
     /// Confirms with a majority that this server is still the leader. The leader's lease is not sufficient:
-    /// it relies on clocks, and a server of an earlier release forgets at a restart that it granted one.
+    /// it relies on clocks.
     ///
     /// Limited to `leader_wait`, because the engine may not respond while the disk is stalled.
     pub(crate) async fn consistent(&self) -> Result<u64, ReadError> {

@@ -196,7 +196,7 @@ fn access_rules(
     now: Timestamp,
 ) -> Vec<Change> {
     let known = view.acl(Tenant::DEFAULT);
-    let rules = AgentRules { are_trusted: false, need_tokens: true };
+    let rules = AgentRules { need_tokens: true };
     let mut changes = vec![known.put(Object::AgentRules(rules))];
     let mut issued = Vec::new();
 

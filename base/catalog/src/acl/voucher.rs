@@ -1,8 +1,7 @@
 //! Vouchers: an operator's consent that one prepared machine takes over the name of a node that is gone.
 //!
-//! `operator secure -prepare` does not know the machine's name, and must also work with servers of older formats. So a
-//! voucher is an expiring token without permissions, whose accessor is derived from its secret. Choosing an accessor
-//! requires `acl:write`, so nobody else can forge one.
+//! `operator secure -prepare` does not know the machine's name. So a voucher is an expiring token without permissions,
+//! whose accessor is derived from its secret. Choosing an accessor requires `acl:write`, so nobody else can forge one.
 
 use super::{Change, digest};
 use crate::View;

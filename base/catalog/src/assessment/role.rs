@@ -1,8 +1,7 @@
 //! What a check means. This is the one place that derives a role from a check's id.
 //!
 //! Users choose the ids of their checks freely, so a similar id is never enough. A role needs the exact id, the instance or
-//! node that this id names, and the owner that writes such checks. Nothing else is stored, so rows of older versions have
-//! their roles too.
+//! node that this id names, and the owner that writes such checks.
 
 use crate::same_task::lone;
 use crate::unconfirmed::Doubt;

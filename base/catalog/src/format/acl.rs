@@ -122,8 +122,8 @@ fn kind_of(object: &Object) -> Kind {
             bind_variable: it.bind_variable.as_ref().map(Text::to_string),
         }),
         Object::Bootstrapped => Kind::Bootstrapped(()),
-        &Object::AgentRules(AgentRules { are_trusted, need_tokens }) => {
-            Kind::AgentRules(wire::AgentRules { are_trusted, need_tokens })
+        &Object::AgentRules(AgentRules { need_tokens }) => {
+            Kind::AgentRules(wire::AgentRules { need_tokens })
         }
         Object::Invitation(it) => Kind::Invitation(Box::new(it.as_ref().into())),
         Object::Admission(it) => Kind::Admission(Box::new(it.as_ref().into())),
@@ -183,8 +183,8 @@ impl TryFrom<wire::Object> for Object {
                 bind_variable: it.bind_variable.map(Text::from),
             }),
             Kind::Bootstrapped(()) => Object::Bootstrapped,
-            Kind::AgentRules(wire::AgentRules { are_trusted, need_tokens }) => {
-                Object::AgentRules(AgentRules { are_trusted, need_tokens })
+            Kind::AgentRules(wire::AgentRules { need_tokens }) => {
+                Object::AgentRules(AgentRules { need_tokens })
             }
             Kind::Invitation(it) => Object::Invitation(Box::new((*it).try_into()?)),
             Kind::Admission(it) => Object::Admission(Box::new((*it).try_into()?)),

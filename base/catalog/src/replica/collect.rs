@@ -16,7 +16,6 @@ use crate::tables::{Before, Listed, RowKey};
 use crate::tables::{acl, coordinates, leases};
 use crate::{ServiceKey, View};
 use imbl::ordmap::DiffItem;
-use model::acl::Kind;
 use model::{Index, Instance, Row, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -272,11 +271,6 @@ impl<'c> Collector<'c> {
         };
         let now = state.row_now(before);
 
-        // ACLs have just been enabled. Until then, the agent may have run a version that did not keep their objects.
-        if matches!(before, Before::Acl((_, key), None) if *key == Kind::Enabled.key("")) {
-            self.add_table::<acl::Objects>();
-        }
-
         if !self.needs.row(&now) {
             if was_needed {
                 self.rows.insert(now.key(), now.without_row());
@@ -292,12 +286,6 @@ impl<'c> Collector<'c> {
             self.add_instance(key.tenant, new);
         }
 
-        // An agent that began to follow the service with an older version lacks its apps.
-        if let Before::Service(key, _) = &now
-            && state.lone_tasks.unconfirmed_since(key).is_some()
-        {
-            self.add_apps(key);
-        }
         self.rows.insert(now.key(), now);
     }
 

@@ -66,8 +66,7 @@ impl View {
                 complete,
             });
         } else {
-            let rows = changes.rows.into_iter().filter(|row| readable.row(row));
-            changes.rows = rows.map(|row| readable.without_secrets(row)).collect();
+            changes.rows.retain(|row| readable.row(row));
         }
 
         filter_history(&mut changes.history, readable);
@@ -117,14 +116,6 @@ impl Visibility {
     /// Whether it shows the same rows as another, apart from the objects of access control.
     pub fn shows_as(&self, other: &Visibility) -> bool {
         self.continues(other) && self.difference(other).is_none()
-    }
-
-    /// Whether it leaves out rows of an interest.
-    pub fn hides(&self, view: &View, interest: &Interest) -> bool {
-        lacks_rows(
-            Readable { to: self, state: view.state(), interests: &Interests::default() },
-            interest,
-        )
     }
 }
 

@@ -65,11 +65,6 @@ impl Replica {
         self.omitted.is_some()
     }
 
-    /// Whether changes fit its rows. A server of an older version continues as if none had been left out.
-    pub fn accepts(&self, changes: &Changes) -> bool {
-        changes.is_whole || changes.omitted.is_some() == self.is_filtered()
-    }
-
     /// Whether changes may remove rows because the agent's permissions have changed. Its own tokens do not count.
     pub fn is_restricted_by(&self, changes: &Changes) -> bool {
         let is_removal = |row: &Before| !row.exists() && !matches!(row, Before::Acl(..));

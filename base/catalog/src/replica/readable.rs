@@ -2,8 +2,8 @@
 //!
 //! Each table declares its rule; these are the parts that several have in common.
 
+use super::Visibility;
 use super::needs::Needs;
-use super::{Exposure, Visibility};
 use crate::acl::{Access, Resource};
 use crate::cloud_map::Directory;
 use crate::state::State;
@@ -70,7 +70,7 @@ impl<'r> Readable<'r> {
     }
 
     pub fn without_secrets(self, mut row: Before) -> Before {
-        if self.to.exposure != Exposure::All {
+        if self.to.is_filtered() {
             row.redact(self);
         }
         row
@@ -87,7 +87,7 @@ impl<'r> Readable<'r> {
     /// Clients get the checks of a task's other row with the row that is served.
     pub fn instance(self, tenant: Tenant, row: &Instance) -> bool {
         let is_read =
-            |row: &Instance| self.in_registry(|it| it.instance_read(row)) || self.is_executed(row);
+            |row: &Instance| self.any(|it| it.instance_read(row)) || self.is_executed(row);
         self.to.reads_registry()
             || is_read(row)
             || self.whole_node(&row.node.fold())
@@ -148,21 +148,17 @@ impl<'r> Readable<'r> {
     }
 
     pub fn cloud_map(self) -> bool {
-        self.in_registry(|it| it.operator_read() || it.allows_any(Resource::Service, Access::Read))
+        self.any(|it| it.operator_read() || it.allows_any(Resource::Service, Access::Read))
     }
 
     /// `None` if no service has this id.
     pub fn cloud_map_service(self, tenant: Tenant, id: &str) -> Option<bool> {
         let service = Directory::new(self.state, tenant).service(id)?;
-        Some(self.in_registry(|it| it.service_read(service.consul_name.as_str())))
+        Some(self.any(|it| it.service_read(service.consul_name.as_str())))
     }
 
     pub fn whole_node(self, node: &Folded) -> bool {
         self.to.reads_registry() || self.to.node.as_ref() == Some(node)
-    }
-
-    pub fn in_registry(self, allows: impl Fn(&Authorizer) -> bool) -> bool {
-        self.to.exposure >= Exposure::Registry || self.any(allows)
     }
 
     pub fn any(self, allows: impl Fn(&Authorizer) -> bool) -> bool {

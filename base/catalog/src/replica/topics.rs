@@ -3,8 +3,8 @@
 //! An agent has the topics of its interests and of its permissions, and a change has those of its rows. If they have none in
 //! common, the agent's changes are empty. So a server reads each entry once, however many agents it has.
 
+use super::Visibility;
 use super::collect::node_of;
-use super::{Exposure, Visibility};
 use crate::state::State;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, apps};
@@ -120,15 +120,8 @@ impl Visibility {
             changed(Topic::Object(key.clone()), is_new);
         }
         if self.exposure != earlier.exposure {
-            earlier.wide_topics().for_each(|topic| changed(topic, false));
-            self.wide_topics().for_each(|topic| changed(topic, true));
+            changed(Topic::Objects, !self.is_filtered());
         }
-    }
-
-    fn wide_topics(&self) -> impl Iterator<Item = Topic> {
-        let queries = Topic::Rows(Interest::Queries(Tenant::DEFAULT));
-        let queries = (self.exposure == Exposure::AllButSecrets).then_some(queries);
-        queries.into_iter().chain((!self.is_filtered()).then_some(Topic::Objects))
     }
 }
 

@@ -16,15 +16,11 @@ use uuid::Uuid;
 const TENANT: Tenant = Tenant::DEFAULT;
 
 /// What a node receives whatever its tokens are.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Exposure {
     /// The rows on its own node.
     #[default]
     OwnNode,
-    /// Also all nodes, instances and checks, for the sources and alias checks of a trusted agent.
-    Registry,
-    /// Everything except secrets, for a trusted agent of a version that sends no tokens.
-    AllButSecrets,
     /// Everything: without ACLs, and for the servers of other datacenters.
     All,
 }
@@ -59,18 +55,14 @@ impl Visibility {
         if exposure == Exposure::All {
             return new;
         }
-        new.mix(&format!("{} {node:?} {:?}", exposure as u8, view.acl_settings()));
+
+        // Servers of 0.3 must compute the same fingerprint, so the text keeps its leading number.
+        new.mix(&format!("0 {node:?} {:?}", view.acl_settings()));
         new.node = node;
-        if new.is_filtered() {
-            new.add_object(view, Kind::Enabled.key(""));
-            new.add_object(view, Kind::Bootstrapped.key(""));
-            new.add_token(view, &Token::default());
-        } else {
-            view.state()
-                .queries
-                .values()
-                .for_each(|query| new.add_execution(view, &query.token, ""));
-        }
+
+        new.add_object(view, Kind::Enabled.key(""));
+        new.add_object(view, Kind::Bootstrapped.key(""));
+        new.add_token(view, &Token::default());
         new
     }
 
@@ -81,7 +73,7 @@ impl Visibility {
 
     /// Whether tokens decide what the agent receives.
     pub fn is_filtered(&self) -> bool {
-        self.exposure < Exposure::AllButSecrets
+        self.exposure == Exposure::OwnNode
     }
 
     /// The different permissions of the agent's tokens.
@@ -91,7 +83,7 @@ impl Visibility {
 
     /// Whether the agent may receive all nodes, instances and checks.
     pub(super) fn reads_registry(&self) -> bool {
-        self.exposure >= Exposure::Registry || self.has_registry_reader
+        !self.is_filtered() || self.has_registry_reader
     }
 
     /// Whether one token may read the instances of a service on every node.
@@ -133,7 +125,7 @@ impl Visibility {
         self.is_filtered() && !self.lists_all_keys
     }
 
-    /// Adds the nodes that are shut out, which older versions cannot read.
+    /// Adds the nodes that are shut out.
     pub fn add_exclusions(&mut self, view: &View) {
         view.acl(TENANT).all(Kind::Exclusion).for_each(|row| self.insert(Arc::clone(row)));
     }
@@ -179,13 +171,13 @@ impl Visibility {
     /// Adds the instances of a service that the token of a query may read, and the alias of that token.
     pub fn add_execution(&mut self, view: &View, secret: &str, service: &str) {
         let token = Token::new(secret);
-        if token.is_anonymous() || self.exposure == Exposure::All {
+        if token.is_anonymous() || !self.is_filtered() {
             return;
         }
         self.digests.insert(token.digest());
         let Some(row) = view.acl(TENANT).presented(&token) else { return };
         let Some(real) = row.token() else { return };
-        let digest = self.alias(secret).digest();
+        let digest = Token::alias(secret).digest();
         let alias = model::acl::Token {
             accessor: Uuid::from_u128(digest.0[1]),
             digest,
@@ -198,12 +190,10 @@ impl Visibility {
             ..**row
         }));
         let execution = (Folded::new(service), view.authorizer(&token));
-        if self.is_filtered() {
-            self.add_links(view, &real.links);
-            if !self.executions.contains(&execution) {
-                self.mix(&format!("service {}", execution.0));
-                Arc::make_mut(&mut self.executions).push(execution);
-            }
+        self.add_links(view, &real.links);
+        if !self.executions.contains(&execution) {
+            self.mix(&format!("service {}", execution.0));
+            Arc::make_mut(&mut self.executions).push(execution);
         }
     }
 
@@ -223,11 +213,6 @@ impl Visibility {
         (old.queries, old.restored) != (new.queries, new.restored)
             || old.acl != new.acl
                 && then.state().acl.objects.diff(&now.state().acl.objects).any(has_changed)
-    }
-
-    /// What this agent gets in place of the token of a query.
-    pub(crate) fn alias(&self, secret: &str) -> Token {
-        if self.is_filtered() { Token::alias(secret) } else { Token::older_alias(secret) }
     }
 
     /// The permissions that only one of both has; `None` if they show the same rows.

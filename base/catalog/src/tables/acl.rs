@@ -9,7 +9,6 @@ use crate::acl::grants::Source;
 use crate::acl::token_entry::{Generation, TokenEntry};
 use crate::acl::{Change, Stored};
 use crate::entry::Reply;
-use crate::replica::Readable;
 use crate::state::{State, Tx};
 use imbl::{OrdMap, OrdSet};
 use model::acl::{
@@ -198,15 +197,6 @@ impl Rows for Objects {
     // With tokens, the `Visibility` selects the objects.
     const VISIBLE: Visible<Self> = |_, _, _| false;
     const VISIBLE_UNFILTERED: Visible<Self> = |_, (_, key), _| !key.is_of_nodes();
-    // An older agent verifies JWTs itself, with public keys. Other types have credentials.
-    const REDACT: fn(Readable, &mut Self::Row) = |_, row| {
-        if let Object::AuthMethod(method) = &row.claim
-            && method.kind != *"jwt"
-        {
-            let method = model::acl::AuthMethod { config: "{}".into(), ..method.clone() };
-            Arc::make_mut(row).claim = Object::AuthMethod(method);
-        }
-    };
     const NAME: Name<Self> = |(_, key)| Some(format!("acl/{}", key.0));
     // So no node returns that was shut out since, and none is open until the leader has written its settings again.
     const KEEP: fn(&State, &mut State, u32) = |running, to, format| {
@@ -249,7 +239,6 @@ impl Rows for Secrets {
     const INTEREST: fn(Tenant) -> Interest = Interest::Secrets;
     const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Acl);
     const VISIBLE: Visible<Self> = |_, _, _| false;
-    const VISIBLE_UNFILTERED: Visible<Self> = |by, _, _| by.to.exposure == crate::Exposure::All;
 
     fn put(state: &mut State, key: &(Tenant, Uuid), row: Option<Secret>) {
         replace(&mut Arc::make_mut(&mut state.acl).secrets, key, row);

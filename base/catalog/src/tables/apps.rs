@@ -31,9 +31,8 @@ impl Rows for Apps {
         }
     };
     const VISIBLE: Visible<Self> = |by, _, row| {
-        by.in_registry(|permissions| {
-            row.is_some_and(|row| permissions.service_read(row.service.as_str()))
-        }) || row.is_some_and(|row| by.executes(&row.service))
+        by.any(|permissions| row.is_some_and(|row| permissions.service_read(row.service.as_str())))
+            || row.is_some_and(|row| by.executes(&row.service))
     };
     const NAME: Name<Self> = |((_, source), id)| Some(format!("app/{source}{id}"));
 
@@ -120,7 +119,7 @@ impl Tx<'_> {
     }
 
     /// While a service has unconfirmed tasks, [`View::service_mark`] includes the index of its apps. So the stored index is
-    /// written only if that one would fall. Servers of older versions do not write it, and mostly keep the same state.
+    /// written only if that one would fall.
     fn replace_app(
         &mut self,
         key: &AppKey,

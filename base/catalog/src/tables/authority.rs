@@ -21,7 +21,7 @@ impl Rows for Table {
     // The roots are public.
     const VISIBLE: Visible<Self> = |_, _, _| true;
     const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
-        if by.to.is_filtered() && !by.any(|it| it.operator_write()) {
+        if !by.any(|it| it.operator_write()) {
             Arc::make_mut(row).claim.settings.shown = "{}".into();
         }
     };

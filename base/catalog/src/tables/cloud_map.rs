@@ -49,13 +49,6 @@ pub(crate) struct CloudMap {
     pub pending_health: OrdMap<InstanceKey, Timestamp>,
 }
 
-impl CloudMap {
-    /// Whether there is no row. The other tables have rows only if there are namespaces.
-    pub fn is_empty(&self) -> bool {
-        self.namespaces.is_empty() && self.operations.is_empty()
-    }
-}
-
 /// Namespaces by id.
 pub(crate) struct Namespaces;
 
@@ -97,9 +90,8 @@ impl Rows for Services {
     // The records of its instances depend on it.
     const TOUCH: Touch<Self> =
         |to, key, _, _| to.touch_whole_node(Directory::new(to.state, key.0).node(&key.1));
-    const VISIBLE: Visible<Self> = |by, _, row| {
-        row.is_some_and(|row| by.in_registry(|it| it.service_read(row.consul_name.as_str())))
-    };
+    const VISIBLE: Visible<Self> =
+        |by, _, row| row.is_some_and(|row| by.any(|it| it.service_read(row.consul_name.as_str())));
     const NAME: Name<Self> = |(_, id)| Some(format!("cloud-map/{id}"));
 
     fn put(state: &mut State, key: &Key, row: Option<Self::Row>) {

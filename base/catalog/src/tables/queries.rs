@@ -43,9 +43,9 @@ impl Rows for Queries {
         by.to.queries.contains(id)
             || row.is_some_and(|row| row.is_named() && by.any(|it| it.query_read(&row.name)))
     };
-    const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
+    const REDACT: fn(Readable, &mut Self::Row) = |_, row| {
         if !crate::Token::new(&row.token).is_anonymous() {
-            Arc::make_mut(row).claim.token = by.to.alias(&row.token).secret().0.clone();
+            Arc::make_mut(row).claim.token = crate::Token::alias(&row.token).secret().0.clone();
         }
     };
     const NAME: Name<Self> = |(_, id)| Some(format!("query/{id}"));

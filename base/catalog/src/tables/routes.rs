@@ -1,11 +1,10 @@
 //! The tables of routes, of the owners of hosts, and of the rules for domains. `routes` has the lookups.
 //!
 //! They belong to the interest in all services, like the service ports. So a load balancer gets a route in the same step
-//! as the instances, and asks an older server for nothing new.
+//! as the instances.
 
 use super::rows::{Name, Rows, Touch, Visible, replace, stored_in};
 use crate::acl::{Access, Resource};
-use crate::format::needs_sites;
 use crate::replica::Readable;
 use crate::routes::{Change, DomainRule, HostOwner, MAX_EXEMPT_LABELS, Request};
 use crate::routes::{MAX_DOMAIN_RULES, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, MAX_SERVICES_OF_DOMAIN};
@@ -123,11 +122,11 @@ impl Rows for DomainRules {
 
 /// An agent that may read any service can run a load balancer, which must not give a taken name to that service's labels.
 fn may_know_names(by: Readable) -> bool {
-    by.in_registry(|permissions| permissions.allows_any(Resource::Service, Access::Read))
+    by.any(|permissions| permissions.allows_any(Resource::Service, Access::Read))
 }
 
 fn may_read(by: Readable, service: &str) -> bool {
-    by.in_registry(|permissions| permissions.service_read(service))
+    by.any(|permissions| permissions.service_read(service))
 }
 
 fn is_operator(by: Readable) -> bool {
@@ -284,12 +283,12 @@ impl Tx<'_> {
             return Reply::ConditionFailed;
         }
 
-        // An older proxy would ignore the tag, so it must stop serving the port.
+        // The route replaces the service port, which must not be served beside it.
         if let Some(before) = before.filter(|before| before.is_service_port) {
             self.release_service_port(before.route.service);
         }
         self.follow_owner(&route);
-        if needs_sites(&route) {
+        if route.options.is_https || route.options.target_port.is_some() {
             self.state.tables.sites = self.index;
         }
 

@@ -21,10 +21,10 @@ impl Rows for Table {
     const WATCH: Option<fn(Tenant) -> Watch> = Some(Watch::Services);
     // A proxy must know of a reserved port also while its service has no instance.
     const VISIBLE: Visible<Self> =
-        |by, key, _| by.in_registry(|permissions| permissions.service_read(key.service.as_str()));
+        |by, key, _| by.any(|permissions| permissions.service_read(key.service.as_str()));
     // Weights and drains name nodes and instances. An agent finds their effect in the instances that it may read.
     const REDACT: fn(Readable, &mut Self::Row) = |by, row| {
-        if !by.in_registry(|permissions| permissions.reads_registry()) {
+        if !by.any(|permissions| permissions.reads_registry()) {
             let steering = &mut Arc::make_mut(row).claim;
             steering.weights.clear();
             steering.drains.clear();

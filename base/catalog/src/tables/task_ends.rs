@@ -19,8 +19,7 @@ impl Rows for TaskEnds {
     const COUNTED: Option<&'static str> = Some("task_ends");
     const INTEREST: fn(Tenant) -> Interest = Interest::Services;
     // The id of a task names its app. A source needs these permissions in any case.
-    const VISIBLE: Visible<Self> =
-        |by, _, _| by.in_registry(|permissions| permissions.reads_registry());
+    const VISIBLE: Visible<Self> = |by, _, _| by.any(|permissions| permissions.reads_registry());
 }
 
 impl View {
@@ -55,7 +54,7 @@ impl Tx<'_> {
 
         self.remove_instance(node, id);
 
-        // The source of an older version would never remove the marker.
+        // Stored logs have sources without a tenure, which never removed the marker.
         if let Some(other) = other.filter(|row| self.state.has_tenure(self.tenant, &row.owner)) {
             let key = node_key.instance(&other.id);
             self.remove_instance_at(&key);

@@ -78,7 +78,7 @@ impl Rows for Addresses {
         }
     };
     const VISIBLE: Visible<Self> = |by, ((tenant, _), name), _| {
-        by.in_registry(|it| it.service_read(name))
+        by.any(|it| it.service_read(name))
             || by.state.declaring(*tenant, Host::Name(name.clone())).any(|key| by.instance_at(&key))
     };
 

@@ -62,11 +62,10 @@ fn check(seed: u64, counts: &mut Counts) {
         (0..=dice.below(3)).for_each(|_| drop(writer.step()));
         let now = writer.view.with_service_names(&then);
 
-        for kind in 0..5 {
+        for kind in 0..4 {
             let executes = dice.one_in(4);
             let [before, to] = [&then, &now].map(|view| match kind {
-                3 => Visibility::new(view, Exposure::AllButSecrets, None),
-                4 => Visibility::new(view, Exposure::All, None),
+                3 => Visibility::new(view, Exposure::All, None),
                 _ => visibility(view, &[Token::new(&format!("s{kind}"))], executes),
             });
             if before.fingerprint() != to.fingerprint() {

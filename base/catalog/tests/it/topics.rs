@@ -58,13 +58,12 @@ fn check(seed: u64) -> usize {
         );
         for _ in 0..12 {
             let tokens = [Token::new(&format!("s{}", dice.below(3)))];
-            let kind = dice.below(4);
+            let kind = dice.below(3);
             let query = (kind == 0).then(|| Interest::Query(Tenant::DEFAULT, "q".into()));
             let interests =
                 Interests::from_iter(query.into_iter().chain([interest(&mut dice, &then)]));
             let [before, after] = [&then, &now].map(|view| match kind {
                 0 | 1 => visibility(view, &tokens, kind == 0),
-                2 => Visibility::new(view, Exposure::AllButSecrets, None),
                 _ => Visibility::new(view, Exposure::All, None),
             });
             if changed_topics(&then, &now, &interests, &before).is_empty() {

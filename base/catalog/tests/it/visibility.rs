@@ -403,15 +403,14 @@ fn that_holds_for_many_seeds() {
 }
 
 #[test]
-fn no_client_can_present_the_alias_of_a_token_and_an_older_agent_gets_no_secret_either() {
+fn no_client_can_present_the_alias_of_a_token() {
     let server = protected(0, &mut Dice::new(0)).view;
-    let older = Visibility::new(&server, Exposure::AllButSecrets, None);
-    for (visibility, is_usable) in [(visibility(&server, &[], true), false), (older, true)] {
-        let mut replica = Replica::default();
-        follow(&mut replica, &server, None, &[Interest::Everything], None, &visibility);
-        let view = view_of(&replica);
-        let alias = Token::new(&view.queries(TENANT).expect(HELD).value[0].token);
-        assert_eq!(view.authorizer(&alias) == server.authorizer(&Token::new(OF_QUERY)), is_usable);
-        assert!(server.authorizer(&alias).is_unknown());
-    }
+    let mut replica = Replica::default();
+    let visibility = visibility(&server, &[], true);
+    follow(&mut replica, &server, None, &[Interest::Everything], None, &visibility);
+
+    let view = view_of(&replica);
+    let alias = Token::new(&view.queries(TENANT).expect(HELD).value[0].token);
+    assert_ne!(view.authorizer(&alias), server.authorizer(&Token::new(OF_QUERY)));
+    assert!(server.authorizer(&alias).is_unknown());
 }

@@ -117,8 +117,7 @@ impl Formats {
     fn needed_for(&self, entries: &[Entry]) -> u32 {
         let needed = entries.iter().map(|entry| match &entry.payload {
             EntryPayload::Normal(proposal) => (self.format_of)(&proposal.bytes),
-            EntryPayload::Membership(members) => self.identity.format_of_members(members),
-            EntryPayload::Blank => 0,
+            EntryPayload::Membership(_) | EntryPayload::Blank => 0,
         });
         needed.max().unwrap_or_default()
     }

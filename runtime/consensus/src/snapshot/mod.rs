@@ -210,16 +210,10 @@ impl Snapshots {
         may_continue: &dyn Fn() -> io::Result<()>,
     ) -> io::Result<u64> {
         let header = Header { meta: meta.clone(), format: snapshot.format(), bytes: 0 };
-        self.raise_format(&header)?;
+        self.identity.raise_format(header.format)?;
         let disk = self.disk.as_ref();
         let name = file_name(meta);
         file::write(disk, &name, &header, &self.identity, snapshot, may_continue)
-    }
-
-    /// Called before a snapshot gets its name.
-    fn raise_format(&self, header: &Header) -> io::Result<()> {
-        let members = header.meta.last_membership.membership();
-        self.identity.raise_format(header.format.max(self.identity.format_of_members(members)))
     }
 
     /// The latest snapshot.

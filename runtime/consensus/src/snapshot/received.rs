@@ -109,7 +109,7 @@ impl Snapshots {
         let disk = self.disk.as_ref();
         let received = complete_name(name);
         let header = file::read_header(disk, &received, &self.identity).map_err(unusable)?;
-        self.raise_format(&header)?;
+        self.identity.raise_format(header.format)?;
         disk.rename(&path(&received), &path(name))?;
         disk.sync_directory(DIRECTORY)?;
         Ok(header.bytes)

@@ -1,7 +1,6 @@
-//! Finds the machines that older versions have left without a record: first servers, and operators' laptops after a day.
+//! Finds the machines that versions before 0.3 have stored without a record: first servers, and operators' laptops after a day.
 //!
-//! Only the descriptions of their tokens tell of them, so this migration reads those texts. The new records need no new
-//! format, and an upgraded cluster can still go back.
+//! Only the descriptions of their tokens tell of them, so this migration reads those texts.
 
 use crate::acl::{Directory, Stored};
 use crate::{NodeKey, View};

@@ -32,7 +32,7 @@ pub(in crate::format) struct Object {
     pub links: Option<Links>,
     #[prost(oneof = "Kind", tags = "5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16")]
     pub kind: Option<Kind>,
-    /// The node IDs of an exclusion. Since format 19; an older client agent skips them.
+    /// The node IDs of an exclusion. Since format 19.
     #[prost(bytes = "vec", repeated, tag = "17")]
     pub barred: Vec<Vec<u8>>,
 }
@@ -72,8 +72,8 @@ pub(in crate::format) enum Kind {
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct AgentRules {
-    #[prost(bool, tag = "1")]
-    pub are_trusted: bool,
+    // The number 1 has said that agents are trusted. It is skipped: a write of this row never depends on its old value, so a
+    // server of 0.3 computes the same indexes.
     #[prost(bool, tag = "2")]
     pub need_tokens: bool,
 }

@@ -144,7 +144,12 @@ impl Cluster {
                 let healthy = node.passing("consul")?;
                 ensure!(voters == names && healthy == names, "{voters:?} vote, {healthy:?} pass");
                 if compares {
-                    digests.insert(node.http().get_json("/v1/rutter/digest?stale")?.to_string());
+                    let digest = node.http().get_json("/v1/rutter/digest?stale")?;
+
+                    // Two versions may write the same state in different formats, and so have different digests.
+                    let has_one_version = crate::binary::older().is_none();
+                    let compared = if has_one_version { &digest } else { &digest["Index"] };
+                    digests.insert(compared.to_string());
                 }
             }
             ensure!(digests.len() <= 1, "{digests:?}");

@@ -288,7 +288,7 @@ fn a_repeated_init_keeps_the_token_that_works() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: namespaces"]
-fn a_backup_in_an_older_format_does_not_readmit_a_removed_operator() -> Result<()> {
+fn a_backup_does_not_readmit_a_removed_operator() -> Result<()> {
     let site = Site::new()?;
     let mut server = site.machine("s1", 1)?;
     let laptop = site.machine("pc", 2)?;
@@ -296,7 +296,6 @@ fn a_backup_in_an_older_format_does_not_readmit_a_removed_operator() -> Result<(
     laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
 
     server.rutter(&["snapshot", "save", "backup.snap"])?;
-    contains(&fs::read_to_string(server.dir().join("data/identity"))?, &["\nformat 17\n"])?;
 
     server.rutter(&["nodes", "remove", "pc"])?;
     server.rutter(&["snapshot", "restore", "backup.snap"])?;

@@ -1,5 +1,5 @@
-//! A data directory of an older format is opened, and all responses are as before. It keeps its format, so that the
-//! older program could open it again.
+//! A data directory of an older format is opened, and all responses are as before. The previous release could open it
+//! again.
 //!
 //! `testing/fixtures/data/format-N` has the files that the first program of that format wrote, without `lock` and
 //! `reserve`, in `answers.json` its responses before it was stopped, and in `services.d` the files of its source.
@@ -62,8 +62,8 @@ fn check_directory(kept: &Path, format: u32, blocks: &str) -> Result<Server> {
     let server = launch.start()?;
     has_answers(&server, kept, |_| true)?;
     let identity = fs::read_to_string(data.join("identity"))?;
-    let kept = format!("\nformat {format}\n");
-    ensure!(identity.contains(&kept), "the older program could not go back: {identity}");
+    let has_format = |format: u32| identity.contains(&format!("\nformat {format}\n"));
+    ensure!(has_format(format) || has_format(21), "0.3 could not go back: {identity}");
     Ok(server)
 }
 

@@ -26,7 +26,7 @@ use serde_json::json;
 
 const REGISTER: &str = "/v1/agent/service/register";
 
-fn send_restart_signal(process: &Process) -> Result<()> {
+pub fn send_restart_signal(process: &Process) -> Result<()> {
     let mut kill = Command::new("sh");
     kill.args(["-c", &format!("kill -40 {}", process.pid())]);
     printed(kill).map(drop)
@@ -67,13 +67,6 @@ fn a_restart_applies_changed_addresses_and_refuses_a_broken_configuration() -> R
         configure("127.0.0.1", "dns = ")?;
         send_restart_signal(&server.process)?;
         server.process.wait_for_output(&["not restarted"])?;
-        server.still_responds()?;
-
-        // A minimum raises the format of the data to 18.
-        server.client().put_ok("/v1/rutter/min-healthy/web?count=1", "")?;
-        fs::write(&file, format!("data_dir = {data:?} max_format = 17"))?;
-        send_restart_signal(&server.process)?;
-        server.process.wait_for_output(&["remove max_format = 17"])?;
         server.still_responds()?;
 
         configure("0.0.0.0", "dns = 8601")?;

@@ -7,12 +7,14 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::commands::Cli;
 use blackbox::own_machine::on_own_machine;
-use blackbox::server::Launch;
+use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
-use super::upgrade::{make_leader, roll};
-use super::{has, put, register_web, save};
+use super::upgrade::make_leader;
+use super::{has, put};
+use crate::restarts::send_restart_signal;
 
 fn write_peers(node: &Node, peers: &[Value]) -> Result<()> {
     fs::create_dir_all(node.data().join("raft"))?;
@@ -52,73 +54,77 @@ fn the_servers_of_peers_json_go_on_with_the_data_of_the_first() -> Result<()> {
     })
 }
 
-fn older(node: &Node) -> Result<Launch> {
-    Ok(node.launch()?.hcl("max_format = 9"))
+/// A restore with ACLs is the write that needs format 22.
+const ACLS: &str =
+    r#"acl { enabled = true default_policy = "allow" tokens { initial_management = "root" } }"#;
+
+/// The newest format of version 0.3.
+const PINNED: &str = "max_format = 21";
+
+/// Saves and restores a snapshot. Returns whether the restore has used format 22, by which it keeps the present tokens.
+fn restores_in_format_22(server: &Server) -> Result<bool> {
+    let directory = tempfile::tempdir()?;
+    let file = directory.path().join("backup").display().to_string();
+    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
+
+    eventually("a snapshot", || cli.output(&["snapshot", "save", &file]))?;
+    let ran = cli.run(&["snapshot", "restore", &file])?;
+    ensure!(ran.code == 0, "{ran:?}");
+    Ok(!ran.err.contains("valid again"))
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn servers_are_upgraded_and_taken_back_under_load() -> Result<()> {
+fn the_leader_writes_no_format_that_another_server_cannot_read() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
-            for node in &mut cluster.nodes {
-                node.start_by(&older(node)?)?;
+            for (node, setting) in cluster.nodes.iter_mut().zip(["", "", PINNED]) {
+                node.start_by(&node.launch()?.hcl(ACLS).hcl(setting))?;
             }
             cluster.settled()?;
-            register_web(cluster.nodes[0].server(), "10.0.0.1")?;
-            for nth in 0..3 {
-                let newer = cluster.nodes[nth].launch()?;
-                roll(cluster, nth, &newer)?;
-                if nth == 1 {
-                    refuses_a_restore(cluster)?;
-                }
-            }
-            for nth in (0..3).rev() {
-                let older = older(&cluster.nodes[nth])?;
-                roll(cluster, nth, &older)?;
-            }
-            Ok(())
-        })
-    })
-}
+            make_leader(&cluster.nodes[0])?;
 
-/// While `n3` is older, a newer leader writes no entry of the new format.
-fn refuses_a_restore(cluster: &Cluster) -> Result<()> {
-    let first = &cluster.nodes[0];
-    let second = cluster.nodes[1].server();
-    let archive = save(second)?;
-    eventually("a refusal by the first server", || {
-        make_leader(first)?;
-        let response = second.client().put("/v1/snapshot", &archive)?;
-        assert_eq!(response.status, 500, "it was restored");
-        ensure!(
-            response.text().contains("the server n3 reads only up to 9"),
-            "{}",
-            response.text()
-        );
-        Ok(())
+            ensure!(!restores_in_format_22(cluster.nodes[0].server())?);
+            cluster.settled().map(drop)
+        })
     })
 }
 
 #[test]
 fn a_new_format_is_used_once_all_servers_read_it_and_then_keeps_older_ones_out() -> Result<()> {
-    let newer = Launch::durable().args(&["-node", "s1"]);
-    let pinned = |launch: &Launch| launch.clone().hcl("max_format = 9");
-    let server = pinned(&newer).start()?;
-    let archive = save(&server)?;
-    let refused = server.client().put("/v1/snapshot", &archive)?.text();
-    ensure!(refused.contains("it needs format 12, and the leader reads only up to 9"), "{refused}");
+    let launch = Launch::durable().args(&["-node", "s1"]).hcl(ACLS);
+    let file = launch.dir().join("format.hcl");
+    let launch = launch.args(&["-config-file"]).args(&[&file]);
+
+    fs::write(&file, PINNED)?;
+    let server = launch.start()?;
+    ensure!(!restores_in_format_22(&server)?);
     server.stop()?;
-    let server = newer.start()?;
-    server.client().put_ok("/v1/snapshot", &archive)?;
+
+    fs::write(&file, "")?;
+    let server = launch.start()?;
+    ensure!(restores_in_format_22(&server)?);
 
     let joining =
         Launch::bare(&["agent", "-server", "-data-dir=data", "-node=s2", "-bind=127.0.0.1"]);
     let joining = joining.args(&["-http-port=0", "-dns-port=0", "-server-port=0", "-join"]);
-    let _older = pinned(&joining.args(&[server.gossip.to_string()])).listen()?;
-    server.process.wait_for_output(&["s2 reads only up to version 9"])?;
+    let _older = joining.args(&[server.gossip.to_string()]).hcl(ACLS).hcl(PINNED).listen()?;
+    server.process.wait_for_output(&["s2 reads only up to version 21"])?;
+
+    fs::write(&file, PINNED)?;
+    send_restart_signal(&server.process)?;
+    server.process.wait_for_output(&["remove max_format = 21"])?;
     server.stop()?;
-    let (status, output) = pinned(&newer).run()?;
-    ensure!(!status.success() && output.contains("format version 12"), "{output}");
+
+    let (status, output) = launch.run()?;
+    ensure!(!status.success() && output.contains("format version 22"), "{output}");
+    Ok(())
+}
+
+#[test]
+fn a_max_format_below_what_this_version_writes_is_refused_with_the_step() -> Result<()> {
+    let (status, output) = Launch::durable().hcl("max_format = 17").run()?;
+
+    ensure!(!status.success() && output.contains("set it to 21 or remove it on all"), "{output}");
     Ok(())
 }

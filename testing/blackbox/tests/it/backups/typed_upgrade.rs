@@ -1,83 +1,184 @@
-//! Drains, minimums, silences and crashed programs throughout an upgrade from version 0.2, and its reversal.
+//! Drains, minimums, silences and crashed programs throughout an upgrade from version 0.3, and its reversal.
 //!
-//! `cargo xtask soak upgrade` names that release in `RUTTER_OLDER_BIN`. Without it, the older version is this program with
-//! `max_format`. Each restart ends with a comparison of the servers' digests, so both versions must compute the same bytes.
+//! `cargo xtask soak upgrade` names that release in `RUTTER_OLDER_BIN`. Without it, this program stands in for it.
 
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::io::Read;
+use std::path::Path;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use blackbox::binary::{self, rutter};
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
-use blackbox::commands::Cli;
 use blackbox::own_machine::on_own_machine;
+use blackbox::server::{Launch, Process};
+use flate2::read::GzDecoder;
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
 use super::upgrade::make_leader;
+use super::{has, put};
 
 /// The host of the client agent.
 const AGENT: usize = 3;
-
-/// The newest format of version 0.2.
-const PINNED: &str = "max_format = 17";
 
 #[test]
 #[ignore = "full tier: other programs"]
 fn three_servers_and_an_agent_keep_drains_minimums_silences_and_crashes() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let older = version_0_2()?;
+        let older = binary::older().unwrap_or_else(|| rutter().into());
 
         Cluster::with_hosts(4, |cluster| {
             cluster.nodes[AGENT].use_client_agent();
             for node in &mut cluster.nodes {
                 node.flags.push("-hcl=leave_on_terminate = false".to_owned());
-                node.start_by(&node.launch()?.program(&older).hcl(PINNED))?;
+                node.start_by(&node.launch()?.program(&older))?;
             }
             cluster.settled()?;
 
+            // With such a route, 0.3 writes its snapshots in format 21 too, so that their bytes can be compared.
+            cluster.nodes[0].cli().output(&["route", "set", ":5432", "db", "-port=sql"])?;
+
             let mut services = Services::default();
             services.add(cluster, AGENT, &older)?;
+            let survivor = start_wrapper(&cluster.nodes[AGENT], &older)?;
 
-            // A new leader writes for older followers, and an older leader for new followers.
+            // A new leader writes for a follower of 0.3, and a leader of 0.3 for new followers.
+            for (nth, leader) in [(0, 0), (1, 2), (2, 1)] {
+                restart(cluster, nth, rutter())?;
+                make_leader(&cluster.nodes[leader])?;
+                services.add(cluster, nth, &older)?;
+            }
+            services.add(cluster, AGENT, rutter())?;
+
+            restart(cluster, AGENT, rutter())?;
+            services.add(cluster, AGENT, rutter())?;
+            is_lost_when_killed(&cluster.nodes[AGENT], &survivor)?;
+
+            // On the way back, the new agent meets only servers of 0.3.
             for nth in 0..AGENT {
-                restart(cluster, nth, rutter(), PINNED)?;
-                make_leader(&cluster.nodes[(nth * 2) % AGENT])?;
-                services.add(cluster, nth, rutter())?;
+                restart(cluster, nth, &older)?;
             }
+            services.add(cluster, AGENT, rutter())?;
+            imitations_are_no_facts(cluster)?;
 
-            restart(cluster, 0, &older, PINNED)?;
-            services.verify(cluster)?;
-
-            for nth in 0..AGENT {
-                restart(cluster, nth, rutter(), "")?;
-            }
-            services.add(cluster, AGENT, &older)?;
-            for node in &cluster.nodes[..AGENT] {
-                let identity = fs::read_to_string(node.data().join("identity"))?;
-                ensure!(identity.contains("\nformat 18\n"), "{}: {identity}", node.name);
-            }
-
-            restart(cluster, AGENT, rutter(), "")?;
+            let survivor = start_wrapper(&cluster.nodes[AGENT], rutter())?;
+            restart(cluster, AGENT, &older)?;
+            is_lost_when_killed(&cluster.nodes[AGENT], &survivor)?;
             services.verify(cluster)?;
             services.undo(cluster)
         })
     })
 }
 
-/// Version 0.1 has none of these features, so this program stands in for it too.
-fn version_0_2() -> Result<PathBuf> {
-    let Some(older) = binary::older() else { return Ok(rutter().into()) };
+/// This program refuses such a `max_format`, so only the real 0.3 can play that server.
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_server_of_0_3_with_a_lower_max_format_is_given_the_lead() -> Result<()> {
+    let Some(older) = binary::older() else {
+        println!("skipped, because RUTTER_OLDER_BIN is not set");
+        return Ok(());
+    };
 
-    let version = Cli::new().program(&older).output(&["version"])?;
-    Ok(if version.starts_with("rutter v0.1.") { rutter().into() } else { older })
+    on_own_machine(TOOLS, || {
+        Cluster::with_hosts(3, |cluster| {
+            for node in &mut cluster.nodes {
+                node.start_by(&node.launch()?.program(&older).hcl("max_format = 17"))?;
+            }
+            cluster.settled()?;
+            let mut services = Services::default();
+            services.register(&cluster.nodes[0], &older)?;
+
+            restart(cluster, 0, rutter())?;
+            restart(cluster, 1, rutter())?;
+            make_leader(&cluster.nodes[0])?;
+
+            cluster.nodes[0].http().put_ok("/v1/kv/colour", "red")?;
+            ensure!(cluster.settled()? == 2, "a new server leads");
+            has(cluster.nodes[2].server(), "colour", Some("red"))?;
+
+            restart(cluster, 2, rutter())?;
+            put(cluster.nodes[2].server(), "colour", "blue")?;
+            services.verify(cluster)
+        })
+    })
 }
 
-fn restart(cluster: &mut Cluster, nth: usize, program: &Path, configuration: &str) -> Result<()> {
+fn restart(cluster: &mut Cluster, nth: usize, program: &Path) -> Result<()> {
     let node = &mut cluster.nodes[nth];
     node.take().stop()?;
-    node.start_by(&node.launch()?.program(program).hcl(configuration))?;
+    node.start_by(&node.launch()?.program(program))?;
 
     cluster.settled().map(drop)
+}
+
+/// Starts a `rutter run` that outlives the next restart of its agent.
+fn start_wrapper(agent: &Node, program: &Path) -> Result<Process> {
+    let launch = Launch::bare(&["run", "-name=survivor", "-id=survivor", "--", "sleep", "600"]);
+    let address = agent.server().http.to_string();
+    let process = launch.program(program).env("CONSUL_HTTP_ADDR", address).spawn()?;
+
+    eventually("the instance", || agent.passing("survivor")?.pop().context("it does not pass"))?;
+    Ok(process)
+}
+
+/// Only the fact of its heartbeat tells that an instance has lost its wrapper.
+fn is_lost_when_killed(agent: &Node, wrapper: &Process) -> Result<()> {
+    eventually("a heartbeat", || agent.passing("survivor")?.pop().context("it does not pass"))?;
+    wrapper.signal(Signal::SIGKILL)?;
+
+    eventually("the loss", || {
+        let why = agent.http().get_json("/v1/rutter/why/survivor")?;
+        ensure!(why["Instances"].to_string().contains("lost its `rutter run`"), "{why}");
+        Ok(())
+    })
+}
+
+/// A user's check with the name of a report is no crash, even for servers of 0.3.
+fn imitations_are_no_facts(cluster: &Cluster) -> Result<()> {
+    let name = name_of_a_crash(&cluster.nodes[AGENT])?;
+    let mut http = cluster.nodes[AGENT].http();
+
+    http.register_service(&json!({ "Name": "own", "Check": { "Name": name, "TTL": "1h" } }))?;
+    let checks = http.get_json("/v1/health/checks/own")?;
+    ensure!(checks[0]["Name"] == name, "{checks}");
+
+    http.put_ok("/v1/agent/service/deregister/own", "")?;
+    for node in &cluster.nodes {
+        let why = node.http().get_json("/v1/rutter/why/own")?;
+        ensure!(items(&why["Endings"]).is_empty(), "{}: {why}", node.name);
+    }
+    Ok(())
+}
+
+/// The name that clients see in the report of a crash.
+fn name_of_a_crash(node: &Node) -> Result<Value> {
+    let mut http = node.http();
+    let report = json!({ "ID": "report", "Name": "any", "ServiceID": "sample", "TTL": "1h" });
+
+    http.register_service(&json!({ "Name": "sample" }))?;
+    http.put_ok("/v1/agent/check/register?ending=crashed", report.to_string())?;
+    Ok(http.get_json("/v1/agent/checks")?["report"]["Name"].take())
+}
+
+/// Waits until the backups of all servers have the same state, byte for byte.
+fn servers_agree(cluster: &Cluster) -> Result<()> {
+    eventually("the same state", || {
+        let sums = cluster.nodes[..AGENT].iter().map(sum_of_state);
+        let sums = sums.collect::<Result<BTreeSet<_>>>()?;
+
+        ensure!(sums.len() == 1, "{sums:?}");
+        Ok(())
+    })
+}
+
+fn sum_of_state(server: &Node) -> Result<String> {
+    let archive = server.http().get("/v1/snapshot?stale")?.expect_status(200)?.body;
+    let mut files = Vec::new();
+    GzDecoder::new(&archive[..]).read_to_end(&mut files)?;
+
+    let files = String::from_utf8_lossy(&files);
+    let sum = files.lines().find_map(|line| line.strip_suffix("  state.bin"));
+    Ok(sum.context("the archive has no sum")?.to_owned())
 }
 
 /// Services that each have all kinds of typed state.
@@ -89,8 +190,13 @@ struct Services {
 impl Services {
     /// Adds a service through one node, and verifies all services at all nodes.
     fn add(&mut self, cluster: &Cluster, nth: usize, wrapper: &Path) -> Result<()> {
+        self.register(&cluster.nodes[nth], wrapper)?;
+        self.verify(cluster)?;
+        servers_agree(cluster)
+    }
+
+    fn register(&mut self, node: &Node, wrapper: &Path) -> Result<()> {
         let name = format!("web{}", self.names.len());
-        let node = &cluster.nodes[nth];
         let mut http = node.http();
 
         for tag in ["blue", "green", "red"] {
@@ -114,7 +220,7 @@ impl Services {
         register(node, &name, "late", "blue")?;
 
         self.names.push(name);
-        self.verify(cluster)
+        Ok(())
     }
 
     fn verify(&self, cluster: &Cluster) -> Result<()> {

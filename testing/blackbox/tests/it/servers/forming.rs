@@ -153,29 +153,19 @@ fn servers_with_a_wrong_key_name_or_datacenter_are_refused() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn data_of_the_first_release_grows_to_three_servers_once_that_is_allowed() -> Result<()> {
-    // On a slow machine, the first coordinate would raise the format before it is compared.
-    const NO_COORDINATES: &str = "-hcl=disable_coordinates = true";
-
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
             let data = cluster.nodes[0].data();
-            let has_format = |format: u32| {
-                let identity = std::fs::read_to_string(data.join("identity"))?;
-                ensure!(identity.contains(&format!("\nformat {format}\n")), "{identity}");
-                Ok(())
-            };
             copy_directory(&fixture(1).join("data"), &data)?;
-            cluster.nodes[0].start_with(&["-bootstrap-expect=1", NO_COORDINATES])?;
+            cluster.nodes[0].start_with(&["-bootstrap-expect=1"])?;
             for node in &mut cluster.nodes[1..] {
-                node.start_with(&[JOIN, "-retry-interval=200ms", NO_COORDINATES])?;
+                node.start_with(&[JOIN, "-retry-interval=200ms"])?;
                 logs(node, &["no node could be joined"])?;
             }
             ensure!(cluster.nodes[0].voters()? == ["n1"], "an upgrade has opened the server");
-            has_format(1)?;
 
             cluster.nodes[0].cli().output(&["operator", "allow-join"])?;
             cluster.settled()?;
-            has_format(6)?;
             cluster.nodes[0].take().kill()?;
             cluster.leader_of(&[1, 2])?;
             is_served(cluster.nodes[2].server(), 1, |path| path.contains("/far"))?;

@@ -234,12 +234,15 @@ fn read_blocks(typed: &[OwnSetting], own: &mut Own, diagnostics: &mut Vec<String
 /// Reads the key `max_format`.
 fn format(settings: &Settings, typed: &[OwnSetting], diagnostics: &mut Vec<String>) -> u32 {
     let newest = catalog::format::FORMAT;
-    let lowest = own::LOWEST_MAX_FORMAT;
+    let lowest = catalog::format::PREVIOUS_FORMAT;
     let given = u32::try_from(settings.whole(&own::MAX_FORMAT)).ok().filter(|given| *given > 0);
     let format = given.map_or(newest, |given| given.min(newest));
     if format < lowest {
         let place = place(typed, own::MAX_FORMAT.name);
-        diagnostics.push(format!("{place}: max_format = {format}: use {lowest} or more"));
+        diagnostics.push(format!(
+            "{place}: max_format = {format}: this version writes format {lowest} or newer; set it to {lowest} or \
+             remove it on all servers, and restart them with 0.3 before you upgrade the first one"
+        ));
     }
     format
 }

@@ -19,7 +19,7 @@ const TENANT: Tenant = Tenant::DEFAULT;
 pub async fn rules(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
     let (view, rules) = current(&call).await?;
-    let strictest = AgentRules { are_trusted: false, need_tokens: true };
+    let strictest = AgentRules { need_tokens: true };
     Ok(Answer::json(&shape(&view, rules, &affected(&call, &view, rules, strictest).await)))
 }
 
@@ -29,11 +29,8 @@ pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
     let requested: AgentRulesChange = serde_json::from_slice(&call.body().await?)
         .map_err(|it| Problem::Decode(it.to_string()))?;
     let (view, old) = current(&call).await?;
-    let new = AgentRules {
-        are_trusted: requested.trust.unwrap_or(old.are_trusted),
-        need_tokens: requested.require_tokens.unwrap_or(old.need_tokens),
-    };
-    if new.are_trusted && new.need_tokens {
+    let new = AgentRules { need_tokens: requested.require_tokens.unwrap_or(old.need_tokens) };
+    if requested.trust == Some(true) {
         return Err(Problem::bad(
             "agents cannot both be trusted and need tokens; nothing was changed",
         ));
@@ -135,7 +132,7 @@ async fn current(call: &Call) -> Result<(Arc<View>, AgentRules), Problem> {
 
 /// The agents that would lose something by a change of the rules, and the nodes of which that is not known.
 async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) -> Vec<Finding> {
-    let ends_trust = old.are_trusted && !new.are_trusted;
+    let ends_trust = false;
     let needs_tokens = new.need_tokens && !old.need_tokens;
     if !(ends_trust || needs_tokens) || view.acl_settings().is_none() {
         return Vec::new();
@@ -173,7 +170,7 @@ fn shape(view: &View, rules: AgentRules, affected: &[Finding]) -> api::AgentRule
 
     api::AgentRules {
         acls: view.acl_settings().is_some(),
-        trust: rules.are_trusted,
+        trust: false,
         require_tokens: rules.need_tokens,
         shut_out: view.acl(TENANT).shut_out().map(str::to_owned).collect(),
         affected: affected.collect(),

@@ -6,11 +6,13 @@
 
 use crate::log::all;
 use crate::tags::servers;
+use catalog::format::PREVIOUS_FORMAT;
 use consensus::{Consensus, Status};
 use gossip::Member;
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering::Relaxed};
 use std::sync::{Arc, OnceLock};
 use tokio::sync::watch;
+use tracing::{debug, warn};
 
 /// The members, and their changes.
 type Members = watch::Receiver<Arc<Vec<Member>>>;
@@ -21,6 +23,8 @@ pub(crate) struct ClusterFormat {
     /// The newest format that the log is known to contain. Entries up to it are allowed without
     /// looking at the servers, which is the usual case.
     used: AtomicU32,
+    /// Whether this server has led without finding a server that cannot read [`PREVIOUS_FORMAT`].
+    has_no_pinned_server: AtomicBool,
     cluster: OnceLock<FollowedCluster>,
 }
 
@@ -39,7 +43,7 @@ impl ClusterFormat {
 
     /// Checks that all servers read an entry of this format. The error says what an operator has to do.
     pub fn admit(&self, format: u32) -> Result<(), String> {
-        if format <= self.used.load(Relaxed) {
+        if format <= self.used.load(Relaxed).max(PREVIOUS_FORMAT) {
             return Ok(());
         }
 
@@ -58,24 +62,38 @@ impl ClusterFormat {
         }
     }
 
-    /// Whether every server is known to read this format.
+    /// Hands the leadership to a running server of 0.3 whose `max_format` is below all that this version writes. Returns
+    /// whether there is one, in which case nothing may be appended here.
     ///
-    /// This is stricter than [`admit`](Self::admit), for writes that have a lower format to fall back on. Nobody asks for
-    /// these, so they must not shut out a server of which a new leader has not heard yet.
-    pub fn is_read_by_all(&self, format: u32) -> bool {
-        let Some(FollowedCluster { log, members, own }) = self.cluster.get() else { return true };
-        if format > *own {
+    /// Our first entry would end that server, but we can follow it. A server that is down does not count, or the cluster
+    /// could not write during that server's own upgrade.
+    pub async fn yield_to_pinned_server(&self) -> bool {
+        if self.has_no_pinned_server.load(Relaxed) {
             return false;
         }
+        let Some(FollowedCluster { log, members, .. }) = self.cluster.get() else { return false };
 
         let status = log.status();
-        if format <= status.format {
-            return true;
-        }
-
         let members = Arc::clone(&members.borrow());
-        let reads = |id| servers(&members).any(|(_, tags)| tags.log == id && tags.format >= format);
-        all(&status).all(|server| server.id == status.node_id || reads(server.id))
+        let pinned = servers(&members).find(|(member, tags)| {
+            tags.format < PREVIOUS_FORMAT
+                && member.status == gossip::Status::Alive
+                && status.voters.iter().any(|voter| voter.id == tags.log)
+        });
+        let Some((member, tags)) = pinned else {
+            self.has_no_pinned_server.store(true, Relaxed);
+            return false;
+        };
+
+        warn!(
+            server = member.name,
+            max_format = tags.format,
+            "a server cannot read what this version writes, so it must lead; remove its max_format"
+        );
+        if let Err(error) = log.transfer_leadership(tags.log).await {
+            debug!(%error, "leadership not transferred; the next write tries again");
+        }
+        true
     }
 }
 

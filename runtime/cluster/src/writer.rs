@@ -267,7 +267,6 @@ pub(crate) fn entry_of(
         request: Some(proposal.request.unwrap_or_else(request)),
         first_tried: None,
         fence: proposal.fence,
-        encoding: catalog::legacy::Encoding::Legacy,
         commands: proposal.commands,
     }
 }

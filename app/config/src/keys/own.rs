@@ -62,9 +62,6 @@ pub const MAX_FORMAT: Key = Key::whole(
     u32::MAX as i64,
 );
 
-/// The first format of several servers. A server needs it for its ordinary work.
-pub const LOWEST_MAX_FORMAT: u32 = 6;
-
 /// All keys outside of blocks.
 pub const KEYS: &[Key] = &[
     DISK_RESERVE_BYTES,

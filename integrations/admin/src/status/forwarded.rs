@@ -6,7 +6,8 @@
 use super::own_findings::{of_certificates, of_cluster, unsilenced};
 use crate::silences;
 use api::{ClusterStatus, HealthFinding};
-use catalog::legacy;
+use catalog::Silence;
+use model::Timestamp;
 use rutter_http::call::Call;
 use serde::{Deserialize, Serialize};
 use std::time::Duration;
@@ -22,13 +23,45 @@ pub(super) struct ForwardedStatus {
     pub status: ClusterStatus,
     /// Older servers send none.
     #[serde(default)]
-    pub silences: Vec<serde_json::Value>,
+    pub silences: Vec<ForwardedSilence>,
     /// The findings about certificates that are not silenced. Older servers send none.
     #[serde(default)]
     pub certificate_findings: Vec<HealthFinding>,
     /// All findings, for a machine's token. Servers up to 0.3 send none.
     #[serde(default)]
     pub cluster_findings: Option<Vec<HealthFinding>>,
+}
+
+/// A silence without its reason.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct ForwardedSilence {
+    finding_kind: String,
+    node: String,
+    service: String,
+    component: String,
+    expires_ms: Option<u64>,
+}
+
+impl From<Silence> for ForwardedSilence {
+    fn from(Silence { kind, node, service, component, expires, .. }: Silence) -> Self {
+        let expires_ms = expires.map(|time| time.0);
+
+        ForwardedSilence { finding_kind: kind, node, service, component, expires_ms }
+    }
+}
+
+impl From<&ForwardedSilence> for Silence {
+    fn from(forwarded: &ForwardedSilence) -> Self {
+        Silence {
+            kind: forwarded.finding_kind.clone(),
+            node: forwarded.node.clone(),
+            service: forwarded.service.clone(),
+            component: forwarded.component.clone(),
+            reason: String::new(),
+            expires: forwarded.expires_ms.map(Timestamp),
+        }
+    }
 }
 
 impl ForwardedStatus {
@@ -40,13 +73,10 @@ impl ForwardedStatus {
         let permissions = call.authorizer();
         silences.retain(|it| it.node.is_empty() || permissions.node_read(&it.node));
         silences.retain(|it| it.service.is_empty() || permissions.service_read(&it.service));
-        for silence in &mut silences {
-            silence.reason.clear();
-        }
 
         ForwardedStatus {
             status,
-            silences: silences.iter().map(legacy::silence_to_json).collect(),
+            silences: silences.into_iter().map(ForwardedSilence::from).collect(),
             certificate_findings,
             cluster_findings: of_cluster(call).await,
         }

@@ -10,7 +10,7 @@ use crate::health;
 use crate::silences;
 use api::{ClusterStatus, HealthFinding, StatusPart, UnseenReason};
 use catalog::acl::machines::Machine;
-use catalog::{Authorizer, Silence, legacy};
+use catalog::{Authorizer, Silence};
 use rutter_core::{Finding, FindingKind, sort_worst_first};
 use rutter_http::call::Call;
 
@@ -39,7 +39,7 @@ pub(super) async fn add(status: &mut ClusterStatus, call: &mut Call, server: &mu
         return status.add_unseen(PART, UnseenReason::Unavailable, text);
     };
 
-    let silences = Vec::from_iter(forwarded.silences.iter().map(legacy::silence_from_json));
+    let silences = Vec::from_iter(forwarded.silences.iter().map(Silence::from));
     status.findings = unsilenced(own, &silences);
     status.findings.extend_from_slice(&forwarded.certificate_findings);
     add_of_cluster(status, forwarded.cluster_findings.clone());

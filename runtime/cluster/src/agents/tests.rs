@@ -65,7 +65,7 @@ async fn check(seed: u64, need_tokens: bool) -> (usize, usize) {
     let server = Server::start().await;
     let mut dice = fastrand::Rng::with_seed(seed);
     let mut counts = (0, 0);
-    server.put(Object::AgentRules(AgentRules { need_tokens, ..AgentRules::default() })).await;
+    server.put(Object::AgentRules(AgentRules { need_tokens })).await;
     for step in 0..600 {
         let teams: Vec<_> = TEAMS.into_iter().filter(|_| dice.u8(..3) == 0).collect();
         let tokens = Tokens {

@@ -15,7 +15,7 @@ use crate::protocol::leases;
 use crate::session_timers::SessionTimers;
 use bytes::Bytes;
 use catalog::drain::succession::{self, Succession};
-use catalog::{Command, Entry, REQUEST_WINDOW, format, legacy};
+use catalog::{Command, Entry, REQUEST_WINDOW, format};
 use consensus::planted::{self, Bug};
 use consensus::{Applied, Priority, ProposeError};
 use futures_util::future::select;
@@ -162,10 +162,13 @@ impl Leading {
         };
 
         succession::protect(&self.published.view.load(), &mut entry);
-        legacy::choose_encoding(&mut entry, || self.format.is_read_by_all(format::TYPED));
+        entry.commands.iter_mut().for_each(format::normalize);
 
         let bytes = format::encode_entry(&entry);
         let priority = priority(&entry.commands);
+        if self.format.yield_to_pinned_server().await {
+            return (bytes, Err(ProposeError::NoLeader.into()));
+        }
         if let Err(why) = self.format.admit(format::format_of(&bytes)) {
             return (bytes, Err(LeaderFailure::Unreadable(why)));
         }

@@ -26,8 +26,6 @@ struct LossyLog {
     /// Answers each entry after the first as if the first outcome had been forgotten.
     forgets: bool,
     leadership: watch::Sender<Leadership>,
-    /// The format of each entry.
-    formats: Mutex<Vec<u32>>,
 }
 
 impl Log for LossyLog {
@@ -36,8 +34,6 @@ impl Log for LossyLog {
             return Box::pin(std::future::ready(Err(ProposeError::Stopped)));
         }
         let index = 1 + self.appended.fetch_add(1, Ordering::Relaxed);
-        let mut formats = self.formats.lock().expect("no test panics inside");
-        formats.push(format::format_of(&command));
         if self.forgets && index > 1 {
             let response = format::encode_outcome(&Outcome::Refused(Rejection::TooLateToKnow));
             return Box::pin(std::future::ready(Ok(Applied { index, response })));
@@ -111,7 +107,6 @@ impl Bench {
             losses,
             stopped_after,
             forgets,
-            formats: Mutex::default(),
             leadership: watch::Sender::new(Leadership {
                 leader: Some(leader),
                 is_leader: true,
@@ -284,12 +279,4 @@ fn results_of_checks_and_ends_of_sessions_are_urgent() {
     let removal_of = |name: &str| Command::RemoveNode(name.into());
     assert_eq!(priority(&[removal(), node("n"), removal_of("n")]), Priority::Withdrawal);
     assert_eq!(priority(&[removal(), node("n"), removal_of("m")]), Priority::Usual);
-}
-
-#[tokio::test]
-async fn a_single_server_repeats_a_write_without_a_newer_format() {
-    let bench = Bench::new(2);
-    assert_eq!(bench.write(vec![node("n")]).await, Ok(Outcome::Done(vec![DONE])));
-    let formats = bench.log.formats.lock().expect("no test panics inside").clone();
-    assert_eq!(formats, [1, 1, 1]);
 }

@@ -114,22 +114,6 @@ fn routes_outlive_a_crash_and_return_with_a_backup() -> Result<()> {
 }
 
 #[test]
-fn a_server_with_an_older_format_refuses_routes_but_takes_plain_ports() -> Result<()> {
-    let server = Launch::durable().hcl("max_format = 19").start()?;
-
-    play(
-        &Cli::of(server.http),
-        "route set shop.example web             | 1 | max_format
-         route allow shop.example web           | 1 | max_format
-         route set :5432 pg                     | 0 | leads to pg
-         route set :5432 pg -tag=primary -force | 1 | max_format
-         services port pg                       | 0 | 5432
-         route remove :5432                     | 0
-         route list                             | 0 | No route found",
-    )
-}
-
-#[test]
 fn an_agent_without_routes_is_called_too_old() -> Result<()> {
     let agent = Recorder::start("404 Not Found", "")?;
 

@@ -58,7 +58,7 @@ pub struct Peer {
     pub role: Role,
     /// Where the connection comes from.
     pub address: IpAddr,
-    /// What it has stated; `None` for older versions.
+    /// What it has stated; `None` for a client within this process, which makes no connection.
     pub identity: Option<Identity>,
     /// Its certificate, unless it has none or that of a server of this datacenter.
     pub certificate: Option<NodeCertificate>,

@@ -65,7 +65,7 @@ struct Peer {
 #[derive(Debug)]
 enum Command {
     Send { request: u64, kind: u8, body: Bytes, caller: Caller },
-    Notify { request: u64, kind: u8, body: Bytes },
+    Notify { kind: u8, body: Bytes },
     Cancel(u64),
 }
 
@@ -151,10 +151,8 @@ impl Peers {
     /// The server runs the handler only until that has to wait. The notice is lost if the server has not been called
     /// recently, or if the connection fails or is congested.
     pub fn notify(&self, to: &Target, kind: u8, body: Bytes) {
-        let request = self.0.next_request.fetch_add(1, Ordering::Relaxed);
-
         if let Some(peer) = lock(&self.0.peers).get(to) {
-            let _may_be_lost = peer.commands.send(Command::Notify { request, kind, body });
+            let _may_be_lost = peer.commands.send(Command::Notify { kind, body });
         }
     }
 
@@ -408,8 +406,7 @@ impl Task {
         link.outgoing.push(Frame::Ping);
         let mut used = Instant::now();
         let secrets = &self.shared.secrets;
-        let idle_limit =
-            if link.terms.rests == Rests::AsAgent { AGENT_IDLE_LIMIT } else { IDLE_LIMIT };
+        let idle_limit = if link.rests == Rests::AsAgent { AGENT_IDLE_LIMIT } else { IDLE_LIMIT };
         let is_outdated = || (secrets.primary(), secrets.tls.outgoing()) != proven;
         // A request that is cancelled must not begin a rest. Callers with short timeouts would otherwise keep a dead
         // connection open for ever.
@@ -431,7 +428,7 @@ impl Task {
                 event = link.next(BUDGET) => match event? {
                     Event::Frame(frame) => {
                         is_response_due = false;
-                        if link.terms.rests == Rests::AsServer {
+                        if link.rests == Rests::AsServer {
                             // A response is a sign of life, so heartbeats replace the pings during a long request.
                             link.begin_periods(PING_PERIOD);
                         }
@@ -479,10 +476,8 @@ fn begin(link: &mut Link, command: Command, requests: &mut Requests) {
             link.outgoing.push(Frame::Message { request, kind, body });
         }
         Command::Notify { .. } if link.outgoing.waiting_bytes() > BUDGET / 2 => {}
-        Command::Notify { request, kind, body } => {
-            // An older server gets an ordinary request, whose response is ignored.
-            let request = if link.terms.has_notices { NOTICE } else { request };
-            link.outgoing.push(Frame::Message { request, kind, body });
+        Command::Notify { kind, body } => {
+            link.outgoing.push(Frame::Message { request: NOTICE, kind, body });
         }
         Command::Cancel(request) => {
             if requests.remove(&request).is_some() {

@@ -1,7 +1,7 @@
 //! Makes a connection to a server, also over a link with round trips of a second.
 
 use super::handshake::{self, Rejection};
-use super::link::{Link, prepare};
+use super::link::{Link, Rests, prepare};
 use super::{Secret, Secrets, Target, identity};
 use crate::tls::Expected;
 use std::io;
@@ -60,10 +60,12 @@ pub(super) async fn handshake(
         let tls = secrets.tls.outgoing();
         let mut stream = secrets.tls.connect(stream, expected).await?;
         let greeted = handshake::as_client(&mut stream, secrets).await?;
-        if greeted.has_identity {
-            identity::as_client(&mut stream, &own, datacenter, target).await?;
+        if greeted.is_outdated {
+            return Err(Rejection::Outdated);
         }
-        Ok((Link::new(stream, greeted.terms(&own, datacenter)), (greeted.secret, tls)))
+
+        identity::as_client(&mut stream, &own, datacenter, target).await?;
+        Ok((Link::new(stream, Rests::of(&own, datacenter)), (greeted.secret, tls)))
     };
     let done = timeout(HANDSHAKE_TIMEOUT, steps).await;
     let done = done.map_err(|_| io::Error::new(io::ErrorKind::TimedOut, NO_HANDSHAKE))?;

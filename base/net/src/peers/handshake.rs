@@ -10,24 +10,16 @@
 //! The server proves second, so that nobody gets a proof without having given one. Both ends send the latest
 //! version that they speak and use the lower one. A server that needs more TLS sends version 0 and the cause.
 
-use super::link::{Rests, Terms};
-use super::{Identity, Secret, Secrets};
+use super::{Secret, Secrets};
 use crate::tls::Refusal;
 use aws_lc_rs::hmac::{HMAC_SHA256, Key, sign, verify};
 use std::io;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// The version of the frames and of this greeting.
+/// The version of the frames and of this greeting, and the oldest that is accepted.
+///
+/// Release 0.2 has it too, so gossip refuses that release by its tag.
 const VERSION: u8 = 4;
-
-/// From this version on, the identities follow the greeting.
-const FIRST_WITH_IDENTITIES: u8 = 2;
-
-/// From this version on, the connection of a client agent may rest (`link`).
-const FIRST_WITH_RESTS: u8 = 3;
-
-/// From this version on, a notice gets no response, and a connection between the servers of a datacenter may rest.
-const FIRST_WITH_NOTICES: u8 = 4;
 
 const MAGIC: &[u8; 6] = b"rutter";
 const START_BYTES: usize = 8;
@@ -39,6 +31,8 @@ const PROOF_BYTES: usize = 32;
 pub(super) enum Rejection {
     #[error("it does not speak the protocol of rutter's servers")]
     Protocol,
+    #[error("it runs a version of rutter before 0.3; upgrade it to 0.3 first")]
+    Outdated,
     #[error("it has no gossip key, and this server has one (encrypt)")]
     LacksKey,
     #[error("it requires a gossip key, and this server has none (encrypt)")]
@@ -99,35 +93,12 @@ type Greeting = [u8; GREETING_BYTES];
 pub(super) struct Greeted {
     /// The key that both ends have proven.
     pub secret: Option<Secret>,
-    /// Whether the other end states its identity next.
-    pub has_identity: bool,
-    /// The latest version that the other end speaks.
-    version: u8,
-}
-
-impl Greeted {
-    /// What both ends agree on, if this client has connected to a server of this datacenter.
-    pub(super) fn terms(&self, client: &Identity, datacenter: &str) -> Terms {
-        let is_agent = client.log.is_none();
-        let has_notices = self.version >= FIRST_WITH_NOTICES;
-
-        let rests = if is_agent && self.version >= FIRST_WITH_RESTS {
-            Rests::AsAgent
-        } else if has_notices && client.datacenter == datacenter {
-            Rests::AsServer
-        } else {
-            Rests::Never
-        };
-        Terms { rests, has_notices }
-    }
+    /// Whether the other end speaks only an earlier version. It must get no further than the identities.
+    pub is_outdated: bool,
 }
 
 fn greeted(theirs: &Greeting, secret: Option<&Secret>) -> Greeted {
-    Greeted {
-        secret: secret.cloned(),
-        has_identity: theirs[6] >= FIRST_WITH_IDENTITIES,
-        version: theirs[6],
-    }
+    Greeted { secret: secret.cloned(), is_outdated: theirs[6] < VERSION }
 }
 
 /// Greets a server to which this one has connected.
@@ -228,23 +199,6 @@ mod tests {
     use super::*;
     use std::assert_matches;
     use tokio::io::duplex;
-
-    #[test]
-    fn a_connection_rests_only_if_the_other_end_expects_that() {
-        for (version, log, datacenter, rests, has_notices) in [
-            (2, None, "here", Rests::Never, false),
-            (3, None, "here", Rests::AsAgent, false),
-            (3, Some(1), "here", Rests::Never, false),
-            (4, None, "here", Rests::AsAgent, true),
-            (4, Some(1), "here", Rests::AsServer, true),
-            (4, Some(1), "there", Rests::Never, true),
-        ] {
-            let greeted = Greeted { secret: None, has_identity: true, version };
-            let client = Identity { log, datacenter: "here".into(), ..Identity::default() };
-
-            assert_eq!(greeted.terms(&client, datacenter), Terms { rests, has_notices });
-        }
-    }
 
     async fn greet(client: &[&str], server: &[&str]) -> [String; 2] {
         let secrets = |keys: &[&str]| Secrets::new(keys.iter().map(|key| key.as_bytes().to_vec()));

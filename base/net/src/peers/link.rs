@@ -4,6 +4,7 @@
 //! servers send each other. So a connection rests unless somebody waits for a prompt response: it sends nothing, and
 //! expects nothing, for up to [`REST`].
 
+use super::Identity;
 use super::frames::{Frame, Incoming, Outgoing};
 use crate::tls::Connection;
 use std::io;
@@ -28,24 +29,28 @@ const UNSENT_BYTES: u32 = 128 << 10;
 const READ_BYTES: usize = 2 << 10;
 const LONG_READ_BYTES: usize = 64 << 10;
 
-/// What both ends of a connection have agreed on.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Terms {
-    pub rests: Rests,
-    /// Whether the server knows requests that need no response.
-    pub has_notices: bool,
-}
-
 /// Whether a connection may rest.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Rests {
-    /// One end is too old, or the connection leads to another datacenter.
-    #[default]
+    /// The connection leads from a server to another datacenter.
     Never,
     /// It may rest, and is closed after a rest without requests.
     AsAgent,
     /// It may rest, and stays open for the next election or forwarded request.
     AsServer,
+}
+
+impl Rests {
+    /// The rule that both ends derive if this client has connected to a server of this datacenter.
+    pub(super) fn of(client: &Identity, datacenter: &str) -> Rests {
+        if client.log.is_none() {
+            Rests::AsAgent
+        } else if client.datacenter == datacenter {
+            Rests::AsServer
+        } else {
+            Rests::Never
+        }
+    }
 }
 
 /// An established connection.
@@ -57,7 +62,7 @@ pub(super) struct Link {
     incoming: Incoming,
     pub(super) outgoing: Outgoing,
     read_bytes: usize,
-    pub(super) terms: Terms,
+    pub(super) rests: Rests,
     period: Duration,
     period_end: Pin<Box<Sleep>>,
     silent_periods: u32,
@@ -77,7 +82,7 @@ pub(super) fn prepare(stream: &TcpStream) -> io::Result<()> {
 }
 
 impl Link {
-    pub(super) fn new(stream: Connection, terms: Terms) -> Link {
+    pub(super) fn new(stream: Connection, rests: Rests) -> Link {
         let (reader, writer) = tokio::io::split(stream);
         Link {
             reader,
@@ -86,7 +91,7 @@ impl Link {
             incoming: Incoming::default(),
             outgoing: Outgoing::default(),
             read_bytes: READ_BYTES,
-            terms,
+            rests,
             period: PING_PERIOD,
             period_end: Box::pin(sleep(PING_PERIOD)),
             silent_periods: 0,
@@ -94,7 +99,7 @@ impl Link {
     }
 
     pub(super) fn may_rest(&self) -> bool {
-        self.terms.rests != Rests::Never
+        self.rests != Rests::Never
     }
 
     /// Begins periods of this length now.
@@ -164,4 +169,22 @@ impl Link {
 
 fn invalid(violation: impl Into<Box<dyn std::error::Error + Send + Sync>>) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, violation)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_connection_between_the_servers_of_two_datacenters_never_rests() {
+        for (log, datacenter, expected) in [
+            (None, "here", Rests::AsAgent),
+            (Some(1), "here", Rests::AsServer),
+            (Some(1), "there", Rests::Never),
+        ] {
+            let client = Identity { log, datacenter: "here".into(), ..Identity::default() };
+
+            assert_eq!(Rests::of(&client, datacenter), expected);
+        }
+    }
 }

@@ -5,7 +5,7 @@ use super::frames::Frame;
 use super::greetings::{Greeting, Greetings};
 use super::handlers::Handlers;
 use super::handshake::{self, Rejection};
-use super::link::{Event, Link, PING_PERIOD, REST, prepare};
+use super::link::{Event, Link, PING_PERIOD, REST, Rests, prepare};
 use super::{Answer, BoxFuture, INVITED_GREETING, Identity, Peer, Secret, Secrets, identity};
 use crate::connections::Connections;
 use crate::tls::{Presented, Refusal, Role};
@@ -35,6 +35,10 @@ const LOGGED_REJECTIONS: usize = 256;
 
 /// The time to wait after an error of `accept`, such as a lack of file descriptors.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(20);
+
+/// The refusal that both ends log.
+const OUTDATED: &str =
+    "the connecting node runs a version of rutter before 0.3; upgrade it to 0.3 first";
 
 /// A running server. It runs until [`shutdown`](Server::shutdown), even if it is dropped.
 #[derive(Debug)]
@@ -134,7 +138,7 @@ struct Accepted {
     link: Link,
     /// The key that it has proven.
     secret: Option<Secret>,
-    node: Option<Identity>,
+    node: Identity,
     presented: Presented,
     role: Role,
 }
@@ -167,19 +171,16 @@ impl Shared {
 
         let greeted = handshake::as_server(&mut stream, &self.secrets).await?;
         let own = (self.secrets.identity)();
-        let node = if greeted.has_identity {
-            Some(
-                identity::as_server(&mut stream, &own, |it| self.admit(it, &presented, from))
-                    .await?,
-            )
-        } else if presented == Presented::EndedServer {
-            return Err(Refusal::Expired.into());
-        } else {
-            None
+        // An outdated client logs the refusal of its identity, whereas it could not explain a refused greeting.
+        let admit = |client: &Identity| {
+            if greeted.is_outdated {
+                return Err(OUTDATED.to_owned());
+            }
+            self.admit(client, &presented, from)
         };
+        let node = identity::as_server(&mut stream, &own, admit).await?;
 
-        let terms = node.as_ref().map(|client| greeted.terms(client, &own.datacenter));
-        let link = Link::new(stream, terms.unwrap_or_default());
+        let link = Link::new(stream, Rests::of(&node, &own.datacenter));
         Ok(Some(Accepted { link, secret: greeted.secret, node, presented, role }))
     }
 
@@ -205,14 +206,16 @@ impl Shared {
         let is_removed = || {
             !self.secrets.accepts(secret.as_ref())
                 || !self.role(&presented).is_ok_and(|now| now >= role)
-                || node
-                    .as_ref()
-                    .is_some_and(|node| self.admit(node, &presented, client.ip()).is_err())
+                || self.admit(&node, &presented, client.ip()).is_err()
         };
         let certificate =
             if let Presented::Node(it) = &presented { Some(it.clone()) } else { None };
-        let peer =
-            Arc::new(Peer { role, address: client.ip(), identity: node.clone(), certificate });
+        let peer = Arc::new(Peer {
+            role,
+            address: client.ip(),
+            identity: Some(node.clone()),
+            certificate,
+        });
         let Err(error) = answer_all(link, &self.answer, &peer, is_removed).await;
         debug!(%client, %error, "connection of a server ended");
     }

@@ -401,3 +401,39 @@ async fn a_connection_that_ends_without_a_byte_is_not_taken_for_plain_text() {
     let accepted = Secrets::default().tls.accept_node(stream).await;
     assert!(matches!(accepted, Err(crate::tls::Refusal::Io(_))));
 }
+
+/// The greeting of release 0.1, without a key.
+fn outdated_greeting() -> Vec<u8> {
+    [b"rutter\x03\0".as_slice(), &[0; 32]].concat()
+}
+
+#[tokio::test]
+async fn an_outdated_client_is_told_to_upgrade() {
+    let (server, _) = start(any(), Secrets::default());
+    let mut stream = TcpStream::connect(server.address()).await.unwrap();
+    stream.write_all(&outdated_greeting()).await.unwrap();
+    stream.read_exact(&mut outdated_greeting()).await.unwrap();
+
+    let stated =
+        identity::as_client(&mut stream, &Identity::default(), "", &Target::default()).await;
+
+    assert!(stated.unwrap_err().to_string().ends_with("upgrade it to 0.3 first"));
+}
+
+#[tokio::test]
+async fn an_outdated_server_gets_no_request() {
+    let listener = TcpListener::bind(any()).await.unwrap();
+    let peers = Peers::new(Secrets::default());
+    let call = peers.call(at(listener.local_addr().unwrap()), ECHO, Bytes::new());
+    let greeting = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        stream.write_all(&outdated_greeting()).await.unwrap();
+        stream
+    };
+
+    let (called, _stream) = tokio::join!(call, greeting);
+
+    let error = called.unwrap_err();
+    assert_eq!(Obstacle::of(&error), Obstacle::Rejected);
+    assert!(error.to_string().ends_with("upgrade it to 0.3 first"), "{error}");
+}

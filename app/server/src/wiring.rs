@@ -12,6 +12,7 @@ mod ending;
 pub mod founding;
 mod initial_tokens;
 mod life;
+mod outdated;
 mod protection;
 mod restart;
 mod role;
@@ -94,6 +95,8 @@ async fn start(
     let shares = shares();
     let secrets = Secrets::load(config)?;
     let identity = identity_of(config, &sockets, !secrets.keys.is_empty())?;
+    outdated::note_start(config, &identity, &secrets, process).await?;
+
     let bound = Bound {
         http: local_addresses(&sockets.http)?,
         https: local_addresses(&sockets.https)?,

@@ -78,6 +78,10 @@ kinds! {
     Rejected = "connection-rejected", Problem,
         "correct the key, certificate or clock; the server runs and has its data";
 
+    /// A node runs a release before 0.3, with which this version does not work.
+    Outdated = "version-too-old", Problem,
+        "upgrade that node to 0.3 first, or stop it";
+
     /// Another node has the address of a server.
     AddressReused = "address-reused", Problem,
         "start the server with its data at another address, or replace it";
@@ -142,10 +146,6 @@ kinds! {
     /// Servers refuse what an agent needs for its configuration.
     AgentRefused = "agent-refused", Problem,
         "give the agent a valid token with the permissions that it needs, unless the cause names another step";
-
-    /// An agent does more than its tokens allow, because agents are trusted.
-    AgentTrusted = "agent-trusted", Problem,
-        "upgrade the agents and give them tokens, then run `rutter operator agents -trust=false`";
 
     /// A certificate of a node, or its certificate authority (CA), has expired.
     CertificateExpired = "certificate-expired", Problem,

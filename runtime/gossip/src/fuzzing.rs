@@ -43,7 +43,11 @@ pub fn received(mut bytes: &[u8]) {
         // The result does not matter: invalid messages are expected.
         match kind {
             0 => drop(node.receive(now, message)),
-            1 => drop(RequestHead::split(message).map(|(_, state)| node.answer(now, state, true))),
+            1 => {
+                // A bare state is tried too, because the fuzzer rarely finds a valid head.
+                let state = RequestHead::split(message).map_or(message, |(_, state)| state);
+                drop(node.answer(now, state, true));
+            }
             2 => drop(ResponseHead::split(message).map(|(_, state)| node.answered(now, state))),
             _ => {
                 now += Duration::from_millis(u64::from(*kind));

@@ -9,6 +9,7 @@
 //!
 //! Between datacenters the clusters always differ, and the last row applies. Decision 0037.
 
+use crate::options::Options;
 use std::net::SocketAddr;
 
 /// What a node's user knows about its cluster.
@@ -48,6 +49,18 @@ pub(crate) struct Introduction {
     /// The address that it advertises.
     pub(crate) address: SocketAddr,
     pub(crate) affiliation: Affiliation,
+}
+
+impl Introduction {
+    pub(crate) fn of(options: &Options, affiliation: Affiliation) -> Introduction {
+        Introduction {
+            id: options.id,
+            name: options.name.clone(),
+            datacenter: options.datacenter.clone(),
+            address: options.advertise,
+            affiliation,
+        }
+    }
 }
 
 /// A connection between two nodes.

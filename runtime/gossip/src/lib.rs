@@ -1,7 +1,7 @@
 //! Which nodes exist, and whether each is alive.
 //!
 //! Every node probes a few others and passes on what it learns, and from the delays of its probes it computes its
-//! network coordinate. This crate interprets two tags of a member and not the content of an event, and
+//! network coordinate. This crate interprets three tags of a member and not the content of an event, and
 //! knows nothing of services or of the replicated log.
 //!
 //! `protocol` has no socket and no clock: it is foca with names, tags, suspicion and the exchange of the full state;
@@ -9,6 +9,7 @@
 //! list of members, `seal` encrypts, and `wire` has the format of messages. `protocol/events` spreads user events, and
 //! `vivaldi` computes the coordinate that `cluster/coordinates` writes. `keyring` has the keys, which `shell/keys` changes
 //! on all members (decision 0027). `attendance` is what the user knows about liveness from its own connections.
+//! `outdated` refuses the nodes of releases before 0.3.
 //!
 //! Decisions 0002, 0027, 0030, 0037, 0077.
 
@@ -23,6 +24,7 @@ mod member;
 mod node;
 mod notice;
 mod options;
+mod outdated;
 mod protocol;
 mod publisher;
 mod seal;
@@ -44,6 +46,7 @@ pub use member::{
 pub use node::{Gossip, JoinError, StartError, start};
 pub use notice::{Notice, NoticeKind};
 pub use options::{Key, Options, Sockets, Timing};
+pub use outdated::{Outdated, VERSION_TAG, find_outdated};
 pub use shell::{Answered, Answerer};
 pub use vivaldi::{Coordinate, DIMENSIONS};
 

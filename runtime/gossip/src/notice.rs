@@ -25,6 +25,8 @@ pub enum NoticeKind {
     /// It was rejected, because [`MEMBERS_MAX`](crate::MEMBERS_MAX) members are alive. It is the latest such node; its name
     /// is empty if only changes about it have arrived.
     NoRoom,
+    /// It runs this version, which is older than the previous release.
+    Outdated(String),
     /// Its messages keep being refused for this reason. Its name is not known.
     Refused(String),
 }

@@ -9,6 +9,7 @@ mod counters;
 mod exchange;
 mod exclusion;
 mod keys;
+mod outdated;
 mod publishing;
 mod refusals;
 mod report;
@@ -33,6 +34,7 @@ use crate::wire::DATAGRAM_MAX;
 use algorithms::sync::lock;
 use counters::Counters;
 use exchange::{Extent, LARGE_MAX};
+use outdated::Encounters;
 use report::{Notices, Rejections};
 use std::collections::BTreeMap;
 use std::io;
@@ -57,6 +59,7 @@ const LEAVE_TIME: Duration = Duration::from_secs(2);
 /// How long the thread pauses after an error of the UDP socket.
 const ERROR_PAUSE: Duration = Duration::from_millis(100);
 
+pub(crate) use connect::connect;
 pub(crate) use exclusion::Excluded;
 
 pub(crate) struct Shell {
@@ -94,6 +97,7 @@ pub(crate) struct Shell {
     notices: Notices,
     started: Instant,
     is_open: watch::Sender<bool>,
+    encounters: Encounters,
     counters: Counters,
     rejections: Rejections,
     /// The protocol's next timer may have changed.
@@ -159,6 +163,7 @@ impl Shell {
             notices: Notices::default(),
             started: Instant::now(),
             is_open: watch::Sender::new(options.is_open),
+            encounters: Encounters::default(),
             counters: Counters::default(),
             rejections: Rejections::default(),
             wake: Notify::new(),
@@ -330,7 +335,7 @@ impl Shell {
     }
 
     fn receive(self: &Arc<Self>, message: &[u8], from: SocketAddr) {
-        if !self.is_open() {
+        if !self.is_open() || self.encounters.stays_apart() {
             return Counters::add(&self.counters.dropped_closed);
         }
         let datagram = match self.keys.ring().open(message, &[]) {
@@ -386,7 +391,10 @@ impl Shell {
         let mut notices = self.notices.recent(|run| protocol.living(run.id) == Some(run));
         notices.extend(protocol.without_udp());
         notices.extend(protocol.lack_of_room().cloned());
+        drop(protocol);
+
         notices.extend(self.rejections.refusals.lasting(Instant::now()));
+        self.add_outdated_members(&mut notices);
         notices
     }
 

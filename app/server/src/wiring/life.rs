@@ -119,7 +119,6 @@ async fn run_until_stopped(
 
     config.node_id = identity::node_id(&config)?;
     config.node.id = Some(config.node_id);
-    process.exposure.note_start(&config);
     process.extensions.add_names(&process.extensions.setup, &mut config.dns)?;
     process.zones.load(&config);
     config.dns.adopted = zones::adopted(&process, &process.zones.settings());

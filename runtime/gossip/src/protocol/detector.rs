@@ -78,7 +78,7 @@ impl Protocol {
             claims.iter_mut().filter(is_doubted).for_each(|claim| claim.state = State::Suspect);
         }
 
-        // The sender has missed the announcement of a restart, or its version is too old to know it.
+        // The sender has missed the announcement of a restart.
         for claim in claims {
             if !claim.is_up() && !self.grace_left(claim.run).is_zero() {
                 claim.state = State::Suspect;

@@ -2,7 +2,7 @@
 //!
 //! A node that restarts asks for a grace period, because a slow start would otherwise count as a failure. A node whose
 //! machine shuts down asks for none, and has failed at once. An announcement holds for one run only, so a later crash is
-//! detected as fast as ever. Older versions ignore it.
+//! detected as fast as ever.
 
 use super::leave::NOTIFIED_MAX;
 use super::{Peer, Protocol, Time, Topic};

@@ -72,6 +72,11 @@ impl<'a> Offer<'a> {
         Ok(false)
     }
 
+    /// The sender, if it describes itself.
+    pub(crate) fn sender(&self) -> Option<(&Profile, Identity)> {
+        Some((self.profile.as_ref()?, self.state.sender))
+    }
+
     /// How many living members the sender knows, with itself.
     pub(super) fn living(&self) -> usize {
         self.excerpt_of.unwrap_or(self.others + 1)

@@ -281,8 +281,7 @@ impl Protocol {
 
     /// Requests the profiles of members of which only the address is known: the changes about them were lost.
     ///
-    /// Earlier versions do not respond to that, and thousands may be missing. So the state is exchanged too, but the larger it
-    /// is, the later and the more rarely.
+    /// Thousands may be missing, so the state is exchanged too, but the larger it is, the later and the more rarely.
     fn complete_profiles(&mut self) {
         let now = self.clock.now();
         let nameless = self.peers.nameless().filter(|peer| peer.changed() + CARE_PERIOD <= now);

@@ -3,7 +3,7 @@
 //! Only the leader gets an [`Attendance`]. It probes all absent members at the same time, whereas SWIM probes one member
 //! in each period and slows down when many probes fail. No timer runs while all members report.
 //!
-//! The probes are foca's own messages, so older versions respond to them. `case` has the time limits.
+//! The probes are foca's own messages. `case` has the time limits.
 
 mod case;
 

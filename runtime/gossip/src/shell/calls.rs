@@ -1,13 +1,13 @@
 //! One request and its response over TCP, with the introductions that both ends check first.
 
-use super::Shell;
+use super::{Shell, connect};
 use crate::introduction::{Expected, Introduction, Meeting, Mismatch};
 use crate::notice::{Notice, NoticeKind};
 use crate::protocol::Machine;
 use crate::seal::Ring;
 use crate::stream::{Allowance, ReadError, Side, read, write};
 use crate::wire::Identity;
-use crate::wire::envelope::{READS_ENVELOPES, RequestHead, ResponseHead, encode_probe};
+use crate::wire::envelope::{RequestHead, ResponseHead, encode_probe};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -40,20 +40,13 @@ impl From<io::Error> for CallError {
     }
 }
 
-/// A response, with its head unless the node's version is older or it has rejected this one unread.
+/// A response, with its head unless the node has rejected this one unread.
 pub(super) type Response = (Option<ResponseHead>, Vec<u8>);
 
 impl Shell {
     /// What this node states about itself.
     pub(super) fn introduction(&self) -> Introduction {
-        let options = &self.options;
-        Introduction {
-            id: options.id,
-            name: options.name.clone(),
-            datacenter: options.datacenter.clone(),
-            address: options.advertise,
-            affiliation: self.affiliation.borrow().clone(),
-        }
+        Introduction::of(&self.options, self.affiliation.borrow().clone())
     }
 
     /// Sends a short request.
@@ -78,15 +71,9 @@ impl Shell {
         request: impl Future<Output = Vec<u8>>,
     ) -> Result<Response, CallError> {
         self.admit_address(to).map_err(io::Error::other)?;
-        let (mut stream, challenge) = self.connect(to).await?;
+        let (mut stream, challenge) = connect(&self.options, to).await?;
         let sent = RequestHead { caller: self.introduction(), expected: expected.clone() };
-        let request = match challenge.starts_with(READS_ENVELOPES) {
-            true => sent.wrap(&request.await),
-            false => {
-                check_reachable(&sent.caller, to).map_err(io::Error::other)?;
-                request.await
-            }
-        };
+        let request = sent.wrap(&request.await);
         write(&mut stream, ring, &challenge, Side::Initiator, allowance, &request).await?;
         drop(request);
         let mut response = read(&mut stream, ring, &challenge, Side::Acceptor, allowance).await?;

@@ -1,6 +1,7 @@
 //! The beginning of a connection over TCP: the acceptor's challenge, then TLS if the initiator begins it.
 
 use super::Shell;
+use crate::options::Options;
 use crate::stream::Challenge;
 use crate::wire::envelope::READS_ENVELOPES;
 use net::tls::{Connection, Expected, Refusal};
@@ -17,32 +18,32 @@ async fn open(to: SocketAddr) -> io::Result<(TcpStream, Challenge)> {
     Ok((stream, challenge))
 }
 
-impl Shell {
-    /// Connects to another node. An agent needs no certificate; it is then reached without TLS, if a key protects what
-    /// is sent.
-    pub(super) async fn connect(&self, to: SocketAddr) -> io::Result<(Connection, Challenge)> {
+/// Connects to another node. An agent needs no certificate; it is then reached without TLS, if a key protects what
+/// is sent.
+pub(crate) async fn connect(own: &Options, to: SocketAddr) -> io::Result<(Connection, Challenge)> {
+    let (stream, challenge) = open(to).await?;
+    let refusal = match own.tls.connect(stream, Expected::Node).await {
+        Ok(stream) => return Ok((stream, challenge)),
+        Err(Refusal::Io(error)) => return Err(error),
+        Err(refusal) => refusal,
+    };
+
+    let has_no_use_for_tls = match refusal {
+        Refusal::NoTlsThere => true,
+        // A new agent learns the roots that have signed the certificates of other agents only after it has joined.
+        Refusal::UnknownAuthority => own.tls.is_applicant(),
+        _ => false,
+    };
+    if has_no_use_for_tls && own.keys.ring().is_strict() {
         let (stream, challenge) = open(to).await?;
-        let refusal = match self.tls.connect(stream, Expected::Node).await {
-            Ok(stream) => return Ok((stream, challenge)),
-            Err(Refusal::Io(error)) => return Err(error),
-            Err(refusal) => refusal,
-        };
-
-        let has_no_use_for_tls = match refusal {
-            Refusal::NoTlsThere => true,
-            // A new agent learns the roots that have signed the certificates of other agents only after it has joined.
-            Refusal::UnknownAuthority => self.tls.is_applicant(),
-            _ => false,
-        };
-        if has_no_use_for_tls && self.keys.ring().is_strict() {
-            let (stream, challenge) = open(to).await?;
-            return Ok((Box::new(stream), challenge));
-        }
-
-        self.tls.note_failure(to, &refusal);
-        Err(io::Error::other(refusal))
+        return Ok((Box::new(stream), challenge));
     }
 
+    own.tls.note_failure(to, &refusal);
+    Err(io::Error::other(refusal))
+}
+
+impl Shell {
     /// Accepts another node. One that lacks TLS or a certificate is returned with the refusal, which it should learn.
     pub(super) async fn accept(
         &self,

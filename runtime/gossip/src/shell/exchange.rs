@@ -11,7 +11,7 @@ use crate::protocol::{
 };
 use crate::seal::Ring;
 use crate::stream::{Allowance, ReadError, STATE_MAX, Side, read, write};
-use crate::wire::envelope::{RequestHead, decode_probe};
+use crate::wire::envelope::{RequestHead, decode_probe, encode_datagrams};
 use crate::wire::{Identity, KeyRequest, Malformed, UserRequest};
 use std::io;
 use std::net::SocketAddr;
@@ -179,6 +179,8 @@ impl Shell {
 
     async fn learn_response(self: &Arc<Self>, response: &[u8]) -> Result<(), Rejection> {
         let offer = self.check(accepted_state(response)?).await?;
+        self.admit_version_of_callee(&offer).map_err(|it| Rejection::Refused(it.to_string()))?;
+
         let mut merge = self.with(|protocol, now| protocol.admit_callee(now, &offer))?;
         self.merge(&mut merge).await;
         Ok(())
@@ -273,7 +275,6 @@ impl Shell {
         allowance: &Allowance<'_>,
     ) -> io::Result<(Vec<u8>, Arc<Ring>)> {
         let (head, request) = RequestHead::split(message).map_err(io::Error::other)?;
-        let Some(head) = head else { return self.answer_request(request, allowance).await };
         let (mut own, refusal) = self.greet(&head, from);
         let caller = &head.caller;
         if let Some(reason) = refusal {
@@ -300,6 +301,7 @@ impl Shell {
         allowance: &Allowance<'_>,
     ) -> io::Result<(Vec<u8>, Arc<Ring>)> {
         let response = match decode_probe(request) {
+            Some(_) if self.encounters.stays_apart() => encode_datagrams(&[]),
             Some(probe) => self.with(|protocol, now| protocol.answer_probe(now, probe)),
             None if KeyRequest::is_one(request) => return self.answer_keys(request).await,
             None if UserRequest::is_one(request) => {
@@ -318,6 +320,10 @@ impl Shell {
         allowance: &Allowance<'_>,
     ) -> io::Result<Vec<u8>> {
         let offer = self.check(state).await.map_err(io::Error::other)?;
+        if let Err(outdated) = self.admit_version(&offer) {
+            return Ok(rejection(&outdated.to_string()));
+        }
+
         let admit =
             |is_final| self.with(|protocol, now| protocol.admit_caller(now, &offer, is_final));
         let mut admitted = admit(false);

@@ -142,13 +142,6 @@ impl Shell {
                 match self.request_with(key, to, expected, operation.clone()).await {
                     Ok(Some(answered)) => return answered,
                     Ok(None) | Err(CallError::Read(ReadError::Unreadable(_))) => {}
-                    Err(CallError::Read(ReadError::Io(error)))
-                        if error.kind() == io::ErrorKind::UnexpectedEof =>
-                    {
-                        return Err(
-                            "It closed the connection; if its version is older, upgrade it".into(),
-                        );
-                    }
                     Err(error) => return Err(format!("No response from {to}: {error}")),
                 }
             }

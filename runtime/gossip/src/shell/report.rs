@@ -71,7 +71,7 @@ pub(super) struct Rejections {
 
 impl Rejections {
     /// Whether this reason is to be logged.
-    fn is_new(&self, address: SocketAddr, reason: &str) -> bool {
+    pub(super) fn is_new(&self, address: SocketAddr, reason: &str) -> bool {
         let mut logged = lock(&self.logged);
         if logged.get(&address).is_some_and(|last| last == reason) {
             return false;

@@ -5,7 +5,6 @@ use super::calls::CallError;
 use crate::RequestError;
 use crate::introduction::Expected;
 use crate::member::{Member, Status};
-use crate::stream::ReadError;
 use crate::wire::{Nonce, UserRequest, decode_answer, encode_answer};
 use algorithms::sync::lock;
 use std::io;
@@ -52,7 +51,7 @@ impl Shell {
             let response = node.send_to(member, CLOCK.to_vec()).await;
             let time =
                 response.ok().and_then(|bytes| bytes.try_into().ok()).map(i64::from_be_bytes);
-            let time = time.ok_or("it does not respond, or its version is older")?;
+            let time = time.ok_or("it does not respond")?;
             // The member has read its clock at some moment during the exchange.
             Ok(time.saturating_sub(time.max(sent).min(wall_clock_ms())))
         };
@@ -65,11 +64,6 @@ impl Shell {
         }
         match timeout(MEMBER_TIME, self.send_request(&member, body)).await {
             Ok(Ok(answered)) => answered,
-            Ok(Err(CallError::Read(ReadError::Io(error))))
-                if error.kind() == io::ErrorKind::UnexpectedEof =>
-            {
-                Err("it closed the connection; if its version is older, upgrade it".to_owned())
-            }
             Ok(Err(error)) => Err(format!("no response from {}: {error}", member.address)),
             Err(_) => Err("no response in time".to_owned()),
         }

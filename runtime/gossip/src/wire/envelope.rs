@@ -7,15 +7,13 @@
 //! | response | 5, the head after its length (2), then the response to that request |
 //! | its head | the callee's introduction, whether it knows the caller (1), a text with an address or none |
 //! | probe | 24 zeros, 3, a datagram; the response is 6 and datagrams, each after its length (2) |
-//!
-//! A node that reads these begins its challenge with [`READS_ENVELOPES`]. Others get the bare request.
 
 use super::{Malformed, WireReader, put_block, put_text};
 use crate::introduction::{Affiliation, Expected, Introduction};
 use crate::member::check_name;
 use std::net::SocketAddr;
 
-/// The beginning of a challenge.
+/// The beginning of a challenge, without which 0.3 would send its request without a head.
 pub(crate) const READS_ENVELOPES: &[u8; 4] = b"rut2";
 
 /// After them, a state has 4 or 6, a request about keys 0, and one of the user 1.
@@ -63,11 +61,9 @@ impl RequestHead {
         out
     }
 
-    /// The head of a message, if it has one, and the request.
-    pub(crate) fn split(bytes: &[u8]) -> Result<(Option<RequestHead>, &[u8]), Malformed> {
-        let Some(mut outer) = marked(bytes, REQUEST).map(WireReader::new) else {
-            return Ok((None, bytes));
-        };
+    /// The head of a message, and the request.
+    pub(crate) fn split(bytes: &[u8]) -> Result<(RequestHead, &[u8]), Malformed> {
+        let mut outer = WireReader::new(marked(bytes, REQUEST).ok_or(Malformed)?);
         let mut head = WireReader::new(outer.block()?);
         let caller = decode(&mut head)?;
         let expected = match (head.u8()?, head.u128()?, head.text()?.to_owned()) {
@@ -79,7 +75,7 @@ impl RequestHead {
             (5, id, _) => Expected::Exactly(id),
             _ => return Err(Malformed),
         };
-        Ok((Some(RequestHead { caller, expected }), outer.rest()))
+        Ok((RequestHead { caller, expected }, outer.rest()))
     }
 }
 

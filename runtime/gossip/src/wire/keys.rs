@@ -6,7 +6,7 @@
 //! | response | 3, the nonce, then 0 and a keyring, or 1 and a text |
 //! | keyring | version (8), the keys, each after its length (2) |
 //!
-//! A state has 4 or 6 in place of the last zero, so versions without these requests close the connection.
+//! A state has 4 or 6 in place of the last zero.
 
 use super::{Malformed, WireReader, put_block, put_text};
 use crate::keyring::{KeyChange, Keyring};

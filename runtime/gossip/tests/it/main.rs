@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used, reason = "clippy does not count the helpers here as tests")]
 
 mod keys;
+mod outdated;
 
 use gossip::{
     Affiliation, Expected, Gossip, JoinError, Key, Member, NoticeKind, Options, Sockets, Status,

@@ -111,6 +111,7 @@ mod nodes;
 mod older_data;
 mod open_agents;
 mod openapi;
+mod outdated;
 mod parity;
 mod patroni;
 mod plateau;

@@ -123,7 +123,7 @@ pub(super) fn given(text: &Option<String>) -> Option<&str> {
 #[error("{0}")]
 pub struct InvalidHttpsAddresses(String);
 
-/// The addresses for HTTPS. Earlier versions accepted any value, so it is not read while the port is off.
+/// The addresses for HTTPS. Consul also takes a Unix socket there, so the key is not read while the port is off.
 pub(super) fn https_addresses(raw: &Raw) -> Result<Vec<IpAddr>, InvalidHttpsAddresses> {
     let is_on = raw.ports.https.is_some_and(|port| port >= 0);
     let addresses = match given(&raw.addresses.https) {

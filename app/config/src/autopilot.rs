@@ -1,6 +1,6 @@
 //! The block `autopilot`: how a leader manages the servers, until an operator stores another configuration.
 //!
-//! Earlier versions accepted any values here, so one that cannot be used is a warning and keeps its default.
+//! A value that cannot be used is a warning and keeps its default, as the manual of 0.3 promises.
 //!
 //! Source: Consul, "Agents configuration file reference", `autopilot`.
 

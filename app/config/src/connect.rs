@@ -1,6 +1,6 @@
 //! The keys of the mesh: `connect` for the certificate authority, `default_intention_policy` and `config_entries`.
 //!
-//! Earlier versions accepted any values here, so what cannot be used causes a warning and no error. If it would have
+//! As the manual of 0.3 promises, what cannot be used causes a warning and no error. If it would have
 //! protected something, the endpoints concerned fail closed.
 
 use crate::entries;
@@ -75,7 +75,7 @@ impl Connect {
         let mut other_provider = None;
         for Setting { key, place, tree } in keys.iter().filter(|it| it.key.starts_with("connect."))
         {
-            // Unlike `values::truth`, this accepts neither "1" nor "TRUE": released versions only warn about them.
+            // Unlike `values::truth`, this accepts neither "1" nor "TRUE", which do not enable the CA of 0.3 either.
             let switch = scalar(tree).and_then(|text| text.parse::<bool>().ok());
 
             match (key.as_str(), switch) {

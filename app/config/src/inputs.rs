@@ -140,7 +140,7 @@ impl Inputs {
         all.warnings.extend(near_misses::in_overridden_files(&all.own));
 
         let mut diagnostics = near_misses::in_blocked_endpoints(&config.http_api.block_endpoints);
-        diagnostics.extend(crate::lenient::read(&all.settings, &mut config, &mut all.warnings));
+        diagnostics.extend(crate::extras::read(&all.settings, &mut config, &mut all.warnings));
         if !diagnostics.is_empty() {
             bail!(diagnostics::together(diagnostics));
         }

@@ -55,11 +55,7 @@ pub(super) fn in_settings(settings: &[Setting], warnings: &mut Vec<String>) -> V
         let Some(problem) = problem_of(setting) else { continue };
         let is_overridden = settings[n + 1..].iter().any(|later| later.key == *key);
         let is_lenient = keys::at(key).is_some_and(|it| it.leniency == Leniency::Lenient);
-        if is_protective(key)
-            && !is_lenient
-            && !is_overridden
-            && !is_in_disabled_block(key, settings)
-        {
+        if !is_lenient && !is_overridden && !is_in_disabled_block(key, settings) {
             errors.push(format!("{place}: {problem}"));
         } else {
             warnings.push(format!("{place}: {problem}"));
@@ -78,17 +74,12 @@ pub(super) fn in_settings(settings: &[Setting], warnings: &mut Vec<String>) -> V
 }
 
 fn problem_of(Setting { key: path, tree, .. }: &Setting) -> Option<String> {
-    let Some(key) = keys::at(path) else {
-        let mut blocks = path.rmatch_indices('.').map(|(dot, _)| &path[..dot]);
-        let block = blocks.find(|block| keys::at(block).is_some())?;
-        let known = keys::at(block)?.children().iter().map(|key| key.name);
-        return Some(unknown_key(block, &path[block.len() + 1..], known));
-    };
+    let key = keys::at(path)?;
 
     // A template whose variable is missing writes an empty string. For a token or a file, that is often intended.
     let is_choice =
         matches!(key.value, Type::Boolean) || key.name.ends_with("_policy") || key.name == "mode";
-    let is_block = matches!(key.value, Type::Block(_) | Type::OpenBlock(_) | Type::Custom);
+    let is_block = matches!(key.value, Type::Block(_) | Type::Custom);
 
     if is_choice && is_protective(path) && scalar(tree).as_deref() == Some("") {
         Some(format!("{path} is empty; give it a value, or remove it to get its default"))

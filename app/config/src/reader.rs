@@ -140,10 +140,6 @@ impl FileReader<'_> {
     fn read_key(&mut self, key: &Key, path: &str, place: Place, tree: Tree) {
         match key.target {
             Target::Field => self.read_field(key, path, place, tree),
-            Target::Page => {
-                self.check(key, path, place, &tree);
-                self.read_page(key, tree);
-            }
             Target::Setting | Target::Protection => {
                 let settings = self.flatten(key, path, place, tree);
                 self.contents.settings.extend(settings);
@@ -177,7 +173,7 @@ impl FileReader<'_> {
         }
 
         match key.alias_of {
-            // Only lists have older names among the fields, and these names also take a single item.
+            // The older name of a list also takes a single item. For any other key, a list of one counts as its item.
             Some(present) => self.set_field(key, present, place, into_list(tree)),
             None => self.set_field(key, path, place, tree),
         }
@@ -220,14 +216,7 @@ impl FileReader<'_> {
     fn flatten(&mut self, key: &Key, path: &str, place: Place, tree: Tree) -> Vec<Setting> {
         let mut settings = Vec::new();
 
-        if let Type::OpenBlock(_) = key.value
-            && let Some(members) = members(tree.clone())
-        {
-            for Member { key: name, place, tree } in members {
-                let key = format!("{path}.{}", name.to_ascii_lowercase());
-                settings.push(Setting { key, place: self.position(place), tree });
-            }
-        } else if let Type::Block(children) = key.value
+        if let Type::Block(children) = key.value
             && let Some(members) = members(tree.clone())
         {
             for Member { key: name, place, tree } in members {
@@ -252,35 +241,6 @@ impl FileReader<'_> {
     /// Reports the same errors as [`Self::flatten`], for a value that is not kept as settings.
     fn check(&mut self, key: &Key, path: &str, place: Place, tree: &Tree) {
         self.flatten(key, path, place, tree.clone());
-    }
-
-    /// Reads `ui_config` or one of its older names. A value of the wrong type only causes a warning.
-    fn read_page(&mut self, key: &Key, tree: Tree) {
-        if let Type::Block(children) = key.value
-            && let Some(members) = members(tree.clone())
-        {
-            for member in members {
-                if let Some(child) = keys::named(children, &member.key) {
-                    self.set_page_field(
-                        child,
-                        &format!("{}.{}", key.name, child.name),
-                        member.tree,
-                    );
-                }
-            }
-        } else {
-            self.set_page_field(key, key.name, tree);
-        }
-    }
-
-    fn set_page_field(&mut self, key: &Key, path: &str, tree: Tree) {
-        match (key.value, &tree.value) {
-            (Type::Boolean, Value::Bool(_)) | (Type::Text, Value::Text(_)) => {
-                fields::merge(&mut self.fields, key, key.alias_of.unwrap_or(path), tree);
-            }
-            _ if is_off_or_empty(&tree) => {}
-            _ => self.warn_no_effect(path),
-        }
     }
 
     /// Keeps the block of an integration, without the keys that Consul has in its block of the same name.

@@ -27,7 +27,7 @@ pub(crate) fn comparable(settings: &[Setting]) -> serde_json::Map<String, Json> 
         }
 
         let value = match key.value {
-            Type::Texts => Json::from(values.appended_texts(path, |_| true)),
+            Type::Texts => Json::from(values.appended_texts(path)),
             // These blocks are merged across files, so each occurrence counts.
             Type::Custom => settings.iter().filter(|it| it.key == *path).map(text).collect(),
             _ => Json::from(text(last)),

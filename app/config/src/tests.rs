@@ -211,7 +211,6 @@ fn the_web_page_is_enabled_by_old_and_new_keys() {
         ("UI_Config { Enabled = true, content_path = \"a//b\" }", Some("/a/b/"), 0),
         ("ui_config { enabled = true, content_path = \"/\" }", Some("/"), 0),
         ("ui_config { enabled = true, content_path = \"/v1/ui\" }", Some("/ui/"), 1),
-        ("ui_config { enabled = \"no\" }", Some("/ui/"), 1),
         ("ui = true\nui_content_path = \"/consul/\"", Some("/consul/"), 2),
     ] {
         let (config, found) = resolved(text).expect(text);
@@ -219,6 +218,23 @@ fn the_web_page_is_enabled_by_old_and_new_keys() {
             found.iter().chain(&config.warnings).filter(|warning| warning.contains("ui_config"));
         assert_eq!(found.collect::<std::collections::BTreeSet<_>>().len(), warnings, "{text}");
         assert_eq!(config.http_api.ui_path.as_deref(), path, "{text}");
+    }
+}
+
+#[test]
+fn a_wrong_value_is_refused_also_while_its_feature_is_unused() {
+    integration::install(bundle::ALL);
+
+    for (text, expected) in [
+        (r#"ui_config { enabled = "no" }"#, "ui_config.enabled must be"),
+        (r#"enable_syslog = true syslog_facility = "x""#, "must be a facility"),
+        (r#"telemetry { prefix_filter = [{}] prefix_filter = ["+a"] }"#, "a list of strings"),
+        (r#"serf_wan = "nowhere""#, "serf_wan"),
+    ] {
+        let inputs = Inputs { fragments: vec![text.to_owned()], dev: true, ..Inputs::default() };
+
+        let error = format!("{:#}", inputs.load().err().expect(text));
+        assert!(error.contains(expected), "{text}: {error}");
     }
 }
 

@@ -87,12 +87,7 @@ pub(super) fn resolve(keys: &[Setting], warnings: &mut Vec<String>) -> (TlsConfi
 
     let mut known: Vec<_> = integration::all().iter().filter_map(|it| it.tls_name).collect();
     known.sort_unstable();
-    // An empty list in a later file used to cancel dialects that have no certificate, and such files must still start.
-    let is_cancelled = https.identity.is_none()
-        && !auto.requests
-        && values.find("tls.dialects").is_some_and(|last| is_off_or_empty(&last.tree));
-    let dialects =
-        values.appended_texts("tls.dialects", |name| known.contains(&name) && !is_cancelled);
+    let dialects = values.appended_texts("tls.dialects");
     for name in dialects.iter().filter(|name| !known.contains(&name.as_str())) {
         let why = format!("has {name:?}, which is none of {}", known.join(", "));
         values.report("tls.dialects", &why);
@@ -161,9 +156,7 @@ fn port(values: &mut Values<'_>, block: &str, warnings: &mut Vec<String>) -> Por
         ..Port::default()
     };
 
-    // Without TLS, earlier versions accepted any value of the other keys.
     let is_used = port != Port::default();
-    let diagnostics = values.diagnostics.len();
     let versions = "TLSv1_2, TLSv1_3 or TLS_AUTO";
     port.requires_1_3 =
         values.read(&version, versions, |text| match text.to_ascii_lowercase().as_str() {
@@ -174,6 +167,8 @@ fn port(values: &mut Values<'_>, block: &str, warnings: &mut Vec<String>) -> Por
             _ => None,
         }) == Some(true);
 
+    // Consul has more suites, so a file that lists only those still starts while this port has no TLS.
+    let diagnostics = values.diagnostics.len();
     let listed = values.texts(&suites).join(",");
     let listed =
         listed.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned);
@@ -193,15 +188,14 @@ fn port(values: &mut Values<'_>, block: &str, warnings: &mut Vec<String>) -> Por
 }
 
 fn with_names(auto: AutoEncrypt, values: &mut Values<'_>) -> AutoEncrypt {
-    let addresses =
-        values.appended_texts("auto_encrypt.ip_san", |text| text.parse::<IpAddr>().is_ok());
+    let addresses = values.appended_texts("auto_encrypt.ip_san");
     let addresses: Result<Vec<_>, _> = addresses.iter().map(|text| text.parse()).collect();
     let addresses = addresses.unwrap_or_else(|_| {
         values.report("auto_encrypt.ip_san", "must be a list of IP addresses");
         Vec::new()
     });
 
-    let dns_names = values.appended_texts("auto_encrypt.dns_san", |name| !name.is_empty());
+    let dns_names = values.appended_texts("auto_encrypt.dns_san");
     AutoEncrypt { dns_names, addresses, ..auto }
 }
 
@@ -244,7 +238,7 @@ mod tests {
             ("ports { dns_tls = 853 }".to_owned(), "ports.dns_tls needs cert_file"),
             ("auto_encrypt { tls = true }".to_owned(), "is for client agents"),
             (format!("{OWN}verify_incoming = true"), "verify_incoming needs ca_file"),
-            (format!("{OWN}tls_min_version = \"ssl3\""), "must be TLSv1_2, TLSv1_3 or TLS_AUTO"),
+            ("tls_min_version = \"ssl3\"".to_owned(), "must be TLSv1_2, TLSv1_3 or TLS_AUTO"),
             (
                 format!("{OWN}tls_cipher_suites = \"TLS_RSA_WITH_RC4_128_SHA\""),
                 "has no suite of this program",
@@ -265,7 +259,7 @@ mod tests {
 
     #[test]
     fn what_has_no_effect_is_accepted() {
-        assert!(load("tls_min_version = \"ssl3\"\ntls_cipher_suites = \"none\"").is_ok());
+        assert!(load("tls_cipher_suites = \"TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA\"").is_ok());
         let suites = "TLS_ECDHE_ECDSA_WITH_AES_128_CBC_SHA, TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305";
         let (config, warnings) = load(&format!("{OWN}tls_cipher_suites = \"{suites}\"")).unwrap();
         assert_eq!(config.https.suites, ["TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305"]);

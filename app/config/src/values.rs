@@ -89,30 +89,23 @@ impl<'s> Values<'s> {
         texts.unwrap_or_default()
     }
 
-    /// The items of all occurrences of a list, in their order.
-    ///
-    /// Released versions read only the last occurrence. So an invalid item of an earlier occurrence is left out with a
-    /// warning, while the caller must check the items of the last occurrence.
-    pub fn appended_texts(&mut self, path: &str, is_valid: impl Fn(&str) -> bool) -> Vec<String> {
-        let mut earlier: Vec<_> = self.settings.iter().filter(|it| it.key == path).collect();
-        earlier.pop();
-
+    /// The items of all occurrences of a list, in their order and without repetitions.
+    pub fn appended_texts(&mut self, path: &str) -> Vec<String> {
         let mut texts = Vec::new();
-        for Setting { place, tree, .. } in earlier {
+
+        for Setting { place, tree, .. } in self.settings.iter().filter(|it| it.key == path) {
             for item in items(tree) {
                 match scalar(item) {
-                    Some(text) if is_valid(&text) => texts.push(text),
-                    _ => self.warnings.push(format!(
-                        "{place}: {path} has an item that cannot be used and is left out"
-                    )),
+                    Some(text) if texts.contains(&text) => {}
+                    Some(text) => texts.push(text),
+                    None => {
+                        self.diagnostics.push(format!("{place}: {path} must be a list of strings"));
+                        break;
+                    }
                 }
             }
         }
-
-        // A later file had to repeat the earlier items as long as it replaced them.
-        let last = self.texts(path);
-        texts.retain(|text| !last.contains(text));
-        [texts, last].concat()
+        texts
     }
 
     /// Turns the diagnostics from the index `first` on into warnings, because their feature is not turned on.
@@ -125,6 +118,13 @@ impl<'s> Values<'s> {
     pub fn report(&mut self, path: &str, what: &str) {
         if let Some(Setting { key, place, .. }) = self.find(path) {
             self.diagnostics.push(format!("{place}: {key} {what}"));
+        }
+    }
+
+    /// Like [`Values::report`], for what must not keep the agent from starting.
+    pub fn warn(&mut self, path: &str, what: &str) {
+        if let Some(Setting { key, place, .. }) = self.find(path) {
+            self.warnings.push(format!("{place}: {key} {what}"));
         }
     }
 }

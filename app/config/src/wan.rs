@@ -36,31 +36,26 @@ fn usual_timing() -> gossip::Timing {
     }
 }
 
-/// Reads the keys. Earlier versions accepted any values, so a wrong one is an error only with servers to join.
+/// Reads the keys.
 pub(super) fn wan(raw: &Raw, port: Option<u16>) -> anyhow::Result<Wan> {
     let port = port.filter(|port| *port != 0).unwrap_or(WAN_PORT);
-    let read = |raw: &Raw| {
-        let bind = raw.serf_wan.as_deref().filter(|text| !text.is_empty());
-        anyhow::Ok(Wan {
-            bind: bind.map(|text| addresses::ip("serf_wan", text)).transpose()?,
-            join: join(
-                &raw.retry_join_wan,
-                "retry_interval_wan",
-                &raw.retry_interval_wan,
-                raw.retry_max_wan,
-                port,
-            )?,
-            timing: timing(
-                "gossip_wan",
-                &raw.gossip_wan,
-                "reconnect_timeout_wan",
-                &raw.reconnect_timeout_wan,
-                usual_timing(),
-            )?,
-        })
-    };
-    match read(raw) {
-        Err(_) if raw.retry_join_wan.as_ref().is_none_or(Vec::is_empty) => read(&Raw::default()),
-        result => result,
-    }
+    let bind = raw.serf_wan.as_deref().filter(|text| !text.is_empty());
+
+    Ok(Wan {
+        bind: bind.map(|text| addresses::ip("serf_wan", text)).transpose()?,
+        join: join(
+            &raw.retry_join_wan,
+            "retry_interval_wan",
+            &raw.retry_interval_wan,
+            raw.retry_max_wan,
+            port,
+        )?,
+        timing: timing(
+            "gossip_wan",
+            &raw.gossip_wan,
+            "reconnect_timeout_wan",
+            &raw.reconnect_timeout_wan,
+            usual_timing(),
+        )?,
+    })
 }

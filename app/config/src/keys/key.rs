@@ -40,8 +40,6 @@ pub enum Type {
     DurationMap,
     /// A block that is merged key by key. Unknown keys are errors.
     Block(&'static [Key]),
-    /// A block whose unknown keys are ignored, because released versions accepted them.
-    OpenBlock(&'static [Key]),
     /// A block that a later file replaces as a whole. Its keys must be in lower case.
     Record(&'static [Key]),
     /// A block with a grammar of its own, which the module that applies it checks.
@@ -71,8 +69,6 @@ pub enum Leniency {
 pub enum Target {
     /// The field of `Raw` with the same path. Flags set these fields too.
     Field,
-    /// `Raw::ui_config`, if the value has the right type.
-    Page,
     /// A `Setting`, which is converted after all files were read, so that only its last value must be valid.
     Setting,
     /// A `Setting` that keeps the agent from starting if it is turned on.
@@ -103,11 +99,6 @@ pub const fn field(name: &'static str, value: Type, about: &'static str) -> Key 
 /// A key that is read through `Values`, or a block of such keys.
 pub const fn setting(name: &'static str, value: Type, about: &'static str) -> Key {
     Key { target: Target::Setting, ..field(name, value, about) }
-}
-
-/// A key of the web UI.
-pub const fn page(name: &'static str, value: Type, about: &'static str) -> Key {
-    Key { target: Target::Page, ..field(name, value, about) }
 }
 
 /// A key that turns on protection which rutter does not have.
@@ -188,7 +179,7 @@ impl Key {
     /// The keys of this block; empty if the table lists none.
     pub fn children(&self) -> &'static [Key] {
         match self.value {
-            Type::Block(keys) | Type::OpenBlock(keys) | Type::Record(keys) => keys,
+            Type::Block(keys) | Type::Record(keys) => keys,
             _ => &[],
         }
     }

@@ -111,7 +111,7 @@ fn type_name(value: Type) -> &'static str {
         Type::Texts => "list of strings",
         Type::TextMap => "map of strings",
         Type::DurationMap => "map of durations",
-        Type::Block(_) | Type::OpenBlock(_) | Type::Record(_) | Type::Custom => "block",
+        Type::Block(_) | Type::Record(_) | Type::Custom => "block",
         Type::Blocks => "blocks",
         Type::Any => "any",
     }

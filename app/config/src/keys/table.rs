@@ -6,11 +6,11 @@
 //! Source: Consul, "Agents configuration file reference".
 
 use super::key::Type::{
-    Block, Blocks, Boolean, Custom, Duration, DurationMap, Integer, Number, OpenBlock, Record,
-    Text, TextMap, Texts,
+    Block, Blocks, Boolean, Custom, Duration, DurationMap, Integer, Number, Record, Text, TextMap,
+    Texts,
 };
 use super::key::{
-    Key, definitions, field, ignored, own_block, own_key, page, protection, setting, unused,
+    Key, definitions, field, ignored, own_block, own_key, protection, setting, unused,
 };
 use super::own;
 
@@ -137,23 +137,20 @@ pub const TOP_LEVEL: &[Key] = &[
     unused("sync_coordinate_interval_min", FIXED_TIME),
     unused("sync_coordinate_rate_target", FIXED_TIME),
 
-    // Released versions accepted any value for these keys, so they must stay lenient (decision 0042).
-    setting("advertise_reconnect_timeout", Duration, "how long this client agent is remembered after it fails")
-        .lenient(),
-    setting("enable_agent_tls_for_checks", Boolean, "whether checks use the files of `tls.internal_rpc`")
-        .lenient().reloadable(),
-    setting("enable_syslog", Boolean, "whether syslog also receives the log").lenient(),
-    setting("syslog_facility", Text, "the facility for syslog, for example `LOCAL0`").lenient(),
-    setting("telemetry", Block(TELEMETRY), "[metrics under Consul's names](metrics.md#settings)").lenient(),
-    setting("translate_wan_addrs", Boolean, "whether nodes of other datacenters appear with their WAN addresses")
-        .lenient(),
+    // The keys of the module `extras`.
+    setting("advertise_reconnect_timeout", Duration, "how long this client agent is remembered after it fails"),
+    setting("enable_agent_tls_for_checks", Boolean, "whether checks use the files of `tls.internal_rpc`").reloadable(),
+    setting("enable_syslog", Boolean, "whether syslog also receives the log"),
+    setting("syslog_facility", Text, "the facility for syslog, for example `LOCAL0`"),
+    setting("telemetry", Block(TELEMETRY), "[metrics under Consul's names](metrics.md#settings)"),
+    setting("translate_wan_addrs", Boolean, "whether nodes of other datacenters appear with their WAN addresses"),
     setting("unix_sockets", Block(UNIX_SOCKETS), "who may use the unix sockets of `addresses.http`"),
 
     // The web UI.
-    page("enable_ui", Boolean, OLDER_NAME).lenient().replaced_by("ui_config.enabled"),
-    page("ui", Boolean, OLDER_NAME).lenient().replaced_by("ui_config.enabled"),
-    page("ui_config", Block(UI_CONFIG), "the [web UI](troubleshooting.md#the-web-ui)").lenient(),
-    page("ui_content_path", Text, OLDER_NAME).lenient().replaced_by("ui_config.content_path"),
+    field("enable_ui", Boolean, OLDER_NAME).replaced_by("ui_config.enabled"),
+    field("ui", Boolean, OLDER_NAME).replaced_by("ui_config.enabled"),
+    field("ui_config", Block(UI_CONFIG), "the [web UI](troubleshooting.md#the-web-ui)"),
+    field("ui_content_path", Text, OLDER_NAME).replaced_by("ui_config.content_path"),
 
     // Protection that rutter does not have (invariant 11).
     protection("auto_config").of(Block(AUTO_CONFIG)),
@@ -184,13 +181,12 @@ pub const TOP_LEVEL: &[Key] = &[
     setting("connect", Block(CONNECT), "the [certificate authority](tls.md#certificates-for-services)").lenient(),
     setting("default_intention_policy", Text, "`allow` or `deny`, where no intention matches").lenient(),
     setting("key_file", Text, OLDER_NAME).reloadable().replaced_by("tls.defaults.key_file"),
-    setting("server_name", Text, "the name that checks expect with `enable_agent_tls_for_checks`")
-        .lenient().reloadable(),
+    setting("server_name", Text, "the name that checks expect with `enable_agent_tls_for_checks`").reloadable(),
     setting("tls", Block(TLS), "[TLS](tls.md)"),
     setting("tls_cipher_suites", Texts, OLDER_NAME)
         .strict_if_used().reloadable().replaced_by("tls.defaults.tls_cipher_suites"),
     setting("tls_min_version", Text, OLDER_NAME)
-        .strict_if_used().reloadable().replaced_by("tls.defaults.tls_min_version"),
+        .reloadable().replaced_by("tls.defaults.tls_min_version"),
     setting("verify_incoming", Boolean, OLDER_NAME).reloadable().replaced_by("tls.defaults.verify_incoming"),
     setting("verify_incoming_https", Boolean, OLDER_NAME).reloadable().replaced_by("tls.https.verify_incoming"),
     setting("verify_incoming_rpc", Boolean, OLDER_NAME).reloadable().replaced_by("tls.internal_rpc.verify_incoming"),
@@ -405,7 +401,7 @@ const LIMITS: &[Key] = &[
     field("kv_max_value_size", Integer, "the largest value of a key, in bytes"),
     field("txn_max_req_len", Integer, "the largest transaction, in bytes"),
     unused("https_handshake_timeout", FIXED_TIME).of(Duration),
-    setting("request_limits", OpenBlock(LIMITS_REQUEST_LIMITS), "the [rate limits](limits.md#requests-a-second) of a server")
+    setting("request_limits", Block(LIMITS_REQUEST_LIMITS), "the [rate limits](limits.md#requests-a-second) of a server")
         .reloadable(),
     unused("rpc_client_timeout", FIXED_TIME).of(Duration),
     unused("rpc_handshake_timeout", FIXED_TIME).of(Duration),
@@ -500,19 +496,19 @@ const TELEMETRY: &[Key] = &[
     unused("circonus_submission_interval", NO_METRICS),
     unused("circonus_submission_url", NO_METRICS),
     ignored("disable_compat_1.9"),
-    setting("disable_hostname", Boolean, "leaves the host name out of the names of gauges").lenient(),
+    setting("disable_hostname", Boolean, "leaves the host name out of the names of gauges"),
     ignored("disable_per_tenancy_usage_metrics"),
-    setting("dogstatsd_addr", Text, "the address of a DogStatsD server").lenient(),
-    setting("dogstatsd_tags", Texts, "tags for all metrics sent to DogStatsD").lenient(),
+    setting("dogstatsd_addr", Text, "the address of a DogStatsD server"),
+    setting("dogstatsd_tags", Texts, "tags for all metrics sent to DogStatsD"),
     unused("enable_host_metrics", "consul.host.* is not reported"),
-    setting("filter_default", Boolean, "whether metrics that match no prefix are reported").lenient(),
-    setting("metrics_prefix", Text, "replaces `consul` in the names").lenient(),
-    setting("prefix_filter", Texts, "`+PREFIX` reports metrics, and `-PREFIX` leaves them out").lenient(),
+    setting("filter_default", Boolean, "whether metrics that match no prefix are reported"),
+    setting("metrics_prefix", Text, "replaces `consul` in the names"),
+    setting("prefix_filter", Texts, "`+PREFIX` reports metrics, and `-PREFIX` leaves them out"),
     ignored("prometheus_retention_time").of(Duration),
     ignored("retry_failed_connection"),
-    setting("statsd_address", Text, "the address of a statsd server").lenient(),
+    setting("statsd_address", Text, "the address of a statsd server"),
     unused("statsite_address", NO_METRICS),
-    setting("statsite_prefix", Text, OLDER_NAME).lenient().alias_of("telemetry.metrics_prefix"),
+    setting("statsite_prefix", Text, OLDER_NAME).alias_of("telemetry.metrics_prefix"),
 ];
 
 #[rustfmt::skip]
@@ -532,9 +528,9 @@ const TLS_DEFAULTS: &[Key] = &[
     setting("ca_path", Text, "a directory of trusted CA certificates, unless `ca_file` is set"),
     setting("cert_file", Text, "the file with the certificate"),
     setting("key_file", Text, "the file with the certificate's key"),
-    setting("server_name", Text, "applies if the top-level `server_name` is not set").lenient(),
+    setting("server_name", Text, "applies if the top-level `server_name` is not set"),
     setting("tls_cipher_suites", Texts, "the cipher suites for TLS 1.2").strict_if_used(),
-    setting("tls_min_version", Text, "`TLSv1_2`, `TLSv1_3` or `TLS_AUTO`").strict_if_used(),
+    setting("tls_min_version", Text, "`TLSv1_2`, `TLSv1_3` or `TLS_AUTO`"),
     ignored("use_auto_cert"),
     setting("verify_incoming", Boolean, "whether clients must present a certificate"),
     setting("verify_outgoing", Boolean, "whether connections to other nodes use TLS"),
@@ -549,7 +545,7 @@ const TLS_FOR_CLIENTS: &[Key] = &[
     setting("key_file", Text, "the file with the certificate's key"),
     unused("server_name", NO_OWN_SERVER_NAME),
     setting("tls_cipher_suites", Texts, "the cipher suites for TLS 1.2").strict_if_used(),
-    setting("tls_min_version", Text, "`TLSv1_2`, `TLSv1_3` or `TLS_AUTO`").strict_if_used(),
+    setting("tls_min_version", Text, "`TLSv1_2`, `TLSv1_3` or `TLS_AUTO`"),
     ignored("use_auto_cert"),
     setting("verify_incoming", Boolean, "whether clients must present a certificate"),
     unused("verify_outgoing", ONLY_BETWEEN_NODES),
@@ -579,7 +575,7 @@ const TLS_INTERNAL_RPC: &[Key] = &[
     setting("key_file", Text, "the file with the certificate's key"),
     unused("server_name", NO_OWN_SERVER_NAME),
     setting("tls_cipher_suites", Texts, "the cipher suites for TLS 1.2").strict_if_used(),
-    setting("tls_min_version", Text, "`TLSv1_2`, `TLSv1_3` or `TLS_AUTO`").strict_if_used(),
+    setting("tls_min_version", Text, "`TLSv1_2`, `TLSv1_3` or `TLS_AUTO`"),
     ignored("use_auto_cert"),
     setting("verify_incoming", Boolean, "whether clients must present a certificate"),
     setting("verify_outgoing", Boolean, "whether connections to other nodes use TLS"),
@@ -588,10 +584,10 @@ const TLS_INTERNAL_RPC: &[Key] = &[
 
 #[rustfmt::skip]
 const UI_CONFIG: &[Key] = &[
-    page("content_path", Text, "the path of the web UI").lenient().warns(BUILT_IN_PAGE),
+    field("content_path", Text, "the path of the web UI"),
     unused("dashboard_url_templates", BUILT_IN_PAGE),
     unused("dir", BUILT_IN_PAGE),
-    page("enabled", Boolean, "whether the web UI is served").lenient().warns(BUILT_IN_PAGE),
+    field("enabled", Boolean, "whether the web UI is served"),
     unused("hcp_enabled", BUILT_IN_PAGE),
     unused("metrics_provider", BUILT_IN_PAGE),
     unused("metrics_provider_files", BUILT_IN_PAGE),

@@ -123,6 +123,7 @@ fn each_key_in_a_wrong_block_is_named() {
 fn protection_that_cannot_work_is_refused() {
     for (file, expected) in [
         ("acl = true", "acl has no effect"),
+        (r#"tls { dialects = ["cloud_map"] } tls { dialects = [] }"#, "cert_file"),
         (r#"acl { down_policy = "Deny" }"#, "acl.down_policy must be"),
         (r#"acl { enabled = true default_policy = "" }"#, "acl.default_policy is empty"),
         (r#"acl_datacenter = "dc1" acl_default_policy = """#, "acl_default_policy is empty"),
@@ -167,8 +168,6 @@ fn a_near_miss_that_leaves_nothing_unprotected_is_a_warning() {
         (r#"auto_config { intro_token = "t" }"#, "auto_config.intro_token has no effect"),
         (r#"connect { ca_config { private_key = ["k"] } }"#, "ca_config.private_key"),
         ("\n# ACLs\racl { enabled = true }\n", ":2: this comment hides"),
-        (r#"tls { dialects = ["cloud_map"] } tls { dialects = [] }"#, "tls.dialects has an item"),
-        (r#"auto_encrypt { ip_san = ["x"] ip_san = ["::1"] }"#, "ip_san has an item"),
         ("unix_sockets { mode = 432 }", "is read as \"0660\""),
         (r#"unix_sockets { mode = "432" }"#, "gives other users"),
     ] {

@@ -211,7 +211,7 @@ fn validate_reports_consequences_and_an_agent_that_cannot_join() -> Result<()> {
     for (text, code, expected) in [
         (off, 0, ""),
         ("read_replica = true", 0, "this server votes"),
-        ("translate_wan_addrs = 7", 0, "must be true or false; the default applies"),
+        ("translate_wan_addrs = 7", 1, "must be true or false"),
         (r#"retry_join = ["provider=gce", "10.0.0.1"]"#, 0, "use exec=COMMAND"),
         (r#"retry_join = ["provider=gce"]"#, 1, "cannot join a cluster"),
     ] {

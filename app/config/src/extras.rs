@@ -1,4 +1,4 @@
-//! Keys for which a wrong value is a warning, and the default applies. Only those that protect something cause an error.
+//! The keys of syslog, metrics, rate limits and Unix sockets, and a few single keys that no other module reads.
 //!
 //! Source: Consul, "Agents configuration file reference".
 
@@ -24,11 +24,9 @@ pub(super) fn read(
     warnings: &mut Vec<String>,
 ) -> Vec<String> {
     let mut values = Values::new(keys);
-    if values.truth("enable_syslog") == Some(true) {
-        let number = |name: &str| FACILITIES.iter().position(|it| it.eq_ignore_ascii_case(name));
-        config.log.syslog =
-            values.read("syslog_facility", "a facility such as LOCAL0", number).or(Some(LOCAL0));
-    }
+    config.log.syslog = syslog(&mut values);
+    config.telemetry = telemetry(&mut values);
+
     let name = values.text("server_name").or_else(|| values.text("tls.defaults.server_name"));
     if values.truth("enable_agent_tls_for_checks") == Some(true) {
         config.tls.name_for_checks = Some(name.unwrap_or_default());
@@ -39,30 +37,45 @@ pub(super) fn read(
         .read("advertise_reconnect_timeout", "a duration", duration)
         .filter(|it| !it.is_zero());
     if config.server && timeout.is_some() {
-        values.report("advertise_reconnect_timeout", "is for client agents only");
+        values.warn(
+            "advertise_reconnect_timeout",
+            "has no effect, because it is for client agents only",
+        );
     } else {
         config.members.advertised_timeout = timeout;
     }
 
-    let mut protective = Values::new(keys);
     config.http_api.socket_access = SocketAccess {
-        user: protective.text("unix_sockets.user"),
-        group: protective.text("unix_sockets.group"),
-        mode: socket_mode::read(&mut protective, warnings),
+        user: values.text("unix_sockets.user"),
+        group: values.text("unix_sockets.group"),
+        mode: socket_mode::read(&mut values, warnings),
     };
 
-    let rates = rates(&mut protective);
+    let rates = rates(&mut values);
     if config.server {
         config.http_api.rates = rates;
     } else if rates.mode != Mode::Disabled {
         // Servers and client agents often share a file.
-        values.report("limits.request_limits.mode", "is for servers only");
+        values.warn("limits.request_limits.mode", "has no effect, because it is for servers only");
     }
-    config.telemetry = telemetry(&mut values);
 
     warnings.append(&mut values.warnings);
-    warnings.extend(values.diagnostics.iter().map(|it| format!("{it}; the default applies")));
-    protective.diagnostics
+    values.diagnostics
+}
+
+/// The number of the facility, if syslog gets the log.
+fn syslog(values: &mut Values<'_>) -> Option<usize> {
+    let name = values.text("syslog_facility");
+    if values.truth("enable_syslog") != Some(true) {
+        return None;
+    }
+    let Some(name) = name else { return Some(LOCAL0) };
+
+    let facility = FACILITIES.iter().position(|it| it.eq_ignore_ascii_case(&name));
+    if facility.is_none() {
+        values.report("syslog_facility", "must be a facility such as LOCAL0");
+    }
+    facility
 }
 
 fn rates(values: &mut Values<'_>) -> RateLimits {
@@ -95,9 +108,9 @@ fn rates(values: &mut Values<'_>) -> RateLimits {
 }
 
 fn telemetry(values: &mut Values<'_>) -> Telemetry {
-    let rules = values.appended_texts("telemetry.prefix_filter", |_| true);
+    let rules = values.appended_texts("telemetry.prefix_filter");
     if rules.iter().any(|rule| !rule.starts_with(['+', '-'])) {
-        values.report("telemetry.prefix_filter", "has a rule that begins with neither + nor -");
+        values.warn("telemetry.prefix_filter", "has a rule that begins with neither + nor -");
     }
     let signed =
         |sign| rules.iter().filter_map(|rule| Some(rule.strip_prefix(sign)?.to_owned())).collect();
@@ -106,7 +119,7 @@ fn telemetry(values: &mut Values<'_>) -> Telemetry {
         omits_host: values.truth("telemetry.disable_hostname").unwrap_or(false),
         statsd: values.text("telemetry.statsd_address"),
         dogstatsd: values.text("telemetry.dogstatsd_addr"),
-        tags: values.appended_texts("telemetry.dogstatsd_tags", |_| true),
+        tags: values.appended_texts("telemetry.dogstatsd_tags"),
         allowed: signed('+'),
         blocked: signed('-'),
         blocks_by_default: values.truth("telemetry.filter_default") == Some(false),

@@ -42,7 +42,7 @@ pub struct AgentRules {
     /// Whether ACLs are enabled.
     #[serde(rename = "ACLs")]
     pub acls: bool,
-    /// Whether servers serve agents that send no tokens, and let agents write what their configuration needs.
+    /// Only a server of version 0.3 can report `true`: it lets agents do more than their tokens allow.
     pub trust: bool,
     /// Whether a client agent needs a token even for its own node.
     pub require_tokens: bool,
@@ -73,7 +73,7 @@ pub struct AffectedAgent {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, rename_all = "PascalCase")]
 pub struct AgentRulesChange {
-    /// Whether servers serve agents that send no tokens.
+    /// Only `false` is accepted. It makes servers of version 0.3 check the tokens of agents, as later versions always do.
     pub trust: Option<bool>,
     /// Whether a client agent needs a token even for its own node.
     pub require_tokens: Option<bool>,

@@ -18,9 +18,10 @@ const TENANT: Tenant = Tenant::DEFAULT;
 /// `GET agents`: the rules, and the agents that depend on them.
 pub async fn rules(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
-    let (view, rules) = current(&call).await?;
-    let strictest = AgentRules { need_tokens: true };
-    Ok(Answer::json(&shape(&view, rules, &affected(&call, &view, rules, strictest).await)))
+    let view = current(&call).await?;
+
+    let affected = without_tokens(&call, &view).await;
+    Ok(Answer::json(&shape(&view, needs_tokens(&view), &affected)))
 }
 
 /// `PUT agents`. Nothing is written with `?dry-run`, or without `?force` if agents would be affected.
@@ -28,18 +29,24 @@ pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
     let requested: AgentRulesChange = serde_json::from_slice(&call.body().await?)
         .map_err(|it| Problem::Decode(it.to_string()))?;
-    let (view, old) = current(&call).await?;
-    let new = AgentRules { need_tokens: requested.require_tokens.unwrap_or(old.need_tokens) };
     if requested.trust == Some(true) {
         return Err(Problem::bad(
-            "agents cannot both be trusted and need tokens; nothing was changed",
+            "servers always check the tokens of agents, so nothing was changed; give the agents the tokens that they need",
         ));
     }
-    let affected = affected(&call, &view, old, new).await;
+
+    let view = current(&call).await?;
+    let old = needs_tokens(&view);
+    let new = requested.require_tokens.unwrap_or(old);
+    let affected = if new { without_tokens(&call, &view).await } else { Vec::new() };
+
     let is_applied = !flag(&call, "dry-run")? && (affected.is_empty() || flag(&call, "force")?);
-    if is_applied && new != old {
-        write(&call, vec![view.acl(TENANT).put(Object::AgentRules(new))]).await?;
+    // A server of 0.3 may trust its agents until the stored rules say otherwise.
+    if is_applied && (new != old || requested.trust.is_some()) {
+        let rules = AgentRules { need_tokens: new };
+        write(&call, vec![view.acl(TENANT).put(Object::AgentRules(rules))]).await?;
     }
+
     let mut shape = shape(&view, if is_applied { new } else { old }, &affected);
     shape.applied = Some(is_applied);
     Ok(Answer::json(&shape))
@@ -49,7 +56,7 @@ pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
 pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
     let node = call.required_name("node")?;
-    let (view, _) = current(&call).await?;
+    let view = current(&call).await?;
     let objects = view.acl(TENANT);
     if members::servers(&call.context)
         .iter()
@@ -100,7 +107,7 @@ pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
 pub async fn admit(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
     let node = call.required_name("node")?;
-    let (view, _) = current(&call).await?;
+    let view = current(&call).await?;
     let objects = view.acl(TENANT);
     let known = objects
         .exclusion(&node)
@@ -117,34 +124,27 @@ pub async fn admit(call: Call) -> Result<Answer, Problem> {
     Ok(Answer::json(&true))
 }
 
-async fn current(call: &Call) -> Result<(Arc<View>, AgentRules), Problem> {
-    let view = call.here().reader.current(Consistency::Default).await?;
-    let rules = call.membership().and_then(|it| it.agent_rules(&view));
-    Ok((
-        view,
-        rules.ok_or_else(|| {
-            Problem::invalid(
-                "this needs an upgraded server of that datacenter; nothing was changed",
-            )
-        })?,
-    ))
+async fn current(call: &Call) -> Result<Arc<View>, Problem> {
+    Ok(call.here().reader.current(Consistency::Default).await?)
 }
 
-/// The agents that would lose something by a change of the rules, and the nodes of which that is not known.
-async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) -> Vec<Finding> {
-    let ends_trust = false;
-    let needs_tokens = new.need_tokens && !old.need_tokens;
-    if !(ends_trust || needs_tokens) || view.acl_settings().is_none() {
+fn needs_tokens(view: &View) -> bool {
+    view.acl(TENANT).agent_rules().is_some_and(|rules| rules.need_tokens)
+}
+
+/// The agents that would lose something if tokens became required, and the nodes of which that is not known.
+async fn without_tokens(call: &Call, view: &View) -> Vec<Finding> {
+    if needs_tokens(view) || view.acl_settings().is_none() {
         return Vec::new();
     }
     let Some(membership) = call.membership() else { return Vec::new() };
+
     let mut found = membership.findings(call.credential()).await;
-    found.retain(|it| match it.kind {
-        FindingKind::AgentTrusted => ends_trust && !it.subject.node.is_empty(),
-        FindingKind::AgentWithoutToken => needs_tokens,
-        FindingKind::Unreachable | FindingKind::Rejected => true,
-        _ => false,
+    found.retain(|it| {
+        use FindingKind::{AgentWithoutToken, Rejected, Unreachable};
+        matches!(it.kind, AgentWithoutToken | Unreachable | Rejected)
     });
+
     let members = membership.members();
     found.retain(|it| {
         !members
@@ -161,7 +161,7 @@ async fn affected(call: &Call, view: &View, old: AgentRules, new: AgentRules) ->
     found
 }
 
-fn shape(view: &View, rules: AgentRules, affected: &[Finding]) -> api::AgentRules {
+fn shape(view: &View, require_tokens: bool, affected: &[Finding]) -> api::AgentRules {
     let affected = affected.iter().map(|it| AffectedAgent {
         node: it.subject.node.clone(),
         kind: it.kind.word().to_owned(),
@@ -171,7 +171,7 @@ fn shape(view: &View, rules: AgentRules, affected: &[Finding]) -> api::AgentRule
     api::AgentRules {
         acls: view.acl_settings().is_some(),
         trust: false,
-        require_tokens: rules.need_tokens,
+        require_tokens,
         shut_out: view.acl(TENANT).shut_out().map(str::to_owned).collect(),
         affected: affected.collect(),
         applied: None,

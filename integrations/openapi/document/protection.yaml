@@ -239,7 +239,7 @@ paths:
           schema: { type: boolean }
           description: Applies the change even if agents are affected.
       requestBody:
-        description: A field that you leave out keeps its value. The two cannot both be true.
+        description: A field that you leave out keeps its value.
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/AgentRulesChange" } } }
       responses:

@@ -338,7 +338,7 @@ def protection(call: Client) -> None:
     for read in ["readAuthority", "listRoots", "listLocalRoots", "readAgentRules"]:
         call(read)
     call("listRoots", pem=True)
-    call("setAgentRules", body={"Trust": False}, dry_run=True)
+    call("setAgentRules", body={"RequireTokens": True}, dry_run=True)
     call("shutOut", "n2")
     call("admit", "n2")
 

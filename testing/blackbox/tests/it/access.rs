@@ -17,7 +17,6 @@ mod securing;
 mod stricter_agent;
 mod templates;
 mod untrusted;
-mod upgrade;
 mod watches;
 mod wrapped;
 mod writes;

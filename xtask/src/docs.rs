@@ -4,7 +4,6 @@
 //! book is built from a copy of these files, with the paths that they have in the checkout. The reference of
 //! the HTTP API is generated into that copy.
 
-mod redirects;
 mod reference;
 
 use std::path::Path;
@@ -40,20 +39,14 @@ pub fn build() -> Result<()> {
     copy_the_sources(&root)?;
     add_http_reference(&root.join("src"))?;
 
-    let redirects = redirects::parse(&read(redirects::LIST)?)?;
-    let settings = read("docs/book.toml")? + &redirects::settings(&redirects);
-    std::fs::write(root.join("book.toml"), settings).context("write book.toml")?;
+    std::fs::copy("docs/book.toml", root.join("book.toml")).context("copy book.toml")?;
     run(Command::new(mdbook).arg("build").arg(&root))?;
 
     let book = root.join("book");
-    let targets = book.join(MANUAL).join("redirected.html");
-    std::fs::write(&targets, redirects::targets_page(&redirects)).context("list the redirects")?;
-
     let mut check = Command::new(lychee);
     check.args(["--offline", "--include-fragments", "--no-progress", "--root-dir"]).arg(&book);
     // A link to a directory leads to no page.
     run(check.args(["--index-files", "index.html"]).arg(book.join("**/*.html")))?;
-    std::fs::remove_file(targets).context("remove the list of redirects")?;
 
     println!("The book is at {}", book.join("index.html").display());
     Ok(())

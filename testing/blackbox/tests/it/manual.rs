@@ -51,7 +51,6 @@ const ELSEWHERE: &[(&str, &str, Run)] = &[
     ("cluster.md", "s1# rutter nodes remove", By("a_removed_server_stays_out_also_when_its_name")),
     ("cluster.md", "s3# rutter join", By("the_other_servers_admit_the_replacement_of_the_first")),
     ("cluster.md", "s1# rutter agent", By("k5_k6_only_the_first_server")),
-    ("coming-from-older-versions.md", "s1# curl", By("every_example_works_as_printed")),
     ("dns.md", "# rutter dns", By("dns_install_forwards_through_systemd_resolved")),
     ("dns.md", "# /etc/resolv.conf", By("dnsmasq_forwards_as_printed")),
     ("dns.md", "# /etc/dnsmasq.d", By("dnsmasq_forwards_as_printed")),

@@ -35,7 +35,7 @@ const REMEDY: &str =
 /// How long a removed server keeps running, so that it can answer the request that has removed it.
 const LAST_RESPONSE_TIME: Duration = Duration::from_secs(2);
 
-/// The pauses after a failed request for the record. Older servers refuse every one.
+/// The pauses after a failed request for the record.
 const RETRIES: Backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(60));
 
 /// The shortest time between two looks at the members, of which there may be thousands.

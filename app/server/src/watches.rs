@@ -51,8 +51,8 @@ struct Task {
 }
 
 impl Running {
-    /// Starts the valid watches and logs the others. These do not keep the agent from starting, because earlier versions
-    /// accepted anything under `watches`.
+    /// Starts the valid watches and logs the others. These do not keep the agent from starting, as the manual of
+    /// 0.3 promises.
     pub fn start(agent: Agent, watches: &Watches) -> Running {
         for error in watches.diagnostics() {
             error!(error, "a watch is not run; correct it and reload");

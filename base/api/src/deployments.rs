@@ -16,9 +16,8 @@ pub struct Drain {
     /// The proxies on other hosts that may still use the instances. Only `GET` fills it in.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub unknown: Vec<crate::UnknownProxy>,
-    /// Whether these are the only instances of their service that are served. Older agents omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub are_last: Option<bool>,
+    /// Whether these are the only instances of their service that are served.
+    pub are_last: bool,
 }
 
 /// An instance that may be draining.
@@ -37,7 +36,7 @@ pub struct DrainedInstance {
     pub is_draining: bool,
     /// The operator's note, or empty.
     pub reason: String,
-    /// Whether a critical check or maintenance withholds it, although it is not draining. Older agents omit it.
+    /// Whether a critical check or maintenance withholds it, although it is not draining. It is omitted if false.
     #[serde(skip_serializing_if = "crate::is_default")]
     pub is_unhealthy: bool,
 }
@@ -49,8 +48,7 @@ pub struct DrainedInstance {
 pub struct DrainUse {
     /// `dns`, a sink as `KIND/NAME`, another host's sink as `KIND/NAME@NODE`, or a protocol such as `xds`.
     pub by: String,
-    /// How it uses the instance. Older agents omit it.
-    #[serde(skip_serializing_if = "crate::is_default")]
+    /// How it uses the instance.
     pub state: UseState,
     /// The number of open connections, if it is known.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -31,7 +31,7 @@ pub struct DrainRule {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "PascalCase")]
 pub struct UnknownProxy {
-    /// Whether a retry may succeed. It is false if the agent is down or too old.
+    /// Whether a retry may succeed. It is false if the agent is down.
     pub is_temporary: bool,
     /// A description for people.
     pub text: String,

@@ -147,16 +147,12 @@ pub struct HealthFinding {
     pub kind: String,
     /// The causes and the remedy, for people.
     pub text: String,
-    /// How soon you should act. Older agents omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub urgency: Option<String>,
-    /// At most five of the affected nodes. Older agents omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub nodes: Option<Vec<String>>,
-    /// What you can do about it. Older agents omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub remedy: Option<String>,
-    /// The causes without the remedy. Older agents omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub cause: Option<String>,
+    /// How soon you should act.
+    pub urgency: String,
+    /// At most five of the affected nodes.
+    pub nodes: Vec<String>,
+    /// What you can do about it.
+    pub remedy: String,
+    /// The causes without the remedy.
+    pub cause: String,
 }

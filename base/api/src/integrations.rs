@@ -70,7 +70,7 @@ words! {
 }
 
 words! {
-    /// The state of the node that holds a lease. An older version leaves it `unreported`.
+    /// The state of the node that holds a lease. It is `unreported` for a lease that was stored without renewals.
     pub enum HolderState {
         Working = "working",
         Failing = "failing",

@@ -39,24 +39,23 @@ pub struct InvitationRequest {
     pub datacenter: Option<String>,
     /// The services that the machines may register.
     pub services: Vec<String>,
-    /// The names of further policies for the machines. Older servers refuse this field.
+    /// The names of further policies for the machines.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub policies: Vec<String>,
     /// For the roles `user` and `operator`: how long a machine's token is valid, such as `8h`. The default is
-    /// `unlimited`. Older servers refuse this field.
+    /// `unlimited`.
     #[serde(rename = "AccessTTL", skip_serializing_if = "Option::is_none")]
     pub access_ttl: Option<String>,
     /// Whether the machines get a token for a load balancer.
     pub load_balancer: bool,
     /// With `LoadBalancer`: the group that the machines serve, and whose private keys they get. The default is
-    /// `external`. Older servers refuse this field.
+    /// `external`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub group: Option<String>,
     /// Has no effect. Only a server of version 0.3 needs it to give load balancers their group and safe settings.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub hardened: bool,
-    /// Whether the machines open all service ports on loopback, and serve the named virtual IPs. Older servers refuse
-    /// this field.
+    /// Whether the machines open all service ports on loopback, and serve the named virtual IPs.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub proxy: bool,
     /// How many machines may redeem it. The default is 1.

@@ -3,12 +3,12 @@
 //! The OpenAPI schemas and the web UI's types are generated from these types, so the doc comments are written for users
 //! of the API. After a change, run `cargo xtask golden --update api`, and then `cargo xtask fix`. Decision 0066.
 //!
-//! A command may talk to an agent of any version, so responses keep these rules:
+//! A command may talk to an agent of the previous release or of a newer one, so responses keep these rules:
 //!
 //! - A struct has `#[serde(default)]` and ignores unknown fields. It goes without defaults only if it is useless
 //!   without its fields.
 //! - A field that you add to an existing response has `skip_serializing_if`, which makes it optional in the schema.
-//!   Make it an `Option` if the default value would say something untrue about an older agent.
+//!   Make it an `Option` if the default value would say something untrue about an agent of the previous release.
 //! - A set of fixed words is declared with `words!`, which keeps the words of newer agents.
 //! - A type's name is the name of its schema, so it must differ from the names of Consul's schemas.
 //!

@@ -66,7 +66,7 @@ pub struct MachineRights {
     pub services: Vec<String>,
     /// The names of policies.
     pub policies: Vec<String>,
-    /// The groups of load balancers, whose sites' private keys the machine gets. Older servers refuse this field.
+    /// The groups of load balancers, whose sites' private keys the machine gets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<String>,
 }

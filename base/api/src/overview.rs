@@ -12,12 +12,10 @@ use serde_json::Value;
 pub struct Overview {
     /// The index of the list.
     pub index: u64,
-    /// Whether the agent knows a leader. Older agents omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub known_leader: Option<bool>,
-    /// How old the list is while there is no leader. Older agents omit it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub age_seconds: Option<u64>,
+    /// Whether the agent knows a leader.
+    pub known_leader: bool,
+    /// How old the list is while there is no leader.
+    pub age_seconds: u64,
     /// Whether these are all rows, or only the changed rows.
     pub is_whole: bool,
     /// A service is `[name, passing, warning, critical]`, and a node is `[name, address, instances, health]`. The name

@@ -74,7 +74,6 @@ words! {
         NoCertificate = "no-certificate",
         Unreadable = "unreadable",
         Refused = "refused",
-        Outdated = "outdated",
         Unknown = "unknown",
         Left = "left",
     }

@@ -140,12 +140,11 @@ fn the_committed_schemas_are_generated_from_the_types() {
 }
 
 #[test]
-fn a_schema_requires_only_what_every_version_sends() {
+fn a_schema_requires_only_what_is_always_sent() {
     let schemas = schemas();
 
-    assert_eq!(schemas["Drain"]["required"], json!(["Instances", "Uses"]));
-    assert_eq!(schemas["Drain"]["properties"]["AreLast"]["type"], "boolean");
-    assert_eq!(schemas["HealthFinding"]["required"], json!(["Kind", "Text"]));
+    assert_eq!(schemas["Drain"]["required"], json!(["Instances", "Uses", "AreLast"]));
+    assert_eq!(schemas["DrainUse"]["properties"]["Connections"]["type"], "integer");
     assert_eq!(schemas["Health"]["properties"]["Leader"]["type"], json!(["string", "null"]));
     assert_eq!(schemas["AgentRulesChange"].get("required"), None);
 }

@@ -1,6 +1,4 @@
 //! `/v1/rutter/status`: a summary of the datacenter, whose size does not grow with it.
-//!
-//! The constructors are here because the command makes the same summary itself if its agent is too old to.
 
 use crate::HealthFinding;
 use crate::words::words;
@@ -136,7 +134,7 @@ impl MemberSummary {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(default, rename_all = "PascalCase")]
 pub struct VersionCount {
-    /// The version; null for members that are too old to announce it.
+    /// The version; null for members of 0.1, which do not announce it.
     pub version: Option<String>,
     /// The number of members.
     pub count: usize,
@@ -155,7 +153,7 @@ pub struct StatusMember {
     pub role: MemberRole,
     /// Whether it responds.
     pub status: Liveness,
-    /// Its version of rutter with the commit, such as `0.1.0+55d560bb`; null if it is too old to announce it.
+    /// Its version of rutter with the commit, such as `0.3.0+f3350a2f`; null for 0.1, which does not announce it.
     pub version: Option<String>,
 }
 
@@ -349,6 +347,5 @@ words! {
         Permission = "permission",
         NoLeader = "no-leader",
         Unavailable = "unavailable",
-        OlderAgent = "older-agent",
     }
 }

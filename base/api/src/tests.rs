@@ -4,13 +4,6 @@ use crate::*;
 use serde_json::{from_value, json};
 
 #[test]
-fn a_field_that_an_older_agent_omits_is_unknown_rather_than_false() {
-    let overview: Overview = from_value(json!({"Index": 7, "IsWhole": true, "Rows": []})).unwrap();
-
-    assert_eq!(overview.known_leader, None);
-}
-
-#[test]
 fn a_newer_agent_may_add_fields_and_words() {
     let sink: Sink =
         from_value(json!({"State": "paused", "HolderState": "vacant", "New": [1]})).unwrap();

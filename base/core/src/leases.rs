@@ -152,7 +152,7 @@ pub enum HolderState {
     Working(JobStatus),
     /// Its renewals have stopped. The lease is about to become vacant.
     Silent,
-    /// It took the lease with a version, or in a format, that has no renewals. So nothing is known about its work.
+    /// Its lease was stored in a format without renewals. So nothing is known about its work.
     Unreported,
     /// No node does the job.
     Vacant,

@@ -19,7 +19,7 @@ pub struct Member {
     pub tags: BTreeMap<String, String>,
     /// Whether it is alive.
     pub status: MemberStatus,
-    /// Its version of rutter; `None` if that version is too old to publish it.
+    /// Its version of rutter; `None` for a member of 0.1, which is reported as outdated.
     pub version: Option<String>,
     /// The newest backup that it has saved or delivered.
     pub last_backup: Option<crate::CompletedBackup>,
@@ -179,11 +179,6 @@ pub trait Membership: Send + Sync {
         credential: Credential,
         to: Option<ServerRef>,
     ) -> BoxFuture<'_, Result<(), MembershipError>>;
-
-    /// On a server: what it allows client agents now.
-    fn agent_rules(&self, _view: &catalog::View) -> Option<model::acl::AgentRules> {
-        None
-    }
 
     /// Allows other servers to join a cluster that a program without clusters has created.
     fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>>;

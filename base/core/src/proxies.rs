@@ -6,7 +6,7 @@ use catalog::InstanceKey;
 use model::Index;
 use model::route::RouteName;
 
-/// A node that runs proxies, or may do so.
+/// A node that runs proxies.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ProxyHost {
     /// The name of the node.
@@ -22,8 +22,6 @@ pub struct ProxyHost {
 /// Which routes the proxies of a [`ProxyHost`] can serve.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RouteSupport {
-    /// Its version knows no routes.
-    Outdated,
     /// At most the routes of ports.
     Ports,
     /// It runs a load balancer.
@@ -41,8 +39,6 @@ pub enum ProxyReach {
     Failed,
     /// It has left the cluster, which does not end HAProxy either.
     Left,
-    /// Its version does not announce whether it runs proxies.
-    Older,
 }
 
 /// The state of instances that a rollout waits for.
@@ -87,7 +83,7 @@ impl ProxyQuestion {
 pub struct ProxyAnswer {
     /// The proxies that have not reached the goal.
     pub delays: Vec<ProxyDelay>,
-    /// With the goal `Served`: the best that one of them does for the instances. Older agents do not say.
+    /// With the goal `Served`: the best that one of them does for the instances. `None` if that is not known.
     pub routing: Option<Routing>,
     /// Their findings about the services of the question.
     pub findings: Vec<ProxyFinding>,
@@ -108,7 +104,7 @@ pub struct ProxyRoutes {
     pub is_applied: bool,
     /// The routes that are in effect there.
     pub routes: Vec<RouteAtEdge>,
-    /// The HTTPS of the hosts of those routes. It is empty if the agent is too old for that.
+    /// The HTTPS of the hosts of those routes.
     pub hosts: Vec<HostAtEdge>,
 }
 

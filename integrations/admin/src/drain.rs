@@ -152,7 +152,7 @@ pub(super) async fn write_for_subject(
 fn describe(view: &View, subject: &Subject<'_>) -> Drain {
     Drain {
         instances: subject.iter().map(|row| describe_instance(view, row)).collect(),
-        are_last: Some(are_last(view, subject)),
+        are_last: are_last(view, subject),
         ..Drain::default()
     }
 }

@@ -122,7 +122,7 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
 }
 
 /// Adds the leader's findings about the sources and sinks that have a lease. They replace the holder's own report of the
-/// same failure, because they have no delay and also cover holders of older versions.
+/// same failure, because they have no delay.
 fn add_leases(findings: &mut Vec<Finding>, reports: &[LeaseReport]) {
     for report in reports {
         let Some(of_lease) = leases::finding(report) else { continue };
@@ -163,6 +163,7 @@ fn has_several_observers(kind: FindingKind) -> bool {
         Kind::RootKeyMissing
             | Kind::Clone
             | Kind::Rejected
+            | Kind::Outdated
             | Kind::AddressReused
             | Kind::NotJoined
             | Kind::Unreachable
@@ -173,7 +174,6 @@ fn has_several_observers(kind: FindingKind) -> bool {
             | Kind::Clock
             | Kind::AgentSilent
             | Kind::AgentDisk
-            | Kind::AgentTrusted
             | Kind::TaskFailed
     )
 }

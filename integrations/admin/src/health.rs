@@ -91,10 +91,10 @@ fn entry(findings: &[&Finding]) -> api::HealthFinding {
     api::HealthFinding {
         kind: first.kind.word().to_owned(),
         text: format!("{causes}. Remedy: {}.", first.remedy()),
-        urgency: Some(first.severity.word().to_owned()),
-        nodes: Some(nodes.into_iter().map(str::to_owned).collect()),
-        remedy: Some(first.remedy().to_owned()),
-        cause: Some(causes),
+        urgency: first.severity.word().to_owned(),
+        nodes: nodes.into_iter().map(str::to_owned).collect(),
+        remedy: first.remedy().to_owned(),
+        cause: causes,
     }
 }
 

@@ -1,6 +1,6 @@
 //! `/v1/rutter/invitations`: creates, lists and revokes invitations. They are redeemed on the servers' port, not here.
 
-use super::nodes::{rights, with_upgrade_hint};
+use super::nodes::rights;
 use super::secure::{must_manage, securing};
 use api::{CreatedInvitation, InvitationRequest, InvitationRole, InvitationStatus};
 use catalog::acl::{Change, InvitationChange};
@@ -266,5 +266,5 @@ fn describe(view: &View, invitation: &Invitation, now: Timestamp) -> api::Invita
 /// Returns whether the condition of the change has held.
 async fn write(call: &Call, change: Change) -> Result<bool, Problem> {
     let commands = vec![Command::Acl(change.into())];
-    call.write(call.here(), &call.authorizer(), commands, "").await.map_err(with_upgrade_hint)
+    call.write(call.here(), &call.authorizer(), commands, "").await
 }

@@ -66,7 +66,7 @@ pub(super) async fn sinks_behind(call: &Call, index: Index) -> Vec<LeaseReport> 
     reports.retain(|report| {
         let is_applied = match &report.state {
             HolderState::Working(status) => status.applied >= Some(index),
-            // An older version cannot say how far it is, and waiting for it would never end.
+            // Without renewals a holder cannot say how far it is, and waiting for it would never end.
             HolderState::Unreported => true,
             HolderState::Silent | HolderState::Vacant => false,
         };

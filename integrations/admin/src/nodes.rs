@@ -19,7 +19,7 @@ use crate::invitations::log_time;
 use catalog::View;
 use catalog::acl::{Amendment, Change, InvitationChange};
 use model::Timestamp;
-use rutter_core::{Consistency, WriteError};
+use rutter_core::Consistency;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
 use std::sync::Arc;
@@ -51,23 +51,11 @@ async fn amend(
         };
 
         let change = Change::Invitation(InvitationChange::Amend(amendment.into()));
-        if call.change_acl(call.here(), &authorizer, change).await.map_err(with_upgrade_hint)? {
+        if call.change_acl(call.here(), &authorizer, change).await? {
             return Ok(Amended { before, after: reader.view() });
         }
         debug!("another request has changed the machine; deriving the change again");
     }
 
     Err(Problem::invalid("other requests keep changing this machine; nothing changed. Try again"))
-}
-
-/// An older leader only says that it cannot read the entry.
-pub(crate) fn with_upgrade_hint(problem: Problem) -> Problem {
-    match problem {
-        Problem::Write(WriteError::Unsupported(cause)) => {
-            Problem::Write(WriteError::Unsupported(format!(
-                "{cause}. This needs the new version on all servers; `rutter status` lists their versions"
-            )))
-        }
-        other => other,
-    }
 }

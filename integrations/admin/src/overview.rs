@@ -172,13 +172,7 @@ fn make(
     let age_seconds = if has_leader { 0 } else { age.as_secs() };
     append(
         &mut text,
-        &Overview {
-            index: index.0,
-            known_leader: Some(has_leader),
-            age_seconds: Some(age_seconds),
-            is_whole,
-            rows,
-        },
+        &Overview { index: index.0, known_leader: has_leader, age_seconds, is_whole, rows },
     );
     text.push(b'\n');
     let body = Body::Raw(if request.gzip { compressed(&text) } else { text.into() });

@@ -95,7 +95,7 @@ pub async fn states(mut call: Call) -> Result<Answer, Problem> {
 
 /// Routes come only with all instances, which an agent should not fetch for one question.
 ///
-/// After any error, such as the refusal of an older server, the agent fetches them after all.
+/// After any error, the agent fetches them after all.
 async fn from_server(call: &mut Call) -> Option<Answer> {
     let reader = &call.here().reader;
     let has_routes = reader.view().domain_rules(Tenant::DEFAULT).is_ok();
@@ -224,7 +224,6 @@ async fn ask(context: &Context, hosts: Vec<ProxyHost>, wanted: &[Wanted]) -> Vec
 
 fn can_be_asked(host: &ProxyHost) -> bool {
     matches!(host.reach, ProxyReach::Local | ProxyReach::Alive)
-        && host.route_support != RouteSupport::Outdated
 }
 
 fn describe(

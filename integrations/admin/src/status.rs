@@ -62,7 +62,7 @@ pub async fn status(mut call: Call) -> Result<Answer, Problem> {
     }
 
     status.leader = leader(&call, &permissions);
-    add_findings(&mut status, &mut call, &mut server, &members).await;
+    add_findings(&mut status, &mut call, &mut server).await;
     add_members(&mut status, &call, &permissions, &members);
     security::add(&mut status, &call, &permissions);
     add_backup(&mut status, &call, &permissions, &members);
@@ -111,20 +111,7 @@ fn leader(call: &Call, permissions: &Authorizer) -> Option<StatusLeader> {
     Some(StatusLeader { name, address })
 }
 
-/// The members that run a version which neither publishes its local findings nor announces its backups.
-fn count_older(call: &Call, members: &[Member]) -> usize {
-    let own = call.context.identity.node_name.as_str();
-    let others = members.iter().filter(|it| it.status == MemberStatus::Alive && it.name != own);
-
-    others.filter(|member| member.version.is_none()).count()
-}
-
-async fn add_findings(
-    status: &mut ClusterStatus,
-    call: &mut Call,
-    server: &mut Server,
-    members: &[Member],
-) {
+async fn add_findings(status: &mut ClusterStatus, call: &mut Call, server: &mut Server) {
     let part = StatusPart::Findings;
     if call.context.settings.blocks(b"/v1/rutter/health") {
         return status.add_unseen(part, UnseenReason::Unavailable, BLOCKED);
@@ -135,11 +122,6 @@ async fn add_findings(
         add_report(status, call, &permissions).await;
     } else {
         own_findings::add(status, call, server).await;
-    }
-
-    if count_older(call, members) > 0 {
-        let text = "members with an older version report only some of their faults";
-        status.add_unseen(part, UnseenReason::OlderAgent, text);
     }
 }
 
@@ -220,10 +202,6 @@ fn add_backup(
     let part = StatusPart::Backup;
     if !permissions.operator_read() {
         return status.add_unseen(part, UnseenReason::Permission, LACKS_OPERATOR_READ);
-    }
-    if count_older(call, members) > 0 {
-        let text = "members with an older version do not announce their backups";
-        status.add_unseen(part, UnseenReason::OlderAgent, text);
     }
 
     let backups = members.iter().filter_map(|member| {

@@ -149,7 +149,7 @@ declare namespace Api {
     Instances: DrainedInstance[];
     Uses: DrainUse[];
     Unknown?: UnknownProxy[];
-    AreLast?: boolean;
+    AreLast: boolean;
   }
   export interface DrainedInstance {
     Node: string;
@@ -161,7 +161,7 @@ declare namespace Api {
   }
   export interface DrainUse {
     By: string;
-    State?: string;
+    State: string;
     Connections?: number;
     Seconds?: number;
     Text: string;
@@ -206,10 +206,10 @@ declare namespace Api {
   export interface HealthFinding {
     Kind: string;
     Text: string;
-    Urgency?: string;
-    Nodes?: string[];
-    Remedy?: string;
-    Cause?: string;
+    Urgency: string;
+    Nodes: string[];
+    Remedy: string;
+    Cause: string;
   }
   export interface Silence {
     Kind: string;
@@ -438,8 +438,8 @@ declare namespace Api {
   }
   export interface Overview {
     Index: number;
-    KnownLeader?: boolean;
-    AgeSeconds?: number;
+    KnownLeader: boolean;
+    AgeSeconds: number;
     IsWhole: boolean;
     Rows: unknown[][];
   }

@@ -24,7 +24,7 @@ use tracing::warn;
 /// The most bytes of an archive that are read. Its state is compressed again and has a limit of its own.
 const MAX_ARCHIVE: usize = catalog::MAX_RESTORE_BYTES + (catalog::MAX_RESTORE_BYTES >> 1);
 
-const REVIVED_ACCESS: &str = "Tokens that were deleted since the snapshot are valid again, because a server is older or has \
+const REVIVED_ACCESS: &str = "Tokens that were deleted since the snapshot are valid again, because a server runs 0.3 or has \
                               max_format set. Check `rutter acl token list`, and delete them once more.";
 
 /// `GET snapshot`.

@@ -122,22 +122,13 @@ impl Ranges {
             Failure::Full => format!(
                 "the catalog has {MAX_RANGES} ranges; use one of them, see `rutter vip list -format=json`"
             ),
-            Failure::Denied(denied) => {
-                format!("permission denied: {denied}; {}", self.remedy())
-            }
+            // No grant is advised, because `operator:write` also lets a machine remove servers.
+            Failure::Denied(denied) => format!(
+                "permission denied: {denied}; give a server a sink with the same `range` and `address_hold`"
+            ),
             Failure::Other(detail) => detail,
         };
 
         Finding::failure("range cannot be added to the catalog", detail)
-    }
-
-    /// No grant is advised, because `operator:write` also lets a machine remove servers.
-    fn remedy(&self) -> String {
-        let mut remedy = "give a server a sink with the same `range` and `address_hold`".to_owned();
-
-        if self.has_default_hold() && self.own.iter().all(Range::is_standard) {
-            remedy += ", or upgrade the servers";
-        }
-        remedy
     }
 }

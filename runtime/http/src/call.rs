@@ -21,7 +21,7 @@ use gocompat::json::Json;
 use http::HeaderValue;
 use jiff::Timestamp;
 use model::{Author, Owner, Text};
-use rutter_core::{CatalogAccess, Credential, Proposal, WriteError};
+use rutter_core::{CatalogAccess, Credential, Proposal};
 use std::any::Any;
 use std::ops::Deref;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -285,14 +285,8 @@ impl Call {
             && access.reader.view().is_filtered()
             && !commands.iter().all(is_of_keys)
         {
-            // The rows that are replaced may be missing here, so the server decides; unless it has become an older one.
-            match Box::pin(self.send(owner.clone(), access, authorizer, commands.clone(), true))
-                .await
-            {
-                Err(Problem::Write(WriteError::Unsupported(_)))
-                    if !access.reader.view().is_filtered() => {}
-                result => return result,
-            }
+            // The rows that are replaced may be missing here, so the server decides.
+            return Box::pin(self.send(owner, access, authorizer, commands, true)).await;
         }
         if authorizer.is_enforced()
             && access.reader.view().permit_all(authorizer, &commands).is_err()

@@ -16,19 +16,9 @@ pub fn rutter() -> &'static Path {
     })
 }
 
-/// The program of an earlier release, which `cargo xtask soak upgrade` names in `RUTTER_OLDER_BIN`.
+/// The program of the previous release, which `cargo xtask soak upgrade` names in `RUTTER_OLDER_BIN`.
 pub fn older() -> Option<PathBuf> {
     std::env::var_os("RUTTER_OLDER_BIN").map(PathBuf::from)
-}
-
-/// Whether a program behaves like the release c94c5fa, whose agents send no tokens to the servers.
-///
-/// All releases have the same version number, so we look for the command that came with those tokens.
-pub fn is_first_generation(program: &Path) -> std::io::Result<bool> {
-    let help = Command::new(program).args(["operator", "agents", "-help"]).output()?;
-    Ok(![help.stdout, help.stderr]
-        .iter()
-        .any(|text| String::from_utf8_lossy(text).contains("-trust")))
 }
 
 /// The workspace's root.

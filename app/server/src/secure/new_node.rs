@@ -37,7 +37,7 @@ impl Member {
             } else {
                 Own { roots: new.roots, ..Own::default() }
             };
-            // Older commands write the files in this order, and the steps must come last.
+            // The command writes the files in this order, and the steps must come last.
             files.insert(1, (issued::FILE.to_owned(), first.text()));
         }
         Ok(files)

@@ -46,7 +46,7 @@ const TIME: &str = "%Y%m%dT%H%M%SZ";
 /// The number of digits of the cluster's ID in the name of a file.
 const CLUSTER_DIGITS: usize = 8;
 
-const NO_ROOT_KEY: &str = "lacks the key of the CA: no server has it, or the server is older";
+const NO_ROOT_KEY: &str = "lacks the key of the CA: no server has it";
 
 const NO_ROOM: &str = "the disk is nearly full, and the log needs the rest of it";
 
@@ -55,7 +55,7 @@ const CHECK_SECRET_FILE: &str = "check snapshot.secret_file, and save a complete
 const RESTORE_ROOT_KEY: &str = "start the server that has the key or make a new root, and save a backup with `rutter snapshot save`";
 
 const REPLACE_SECRET: &str = "run `rutter operator recovery-secret -replace` on a server, and keep the secret that it \
-                              prints; or start or upgrade a server that has the secret";
+                              prints; or start a server that has the secret";
 
 /// The backups of this node. Cloning shares the metrics.
 #[derive(Clone)]

@@ -16,8 +16,6 @@ use std::process::Command;
 use std::time::Duration;
 
 /// The signal that restarts an agent. It is a real-time signal, whose name differs between C libraries.
-///
-/// Older versions ignore SIGUSR2, and leave the cluster at SIGTERM. This signal kills them, which withdraws nothing.
 pub const SIGNAL: i32 = 40;
 
 /// The exit status that makes the packaged unit start the next process (`EX_TEMPFAIL`).

@@ -10,7 +10,7 @@ use catalog::steering::{MAX_DRAINS, MAX_SERVICES};
 use catalog::{Authorizer, Command, View};
 use consul_api::params;
 use model::{Folded, ServiceName, Tenant};
-use rutter_core::{Consistency, WriteError};
+use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -35,11 +35,7 @@ pub(super) async fn keep(call: &Call, scope: Scope) -> Result<(), Problem> {
         kept::keep(view, row, check, selection)
     });
 
-    match written.await {
-        // Until all servers are upgraded, a drain ends with its instance.
-        Err(Problem::Write(WriteError::Unsupported(_))) => Ok(()),
-        result => result,
-    }
+    written.await
 }
 
 /// `PUT drain-tag`: drains the instances that have a tag now or get it later.
@@ -161,7 +157,7 @@ pub(super) async fn end_absent(call: &mut Call) -> Result<Option<Answer>, Proble
         reason: check.output.to_string(),
         is_unhealthy: false,
     });
-    let drain = Drain { instances: instances.collect(), are_last: Some(false), ..Drain::default() };
+    let drain = Drain { instances: instances.collect(), are_last: false, ..Drain::default() };
     Ok(Some(Answer::json(&drain)))
 }
 

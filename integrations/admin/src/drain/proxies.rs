@@ -56,7 +56,7 @@ impl Survey {
             ProxyReach::Alive => true,
             // A drain counts the connections of all this agent's sinks by itself.
             ProxyReach::Local => question.goal == ProxyGoal::Served,
-            ProxyReach::Failed | ProxyReach::Left | ProxyReach::Older => false,
+            ProxyReach::Failed | ProxyReach::Left => false,
         });
 
         let answers = ask_all(&*proxies, &hosts, &question, ROUND_LIMIT).await;
@@ -148,29 +148,25 @@ impl Report {
     }
 
     fn add_unaskable(&mut self, call: &Call, hosts: &[ProxyHost]) {
-        for (reaches, cause) in [
-            (
-                &[ProxyReach::Failed, ProxyReach::Left][..],
-                "the agent is down; `rutter force-leave -prune` forgets a retired node",
-            ),
-            (&[ProxyReach::Older], "the agent is too old to report them; upgrade it"),
-        ] {
-            let hosts = Vec::from_iter(hosts.iter().filter(|host| reaches.contains(&host.reach)));
-            if hosts.is_empty() {
-                continue;
-            }
-            self.has_silent_host = true;
-
-            let named =
-                hosts.iter().take(MAX_NAMED).map(|host| shown_node(&call.authorizer(), host));
-            let mut nodes = Vec::from_iter(named).join(", ");
-            if hosts.len() > MAX_NAMED {
-                nodes = format!("{nodes} and {} more nodes", hosts.len() - MAX_NAMED);
-            }
-
-            let text = format!("the state of any proxies on {nodes} is unknown: {cause}");
-            self.unknown.push(UnknownProxy { is_temporary: false, text });
+        let is_down =
+            |host: &&ProxyHost| matches!(host.reach, ProxyReach::Failed | ProxyReach::Left);
+        let hosts = Vec::from_iter(hosts.iter().filter(is_down));
+        if hosts.is_empty() {
+            return;
         }
+        self.has_silent_host = true;
+
+        let named = hosts.iter().take(MAX_NAMED).map(|host| shown_node(&call.authorizer(), host));
+        let mut nodes = Vec::from_iter(named).join(", ");
+        if hosts.len() > MAX_NAMED {
+            nodes = format!("{nodes} and {} more nodes", hosts.len() - MAX_NAMED);
+        }
+
+        let text = format!(
+            "the state of any proxies on {nodes} is unknown: the agent is down; `rutter force-leave -prune` forgets a \
+             retired node"
+        );
+        self.unknown.push(UnknownProxy { is_temporary: false, text });
     }
 }
 

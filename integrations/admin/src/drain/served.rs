@@ -123,7 +123,6 @@ fn lacks_port_proxy(call: &Call) -> bool {
     proxies.hosts().iter().all(|host| match host.reach {
         ProxyReach::Local | ProxyReach::Alive => !host.serves_service_ports,
         ProxyReach::Failed | ProxyReach::Left => true,
-        ProxyReach::Older => false,
     })
 }
 
@@ -164,8 +163,8 @@ mod tests {
         check(report(Routing::Absent), true, Verdict::Warned);
         check(report(Routing::Served), true, Verdict::Served);
 
-        let with_older_host = Report { has_silent_host: true, ..report(Routing::Absent) };
-        check(with_older_host, true, Verdict::Served);
+        let with_silent_host = Report { has_silent_host: true, ..report(Routing::Absent) };
+        check(with_silent_host, true, Verdict::Served);
     }
 
     #[test]

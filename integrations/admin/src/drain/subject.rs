@@ -10,7 +10,7 @@ use rutter_http::call::Call;
 use rutter_http::problem::Problem;
 use std::sync::Arc;
 
-/// The route that selects by tag. It is a route of its own, because an older agent would ignore a parameter and drain more.
+/// The route that selects by tag.
 pub const TAG_ROUTE: &str = "/v1/rutter/drain-tag/";
 
 /// The instances that a request is about.

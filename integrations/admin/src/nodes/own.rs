@@ -191,7 +191,7 @@ fn https_addresses(call: &Call) -> Vec<String> {
     addresses
 }
 
-/// A failure does not concern the laptop. During an upgrade, the older servers cannot store a contact.
+/// A failure does not concern the laptop.
 async fn record_contact(call: &Call, laptop: Machine<'_>, version: &str) {
     let version =
         String::from_iter(version.chars().filter(|it| !it.is_control()).take(MAX_VERSION_CHARS));

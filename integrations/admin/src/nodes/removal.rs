@@ -13,7 +13,7 @@ use catalog::{NodeKey, View};
 use consul_api::{majority, members};
 use model::acl::{Admission, Invitation, InvitationState, InvitedRole, Kind};
 use model::{Folded, Tenant};
-use rutter_core::{Consistency, LogServer, MemberStatus, ServerRef, WriteError};
+use rutter_core::{Consistency, LogServer, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -44,16 +44,7 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
     }
     hand_over_leadership(&call, &record).await?;
 
-    let amended = match end_access(&call, &name, is_forced).await {
-        // A lost server that was never upgraded would prevent the new format for ever.
-        Err(Problem::Write(WriteError::Unsupported(_)))
-            if is_only_outdated_server(&call, &record) =>
-        {
-            remove_vote(&call, &record).await?;
-            end_access(&call, &name, is_forced).await?
-        }
-        ended => ended?,
-    };
+    let amended = end_access(&call, &name, is_forced).await?;
     info!(machine = %record.name, "machine removed");
     stop_if_own(&call, &record);
 
@@ -123,27 +114,6 @@ async fn end_access(call: &Call, name: &str, is_forced: bool) -> Result<Amended,
         removal.map(Some).map_err(|error| Problem::Invalid(format!("{error}; nothing changed")))
     });
     amended.await
-}
-
-/// Whether this machine is a server with another version than all the others.
-fn is_only_outdated_server(call: &Call, record: &Admission) -> bool {
-    let members = members::of_datacenter(&call.context);
-    let version =
-        |name: &str| members.iter().find(|it| Folded::same(&it.name, name))?.version.as_ref();
-    let own = version(call.context.identity.node_name.as_str());
-
-    let servers = members::servers(&call.context);
-    let mut outdated =
-        servers.iter().filter_map(|it| it.name.as_deref()).filter(|name| version(name) != own);
-    outdated.next().is_some_and(|name| Folded::same(name, &record.name))
-        && outdated.next().is_none()
-}
-
-async fn remove_vote(call: &Call, record: &Admission) -> Result<(), Problem> {
-    if let (Some(membership), Some(server)) = (call.membership(), log_server(call, record)) {
-        membership.remove_server(call.credential(), ServerRef::Id(server.id)).await?;
-    }
-    Ok(())
 }
 
 /// The record of the named machine, if it may be removed now.

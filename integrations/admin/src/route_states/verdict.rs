@@ -15,13 +15,11 @@ pub(super) fn concerns(host: &ProxyHost, name: &RouteName) -> bool {
     let is_load_balancer = host.route_support == RouteSupport::HostsAndPorts;
 
     match host.reach {
-        ProxyReach::Older => false,
         // HAProxy outlives its agent, whereas the proxy for ports has ended with it.
         ProxyReach::Failed | ProxyReach::Left => is_load_balancer,
         ProxyReach::Local | ProxyReach::Alive => match host.route_support {
             RouteSupport::HostsAndPorts => true,
             RouteSupport::Ports => host.serves_service_ports && name.port().is_some(),
-            RouteSupport::Outdated => host.serves_service_ports,
         },
     }
 }
@@ -65,10 +63,7 @@ pub(super) fn of_host(
     }
 
     let mut state = RouteCondition::Unknown;
-    let text = if host.route_support == RouteSupport::Outdated {
-        state = RouteCondition::Outdated;
-        format!("the agent on {node} is too old for routes; upgrade it")
-    } else if host.reach == ProxyReach::Left {
+    let text = if host.reach == ProxyReach::Left {
         state = RouteCondition::Left;
         format!(
             "the agent on {node} has left, but its HAProxy may still serve older routes; \
@@ -175,7 +170,7 @@ fn add_https(
         }
         Some(HttpsState::Missing) => "has no certificate for HTTPS yet".to_owned(),
         Some(HttpsState::Barred(reason)) => reason.clone(),
-        None => "its agent is too old for HTTPS; upgrade it".to_owned(),
+        None => "has not reported its HTTPS".to_owned(),
     };
 
     if is_needed {
@@ -319,13 +314,12 @@ mod tests {
     #[test]
     fn a_node_without_a_reply_counts_if_it_may_serve_the_route() {
         use ProxyReach::{Alive, Failed, Left};
-        use RouteSupport::{HostsAndPorts, Outdated, Ports};
+        use RouteSupport::{HostsAndPorts, Ports};
 
         for (name, reach, route_support, expected) in [
             ("shop.example", Alive, HostsAndPorts, Some(RouteCondition::Unknown)),
             ("shop.example", Failed, HostsAndPorts, Some(RouteCondition::Unknown)),
             ("shop.example", Left, HostsAndPorts, Some(RouteCondition::Left)),
-            ("shop.example", Alive, Outdated, Some(RouteCondition::Outdated)),
             ("shop.example", Alive, Ports, None),
             (":5432", Alive, Ports, Some(RouteCondition::Unknown)),
             (":5432", Failed, Ports, None),

@@ -21,13 +21,10 @@ const SERVER_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct ForwardedStatus {
     #[serde(flatten)]
     pub status: ClusterStatus,
-    /// Older servers send none.
-    #[serde(default)]
     pub silences: Vec<ForwardedSilence>,
-    /// The findings about certificates that are not silenced. Older servers send none.
-    #[serde(default)]
+    /// The findings about certificates that are not silenced.
     pub certificate_findings: Vec<HealthFinding>,
-    /// All findings, for a machine's token. Servers up to 0.3 send none.
+    /// All findings, for a machine's token. Servers of 0.3 send none.
     #[serde(default)]
     pub cluster_findings: Option<Vec<HealthFinding>>,
 }
@@ -91,7 +88,7 @@ pub(super) struct Server {
 }
 
 impl Server {
-    /// Returns `None` if the server does not respond, or is too old to have this endpoint.
+    /// Returns `None` if the server does not respond.
     pub async fn summary(&mut self, call: &mut Call) -> Option<&ForwardedStatus> {
         if !self.was_asked {
             self.was_asked = true;

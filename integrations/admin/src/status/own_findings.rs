@@ -56,14 +56,12 @@ fn add_of_cluster(status: &mut ClusterStatus, listed: Option<Vec<HealthFinding>>
 }
 
 fn covers(own: &HealthFinding, listed: &HealthFinding) -> bool {
-    let own_nodes = own.nodes.as_deref().unwrap_or_default();
-
-    own.kind == listed.kind && listed.nodes.iter().flatten().all(|node| own_nodes.contains(node))
+    own.kind == listed.kind && listed.nodes.iter().all(|node| own.nodes.contains(node))
 }
 
 /// The cluster's list, if this is a server and the token is that of a machine or a laptop.
 ///
-/// The records decide that, not a rule of the token, so it also holds for the tokens that older versions have issued.
+/// The records decide that, not a rule of the token, so it also holds for the tokens that 0.3 has issued.
 pub(super) async fn of_cluster(call: &Call) -> Option<Vec<HealthFinding>> {
     let permissions = call.authorizer();
     // An operator's agent makes the whole list itself.

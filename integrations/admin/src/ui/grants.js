@@ -23,7 +23,7 @@ const OF_NODES = ["server", "agent"];
 async function load(signal) {
   if (datacenter()) return { cause: "Shown in the node's own datacenter" };
 
-  let cause = "Unknown: needs a newer agent";
+  let cause = "Unknown: cannot be read now";
   try {
     const all = (await read("rutter/nodes", "", {}, signal)).data;
     if (all) {
@@ -32,8 +32,7 @@ async function load(signal) {
       return { machines, roles: new Map(nodes.map((it) => [it.Name.toLowerCase(), it.Role])), cause: "" };
     }
   } catch (error) {
-    const isDenied = error instanceof Failure && error.status === 403;
-    cause = isDenied ? "Hidden: needs acl:read" : "Unknown: cannot be read now";
+    if (error instanceof Failure && error.status === 403) cause = "Hidden: needs acl:read";
   }
 
   try {

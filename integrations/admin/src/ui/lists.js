@@ -76,8 +76,8 @@ function overview(title, { heading = "h1", advice, word, hint, text, severity, c
       void changes?.return();
       changes = lines(url("rutter/overview/", list, { stale: true, index: data.Index, follow: true }), signal);
     }
-    contact.hasLeader = data.KnownLeader ?? true;
-    contact.ageSeconds = data.AgeSeconds ?? 0;
+    contact.hasLeader = data.KnownLeader;
+    contact.ageSeconds = data.AgeSeconds;
 
     const received = /** @type {Row[]} */ (data.Rows);
     more.outdate(data.IsWhole ? null : received.map((row) => row[0]), signal);

@@ -199,12 +199,11 @@ function backup(status) {
 }
 
 /** @type {(finding: Api.HealthFinding) => Child} */
-function finding({ Urgency, Cause, Text, Remedy }) {
-  // An older server sends no cause, and its text includes the remedy.
+function finding({ Urgency, Cause, Remedy }) {
   return notice(
     Urgency === "problem" ? "critical" : "warning",
-    withCode(Cause ?? Text),
-    Cause && Remedy && h("div", { class: "remedy" }, h("b", {}, "Remedy: "), withCode(Remedy)),
+    withCode(Cause),
+    h("div", { class: "remedy" }, h("b", {}, "Remedy: "), withCode(Remedy)),
   );
 }
 

@@ -151,8 +151,8 @@ impl Call {
         }
     }
 
-    /// The server's response. `None` if this agent must respond itself: it denies more than its server, its server is of an
-    /// older version and has sent it all rows, or none responds and the request accepts what is last known.
+    /// The server's response. `None` if this agent must respond itself: it denies more than its server, or none responds and
+    /// the request accepts what is last known.
     pub async fn forward(&mut self, is_read: bool) -> Result<Option<Answer>, Problem> {
         // The server would apply its own default policy, and return what this agent denies.
         if when(self) == Some(When::Requested) && has_stricter_acl(&self.here().reader.view()) {
@@ -168,7 +168,7 @@ impl Call {
         Ok(self.send_to_server().await?.map(answer))
     }
 
-    /// The response of the server; `None` without one, or if its version does not accept such requests.
+    /// The response of the server; `None` without one.
     pub async fn send_to_server(&mut self) -> Result<Option<ApiResponse>, Problem> {
         self.send_rewritten(&Rewrite::default()).await
     }
@@ -194,11 +194,7 @@ impl Call {
             sent = self.ending.run_until_cancelled(server.send(request)).await;
         }
 
-        match sent.ok_or(ReadError::Stopped)? {
-            Ok(response) => Ok(Some(response)),
-            Err(WriteError::Unsupported(_)) if !self.here().reader.view().is_filtered() => Ok(None),
-            Err(error) => Err(error.into()),
-        }
+        Ok(Some(sent.ok_or(ReadError::Stopped)??))
     }
 
     fn for_server(&self, body: Bytes, rewrite: &Rewrite) -> ApiRequest {

@@ -11,10 +11,10 @@ use crate::problem::{Problem, Stop};
 use crate::scheduler::{OnOverload, Work};
 use catalog::NotCached;
 use http::{HeaderName, HeaderValue, StatusCode};
-use rutter_core::{ApiResponse, BoxFuture, CatalogReader, Consistency, ReadError, WriteError};
+use rutter_core::{ApiResponse, BoxFuture, CatalogReader, Consistency, ReadError};
 use tracing::debug;
 
-/// Marks an error of the read itself. An older server refuses the endpoint with the status of a missing permission.
+/// Marks an error of the read itself. A server that blocks the endpoint responds with the status of a missing permission.
 const FINAL: &str = "x-rutter-final";
 
 const WARNING: HeaderName = HeaderName::from_static("x-rutter-warning");
@@ -112,7 +112,7 @@ impl Call {
 
         let mut response = match self.send_rewritten(rewrite).await {
             Ok(Some(response)) => response,
-            Ok(None) | Err(Problem::Write(WriteError::Unsupported(_))) => return Ok(None),
+            Ok(None) => return Ok(None),
             Err(problem) if self.is_cut_off() => {
                 debug!(?problem, "server lost during a search");
                 return Ok(None);

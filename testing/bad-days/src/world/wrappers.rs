@@ -20,23 +20,18 @@ pub(super) struct Wrappers {
     site: &'static Site,
     service: Service,
     worker: Node,
-    /// Older programs lack the command.
-    is_supported: bool,
     /// The processes by the id of their instance.
     running: BTreeMap<String, Process>,
 }
 
 impl Wrappers {
     pub fn new(site: &'static Site, service: Service, worker: Node) -> Wrappers {
-        let is_supported =
-            Launch::bare(&["run", "-h"]).run().is_ok_and(|(_, help)| help.contains("-check-http"));
-
-        Wrappers { site, service, worker, is_supported, running: BTreeMap::new() }
+        Wrappers { site, service, worker, running: BTreeMap::new() }
     }
 
     /// Whether an instance is one of those that run under the wrapper.
     pub fn wraps(&self, member: &Member) -> bool {
-        self.is_supported && member.host == Some(self.worker) && member.number.is_multiple_of(2)
+        member.host == Some(self.worker) && member.number.is_multiple_of(2)
     }
 
     pub fn is_running(&self, id: &str) -> bool {

@@ -1,4 +1,4 @@
-//! Commands work with agents that lack fields, and with agents that have fields and words of a later version.
+//! Commands work with agents that have fields and words of a later version.
 
 use anyhow::{Result, ensure};
 use blackbox::commands::{Cli, Recorder};
@@ -9,26 +9,6 @@ fn output(command: &str, body: &'static str) -> Result<String> {
     let agent = Recorder::start("200 OK", body)?;
 
     Cli::of(agent.addr).output(&Vec::from_iter(command.split(' ')))
-}
-
-#[test]
-fn a_field_that_an_older_agent_lacks_causes_no_warning() -> Result<()> {
-    for (command, body, expected) in [
-        (
-            "services list",
-            r#"{"Index": 7, "IsWhole": true, "Rows": [["web", 1, 0, 0, "Web"]]}"#,
-            "Web",
-        ),
-        (
-            "drain web@n1",
-            r#"{"Instances": [{"ID": "a", "Node": "n1", "IsDraining": true}], "Uses": []}"#,
-            "a on n1 is draining",
-        ),
-    ] {
-        let text = output(command, body)?;
-        ensure!(text.contains(expected), "{command}: {text}");
-    }
-    Ok(())
 }
 
 #[test]

@@ -136,7 +136,6 @@ fn without_servers_an_agent_explains_what_it_knows() -> Result<()> {
     Ok(())
 }
 
-/// An older server refuses these requests from agents in the same way.
 #[test]
 fn an_agent_fetches_the_rows_if_its_server_refuses_to_answer() -> Result<()> {
     let blocked = r#"http_config { block_endpoints = ["/v1/rutter/why", "/v1/rutter/history"] }"#;

@@ -8,7 +8,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use blackbox::binary::{self, is_first_generation, rutter};
+use blackbox::binary::{self, rutter};
 use blackbox::cluster::{CLIENT, Cluster, Node, TOOLS, eventually, while_reading};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
@@ -198,13 +198,8 @@ fn program_of(node: &Node) -> Result<PathBuf> {
 /// Restarts a node, while clients write and read at all others without a failure. Returns the keys written.
 pub fn roll(cluster: &mut Cluster, nth: usize, launch: &Launch) -> Result<Vec<String>> {
     let others: Vec<usize> = (0..cluster.nodes.len()).filter(|other| *other != nth).collect();
-    let mut writers = others.clone();
-    // An agent of c94c5fa may refuse a write at the moment when its server stops.
-    if others.contains(&AGENT) && is_first_generation(&program_of(&cluster.nodes[AGENT])?)? {
-        writers.pop();
-    }
     let written = while_reading(cluster, &others, "", |cluster| {
-        while_writing(cluster, &writers, |cluster| {
+        while_writing(cluster, &others, |cluster| {
             cluster.nodes[nth].take().stop()?;
             cluster.nodes[nth].start_by(launch)
         })

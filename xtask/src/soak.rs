@@ -159,10 +159,7 @@ impl Soak {
     fn upgrade(&self) -> Result<()> {
         let older = self.older_program(self.from.as_deref().unwrap_or(RELEASED))?;
 
-        for name in ["upgrade::three_servers", "access::upgrade"] {
-            run(self.black_box(name)?.env("RUTTER_OLDER_BIN", &older))?;
-        }
-        Ok(())
+        run(self.black_box("upgrade::three_servers")?.env("RUTTER_OLDER_BIN", &older))
     }
 
     fn clients(&self) -> Result<()> {

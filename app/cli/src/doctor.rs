@@ -84,13 +84,13 @@ impl Doctor {
 }
 
 fn as_diagnosis(finding: HealthFinding) -> api::Finding {
-    let is_note = finding.urgency.as_deref() == Some(Severity::Note.as_str());
+    let is_note = finding.urgency == Severity::Note.as_str();
 
     api::Finding {
         severity: if is_note { Severity::Note } else { Severity::Problem },
         kind: finding.kind,
-        text: finding.cause.unwrap_or(finding.text),
-        advice: finding.remedy.unwrap_or_default(),
+        text: finding.cause,
+        advice: finding.remedy,
         ..api::Finding::default()
     }
 }

@@ -308,7 +308,7 @@ async fn warn_before_the_last(client: &Client, target: &Target) {
         return;
     };
     let Some(instance) = found.body.instances.first() else { return };
-    if found.body.are_last != Some(true) {
+    if !found.body.are_last {
         return;
     }
 

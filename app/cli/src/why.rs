@@ -323,8 +323,8 @@ async fn listed_by_other_nodes(client: &Client, explanation: &Explanation) -> Ve
 
     let mut causes = Vec::new();
     for finding in health.body.findings {
-        if finding.nodes.iter().flatten().any(|node| *node != explanation.agent) {
-            causes.extend(finding.cause);
+        if finding.nodes.iter().any(|node| *node != explanation.agent) {
+            causes.push(finding.cause);
         }
     }
     causes

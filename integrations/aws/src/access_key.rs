@@ -209,16 +209,7 @@ impl Create {
         }
 
         let response = client.put("/v1/acl/token", &Query::new(), request.to_string()).await;
-        response.and_then(|it| it.json()).map_err(|error| {
-            // An older server does not know the templates, and has no status of its own for that.
-            let may_be_older = matches!(error, ClientError::ErrorStatus { code: 400 | 500, .. });
-
-            let mut failure = failure("creating the access key", error);
-            if may_be_older {
-                failure.text += "\nIf the server does not know the templated policy, upgrade it.";
-            }
-            failure
-        })
+        response.and_then(|it| it.json()).map_err(|error| failure("creating the access key", error))
     }
 }
 

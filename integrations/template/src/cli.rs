@@ -6,15 +6,13 @@ use catalog::{Acl, Interest, Replica, View};
 use clap::Args;
 use client::failure::{CommandFailure, Outcome};
 use client::flags::ClientFlags;
-use client::{Client, ClientError, KnownCause, Query};
+use client::{Client, KnownCause, Query};
 use client::{output, status};
 use sinks::{Known, Need};
 use std::io::{ErrorKind, Write};
 
 /// The endpoint that returns rows of the catalog.
 const ROWS: &str = "/v1/rutter/rows";
-
-const BAD_REQUEST: u16 = http::StatusCode::BAD_REQUEST.as_u16();
 
 /// Renders a template once.
 #[derive(Args)]
@@ -130,7 +128,7 @@ async fn fetch(client: &Client, need: &Need, rows: &[Interest]) -> Result<Known,
     })
 }
 
-/// Fails unless the token may make these reads. An agent of an older version permits all of them.
+/// Fails unless the token may make these reads.
 async fn permit(client: &Client, datacenter: &str, reads: &[Interest]) -> Result<(), String> {
     let query = rows_query(datacenter, "require", reads).with_flag("identity", true);
 
@@ -139,19 +137,7 @@ async fn permit(client: &Client, datacenter: &str, reads: &[Interest]) -> Result
 
 /// A view with these rows.
 async fn view(client: &Client, datacenter: &str, interests: &[Interest]) -> Result<View, String> {
-    let mut interests = interests.to_vec();
-    let mut response = client.get(ROWS, &rows_query(datacenter, "interest", &interests)).await;
-
-    // An agent of an older version refuses the names of the services. It returns the instances, which have them.
-    if matches!(response, Err(ClientError::ErrorStatus { code: BAD_REQUEST, .. })) {
-        for interest in &mut interests {
-            if let Interest::ServiceNames(tenant) = *interest {
-                *interest = Interest::Services(tenant);
-            }
-        }
-        response = client.get(ROWS, &rows_query(datacenter, "interest", &interests)).await;
-    }
-
+    let response = client.get(ROWS, &rows_query(datacenter, "interest", interests)).await;
     let response = response.map_err(|error| match error.known_cause() {
         Some(KnownCause::NoPathToDatacenter) => {
             format!("there is no path to the datacenter {datacenter:?}")
@@ -163,8 +149,8 @@ async fn view(client: &Client, datacenter: &str, interests: &[Interest]) -> Resu
     })?;
 
     let mut replica = Replica::default();
-    replica.apply(changes, &interests);
-    Ok(replica.view(Acl::Off, interests.into_iter().collect()))
+    replica.apply(changes, interests);
+    Ok(replica.view(Acl::Off, interests.iter().cloned().collect()))
 }
 
 /// The query of a request to [`ROWS`], with one parameter of this name for each interest.

@@ -89,6 +89,9 @@ pub(crate) async fn of_gossip(gossip: &Gossip, own: &str) -> Vec<Finding> {
                 FindingKind::Loopback,
                 "advertises a loopback address to other machines".to_owned(),
             ),
+            NoticeKind::Outdated(version) => {
+                (FindingKind::Outdated, format!("runs rutter {version}, which is older than 0.3"))
+            }
             NoticeKind::Refused(reason) => {
                 let text = format!("{own} keeps refusing the node at {}: {reason}", address.ip());
                 return FindingKind::JoinRefused.about(own, text);

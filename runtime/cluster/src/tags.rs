@@ -30,7 +30,7 @@ use std::str::FromStr;
 pub(crate) const PRIVATE: &str = "rutter_";
 
 /// The tag with a node's version of rutter, which is among the tags that the node starts with.
-pub const VERSION_TAG: &str = "rutter_version";
+pub const VERSION_TAG: &str = gossip::VERSION_TAG;
 
 /// The tag by which client agents notice that the DNS zones of a server have changed.
 pub(crate) const ZONES_TAG: &str = "rutter_zones";

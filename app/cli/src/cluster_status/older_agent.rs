@@ -53,7 +53,7 @@ pub(super) async fn status(client: &Client) -> Result<ClusterStatus, ClientError
     for part in
         [StatusPart::Findings, StatusPart::Members, StatusPart::Security, StatusPart::Backup]
     {
-        status.add_unseen(part, UnseenReason::OlderAgent, TOO_OLD);
+        status.add_unseen(part, UnseenReason::Unavailable, TOO_OLD);
     }
     Ok(status)
 }

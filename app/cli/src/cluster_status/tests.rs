@@ -28,8 +28,8 @@ fn service(number: u64) -> ServiceCounts {
 fn thousands_of_members_services_and_findings_fit_on_one_screen() {
     let finding = |number| HealthFinding {
         kind: format!("kind-{number}"),
-        cause: Some("é\n".repeat(1000)),
-        remedy: Some("mend it".to_owned()),
+        cause: "é\n".repeat(1000),
+        remedy: "mend it".to_owned(),
         ..HealthFinding::default()
     };
     let status = ClusterStatus {

@@ -74,7 +74,7 @@ fn leader(status: &ClusterStatus) -> String {
 fn version<'v>(status: &ClusterStatus, announced: Option<&'v str>) -> &'v str {
     // An older agent does not pass on the versions of newer members either.
     let mut of_members = status.unseen.iter().filter(|it| it.part == StatusPart::Members);
-    if of_members.any(|it| it.reason == UnseenReason::OlderAgent) {
+    if of_members.any(|it| it.reason == UnseenReason::Unavailable) {
         return "unknown";
     }
 
@@ -251,10 +251,7 @@ fn services_below_minimum(services: &ServiceSummary) -> Option<String> {
 }
 
 fn finding(finding: &HealthFinding, max_cause: usize) -> String {
-    // An older agent sends the cause and the remedy as one text.
-    let (Some(cause), Some(remedy)) = (&finding.cause, &finding.remedy) else {
-        return format!("- {}: {}", finding.kind, finding.text);
-    };
+    let HealthFinding { cause, remedy, .. } = finding;
 
     let cause = match cause.char_indices().nth(max_cause) {
         Some((limit, _)) => {

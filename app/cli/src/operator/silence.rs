@@ -152,7 +152,7 @@ fn heading(silence: &api::Silence) -> String {
 }
 
 fn cause(finding: &api::HealthFinding) -> String {
-    local_time::sentence(&escaped(finding.cause.as_ref().unwrap_or(&finding.text)))
+    local_time::sentence(&escaped(&finding.cause))
 }
 
 #[cfg(test)]

@@ -34,8 +34,8 @@ impl List {
             found.map_err(|why| format!("Error listing services: {}", status::reason(why)))?;
         let overview = found.body;
 
-        if overview.known_leader == Some(false) {
-            let age = status::time(overview.age_seconds.unwrap_or_default() as f64);
+        if !overview.known_leader {
+            let age = status::time(overview.age_seconds as f64);
             output::eprint(&format!("Warning: there is no leader; this list is {age} old"));
         }
 

@@ -185,12 +185,7 @@ impl Names {
 
     async fn get(&self, format: output::Format) -> Outcome {
         let (path, query) = self.target(self.connection.query())?;
-        let found = self
-            .connection
-            .client()?
-            .find(&path, &query)
-            .await
-            .and_then(|found| found.map(|it| it.json()).transpose());
+        let found = self.connection.client()?.find_json(&path, &query).await;
         let found = found.map_err(|error| format!("Error reading the intention: {error}"))?;
         let found = found.ok_or_else(|| {
             let named = match self.pair() {

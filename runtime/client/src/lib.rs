@@ -225,6 +225,11 @@ impl Client {
         }
     }
 
+    /// Sends a GET request and parses the body; `None` for 404.
+    pub async fn find_json(&self, path: &str, query: &Query) -> Result<Option<Value>, ClientError> {
+        self.find(path, query).await?.map(|response| response.json()).transpose()
+    }
+
     /// Sends a PUT request.
     pub async fn put(
         &self,

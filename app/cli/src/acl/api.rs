@@ -111,8 +111,7 @@ impl Api {
 
     /// Reads a path; `None` for 404.
     pub async fn find(&self, rest: &str) -> Result<Option<Value>, ClientError> {
-        let found = self.client.find(&path(PREFIX, rest), &self.connection.query()).await?;
-        found.map(|response| response.json()).transpose()
+        self.client.find_json(&path(PREFIX, rest), &self.connection.query()).await
     }
 
     /// Writes to a path.

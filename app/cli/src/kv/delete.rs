@@ -75,8 +75,7 @@ impl Delete {
         }
 
         let query = self.connection.query().with("keys", "").with("separator", "/");
-        let found = client.find(&path("/v1/kv/", prefix), &query).await;
-        let found = found.and_then(|response| response.map(|response| response.json()).transpose());
+        let found = client.find_json(&path("/v1/kv/", prefix), &query).await;
         let found =
             found.map_err(|error| format!("Error! Did not delete prefix {prefix}: {error}"))?;
         let names = Vec::from_iter(found.iter().flat_map(items).filter_map(|name| name.as_str()));

@@ -73,8 +73,7 @@ impl Get {
     /// Prints the rows as the agent returns them, so with their values in Base64.
     async fn print_json(&self, client: &Client, key: &str) -> Outcome {
         let query = self.connection.query().with_flag("recurse", self.recurse);
-        let found = client.find(&path("/v1/kv/", key), &query).await;
-        let found = found.and_then(|response| response.map(|response| response.json()).transpose());
+        let found = client.find_json(&path("/v1/kv/", key), &query).await;
 
         match found.map_err(|error| format!("Error querying Consul agent: {error}"))? {
             Some(rows) => output::print_json(&rows, "    "),
@@ -95,8 +94,7 @@ impl Get {
             query.add_some("separator", Some(&self.separator));
         }
 
-        let found = client.find(&path("/v1/kv/", prefix), &query).await;
-        let found = found.and_then(|response| response.map(|response| response.json()).transpose());
+        let found = client.find_json(&path("/v1/kv/", prefix), &query).await;
         let found = found.map_err(|error| format!("Error querying Consul agent: {error}"))?;
         if self.format == output::Format::Json {
             return output::print_json(&found.unwrap_or_else(|| json!([])), "    ");

@@ -6,13 +6,14 @@ use crate::local_time;
 use crate::output::{self, Format, escaped};
 use clap::Args;
 use client::Query;
+use findings::FindingKind;
 
 /// The exit code if something needs attention; 1 means that the agent could not be queried.
 const NEEDS_ATTENTION: u8 = 2;
 
 /// The findings about access that is still open. Scripts ask this command whether they may restart or replace the next
 /// server, and open access is no reason to stop halfway. `status` fails for them.
-const OPEN_ACCESS: [&str; 2] = ["anonymous-writes", "insecure"];
+const OPEN_ACCESS: [FindingKind; 2] = [FindingKind::AnonymousWrites, FindingKind::Insecure];
 
 /// Shows what in the cluster needs attention.
 #[derive(Args)]
@@ -39,12 +40,16 @@ impl Health {
             found.map_err(|error| format!("Error querying the cluster's health: {error}"))?;
         self.format.print(&found.json, || pretty(&found.body))?;
 
-        if found.body.findings.iter().all(|finding| OPEN_ACCESS.contains(&finding.kind.as_str())) {
+        if found.body.findings.iter().all(is_open_access) {
             Ok(())
         } else {
             Err(CommandFailure::silent(NEEDS_ATTENTION))
         }
     }
+}
+
+fn is_open_access(finding: &api::HealthFinding) -> bool {
+    FindingKind::named(&finding.kind).is_some_and(|kind| OPEN_ACCESS.contains(&kind))
 }
 
 fn pretty(health: &api::Health) -> String {

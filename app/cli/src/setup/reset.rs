@@ -7,11 +7,11 @@
 //! |---|---|
 //! | what the machine has | `node` |
 //! | leaving the cluster, and the majority | `departure` |
-//! | where the files go | `aside` |
+//! | where the files go | `leftovers` |
 //! | the saved credentials, also those of a laptop | `saved` |
 
-mod aside;
 mod departure;
+mod leftovers;
 mod node;
 mod saved;
 
@@ -19,10 +19,10 @@ use super::place::Place;
 use super::{docker, systemd};
 use crate::{dns, entrypoint, local_agent, output};
 use anyhow::{Context, ensure};
-use aside::Aside;
 use clap::Args;
 use departure::Departure;
 use integration::sink_review;
+use leftovers::Leftovers;
 use nix::unistd::geteuid;
 use node::Node;
 use std::fs::File;
@@ -73,7 +73,7 @@ impl Reset {
 
         let has_leftovers = place.records().exists()
             || has_unused_unit(&place) && geteuid().is_root()
-            || self.delete && aside::exists(&place);
+            || self.delete && leftovers::exists(&place);
         if !node::is_set_up(&place) && !has_leftovers {
             if place == Place::Service {
                 return self.reset_laptop();
@@ -167,19 +167,19 @@ impl Reset {
             files_of_sinks.extend(cleanup.files);
         }
 
-        let aside = Aside::new(node);
-        saved::forget_node(node, &aside.of_settings())?;
-        aside.move_written(&files_of_sinks)?;
-        aside.move_data()?;
+        let leftovers = Leftovers::new(node);
+        saved::forget_node(node, &leftovers.of_settings())?;
+        leftovers.move_written(&files_of_sinks)?;
+        leftovers.move_data()?;
         node.place.as_agent(|| docker::withdraw_token(&node.data))?;
         if node.place == Place::Service {
-            aside.move_application_files()?;
-            aside.move_unit()?;
+            leftovers.move_application_files()?;
+            leftovers.move_unit()?;
         }
-        aside.move_configuration()?;
-        aside.move_records()?;
+        leftovers.move_configuration()?;
+        leftovers.move_records()?;
 
-        self.finish(&aside)
+        self.finish(&leftovers)
     }
 
     /// Handles a place without a node. Any data there is from before an interrupted `init` or `join`, and stays.
@@ -189,13 +189,13 @@ impl Reset {
             self.fate_of("The files that an interrupted command has left"),
         ])?;
 
-        let aside = Aside::new(node);
+        let leftovers = Leftovers::new(node);
         if has_unused_unit(&node.place) {
-            aside.move_unit()?;
+            leftovers.move_unit()?;
         }
-        aside.move_records()?;
+        leftovers.move_records()?;
 
-        self.finish(&aside)
+        self.finish(&leftovers)
     }
 
     fn reset_laptop(&self) -> anyhow::Result<()> {
@@ -244,19 +244,19 @@ impl Reset {
         Ok(())
     }
 
-    fn finish(&self, aside: &Aside<'_>) -> anyhow::Result<()> {
+    fn finish(&self, leftovers: &Leftovers<'_>) -> anyhow::Result<()> {
         if self.delete {
-            aside.delete_all()?;
+            leftovers.delete_all()?;
             output::print("Deleted the files.");
             return Ok(());
         }
 
         let directories =
-            Vec::from_iter(aside.used().iter().map(|path| path.display().to_string()));
+            Vec::from_iter(leftovers.used().iter().map(|path| path.display().to_string()));
         output::print(&format!(
             "The files are kept in {}. They contain secrets; `rutter reset{} -delete` deletes them.",
             directories.join(" and "),
-            aside.place().flag()
+            leftovers.place().flag()
         ));
         Ok(())
     }

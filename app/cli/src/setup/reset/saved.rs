@@ -1,6 +1,6 @@
 //! Removes a cluster from the saved credentials. They may be the only copy of an operator's token, so a copy is kept.
 
-use super::aside;
+use super::leftovers;
 use super::node::Node;
 use crate::output;
 use anyhow::{Context, bail};
@@ -123,7 +123,7 @@ impl CurrentCluster {
 
     pub fn forget(self, deletes: bool) -> anyhow::Result<()> {
         let parent = self.store.file().with_file_name("");
-        let copy_in = parent.join(aside::free_name(std::slice::from_ref(&parent)));
+        let copy_in = parent.join(leftovers::free_name(std::slice::from_ref(&parent)));
 
         let cluster = self.name();
         forget(|saved| saved.cluster() == cluster, (!deletes).then_some(&*copy_in))?;

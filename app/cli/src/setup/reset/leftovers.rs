@@ -22,15 +22,15 @@ const BACKUPS: &str = "backups";
 /// What the agent remembers about the machine in its data directory. The next node must choose these anew.
 const HINTS: [&str; 2] = ["advertised-address", "local-ports"];
 
-/// The destination of one reset. Its directories are created when they are first needed.
-pub struct Aside<'n> {
+/// Where one reset keeps the files of the former node. Its directories are created when they are first needed.
+pub struct Leftovers<'n> {
     node: &'n Node,
     name: String,
 }
 
-impl<'n> Aside<'n> {
-    pub fn new(node: &'n Node) -> Aside<'n> {
-        Aside { node, name: free_name(&parents(node)) }
+impl<'n> Leftovers<'n> {
+    pub fn new(node: &'n Node) -> Leftovers<'n> {
+        Leftovers { node, name: free_name(&parents(node)) }
     }
 
     pub fn place(&self) -> &Place {

@@ -1,9 +1,8 @@
-//! `rutter status`. The agent makes the summary, `text` prints it, and `older_agent` makes it for an agent that cannot.
+//! `rutter status`. The agent makes the summary, and `text` prints it.
 //!
 //! The command succeeds only if it has seen that nothing needs attention: what it cannot see counts as a problem.
 
 mod details;
-mod older_agent;
 mod readiness;
 #[cfg(test)]
 mod tests;
@@ -58,6 +57,7 @@ pub struct Status {
 /// All that the command has found.
 #[derive(Default)]
 struct Summary {
+    /// The agent's response, with any fields that only a newer agent knows.
     body: Value,
     status: ClusterStatus,
     /// Which requirement of the flags is not met.
@@ -143,7 +143,7 @@ impl Status {
     }
 
     async fn observe(&self, client: &Client) -> Result<Observation<Summary>, ClientError> {
-        let body = fetch(client).await?;
+        let body = client.get_json("/v1/rutter/status", &Query::new()).await?;
         let status = ClusterStatus::deserialize(&body)
             .map_err(|error| ClientError::InvalidResponse(error.to_string()))?;
         let unmet = self.unmet_requirement(client, &status).await?;
@@ -195,13 +195,5 @@ impl Status {
         body["UpgradeSteps"] = json!(upgrade_steps);
         let steps = upgrade::text(upgrade_steps);
         self.format.print(&body, || format!("{}\n\n{steps}", text::screen(summary)))
-    }
-}
-
-/// The summary as JSON, with any fields that only a newer agent knows.
-async fn fetch(client: &Client) -> Result<Value, ClientError> {
-    match client.find("/v1/rutter/status", &Query::new()).await? {
-        Some(response) => response.json(),
-        None => Ok(json!(older_agent::status(client).await?)),
     }
 }

@@ -243,10 +243,7 @@ impl Uninstall {
 }
 
 async fn fetch_zones(client: &Client) -> Result<DnsSummary> {
-    let response = client.find("/v1/rutter/status", &Query::new()).await?;
-    let response =
-        response.context("the agent is too old to list its zones; upgrade and restart it")?;
-    let status: ClusterStatus = serde_json::from_value(response.json()?)?;
+    let status: ClusterStatus = client.get("/v1/rutter/status", &Query::new()).await?.parse()?;
 
     ensure!(
         machine::has_agent_of(client),

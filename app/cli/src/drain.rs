@@ -78,9 +78,6 @@ impl Drain {
     /// Changes the instances and waits if required.
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        if self.list || self.tag.is_some() || self.scope.is_some() {
-            self.require_selections(&client).await?;
-        }
         if self.list {
             return self.print_list(&client).await;
         }
@@ -98,17 +95,6 @@ impl Drain {
             let goal = format!("{} to drain", self.name());
             wait.announcing(&goal, self.begin(&client, &target, &wait)).await
         }
-    }
-
-    /// An older agent or server would ignore `-scope`, and call the other requests an invalid path.
-    async fn require_selections(&self, client: &Client) -> Outcome {
-        let path = path("/v1/rutter/drains/", self.service_and_node().0);
-
-        if matches!(client.find(&path, &Query::new()).await, Ok(None)) {
-            let text = "The agent or its server is too old for -tag, -scope and -list; upgrade it. Nothing changed";
-            return Err(text.into());
-        }
-        Ok(())
     }
 
     fn name(&self) -> &str {

@@ -151,11 +151,6 @@ impl Create {
         } else {
             InvitationRole::Agent
         };
-        let is_of_newer_version = self.load_balancer
-            || self.proxy
-            || self.user
-            || self.access_ttl.is_some()
-            || !self.policy.is_empty();
         let request = InvitationRequest {
             role,
             datacenter: self.datacenter,
@@ -179,9 +174,9 @@ impl Create {
         let created: Typed<CreatedInvitation> = match response.and_then(|it| it.typed()) {
             Ok(created) => created,
             // The status is that of any invalid request, so the hint cannot be certain.
-            Err(error @ ClientError::ErrorStatus { code: 400, .. }) if is_of_newer_version => {
+            Err(error @ ClientError::ErrorStatus { code: 400, .. }) if request.group.is_some() => {
                 return Err(format!(
-                    "Error creating the invitation: {}\nIf the server does not know a field or the role, upgrade it.",
+                    "Error creating the invitation: {}\nA server of version 0.3 does not know -group; upgrade it.",
                     status::reason(error)
                 )
                 .into());
@@ -240,14 +235,7 @@ impl Revoke {
 }
 
 fn failure(action: &str, error: ClientError) -> CommandFailure {
-    let cause = match error {
-        ClientError::ErrorStatus { code: 404, .. } => {
-            "this agent or its server runs a version without invitations; upgrade it".to_owned()
-        }
-        other => status::reason(other),
-    };
-
-    format!("Error {action}: {cause}").into()
+    format!("Error {action}: {}", status::reason(error)).into()
 }
 
 fn table(invitations: &[api::Invitation]) -> String {

@@ -105,7 +105,7 @@ pub fn find(data: &Path) -> Option<Pid> {
 }
 
 /// The data directory of the running agent with this node ID, if it runs on this machine and this user may inspect it.
-pub fn data_of_node(id: &str) -> Option<PathBuf> {
+fn data_of_node(id: &str) -> Option<PathBuf> {
     let mut directories = held_locks().into_iter().filter_map(|held| data_of(held.holder));
 
     directories.find(|data| fs::read_to_string(data.join(NODE_ID)).is_ok_and(|it| it.trim() == id))
@@ -157,7 +157,7 @@ fn threads(process: Pid) -> BTreeSet<OsString> {
     tasks.map(|task| task.file_name()).filter(|id| *id != *process.to_string()).collect()
 }
 
-/// The signal would kill an agent of version 0.1, and any other command that holds the lock.
+/// The signal would kill any other command that holds the lock.
 fn handles_restart_signal(process: Pid) -> bool {
     let status = fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));

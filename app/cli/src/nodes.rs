@@ -6,7 +6,7 @@ use super::output::{self, Format, escaped};
 use super::{local_time, status};
 use api::{InvitationRole, Machine, MachineChange, MachineRights, MachineStatus};
 use clap::{Args, Subcommand};
-use client::{Client, ClientError, Query, Typed, path};
+use client::{ClientError, Query, Typed, path};
 use http::Method;
 use jiff::tz::TimeZone;
 
@@ -97,7 +97,7 @@ impl List {
 
         match client.get_typed::<Vec<Machine>>(LIST, &query).await {
             Ok(listed) => self.common.format.print(&listed.json, || table(&listed.body)),
-            Err(error) => Err(failure(&client, "listing the machines", error).await),
+            Err(error) => Err(failure("listing the machines", error)),
         }
     }
 }
@@ -122,7 +122,7 @@ impl ChangeRights {
             .await;
         match response.and_then(|it| it.typed()) {
             Ok(change) => self.common.print(&change, new_rights(&change.body)),
-            Err(error) => Err(failure(&client, action, error).await),
+            Err(error) => Err(failure(action, error)),
         }
     }
 }
@@ -136,7 +136,7 @@ impl Remove {
         let response = client.request(Method::DELETE, &path, &query, "").await;
         match response.and_then(|it| it.typed()) {
             Ok(change) => self.common.print(&change, removal(&change.body)),
-            Err(error) => Err(failure(&client, "removing the machine", error).await),
+            Err(error) => Err(failure("removing the machine", error)),
         }
     }
 }
@@ -165,23 +165,8 @@ fn load_balancer_advice(method: &Method, name: &str) -> String {
     )
 }
 
-async fn failure(client: &Client, action: &str, error: ClientError) -> CommandFailure {
-    // An unknown name has the same status as an unknown route, and an older server blocks what an agent passes on.
-    let is_unclear = matches!(error, ClientError::ErrorStatus { code: 403 | 404, .. });
-    let cause = status::reason(error);
-
-    if is_unclear && is_outdated(client).await {
-        return format!("Error {action}: this agent or its server runs a version without `rutter nodes`; upgrade it").into();
-    }
-    format!("Error {action}: {cause}").into()
-}
-
-async fn is_outdated(client: &Client) -> bool {
-    match client.get(LIST, &Query::new()).await.and_then(|response| response.json()) {
-        Err(ClientError::ErrorStatus { code: 404, .. }) => true,
-        Err(error) => error.to_string().contains("Endpoint is blocked"),
-        Ok(_) => false,
-    }
+fn failure(action: &str, error: ClientError) -> CommandFailure {
+    format!("Error {action}: {}", status::reason(error)).into()
 }
 
 fn new_rights(MachineChange { machine, changed, deregistered, .. }: &MachineChange) -> String {

@@ -1,9 +1,9 @@
-//! `rutter restart`. An agent that is too old for the request gets the signal instead, so that this command also upgrades it.
+//! `rutter restart`. The agent gives each start an id, by which the command knows that the next one responds.
 
 use super::failure::Outcome;
 use super::flags::ClientFlags;
 use super::{local_agent, next_start, output};
-use anyhow::{Context, anyhow, bail};
+use anyhow::{anyhow, bail};
 use clap::Args;
 use client::{Client, ClientError, Query};
 use std::time::{Duration, Instant};
@@ -51,38 +51,24 @@ async fn restart(client: &Client) -> anyhow::Result<()> {
     }
 
     let ending_start = match client.put(ROUTE, &Query::new(), "").await {
-        Ok(response) => Some(response.body),
-        Err(ClientError::ErrorStatus { code: 404, .. }) => {
-            restart_by_signal(client).await?;
-            None
-        }
+        Ok(response) => response.body,
         Err(ClientError::ErrorStatus { code: 500, body }) => {
             bail!("the agent has refused, and keeps running: {body}")
         }
         Err(error) => return Err(error.into()),
     };
 
-    wait_for_next_start(client, ending_start.as_deref()).await
+    wait_for_next_start(client, &ending_start).await
 }
 
-async fn restart_by_signal(client: &Client) -> anyhow::Result<()> {
-    let agent = client.get_json("/v1/agent/self", &Query::new()).await?;
-    let data = local_agent::data_of_node(output::text(&agent["Config"]["NodeID"])).context(
-        "the agent is too old to restart on request, and its process was not found; it keeps running. Run this \
-         command on the agent's machine, as the agent's user or with sudo",
-    )?;
-
-    tokio::task::spawn_blocking(move || local_agent::restart(&data)).await?
-}
-
-async fn wait_for_next_start(client: &Client, ending_start: Option<&[u8]>) -> anyhow::Result<()> {
+async fn wait_for_next_start(client: &Client, ending_start: &[u8]) -> anyhow::Result<()> {
     let began = Instant::now();
     let mut last_open = began;
     let query = Query::new().with_timeout(START_TIMEOUT);
 
     loop {
         let cause = match client.get(ROUTE, &query).await {
-            Ok(response) if Some(&response.body[..]) == ending_start => {
+            Ok(response) if response.body == ending_start => {
                 anyhow!("the earlier process still responds")
             }
             Err(error @ ClientError::Unreachable(_)) => {

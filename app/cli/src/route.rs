@@ -17,7 +17,7 @@ use super::output::{Format, escaped};
 use super::{local_time, progress, status};
 use api::{PortProtocol, RouteChange, RouteOutcome};
 use clap::{Args, Subcommand};
-use client::{Client, ClientError, Query, Typed};
+use client::{Client, Query, Typed};
 use http::Method;
 use serde::de::DeserializeOwned;
 use std::path::Path;
@@ -186,14 +186,7 @@ async fn send<T: DeserializeOwned>(
 ) -> Result<Typed<T>, CommandFailure> {
     let response = client.request(method, path, query, body).await;
 
-    match response.and_then(|response| response.typed()) {
-        Ok(typed) => Ok(typed),
-        // These endpoints answer 404 for no other reason.
-        Err(ClientError::ErrorStatus { code: 404, .. }) => {
-            Err("The agent or its server is too old for routes; upgrade it".into())
-        }
-        Err(error) => Err(status::reason(error).into()),
-    }
+    response.and_then(|response| response.typed()).map_err(|error| status::reason(error).into())
 }
 
 /// Prints what a request for the route `given` has changed.

@@ -140,8 +140,8 @@ impl Save {
         }
 
         if self.secret_file.is_some() && archive.sealed_key.is_none() {
-            return Err("The snapshot has the catalog, but not the key of the active root: no server has that key, or the \
-                        agent or its server is older. See `rutter operator health`, and save another snapshot."
+            return Err("The snapshot has the catalog, but not the key of the active root: no server has that key. \
+                        See `rutter operator health`, and save another snapshot."
                 .into());
         }
 

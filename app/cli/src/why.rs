@@ -162,7 +162,7 @@ impl Why {
         }
     }
 
-    /// Whether a name is a request to a load balancer. An older agent knows no routes, so errors mean that it is not.
+    /// Whether a name is a request to a load balancer. After an error it counts as a name, whose explanation reports the cause.
     async fn meaning(&self, client: &Client, name: &str) -> Meaning {
         // Proxies know only the present, and only their own datacenter.
         let is_elsewhere = !self.connection.write().text().is_empty();
@@ -330,7 +330,7 @@ async fn listed_by_other_nodes(client: &Client, explanation: &Explanation) -> Ve
     causes
 }
 
-/// What the proxies tell the service's own token. An older agent cannot ask them.
+/// What the proxies tell the service's own token. They only add to an explanation, so a failure yields none.
 async fn proxy_findings(client: &Client, service: &str) -> ProxyFindings {
     let path = path("/v1/rutter/proxy-findings/", service);
 

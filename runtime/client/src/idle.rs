@@ -72,7 +72,7 @@ impl Idle {
             Reuse::Lastingly if headers.contains_key(net::http::KEEP_ALIVE) => {
                 (1, (now + LASTING_IDLE_FOR).min(connection.opened + MAX_AGE))
             }
-            // The agent is crowded, or too old to say. Idle connections could then lock out all its other clients.
+            // The agent is crowded. Idle connections could then lock out all its other clients.
             Reuse::Lastingly => return,
         };
 

@@ -14,7 +14,7 @@ fn member(number: usize) -> StatusMember {
             3001 => Liveness::Left,
             _ => Liveness::Alive,
         },
-        version: (number != 4000).then(|| "0.2.0".to_owned()),
+        version: (number != 4000).then(|| "0.3.0".to_owned()),
     }
 }
 
@@ -45,10 +45,10 @@ fn thousands_of_members_services_and_findings_fit_on_one_screen() {
 
     for expected in [
         "4998 alive, 1 failed",
-        "0.2.0 (4998), 0.1.0 or older (1)",
+        "0.3.0 (4998), unknown (1)",
         "n4999   10.0.0.1  server",
         "n3000   10.0.0.1  client  failed",
-        "n4000   10.0.0.1  client  alive   0.1.0 or older",
+        "n4000   10.0.0.1  client  alive   unknown",
         "and 4992 more",
         "500 down, 2500 degraded",
         "s2509 and 490 more",

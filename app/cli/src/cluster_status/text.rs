@@ -4,9 +4,7 @@ use super::Summary;
 use super::details::Details;
 use crate::dns::status::ResolverStatus;
 use crate::{local_time, output};
-use api::{
-    AclMode, ClusterStatus, HealthFinding, MemberSummary, ServiceSummary, StatusPart, UnseenReason,
-};
+use api::{AclMode, ClusterStatus, HealthFinding, MemberSummary, ServiceSummary, StatusPart};
 
 const MAX_MEMBERS: usize = 7;
 const MAX_VERSIONS: usize = 4;
@@ -23,7 +21,7 @@ pub(super) fn screen(summary: &Summary) -> String {
     let status = &summary.status;
 
     let mut paragraphs = vec![local_time::sentence(&facts(status, summary.resolver.as_ref()))];
-    paragraphs.extend(status.members.as_ref().map(|members| member_table(status, members)));
+    paragraphs.extend(status.members.as_ref().map(|members| member_table(members)));
     paragraphs.extend(summary.details.as_ref().map(Details::text));
     paragraphs.push(unseen(summary));
     if status.silenced > 0 {
@@ -47,7 +45,7 @@ fn facts(status: &ClusterStatus, resolver: Option<&ResolverStatus>) -> String {
         ("Datacenter:", datacenter),
         ("Leader:", Some(leader(status))),
         ("Members:", members.map(|it| format!("{} alive, {} failed", it.alive, it.failed))),
-        ("Versions:", members.map(|it| versions(status, it))),
+        ("Versions:", members.map(versions)),
         ("ACLs:", acls(status)),
         ("Encryption:", encryption(status)),
         ("Last backup:", last_backup(status)),
@@ -71,20 +69,13 @@ fn leader(status: &ClusterStatus) -> String {
     }
 }
 
-fn version<'v>(status: &ClusterStatus, announced: Option<&'v str>) -> &'v str {
-    // An older agent does not pass on the versions of newer members either.
-    let mut of_members = status.unseen.iter().filter(|it| it.part == StatusPart::Members);
-    if of_members.any(|it| it.reason == UnseenReason::Unavailable) {
-        return "unknown";
-    }
-
-    announced.unwrap_or("0.1.0 or older")
+fn version(announced: Option<&str>) -> &str {
+    announced.unwrap_or("unknown")
 }
 
-fn versions(status: &ClusterStatus, members: &MemberSummary) -> String {
+fn versions(members: &MemberSummary) -> String {
     let shown = members.versions.iter().take(MAX_VERSIONS);
-    let shown =
-        shown.map(|it| format!("{} ({})", version(status, it.version.as_deref()), it.count));
+    let shown = shown.map(|it| format!("{} ({})", version(it.version.as_deref()), it.count));
 
     list(shown.collect(), members.versions.len())
 }
@@ -136,7 +127,7 @@ fn services(services: &ServiceSummary) -> String {
     format!("{total} with {instances} {noun}; {down} down, {degraded} degraded")
 }
 
-fn member_table(status: &ClusterStatus, members: &MemberSummary) -> String {
+fn member_table(members: &MemberSummary) -> String {
     let shown = &members.listed[..members.listed.len().min(MAX_MEMBERS)];
 
     let mut rows =
@@ -147,7 +138,7 @@ fn member_table(status: &ClusterStatus, members: &MemberSummary) -> String {
             member.address.clone(),
             member.role.to_string(),
             member.status.to_string(),
-            version(status, member.version.as_deref()).to_owned(),
+            version(member.version.as_deref()).to_owned(),
         ]);
     }
 

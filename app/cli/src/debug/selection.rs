@@ -68,7 +68,7 @@ fn public_value(module: &str, name: &str, value: &Value) -> Option<String> {
 
     let text = value.as_str()?;
     match name {
-        // An agent of an earlier version logs these two as it got them.
+        // These two can contain secrets, and a report is public, so it does not rely on each module to hide them.
         "path" => Some(LoggedPath(text).to_string()),
         "address" => Some(UrlText(text).to_string()),
         // It has the output of the programs in `retry_join`.

@@ -162,7 +162,7 @@ async fn one_served(
     loop {
         let Some(response) = client.find(&path("/v1/rutter/served/", service), &query).await?
         else {
-            return gone_or_older(client).await;
+            return Ok(Waited::Gone);
         };
 
         let Serving { is_healthy, mut pending, unknown, warnings: of_proxies, .. } =
@@ -182,18 +182,6 @@ async fn one_served(
 
         wait.set_obstacle(obstacles(&pending, &unknown).join("; "));
         sleep(POLL_PAUSE).await;
-    }
-}
-
-/// Finds the cause of a 404. An agent that has the route responds with 400 to a request without a service.
-async fn gone_or_older(client: &Client) -> Result<Waited, ClientError> {
-    match client.get("/v1/rutter/served/", &Query::new()).await {
-        Err(ClientError::ErrorStatus { code: 404, .. }) => {
-            let warning = "the state of the proxies is unknown: the agent is too old to ask them";
-            Ok(Waited::Reached { warnings: vec![warning.to_owned()] })
-        }
-        Ok(_) | Err(ClientError::ErrorStatus { code: 400, .. }) => Ok(Waited::Gone),
-        Err(error) => Err(error),
     }
 }
 

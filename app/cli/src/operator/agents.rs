@@ -18,9 +18,6 @@ use serde_json::json;
     after_help = "Examples:\n  $ rutter operator agents\n  $ rutter operator agents -require-tokens=true -dry-run"
 )]
 pub struct Agents {
-    /// Whether agents of older versions are served, and sources need no token
-    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = gocompat::number::parse_bool)]
-    trust: Option<bool>,
     /// Whether an agent needs a token even for its own node
     #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true", value_parser = gocompat::number::parse_bool)]
     require_tokens: Option<bool>,
@@ -64,9 +61,9 @@ impl Agents {
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let query = Query::new().with_flag("dry-run", self.dry_run).with_flag("force", self.force);
-        let change = AgentRulesChange { trust: self.trust, require_tokens: self.require_tokens };
+        let change = AgentRulesChange { require_tokens: self.require_tokens, ..Default::default() };
         let body = json!(change).to_string();
-        let found = match self.trust.or(self.require_tokens) {
+        let found = match self.require_tokens {
             None => client.get_typed::<AgentRules>(PATH, &Query::new()).await,
             Some(_) => client.put(PATH, &query, body).await.and_then(|response| response.typed()),
         };
@@ -74,18 +71,16 @@ impl Agents {
             .map_err(|why| format!("Error with the rules for agents: {}", status::reason(why)))?;
         self.format.print(&found.json, || pretty(&found.body))?;
         match found.body.applied == Some(false) && !self.dry_run {
-            true => {
-                Err("Nothing was changed. Upgrade these agents or give them tokens, or add -force."
-                    .to_owned()
-                    .into())
-            }
+            true => Err("Nothing was changed. Give these agents tokens, or add -force."
+                .to_owned()
+                .into()),
             false => Ok(()),
         }
     }
 }
 
 fn pretty(found: &AgentRules) -> String {
-    let mut text = format!("Trust: {}\nRequire tokens: {}", found.trust, found.require_tokens);
+    let mut text = format!("Require tokens: {}", found.require_tokens);
     let shut_out: Vec<_> = found.shut_out.iter().map(|node| escaped(node)).collect();
     if !shut_out.is_empty() {
         text += &format!("\nShut out: {}", shut_out.join(", "));

@@ -8,7 +8,7 @@ use crate::flags::ClientFlags;
 use crate::{output, status};
 use api::{RecoverySecretChange, RecoverySecretHolder};
 use clap::Args;
-use client::{Client, ClientError, Query};
+use client::{Client, Query};
 use model::acl::Secret;
 use std::path::PathBuf;
 
@@ -91,12 +91,7 @@ async fn put(
 ) -> Result<Vec<RecoverySecretHolder>, String> {
     let response = client.put(PATH, query, body).await;
 
-    response.and_then(|response| response.parse()).map_err(|error| match error {
-        ClientError::ErrorStatus { code: 404, .. } => {
-            "the agent is of an older version; upgrade the servers first".to_owned()
-        }
-        other => status::reason(other),
-    })
+    response.and_then(|response| response.parse()).map_err(status::reason)
 }
 
 async fn has_other_datacenters(client: &Client) -> bool {
@@ -115,7 +110,7 @@ fn summary(holders: &[RecoverySecretHolder]) -> String {
     for RecoverySecretHolder { address, current, secret_file } in holders {
         if !current {
             lines.push(format!(
-                "The server at {address} gets the secret once it is reachable, upgraded and able to store it."
+                "The server at {address} gets the secret once it is reachable and able to store it."
             ));
         }
         if let Some(file) = secret_file {

@@ -5,10 +5,8 @@ use crate::flags::ClientFlags;
 use crate::output::escaped;
 use crate::{local_time, output, status};
 use clap::Args;
-use client::{Client, ClientError, Query};
+use client::{Client, Query};
 use http::Method;
-
-const TOO_OLD: &str = "the agent runs an older version without silences; upgrade it, or name an upgraded agent with -http-addr";
 
 /// Silences findings that are intended.
 #[derive(Args)]
@@ -58,7 +56,7 @@ impl Silence {
         let response = client.request(method, &path, &self.query(), "").await;
         let has_changed: bool = response
             .and_then(|response| response.parse())
-            .map_err(|why| format!("Error changing the silence: {}", reason(why)))?;
+            .map_err(|why| format!("Error changing the silence: {}", status::reason(why)))?;
 
         if !has_changed {
             return Err("There is no such silence; `rutter operator silence` lists them"
@@ -79,18 +77,11 @@ impl Silence {
     }
 }
 
-/// Explains a failed request. An agent that has these routes never responds to them with 404.
-fn reason(error: ClientError) -> String {
-    match error {
-        ClientError::ErrorStatus { code: 404, .. } => TOO_OLD.to_owned(),
-        other => status::reason(other),
-    }
-}
-
 /// Prints what is silenced and what is not, so that a silence with a mistyped name is noticed at once.
 async fn list(client: &Client, format: output::Format) -> Outcome {
     let response = client.get_typed::<api::Health>("/v1/rutter/health", &Query::new()).await;
-    let found = response.map_err(|why| format!("Error listing the silences: {}", reason(why)))?;
+    let found =
+        response.map_err(|why| format!("Error listing the silences: {}", status::reason(why)))?;
     if format == output::Format::Json {
         return output::print_json(&found.json, "    ");
     }
@@ -153,17 +144,4 @@ fn heading(silence: &api::Silence) -> String {
 
 fn cause(finding: &api::HealthFinding) -> String {
     local_time::sentence(&escaped(&finding.cause))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_an_unknown_route_means_an_older_agent() {
-        for (code, is_old) in [(404, true), (403, false)] {
-            let text = reason(ClientError::ErrorStatus { code, body: "no".to_owned() });
-            assert_eq!(text == TOO_OLD, is_old, "{text}");
-        }
-    }
 }

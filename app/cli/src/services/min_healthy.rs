@@ -6,7 +6,7 @@ use crate::output::Format;
 use crate::status;
 use catalog::min_healthy::META_KEY;
 use clap::Args;
-use client::{ClientError, Query, path};
+use client::{Query, path};
 use serde_json::{Map, Value};
 
 /// Prints, states or withdraws the minimum of a service.
@@ -45,20 +45,11 @@ impl MinHealthy {
 
         if let Some(count) = self.count {
             let query = Query::new().with("count", count);
-            client.put(&path, &query, "").await.map_err(explain)?;
+            client.put(&path, &query, "").await.map_err(status::reason)?;
         }
 
-        let found = client.get_typed::<u32>(&path, &Query::new()).await.map_err(explain)?;
+        let found = client.get_typed::<u32>(&path, &Query::new()).await.map_err(status::reason)?;
         self.format.print(&found.json, || found.body.to_string())
-    }
-}
-
-fn explain(error: ClientError) -> String {
-    match error {
-        ClientError::ErrorStatus { code: 404, .. } => {
-            "The agent is too old to know the minimums of services; upgrade it".to_owned()
-        }
-        other => status::reason(other),
     }
 }
 

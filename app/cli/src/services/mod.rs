@@ -84,6 +84,6 @@ pub async fn node_address(client: &Client, service: &str) -> Result<String, Stri
 
     match response.header("x-rutter-address") {
         Some(address) => Ok(address.to_owned()),
-        None => Err("The agent is too old to name its address; use -address".to_owned()),
+        None => Err("The agent has not named its address; use -address".to_owned()),
     }
 }

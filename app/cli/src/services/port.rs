@@ -4,7 +4,7 @@ use crate::failure::{CommandFailure, Outcome};
 use crate::flags::ClientFlags;
 use crate::instance_name;
 use crate::output::{self, Format};
-use crate::{progress, status};
+use crate::status;
 use api::{PortProtocol, PortReservation, ServicePort};
 use clap::Args;
 use client::{Client, Query, path};
@@ -50,13 +50,6 @@ impl ServicePortFlags {
         let reservation: PortReservation =
             client.put(&path(ROUTE, service), &query, "").await?.parse()?;
 
-        // An older server ignores the parameter.
-        if self.protocol.is_some_and(|protocol| protocol != reservation.protocol) {
-            progress::warn(&[format!(
-                "the servers are too old for -protocol, so port {} is balanced by connection; upgrade them",
-                reservation.port
-            )]);
-        }
         Ok(Some(reservation))
     }
 

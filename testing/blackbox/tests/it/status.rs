@@ -6,7 +6,6 @@ use blackbox::commands::{Cli, dev_agent};
 use blackbox::expect::contains;
 use blackbox::server::Launch;
 use blackbox::setup::Site;
-use blackbox::stand_in::{ANY_PORT, Background, Exchange, response};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 
@@ -144,26 +143,6 @@ fn a_server_that_waits_for_others_does_not_claim_an_empty_registry() -> Result<(
 
     let texts = ["Leader:       none", "Services:     not seen", "1 alive", "-bootstrap-expect"];
     shows(&Cli::of(server.http), 2, &texts).map(drop)
-}
-
-/// Passes a GET request on to an agent, but responds with 404 for the endpoint that older agents lack.
-fn relay_as_older(request: &Exchange, agent: SocketAddr) -> Vec<u8> {
-    let target = request.path.replace("/v1/rutter/status", "/v1/rutter/unknown");
-    let answer = blackbox::http::Http::new(agent).get(&target).unwrap();
-
-    response(format!("{} -", answer.status), answer.text())
-}
-
-#[test]
-fn the_command_makes_the_summary_for_an_older_agent() -> Result<()> {
-    let (server, _) = dev_agent()?;
-    let agent = server.http;
-    register_down(agent, "db")?;
-
-    let relay = Background::answering(ANY_PORT, move |request| relay_as_older(request, agent))?;
-    let cli = Cli::of(relay.addr);
-
-    shows(&cli, 2, &["leader  alive   unknown", "down: db.", "runs an older version"]).map(drop)
 }
 
 #[test]

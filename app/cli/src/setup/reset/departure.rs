@@ -171,7 +171,7 @@ enum Left {
 async fn retire(client: &Client) -> Result<Left, ClientError> {
     let query = Query::new().with_timeout(LEAVE_TIMEOUT);
 
-    // An older agent lacks this route, and older or absent servers make it fail.
+    // This fails without a server, and the node can then still leave.
     if client.request(Method::POST, "/v1/rutter/retire", &query, "").await.is_ok() {
         return Ok(Left::WithItsTokens);
     }

@@ -178,7 +178,7 @@ impl Server {
                 report.peers = self.peers().await;
             }
         } else {
-            // Older servers lack the route, and a laptop whose token has ended should still find the cluster.
+            // A laptop whose token has ended should still find the cluster.
             report.peers = self.peers().await;
             report.assume_port(self.endpoint.transport.host_and_port().1);
         }

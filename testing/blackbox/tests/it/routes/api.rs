@@ -1,7 +1,7 @@
 //! `rutter route` and its HTTP API: changes, mistakes, service ports, the history, backups and older formats.
 
 use anyhow::{Result, ensure};
-use blackbox::commands::{Cli, Recorder, dev_agent};
+use blackbox::commands::{Cli, dev_agent};
 use blackbox::server::Launch;
 use serde_json::Value;
 
@@ -111,13 +111,6 @@ fn routes_outlive_a_crash_and_return_with_a_backup() -> Result<()> {
              route domains             | 0 | shop.example web"
         ),
     )
-}
-
-#[test]
-fn an_agent_without_routes_is_called_too_old() -> Result<()> {
-    let agent = Recorder::start("404 Not Found", "")?;
-
-    play(&Cli::of(agent.addr), "route set shop.example web | 1 | too old for routes")
 }
 
 #[test]

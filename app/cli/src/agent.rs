@@ -15,7 +15,7 @@ use std::path::PathBuf;
 /// Flags of `rutter agent`; each overrides the configuration key of the same meaning.
 #[derive(Args, Clone, Default)]
 #[command(
-    after_help = "Examples:\n  $ rutter agent -dev\n  $ rutter agent -server -bootstrap-expect=1 -data-dir=/var/lib/rutter -config-file=/etc/rutter/agent.hcl\n  $ rutter agent -server -data-dir=/var/lib/rutter -retry-join=10.0.0.1 -config-dir=/etc/rutter\n  $ rutter agent -data-dir=/var/lib/rutter -retry-join=10.0.0.1 -insecure\n\n\
+    after_help = "Examples:\n  $ rutter agent -dev\n  $ rutter agent -server -bootstrap-expect=1 -data-dir=/var/lib/rutter \\\n      -config-file=/etc/rutter/agent.hcl\n  $ rutter agent -server -data-dir=/var/lib/rutter -retry-join=10.0.0.1 \\\n      -config-dir=/etc/rutter\n  $ rutter agent -data-dir=/var/lib/rutter -retry-join=10.0.0.1 -insecure\n\n\
                   With the block cloud_map, the AWS CLI and SDKs find the agent after:\n  \
                   export AWS_ENDPOINT_URL_SERVICEDISCOVERY=http://127.0.0.1:8550\n  \
                   export AWS_ENDPOINT_URL_ROUTE_53=http://127.0.0.1:8550\n  \
@@ -35,7 +35,7 @@ pub struct AgentFlags {
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     bootstrap: Option<bool>,
     /// Number of servers to wait for before they elect a leader; 1 for a single server
-    #[arg(long, value_name = "N", allow_hyphen_values = true)]
+    #[arg(long, value_name = "N")]
     bootstrap_expect: Option<i64>,
     /// Directory for stored data
     #[arg(long, value_name = "DIR")]
@@ -110,13 +110,13 @@ pub struct AgentFlags {
     #[arg(long, value_name = "PATH")]
     log_file: Option<PathBuf>,
     /// Size at which the log file is rotated; 0 for no limit
-    #[arg(long, value_name = "BYTES", allow_hyphen_values = true)]
+    #[arg(long, value_name = "BYTES")]
     log_rotate_bytes: Option<i64>,
     /// Age at which the log file is rotated; default: 24h
     #[arg(long, value_name = "TIME")]
     log_rotate_duration: Option<String>,
     /// Number of rotated log files to keep; 0 for all, -1 for none
-    #[arg(long, value_name = "N", allow_hyphen_values = true)]
+    #[arg(long, value_name = "N")]
     log_rotate_max_files: Option<i64>,
     /// Also write the log to syslog
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
@@ -129,16 +129,16 @@ pub struct AgentFlags {
     #[arg(long, default_missing_value = "true", num_args = 0..=1, require_equals = true, value_parser = super::go_bool)]
     enable_local_script_checks: Option<bool>,
     /// Maximum stored size of a check's output; default: 4096
-    #[arg(long, value_name = "BYTES", allow_hyphen_values = true)]
+    #[arg(long, value_name = "BYTES")]
     check_output_max_size: Option<i64>,
     /// Port for HTTP; 0 for any free port, -1 to disable
-    #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
+    #[arg(long, value_name = "PORT")]
     http_port: Option<i64>,
     /// Port for DNS over UDP and TCP; 0 for any free port, -1 to disable
-    #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
+    #[arg(long, value_name = "PORT")]
     dns_port: Option<i64>,
     /// Port for connections from other servers; 0 for any free port
-    #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
+    #[arg(long, value_name = "PORT")]
     server_port: Option<i64>,
     /// The directory of the `init` or `join` that has become this agent, and that reports when it is ready
     #[arg(long, hide = true, value_name = "DIR")]

@@ -37,7 +37,7 @@ const NEEDS_ATTENTION: u8 = 2;
 )]
 pub struct Status {
     /// Only check that the agent is a member of a cluster with a leader, and print nothing if it is
-    #[arg(long, conflicts_with = "format")]
+    #[arg(long, conflicts_with_all = ["format", "json"])]
     ready: bool,
     /// Wait until nothing needs attention, or with -ready until the agent is ready; by default for 2m
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "2m", value_parser = crate::status::duration)]

@@ -28,6 +28,8 @@ enum SupportedShell {
 
 impl SupportedShell {
     /// Adds the spelling with one dash to the long flags in a line of clap's script.
+    ///
+    /// The manual shows that spelling, and clap's scripts would complete nothing after `-rec`.
     fn with_one_dash(self, line: &str) -> String {
         let flags = |text: &str| {
             Vec::from_iter(

@@ -1,23 +1,22 @@
 //! The spellings that all commands share: `-wait[=DURATION]`, `-undo`, `list` and `-json` (decision 0105).
 //!
-//! Commands keep their own flags, which scripts use. [`extend`] adds the shared spellings to their definitions, and
-//! [`rewrite`] turns them into those flags before clap parses the line.
+//! [`extend`] declares those that a command need not read. A command declares its own `-undo` and `-wait`.
 
 mod guesses;
 mod json;
+mod list;
 mod retired;
 #[cfg(test)]
 mod tests;
-mod undo;
 mod wait;
 
-pub use guesses::{expand_shortcut, hint};
+pub use guesses::hint;
+pub use list::is_list;
+pub use wait::WaitLimit;
 
-use crate::flags::go_bool;
-use crate::line::Line;
 use clap::{Arg, Command};
 
-/// Adds the shared spellings to all commands, which must have Go's rules already.
+/// Adds the shared spellings to all commands.
 pub fn extend(root: Command) -> Command {
     root.mut_subcommands(|command| extend_below("", command))
 }
@@ -27,29 +26,17 @@ fn extend_below(parent: &str, command: Command) -> Command {
     let path = path.trim_start();
 
     let command = json::extend(path, command);
-    let command = undo::extend(path, command);
-    let command = wait::extend(path, command);
+    let command = list::extend(path, command);
     let command = retired::extend(path, command);
-    let command = guesses::with_synonyms(command);
 
     command.mut_subcommands(|below| extend_below(path, below))
 }
 
-/// Replaces the shared spellings by the command's own.
-pub fn rewrite(line: &mut Line<'_>) {
-    json::rewrite(line);
-    wait::rewrite(line);
-    undo::rewrite(line);
-}
+/// A flag that no help shows, and that is true unless a value follows its `=`.
+fn hidden_switch(name: &'static str) -> Arg {
+    let switch = Arg::new(name).long(name).value_name("BOOL").hide(true);
 
-/// A boolean flag with Go's rules.
-fn switch(name: &'static str) -> Arg {
-    with_optional_value(name).value_name("BOOL").default_missing_value("true").value_parser(go_bool)
-}
-
-fn with_optional_value(name: &'static str) -> Arg {
-    // Clap would list it under the heading of the preceding flags.
-    Arg::new(name).long(name).num_args(0..=1).require_equals(true).help_heading(None)
+    switch.num_args(0..=1).require_equals(true).default_missing_value("true")
 }
 
 /// Changes the definition of a flag. Clap's `mut_arg` would move it to the end of the help.

@@ -1,5 +1,6 @@
 //! `rutter converge`: waits until everything that follows the catalog has applied it.
 
+use super::convention::WaitLimit;
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, escaped};
@@ -28,6 +29,9 @@ pub struct Converge {
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: output::Format,
+    /// Wait at most this long, as with -timeout
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true", hide_default_value = true)]
+    wait: WaitLimit,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -36,8 +40,9 @@ impl Converge {
     /// Waits, then prints the result.
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
+        let limit = self.wait.in_place_of_timeout().unwrap_or(self.timeout);
         // A limit of zero would be the agent's default.
-        let wait = self.timeout.max(Duration::from_millis(1));
+        let wait = limit.max(Duration::from_millis(1));
         let query = Query::new().blocking("index", self.index, wait);
         let request = client.get_typed::<Convergence>("/v1/rutter/converge", &query);
         let goal = "DNS and the sinks to apply the catalog; `rutter sinks` shows their state";

@@ -2,6 +2,7 @@
 
 use super::failure::{CommandFailure, Outcome};
 use super::output::{self, Format};
+use crate::convention::is_list;
 use clap::Args;
 use client::credentials::{Credentials, Store};
 use serde_json::{Value, json};
@@ -23,14 +24,14 @@ pub struct SavedCredentials {
     #[command(flatten)]
     action: Action,
     /// Output format of the list
-    #[arg(long, value_enum, default_value_t, conflicts_with = "Action")]
+    #[arg(long, value_enum, default_value_t)]
     format: Format,
     /// Id of a cluster, or its first characters; default: the current cluster
     cluster: Option<String>,
 }
 
 #[derive(Args)]
-#[group(multiple = false)]
+#[group(multiple = false, conflicts_with_all = ["format", "json"])]
 #[allow(clippy::struct_excessive_bools, reason = "each is a flag, and they exclude each other")]
 struct Action {
     /// Print the token, for the web UI or another program
@@ -82,6 +83,9 @@ impl SavedCredentials {
             return Err(format!("No credentials are saved in {}. `rutter init` and `rutter join INVITATION` save them.", file.display()).into());
         };
         let Some(prefix) = &self.cluster else { return Ok(current) };
+        if is_list(prefix) && !self.action.make_current && !self.action.forget {
+            return Ok(current);
+        }
 
         let matching: Vec<&Credentials> =
             all.iter().filter(|saved| saved.cluster().starts_with(prefix)).collect();

@@ -28,10 +28,10 @@ pub struct DevFlags {
     #[arg(long, value_name = "NAME")]
     node: Option<String>,
     /// Port for HTTP; 0 for any free port
-    #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
+    #[arg(long, value_name = "PORT")]
     http_port: Option<i64>,
     /// Port for DNS over UDP and TCP; 0 for any free port
-    #[arg(long, value_name = "PORT", allow_hyphen_values = true)]
+    #[arg(long, value_name = "PORT")]
     dns_port: Option<i64>,
     /// Log level: trace, debug, info, warn or err
     #[arg(long, value_name = "LEVEL", default_value = "warn")]

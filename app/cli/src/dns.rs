@@ -52,6 +52,9 @@ enum Command {
 struct Install {
     #[command(flatten)]
     options: Options,
+    /// Undo this command, as `uninstall` does
+    #[arg(long, conflicts_with_all = ["check", "skip_zone", "skip_docker", "docker_dns"])]
+    undo: bool,
     #[command(flatten)]
     client: ClientFlags,
 }
@@ -89,12 +92,17 @@ struct Uninstall {
 impl Dns {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::Install(command) => command.options.run(&command.client.client()?).await,
-            Command::Uninstall(command) => {
-                command.run().map_err(|error| format!("Error uninstalling DNS: {error:#}").into())
+        let uninstall = match self.command {
+            Command::Install(command) if command.undo => {
+                Uninstall { dry_run: command.options.dry_run }
             }
-        }
+            Command::Install(command) => {
+                return command.options.run(&command.client.client()?).await;
+            }
+            Command::Uninstall(command) => command,
+        };
+
+        uninstall.run().map_err(|error| format!("Error uninstalling DNS: {error:#}").into())
     }
 }
 

@@ -2,6 +2,7 @@
 
 pub mod wait;
 
+use super::convention::{WaitLimit, is_list};
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, Format, escaped};
@@ -37,6 +38,9 @@ pub struct Drain {
     /// The service or the instance's id, and the node; with -tag or -list, the service is enough
     #[arg(value_name = "SERVICE@NODE", required_unless_present = "list")]
     name: Option<String>,
+    /// The service of `drain list SERVICE`
+    #[arg(value_name = "SERVICE", hide = true)]
+    listed: Option<String>,
     /// Select the instances that have this tag, now or later
     #[arg(long, value_name = "TAG", value_parser = NonEmptyStringValueParser::new())]
     tag: Option<String>,
@@ -47,14 +51,14 @@ pub struct Drain {
     #[arg(long, conflicts_with_all = ["tag", "scope", "undo", "wait", "reason"])]
     list: bool,
     /// Output format of -list
-    #[arg(long, value_enum, default_value_t, requires = "list")]
+    #[arg(long, value_enum, default_value_t)]
     format: Format,
     /// Put the instances back into use
     #[arg(long, conflicts_with = "reason")]
     undo: bool,
     /// Wait until nothing uses the instances any more; with -undo, until they pass their checks and are served
-    #[arg(long)]
-    wait: bool,
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_value = "false", default_missing_value = "true", hide_default_value = true)]
+    wait: WaitLimit,
     /// Do not warn or pause before the last instance of a service; also drain a tag that no instance has yet
     #[arg(long)]
     force: bool,
@@ -76,7 +80,22 @@ struct Target {
 
 impl Drain {
     /// Changes the instances and waits if required.
-    pub async fn run(self) -> Outcome {
+    pub async fn run(mut self) -> Outcome {
+        if self.name_asks_for_list() {
+            self.list = true;
+            self.name = self.listed.take();
+        }
+        if let Some(extra) = &self.listed {
+            return Err(format!(
+                "unexpected argument {extra:?}; name one SERVICE@NODE. Nothing was changed."
+            )
+            .into());
+        }
+        if self.format == Format::Json && !self.list {
+            return Err("only -list prints JSON. Nothing was changed.".into());
+        }
+        self.timeout = self.wait.in_place_of_timeout().unwrap_or(self.timeout);
+
         let client = self.client.client()?;
         if self.list {
             return self.print_list(&client).await;
@@ -95,6 +114,11 @@ impl Drain {
             let goal = format!("{} to drain", self.name());
             wait.announcing(&goal, self.begin(&client, &target, &wait)).await
         }
+    }
+
+    /// With -tag or -undo, `list` is the name of a service.
+    fn name_asks_for_list(&self) -> bool {
+        is_list(self.name()) && !self.list && !self.undo && self.tag.is_none()
     }
 
     fn name(&self) -> &str {
@@ -141,7 +165,7 @@ impl Drain {
         }
 
         print_states(&instances);
-        if !self.wait {
+        if self.wait == WaitLimit::NoWait {
             return Ok(());
         }
 
@@ -166,7 +190,7 @@ impl Drain {
 
     async fn end(&self, client: &Client, target: &Target, wait: &Wait) -> Outcome {
         // The instances with a tag are on many nodes, so no single agent can run their checks.
-        let runs_checks = self.wait && self.tag.is_none();
+        let runs_checks = self.wait != WaitLimit::NoWait && self.tag.is_none();
         let mut deadline = Instant::now() + self.timeout;
 
         let mut instances = if runs_checks {
@@ -186,7 +210,7 @@ impl Drain {
                 "another drain still withholds some of them; `rutter drain -list {service}` shows it"
             )]);
         }
-        if !self.wait {
+        if self.wait == WaitLimit::NoWait {
             return Ok(());
         }
 

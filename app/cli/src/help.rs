@@ -1,17 +1,7 @@
-//! The top-level help: the first screen, and the topics `all` and `connection`. `layout` fits any help to the terminal.
+//! The top-level help: the first screen, and the topic `all`. Clap lays out the help of each command.
 
-mod layout;
-
-use crate::flags::ClientFlags;
-use crate::go_flags;
-use clap::{Args, Command};
+use clap::Command;
 use std::ffi::OsString;
-
-/// The width of help that does not go to a terminal.
-const DEFAULT_WIDTH: usize = 80;
-
-/// Longer lines are hard to read, however wide the terminal is.
-const MAX_TERMINAL_WIDTH: usize = 120;
 
 /// The everyday commands, on a screen of 80 columns and 24 rows.
 const FIRST_SCREEN: &str = "\
@@ -37,6 +27,7 @@ Everyday commands:
   snapshot  Save and restore backups
 
 `{name} help all` lists all commands. `{name} COMMAND -h` shows examples.
+Long flags take one dash or two.
 ";
 
 struct Group {
@@ -72,54 +63,14 @@ pub fn with_first_screen(root: Command) -> Command {
     root.help_template(FIRST_SCREEN)
 }
 
-/// The text of `help all` or `help connection`, if the arguments ask for one of them.
+/// The text of `help all`, if the arguments ask for it.
 pub fn topic(tree: &Command, arguments: &[OsString]) -> Option<String> {
-    let [_, help, topic] = arguments else { return None };
-    if help != "help" {
-        return None;
+    match arguments {
+        [_, help, topic] if help == "help" && topic == "all" => {
+            Some(grouped(tree.clone()).render_help().to_string())
+        }
+        _ => None,
     }
-
-    let name = tree.get_name();
-    let mut page = match topic.to_str()? {
-        "all" => grouped(tree.clone()),
-        "connection" => connection(name),
-        _ => return None,
-    };
-    Some(fitted(&page.render_help().to_string(), name))
-}
-
-/// Rewrites clap's help for people. `name` is the program's.
-pub fn fitted(rendered: &str, name: &str) -> String {
-    let shared = ClientFlags::augment_args(Command::new(""));
-    let page = layout::Page {
-        width: width(),
-        shared_flags: shared.get_arguments().filter_map(clap::Arg::get_long).collect(),
-        pointer: format!(
-            "`{name} help connection` lists -http-addr, -token and the flags for TLS."
-        ),
-    };
-
-    page.lay_out(&go_flags::one_dash(rendered))
-}
-
-fn width() -> usize {
-    if let Some(Ok(columns)) = crate::flags::variable("COLUMNS").map(|text| text.parse()) {
-        return columns;
-    }
-
-    match console::Term::stdout().size_checked() {
-        Some((_rows, columns)) => usize::from(columns).min(MAX_TERMINAL_WIDTH),
-        None => DEFAULT_WIDTH,
-    }
-}
-
-/// A page with the flags that the help of each command leaves out.
-fn connection(name: &str) -> Command {
-    ClientFlags::augment_args(Command::new(name.to_owned()))
-        .mut_args(|flag| flag.help_heading(None))
-        .about("Every command that asks an agent takes these flags. Each overrides its environment variable, whose name may also begin with RUTTER_.")
-        .override_usage(format!("{name} COMMAND [OPTIONS]"))
-        .disable_help_flag(true)
 }
 
 /// Lists all commands by task. Clap has only one list for all of them.

@@ -54,10 +54,10 @@ struct Common {
 )]
 pub struct History {
     /// Only changes after this
-    #[arg(long, value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    #[arg(long, value_name = "WHEN", value_parser = when)]
     since: Option<At>,
     /// Only changes until this
-    #[arg(long, value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    #[arg(long, value_name = "WHEN", value_parser = when)]
     until: Option<At>,
     /// Number of changes; the last entry of the log is completed
     #[arg(long, value_name = "N", default_value_t = 50)]
@@ -75,10 +75,10 @@ pub struct History {
 )]
 pub struct Diff {
     /// The earlier state
-    #[arg(long, alias = "from", value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    #[arg(long, value_name = "WHEN", value_parser = when)]
     since: At,
     /// The later state; default: now
-    #[arg(long, alias = "to", value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    #[arg(long, value_name = "WHEN", value_parser = when)]
     until: Option<At>,
     /// Exit with 2 if something differs
     #[arg(long)]
@@ -96,7 +96,7 @@ pub struct Diff {
 )]
 pub struct Blame {
     /// Use this state instead of the present one
-    #[arg(long, value_name = "WHEN", value_parser = when, allow_hyphen_values = true)]
+    #[arg(long, value_name = "WHEN", value_parser = when)]
     at: Option<At>,
     #[command(flatten)]
     common: Common,

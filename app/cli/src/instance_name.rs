@@ -81,7 +81,7 @@ pub async fn own_id(client: &Client, name: &str) -> Result<String, CommandFailur
 
 /// Whether a name is the word `list` or `ls`, and no service of that name has instances.
 pub async fn asks_for_list(client: &Client, name: &str) -> bool {
-    if !matches!(name, "list" | "ls") {
+    if !crate::convention::is_list(name) {
         return false;
     }
 

@@ -27,7 +27,7 @@ pub struct Join {
     #[arg(long)]
     wan: bool,
     /// Read the invitation from this file, or from standard input for -
-    #[arg(long, alias = "file", value_name = "FILE", conflicts_with = "addresses")]
+    #[arg(long, value_name = "FILE", conflicts_with = "addresses")]
     invitation_file: Option<PathBuf>,
     /// With an invitation: wait until its servers respond; by default for 10m
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "10m", value_parser = crate::status::duration)]

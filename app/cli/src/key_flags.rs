@@ -131,7 +131,7 @@ impl Args for KeyFlags {
                     .require_equals(true)
                     .default_missing_value("true")
                     .value_parser(super::go_bool),
-                Number => arg.allow_hyphen_values(true).value_parser(clap::value_parser!(i64)),
+                Number => arg.value_parser(clap::value_parser!(i64)),
                 Text => arg,
                 Strings => arg.action(ArgAction::Append),
             })

@@ -41,7 +41,7 @@ pub struct Keyring {
     #[arg(long)]
     list_primary: bool,
     /// Accepted from 0 to 5; without effect, because each member responds by TCP
-    #[arg(long, value_name = "NUMBER", default_value_t = 0, allow_negative_numbers = true)]
+    #[arg(long, value_name = "NUMBER", default_value_t = 0)]
     relay_factor: i64,
     /// With -list: leave out the section of the servers, WAN
     #[arg(long)]

@@ -1,8 +1,7 @@
 //! The command line: one file a command, one line each in [`Command`].
 //!
 //! Commands that query an agent print the same output as Consul's, because scripts parse it: results
-//! on stdout, warnings and errors on stderr. [`go_flags`] rewrites the arguments first, because Go
-//! parses flags differently from clap.
+//! on stdout, warnings and errors on stderr. [`go_flags`] and [`mod@line`] make clap parse flags as Go does.
 
 mod acl;
 mod agent;
@@ -213,6 +212,7 @@ enum Command {
     /// Check configuration files without starting an agent
     Validate(validate::ValidateFlags),
     /// Print the version
+    #[command(short_flag_alias = 'v', long_flag_alias = "version")]
     Version(version::Version),
     /// Watch for changes and run a program on each
     Watch(watch::Watch),
@@ -333,24 +333,20 @@ pub fn run(
     }
     let tree = tree(&invoked_as);
     if let Some(text) = help::topic(&tree, &arguments) {
-        output::print(&text);
+        output::print(text.trim_end());
         return ExitCode::SUCCESS;
     }
 
-    let name = tree.get_name().to_owned();
-    let translated = go_flags::translate(&tree, convention::expand_shortcut(arguments.clone()));
-    let mut line = Line::parse(&tree, &translated);
-    convention::rewrite(&mut line);
-
+    let line = Line::read(&tree, arguments);
     let is_known_command = !line.path.is_empty();
-    let slips = slips::find(&line, &arguments);
-    let hint = convention::hint(&line).or_else(|| slips::hint(&line, &arguments));
-    let rewritten = line.into_arguments();
+    let slips = slips::find(&line);
+    let hint = convention::hint(&line).or_else(|| slips::hint(&line));
+    let words = line.words;
 
-    let matches = match tree.try_get_matches_from(rewritten) {
+    let matches = match tree.try_get_matches_from(words) {
         Ok(matches) => matches,
         Err(error) => {
-            let code = end_unparsed(&error, &name, is_known_command);
+            let code = end_unparsed(&error, is_known_command);
             output::eprint(&hint.unwrap_or_default());
             return code;
         }
@@ -370,7 +366,7 @@ pub fn run(
             let outcome = command.run(&invoked_as, commit);
             end(if needs_advice { with_advice(outcome) } else { outcome })
         }
-        Err(error) => end_unparsed(&error, &name, is_known_command),
+        Err(error) => end_unparsed(&error, is_known_command),
     }
 }
 
@@ -450,14 +446,11 @@ fn end_internal(outcome: std::io::Result<()>) -> ExitCode {
     }
 }
 
-fn end_unparsed(error: &clap::Error, name: &str, is_known_command: bool) -> ExitCode {
+fn end_unparsed(error: &clap::Error, is_known_command: bool) -> ExitCode {
     let text = error.render().to_string();
     match error.kind() {
-        ErrorKind::DisplayHelp => output::print(&help::fitted(&text, name)),
-        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => {
-            output::eprint(&help::fitted(&text, name));
-        }
-        _ => output::eprint(go_flags::one_dash(&text).trim_end()),
+        ErrorKind::DisplayHelp => output::print(text.trim_end()),
+        _ => output::eprint(text.trim_end()),
     }
 
     match error.kind() {
@@ -498,7 +491,7 @@ mod tests {
     fn parse(typed: &str) -> Result<Command, clap::Error> {
         let tree = tree("rutter");
         let arguments = typed.split(' ').map(OsString::from).collect();
-        let matches = tree.clone().try_get_matches_from(go_flags::translate(&tree, arguments))?;
+        let matches = tree.clone().try_get_matches_from(Line::read(&tree, arguments).words)?;
         Arguments::from_arg_matches(&matches).map(|arguments| arguments.command)
     }
 

@@ -14,7 +14,7 @@ use std::{fs, io};
 /// Logs in with an auth method.
 #[derive(Args)]
 #[command(
-    after_help = "Examples:\n  $ rutter login -method=ci -bearer-token-file=job.jwt -token-sink-file=job.token"
+    after_help = "Examples:\n  $ rutter login -method=ci -bearer-token-file=job.jwt \\\n      -token-sink-file=job.token"
 )]
 pub struct Login {
     /// The name of the auth method

@@ -28,7 +28,7 @@ pub struct Maint {
     #[arg(long)]
     enable: bool,
     /// Disable maintenance mode
-    #[arg(long)]
+    #[arg(long, visible_alias = "undo")]
     disable: bool,
     /// Reason to show while maintenance mode is enabled
     #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]

@@ -23,23 +23,10 @@ impl ManualPages {
 }
 
 fn write(command: &clap::Command, directory: &Path) -> std::io::Result<()> {
-    let page = clap_mangen::Man::new(command.clone());
-    let mut text = Vec::new();
-    page.render(&mut text)?;
-    let text = String::from_utf8_lossy(&text).into_owned();
-    let text = if integration::each(|it| it.programs).any(|it| it.command == command.get_name()) {
-        text
-    } else {
-        one_dash(&text)
-    };
-    std::fs::write(directory.join(page.get_filename()), text)?;
+    clap_mangen::Man::new(command.clone()).generate_to(directory)?;
+
     let below = command.get_subcommands().filter(|below| !below.is_hide_set());
     below.filter(|below| below.get_name() != "help").try_for_each(|below| write(below, directory))
-}
-
-/// Flags as in the help; their `-` is `\-` in a page.
-fn one_dash(page: &str) -> String {
-    page.replace(r"\fB\-\-", r"\fB\-")
 }
 
 #[cfg(test)]
@@ -53,7 +40,7 @@ mod tests {
         assert!(pages.run(super::super::tree("rutter")).is_ok());
         let page = |name| std::fs::read_to_string(directory.path().join(name)).expect("a page");
         assert!(page("rutter.1").contains("rutter\\-agent(1)"), "{}", page("rutter.1"));
-        assert!(page("rutter-agent.1").contains(r"\fB\-data\-dir\fR"));
+        assert!(page("rutter-agent.1").contains(r"\fB\-\-data\-dir\fR"));
         assert!(page("rutter-catalog-services.1").contains("rutter catalog services"));
     }
 }

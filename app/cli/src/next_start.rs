@@ -4,7 +4,8 @@
 //! refuse what the running program accepts, and the restart would then end a working agent.
 
 use crate::agent::AgentFlags;
-use crate::{go_flags, local_agent};
+use crate::line::Line;
+use crate::local_agent;
 use anyhow::Context;
 use clap::FromArgMatches;
 use config::{Inputs, Loaded};
@@ -57,7 +58,7 @@ fn inputs_of(agent: Pid) -> Option<anyhow::Result<Inputs>> {
 
 fn parse(invoked_as: &str, arguments: Vec<OsString>) -> anyhow::Result<AgentFlags> {
     let tree = crate::tree(invoked_as);
-    let arguments = go_flags::translate(&tree, arguments);
+    let arguments = Line::read(&tree, arguments).words;
 
     let matches = tree.try_get_matches_from(arguments).context("the agent's flags")?;
     let matches = matches.subcommand_matches("agent").context("the process is no agent")?;

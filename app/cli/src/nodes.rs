@@ -19,7 +19,13 @@ pub enum Nodes {
     List(List),
     /// Give a machine services, policies or the keys of a group of load balancers
     #[command(after_help = "Examples:\n  $ rutter nodes grant a1 -service=db -policy=settings")]
-    Grant(ChangeRights),
+    Grant {
+        #[command(flatten)]
+        rights: ChangeRights,
+        /// Undo this command, as `revoke` does
+        #[arg(long, help_heading = None)]
+        undo: bool,
+    },
     /// Take such rights from a machine, and deregister its instances of those services
     #[command(after_help = "Examples:\n  $ rutter nodes revoke a1 -service=db")]
     Revoke(ChangeRights),
@@ -83,8 +89,10 @@ impl Nodes {
     pub async fn run(self) -> Outcome {
         match self {
             Nodes::List(list) => list.run().await,
-            Nodes::Grant(grant) => grant.run(Method::PUT, "granting").await,
-            Nodes::Revoke(revoke) => revoke.run(Method::DELETE, "revoking").await,
+            Nodes::Grant { rights, undo: false } => rights.run(Method::PUT, "granting").await,
+            Nodes::Grant { rights, undo: true } | Nodes::Revoke(rights) => {
+                rights.run(Method::DELETE, "revoking").await
+            }
             Nodes::Remove(remove) => remove.run().await,
         }
     }

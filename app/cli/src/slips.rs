@@ -6,6 +6,7 @@
 #[cfg(test)]
 mod tests;
 
+use crate::convention::is_list;
 use crate::dialect::Dialect;
 use crate::failure::Outcome;
 use crate::line::{Flag, Line};
@@ -96,13 +97,13 @@ pub struct Slips {
     harmless: Vec<String>,
 }
 
-/// Finds the slips in a line. `typed` is the line before its translation.
-pub fn find(line: &Line<'_>, typed: &[OsString]) -> Slips {
-    let mut found = Vec::from_iter(hint(line, typed));
-    found.extend(flag_taken_as_value(line, typed));
+/// Finds the slips in a line.
+pub fn find(line: &Line<'_>) -> Slips {
+    let mut found = Vec::from_iter(hint(line));
+    found.extend(flag_taken_as_value(line));
 
     // Whoever types `--` knows that data follows.
-    if !typed.iter().any(|word| word == "--") {
+    if !line.words.iter().any(|word| word == "--") {
         found.extend(flag_taken_as_data(line));
     }
 
@@ -133,18 +134,15 @@ pub fn report(slips: &Slips, dialect: Dialect) -> Outcome {
 }
 
 /// Explains `-wait 30s`, also for a line that clap refuses. The flag's value is optional, so the next word is an argument.
-pub fn hint(line: &Line<'_>, typed: &[OsString]) -> Option<String> {
+pub fn hint(line: &Line<'_>) -> Option<String> {
     line.definition("wait")?;
 
-    let flags = typed.split(|word| word == "--").next()?;
-    let position = flags.iter().position(|word| word == "-wait" || word == "--wait")?;
-    let next = flags.get(position + 1)?.to_str()?;
+    let flag = line.flags.iter().find(|flag| flag.name == "wait" && flag.value.is_none())?;
+    let next = line.words.get(flag.position + 1)?.to_str()?;
 
     // A bare number, such as a port or a weight, may well follow the flag.
     let is_duration = next.ends_with(char::is_alphabetic) && status::duration(next).is_ok();
-    // The program of `lock` may have a flag of this name.
-    let is_of_program = line.rest.windows(2).any(|pair| pair == &flags[position..=position + 1]);
-    if !is_duration || is_of_program {
+    if !is_duration {
         return None;
     }
 
@@ -164,9 +162,7 @@ fn guarded_flags_of_change(line: &Line<'_>) -> Option<&'static str> {
 
 /// Whether a flag has an empty value, which is usually a variable that was not set.
 fn is_empty(line: &Line<'_>, name: &str) -> bool {
-    let mut flags = line.words.iter().filter_map(Flag::parse);
-
-    flags.any(|flag| flag.name == name && flag.value == Some(""))
+    line.flags.iter().any(|flag| flag.name == name && flag.value.as_deref() == Some(""))
 }
 
 fn empty_flags(line: &Line<'_>, guarded: &str) -> Vec<String> {
@@ -198,27 +194,21 @@ fn empty_selectors_of_read(line: &Line<'_>) -> Vec<String> {
     }
 
     let lists_keys = line.flag("recurse").is_some() || line.flag("keys").is_some();
-    let reads_prefix = line.is("kv export") || (line.is("kv get") && lists_keys);
-    if reads_prefix && line.words.iter().any(|word| word.is_empty()) {
+    let reads_prefix =
+        line.is("kv export") || line.is("kv list") || (line.is("kv get") && lists_keys);
+    if reads_prefix && line.arguments.iter().any(|word| word.is_empty()) {
         warnings.push("the prefix is empty, so this selects all keys".to_owned());
     }
     warnings
 }
 
-/// The words that are no flags, on both sides of `--`.
-fn arguments<'l>(line: &'l Line<'_>) -> Vec<&'l OsString> {
-    let before = line.words.iter().filter(|word| Flag::parse(word).is_none());
-
-    before.chain(line.rest.iter().skip(1)).collect()
-}
-
 fn empty_argument(line: &Line<'_>) -> Option<String> {
-    let arguments = arguments(line);
+    let arguments = &line.arguments;
 
     let slip = match line.path.join(" ").as_str() {
         "kv delete" if line.is_on("recurse") && !line.is_on("all") => {
             // The command drops a leading slash, so `$UNSET/` is as empty as a missing prefix.
-            let selects_all = arguments.iter().all(|word| word.is_empty() || *word == "/");
+            let selects_all = arguments.iter().all(|word| word.is_empty() || word == "/");
             selects_all.then_some("an empty prefix selects all keys; to delete them, pass -all")
         }
         // The next arguments belong to the program.
@@ -259,8 +249,7 @@ fn mangled_program(line: &Line<'_>) -> Option<String> {
         return None;
     }
 
-    let arguments = arguments(line);
-    let mut words = arguments.get(2..)?.iter().filter_map(|word| word.to_str());
+    let mut words = line.arguments.get(2..)?.iter().filter_map(|word| word.to_str());
     let word = words.find(|word| word.contains(char::is_whitespace))?;
 
     Some(format!(
@@ -271,8 +260,8 @@ fn mangled_program(line: &Line<'_>) -> Option<String> {
 fn list_taken_as_name(line: &Line<'_>) -> Option<String> {
     let (_, advice) = TAKE_LIST_AS_NAME.iter().find(|(command, _)| line.is(command))?;
 
-    match arguments(line)[..] {
-        [word] if word == "list" || word == "ls" => {
+    match &line.arguments[..] {
+        [word] if word.to_str().is_some_and(is_list) => {
             Some(format!("{} is taken as a name; {advice}", word.display()))
         }
         _ => None,
@@ -281,9 +270,7 @@ fn list_taken_as_name(line: &Line<'_>) -> Option<String> {
 
 /// Whether the command has a flag with this name or alias.
 fn has_flag(line: &Line<'_>, name: &str) -> bool {
-    let mut aliases = line.command.get_arguments().filter_map(clap::Arg::get_all_aliases).flatten();
-
-    matches!(name, "h" | "help") || line.definition(name).is_some() || aliases.any(|it| it == name)
+    matches!(name, "h" | "help") || line.definition(name).is_some()
 }
 
 /// Whether a word, as it was typed, is one of the command's flags.
@@ -295,19 +282,15 @@ fn is_own_flag(line: &Line<'_>, word: &str) -> bool {
 }
 
 /// Finds `-reason $UNSET -service=web`, in which the first flag swallows the second.
-fn flag_taken_as_value(line: &Line<'_>, typed: &[OsString]) -> Option<String> {
-    line.words.iter().filter_map(Flag::parse).find_map(|Flag { name, value }| {
-        let value = value.filter(|value| is_own_flag(line, value))?;
+fn flag_taken_as_value(line: &Line<'_>) -> Option<String> {
+    let mut separate = line.flags.iter().filter(|flag| flag.is_value_separate);
 
-        let is_flag =
-            |word: &OsString| word.to_str().is_some_and(|it| it.trim_start_matches('-') == name);
-        let is_separate = typed.windows(2).any(|pair| is_flag(&pair[0]) && pair[1] == value);
+    separate.find_map(|Flag { name, value, .. }| {
+        let value = value.as_deref().filter(|value| is_own_flag(line, value))?;
 
-        is_separate.then(|| {
-            format!(
-                "{value} is taken as the value of -{name}; if you mean that, write -{name}={value}"
-            )
-        })
+        Some(format!(
+            "{value} is taken as the value of -{name}; if you mean that, write -{name}={value}"
+        ))
     })
 }
 
@@ -320,14 +303,13 @@ fn flag_taken_as_data(line: &Line<'_>) -> Option<String> {
     }
 
     // Clap refuses an unknown flag only if no argument may begin with a dash.
-    let mut flags = line.words.iter().filter_map(Flag::parse);
-    if let Some(Flag { name, .. }) = flags.find(|flag| !has_flag(line, flag.name)) {
+    if let Some(Flag { name, .. }) = line.flags.iter().find(|flag| !has_flag(line, &flag.name)) {
         return Some(format!(
             "the unknown flag -{name} is taken as an argument; if you mean that, put -- before it"
         ));
     }
 
-    let mut words = line.rest.iter().filter_map(|word| word.to_str());
+    let mut words = line.arguments.iter().filter_map(|word| word.to_str());
     let word = words.find(|word| is_own_flag(line, word))?;
     Some(format!(
         "{word} is taken as a value, because it follows an argument; put flags first, or -- before the arguments"

@@ -34,7 +34,7 @@ pub struct Weight {
     #[arg(long, value_name = "TAG")]
     tag: Option<String>,
     /// Remove the weight that was set with the same flags
-    #[arg(long, requires = "service", conflicts_with = "weight")]
+    #[arg(long, visible_alias = "undo", requires = "service", conflicts_with = "weight")]
     reset: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t)]

@@ -57,7 +57,7 @@ pub struct Why {
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
     /// Explain the state at this index, duration such as 10m, or time such as 14:05
-    #[arg(long, value_name = "WHEN", value_parser = super::history::when, allow_hyphen_values = true)]
+    #[arg(long, value_name = "WHEN", value_parser = super::history::when)]
     at: Option<rutter_http::At>,
     /// Wait for the first check results before explaining, by default for 1m; exits with 2 on a timeout
     #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "1m", value_parser = status::duration, conflicts_with = "at")]

@@ -81,7 +81,7 @@ enum Action {
 #[derive(Args)]
 #[command(
     after_help = "Examples:\n  $ eval \"$(rutter access-key create shop.internal shop.example)\"\n  \
-                  $ rutter access-key create -read-only -format=env shop.internal > discovery.env"
+                  $ rutter access-key create -read-only -format=env shop.internal \\\n      > discovery.env"
 )]
 struct Create {
     /// Names of the namespaces, which need not exist yet

@@ -17,40 +17,40 @@ use std::sync::Arc;
 
 const HEADING: &str = "Connection";
 
-/// The agent's address and the credentials to use.
+/// The agent's address and the credentials to use. Nearly all commands have these flags, so only `--help` lists them.
 #[derive(Args, Debug, Clone, Default)]
 #[command(next_help_heading = HEADING)]
 pub struct ClientFlags {
     /// Address of the agent: HOST:PORT, http://…, https://… or unix:///PATH (CONSUL_HTTP_ADDR;
     /// default 127.0.0.1:8500)
-    #[arg(long, value_name = "ADDRESS")]
+    #[arg(long, value_name = "ADDRESS", hide_short_help = true)]
     http_addr: Option<String>,
     /// Token to authenticate with (CONSUL_HTTP_TOKEN)
-    #[arg(long, value_name = "SECRET")]
+    #[arg(long, value_name = "SECRET", hide_short_help = true)]
     token: Option<String>,
     /// File that contains the token (CONSUL_HTTP_TOKEN_FILE)
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", hide_short_help = true)]
     token_file: Option<PathBuf>,
     /// File of CA certificates to verify the agent's certificate with (CONSUL_CACERT)
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", hide_short_help = true)]
     ca_file: Option<PathBuf>,
     /// Directory of CA certificate files (CONSUL_CAPATH)
-    #[arg(long, value_name = "DIR")]
+    #[arg(long, value_name = "DIR", hide_short_help = true)]
     ca_path: Option<PathBuf>,
     /// File with the client certificate (CONSUL_CLIENT_CERT)
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", hide_short_help = true)]
     client_cert: Option<PathBuf>,
     /// File with the client certificate's key (CONSUL_CLIENT_KEY)
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, value_name = "FILE", hide_short_help = true)]
     client_key: Option<PathBuf>,
     /// Server name to verify in the agent's certificate (CONSUL_TLS_SERVER_NAME)
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
     tls_server_name: Option<String>,
     /// Namespace to send with requests; only the default one exists (CONSUL_NAMESPACE)
-    #[arg(long, value_name = "NAME", alias = "ns")]
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
     namespace: Option<String>,
     /// Partition to send with requests; only the default one exists (CONSUL_PARTITION)
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", hide_short_help = true)]
     partition: Option<String>,
 }
 

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 pub enum Command {
     /// Create an auth method
     #[command(
-        after_help = "Examples:\n  $ rutter acl auth-method create -name=ci -type=jwt -max-token-ttl=1h -config=@ci.json"
+        after_help = "Examples:\n  $ rutter acl auth-method create -name=ci -type=jwt \\\n      -max-token-ttl=1h -config=@ci.json"
     )]
     Create {
         /// The type: jwt

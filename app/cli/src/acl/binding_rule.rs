@@ -11,9 +11,8 @@ use serde_json::{Value, json};
 pub enum Command {
     /// Create a binding rule
     #[command(
-        after_help = "Examples:\n  $ rutter acl binding-rule create -method=ci -bind-type=service -bind-name='${value.job}'\n  \
-                            $ rutter acl binding-rule create -method=ci -bind-type=role -bind-name=release \
-                            -selector='value.branch == main'"
+        after_help = "Examples:\n  $ rutter acl binding-rule create -method=ci -bind-type=service \\\n      -bind-name='${value.job}'\n  \
+                            $ rutter acl binding-rule create -method=ci -bind-type=role \\\n      -bind-name=release -selector='value.branch == main'"
     )]
     Create {
         /// The name of the rule's auth method

@@ -50,7 +50,7 @@ impl Command {
 
 #[derive(Args)]
 #[command(
-    after_help = "Examples:\n  $ rutter acl role create -name=release -policy-name=deploy -service-identity=web"
+    after_help = "Examples:\n  $ rutter acl role create -name=release -policy-name=deploy \\\n      -service-identity=web"
 )]
 pub struct Create {
     /// The role's name

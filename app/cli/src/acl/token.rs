@@ -56,7 +56,7 @@ const MISSING_FOR_UPDATE: &str =
 #[derive(Args)]
 pub struct NewTokenOutput {
     /// Print only the token's secret, for a variable or a token file
-    #[arg(long, conflicts_with_all = ["format", "meta"])]
+    #[arg(long, conflicts_with_all = ["format", "json", "meta"])]
     secret_only: bool,
     #[command(flatten)]
     printing: Printing,

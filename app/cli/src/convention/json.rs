@@ -1,12 +1,15 @@
 //! `-json`, which is short for `-format=json`.
 
-use super::{change_flag, switch};
-use crate::line::Line;
+use super::{change_flag, hidden_switch};
+use crate::flags::go_bool;
 use crate::line::find_flag;
 use clap::{Arg, Command};
 
 /// The commands that print nothing but JSON. They accept both flags, so that nobody has to remember which they are.
 const ALWAYS_JSON: &[&str] = &["config read", "connect ca get-config", "kv export", "watch"];
+
+/// Go's spellings of true. Clap compares a value as it was typed.
+const TRUE: [&str; 6] = ["1", "t", "T", "true", "True", "TRUE"];
 
 pub(super) fn extend(path: &str, mut command: Command) -> Command {
     if ALWAYS_JSON.contains(&path) {
@@ -19,20 +22,15 @@ pub(super) fn extend(path: &str, mut command: Command) -> Command {
 
     let command = change_flag(command, "format", |format| {
         let help = format.get_help().map(ToString::to_string).unwrap_or_default();
-        format.help(format!("{help}; -json is short for -format=json"))
+        format
+            .help(format!("{help}; -json is short for -format=json"))
+            .default_value_ifs(TRUE.map(|value| ("json", value, "json")))
     });
-    command.arg(switch("json").hide(true))
+    command.arg(hidden_switch("json").value_parser(go_bool).overrides_with("format"))
 }
 
 fn offers_json(format: &Arg) -> bool {
     let mut values = format.get_value_parser().possible_values().into_iter().flatten();
 
     values.any(|value| value.get_name() == "json")
-}
-
-pub(super) fn rewrite(line: &mut Line<'_>) {
-    if line.definition("json").is_some() && line.is_on("json") {
-        line.remove("json");
-        line.set("format", Some("json"));
-    }
 }

@@ -1,53 +1,79 @@
-//! What each shared spelling becomes. The black-box test `cli_convention` checks that all commands have them.
+//! What each shared spelling means. The black-box test `cli_convention` checks that all commands have them.
 
 use super::*;
-use crate::{go_flags, tree};
-use std::ffi::{OsStr, OsString};
+use crate::line::Line;
+use crate::output::Format;
+use crate::tree;
+use clap::ArgMatches;
+use std::ffi::OsString;
+use std::time::Duration;
 
-fn rewritten<'t>(tree: &'t Command, typed: &str) -> Line<'t> {
-    let words = format!("rutter {typed}").split(' ').map(OsString::from).collect();
-    let mut line = Line::parse(tree, &go_flags::translate(tree, expand_shortcut(words)));
+fn read<'t>(tree: &'t Command, typed: &str) -> Line<'t> {
+    Line::read(tree, format!("rutter {typed}").split(' ').map(OsString::from).collect())
+}
 
-    rewrite(&mut line);
-    line
+/// The flags of the innermost command.
+fn parse(typed: &str) -> Result<ArgMatches, clap::Error> {
+    let tree = tree("rutter");
+    let words = read(&tree, typed).words;
+
+    let mut matches = tree.try_get_matches_from(words)?;
+    while let Some((_, below)) = matches.remove_subcommand() {
+        matches = below;
+    }
+    Ok(matches)
 }
 
 #[test]
-fn a_shared_spelling_becomes_the_commands_own() {
-    let tree = tree("rutter");
-
+fn json_is_short_for_its_format() {
     for (typed, expected) in [
-        ("drain web@n1 -wait=5m", "drain web@n1 --wait --timeout=5m"),
-        ("drain web@n1 -wait=0 -timeout=5m", "drain web@n1 --wait=0 --timeout=5m"),
-        ("status -wait -timeout 5m", "status --wait=5m"),
-        ("status -wait=true", "status --wait"),
-        ("status -wait=false -timeout=5m", "status"),
-        ("status -wait=0", "status --wait=0"),
-        ("route set a web -wait -timeout=5m", "route set a web --timeout=5m --wait"),
-        ("converge -wait", "converge"),
-        ("lock -wait=5s job x -wait", "lock --timeout=5s -- job x -wait"),
-        ("lock -wait=0s job x", "lock --timeout=1ms -- job x"),
-        ("weight web -undo", "weight web --undo"),
-        ("route allow a web -undo", "route disallow a web"),
-        ("route allow a web -undo=false", "route allow a web --undo=false"),
-        ("services min-healthy -undo web", "services min-healthy web 0"),
-        ("members --json", "members --format=json"),
-        ("kv export -json", "kv export --format=json"),
-        ("kv set a -json", "kv put -- a -json"),
-        ("ls -json", "services list --format=json"),
-        ("kv ls app/", "kv get --recurse --keys app/"),
-        ("kv rm a", "kv delete a"),
-        ("drain list web", "drain --list web"),
-        ("drain list -tag=blue", "drain list --tag=blue"),
-        ("backup a.snap", "snapshot save a.snap"),
-        ("logs", "monitor"),
+        ("members", Format::Pretty),
+        ("members --json", Format::Json),
+        ("members list -json=1", Format::Json),
+        ("members -json=false", Format::Pretty),
+        ("members -format=pretty -json", Format::Json),
+        ("members -json -format=pretty", Format::Pretty),
+        ("kv ls -json app/", Format::Json),
     ] {
-        let arguments = rewritten(&tree, typed).into_arguments();
-        assert_eq!(arguments[1..].join(OsStr::new(" ")), expected, "{typed}");
-
-        let parsed = tree.clone().try_get_matches_from(arguments);
-        assert!(parsed.is_ok(), "{typed}: {parsed:?}");
+        assert_eq!(parse(typed).expect(typed).get_one("format"), Some(&expected), "{typed}");
     }
+
+    for typed in ["status -ready -json", "credentials -json -token", "acl bootstrap -json=maybe"] {
+        assert!(parse(typed).is_err(), "{typed}");
+    }
+}
+
+#[test]
+fn wait_takes_a_boolean_or_a_time_limit() {
+    for (typed, milliseconds) in [
+        ("drain web@n1 -wait=5m", Some(300_000)),
+        ("drain web@n1 -wait -timeout=5m", None),
+        ("converge", None),
+        ("converge -wait=false", Some(1)),
+        ("lock job x -wait=5s", None),
+        ("lock job -wait=5s x", Some(5000)),
+        ("lock -wait=0s job x", Some(1)),
+    ] {
+        let wait: WaitLimit = *parse(typed).expect(typed).get_one("wait").expect(typed);
+
+        assert_eq!(wait.in_place_of_timeout(), milliseconds.map(Duration::from_millis), "{typed}");
+    }
+}
+
+#[test]
+fn list_and_undo_set_the_commands_own_flag() {
+    for (typed, flag) in [
+        ("keyring ls", "list"),
+        ("maint -undo", "disable"),
+        ("route acme -undo", "remove"),
+        ("route domains a -undo", "reset"),
+        ("services port web -undo", "release"),
+        ("weight web -undo", "reset"),
+    ] {
+        assert!(parse(typed).expect(typed).get_flag(flag), "{typed}");
+    }
+
+    assert!(!parse("keyring -install=x").expect("is valid").get_flag("list"));
 }
 
 #[test]
@@ -56,10 +82,11 @@ fn a_wrong_guess_gets_the_right_command() {
 
     for (typed, expected) in [
         ("restore a.snap", Some("Did you mean `rutter snapshot restore`?")),
+        ("logs", Some("Did you mean `rutter monitor`?")),
         ("undrain web@n1", Some("Did you mean `rutter drain -undo`?")),
         ("route set a web -undo", Some("Did you mean `rutter route remove ROUTE`?")),
         ("nonsense", None),
     ] {
-        assert_eq!(hint(&rewritten(&tree, typed)).as_deref(), expected, "{typed}");
+        assert_eq!(hint(&read(&tree, typed)).as_deref(), expected, "{typed}");
     }
 }

@@ -70,6 +70,11 @@ impl Get {
         Ok(())
     }
 
+    /// Prints the names of all keys with the prefix.
+    pub async fn list(self) -> Outcome {
+        Get { recurse: true, keys: true, ..self }.run().await
+    }
+
     /// Prints the rows as the agent returns them, so with their values in Base64.
     async fn print_json(&self, client: &Client, key: &str) -> Outcome {
         let query = self.connection.query().with_flag("recurse", self.recurse);

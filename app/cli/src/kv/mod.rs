@@ -37,6 +37,9 @@ enum Command {
     Get(get::Get),
     /// Import the output of `kv export`
     Import(import::Import),
+    /// List all keys with a prefix, as `get -recurse -keys` does
+    #[command(hide = true)]
+    List(get::Get),
     /// Write a key
     Put(put::Put),
 }
@@ -49,6 +52,7 @@ impl Kv {
             Command::Export(command) => command.run(dialect).await,
             Command::Get(command) => command.run().await,
             Command::Import(command) => command.run().await,
+            Command::List(command) => command.list().await,
             Command::Put(command) => command.run(dialect).await,
         }
     }

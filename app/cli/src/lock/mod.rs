@@ -12,6 +12,7 @@ mod semaphore;
 mod session;
 
 use super::child::{self, ChildError, Forwarded, ProcessTree};
+use super::convention::WaitLimit;
 use super::dialect::Dialect;
 use super::failure::{CommandFailure, Outcome};
 use super::flags::ConnectionFlags;
@@ -87,11 +88,16 @@ pub struct Lock {
     /// Print each step
     #[arg(long)]
     verbose: bool,
+    /// Wait at most this long, as with -timeout
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_value = "true", default_missing_value = "true", hide_default_value = true)]
+    wait: WaitLimit,
     #[command(flatten)]
     connection: ConnectionFlags,
-    /// Key prefix of the lock, and the program with its arguments
-    #[arg(value_names = ["PREFIX", "PROGRAM"], num_args = 0.., allow_hyphen_values = true)]
-    arguments: Vec<String>,
+    /// Key prefix of the lock
+    prefix: Option<String>,
+    /// The program with its arguments
+    #[arg(value_name = "PROGRAM", trailing_var_arg = true)]
+    program: Vec<String>,
 }
 
 fn duration(text: &str) -> Result<i64, String> {
@@ -111,15 +117,7 @@ impl Lock {
             return Err("Lock holder limit must be positive".into());
         }
 
-        // Clap passes an unknown flag on as the first argument, together with the `--` that ends the flags.
-        let mut arguments = self.arguments.clone();
-        if arguments.get(1).is_some_and(|argument| argument == "--") {
-            if arguments[0].starts_with('-') {
-                return Err(format!("Unknown flag {}; nothing was run", arguments[0]).into());
-            }
-            arguments.remove(1);
-        }
-        let Some((prefix, program @ [name, ..])) = arguments.split_first() else {
+        let (Some(prefix), program @ [name, ..]) = (&self.prefix, &self.program[..]) else {
             return Err("Key prefix and child command must be specified".into());
         };
         if name.starts_with('-') {
@@ -189,8 +187,9 @@ impl Lock {
             AnyLock::Semaphore(Semaphore::new(session, prefix, limit))
         };
         self.verbose("Attempting lock acquisition");
-        let deadline = u64::try_from(self.timeout).ok().filter(|nanos| *nanos > 0);
-        let deadline = deadline.map(|nanos| Instant::now() + Duration::from_nanos(nanos));
+        let timeout_flag = u64::try_from(self.timeout).ok().filter(|nanos| *nanos > 0);
+        let limit = self.wait.in_place_of_timeout().or(timeout_flag.map(Duration::from_nanos));
+        let deadline = limit.map(|limit| Instant::now() + limit);
 
         let wait = crate::progress::Wait::default();
         let goal = format!("the lock at {prefix}");

@@ -62,7 +62,7 @@ pub struct RemovePeer {
 /// Makes another server the leader.
 #[derive(Args)]
 #[command(
-    after_help = "Examples:\n  $ rutter operator raft transfer-leader\n  $ rutter operator raft transfer-leader -id=adf4238a-882b-9ddc-4a9d-5b6758e4159e"
+    after_help = "Examples:\n  $ rutter operator raft transfer-leader\n  $ rutter operator raft transfer-leader \\\n      -id=adf4238a-882b-9ddc-4a9d-5b6758e4159e"
 )]
 pub struct TransferLeader {
     /// ID of the new leader; default: the server that has caught up best

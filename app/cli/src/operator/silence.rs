@@ -1,5 +1,6 @@
 //! `rutter operator silence`.
 
+use crate::convention::is_list;
 use crate::failure::Outcome;
 use crate::flags::ClientFlags;
 use crate::output::escaped;
@@ -49,7 +50,9 @@ impl Silence {
     /// Adds or removes the silence, and prints the result.
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
-        let Some(kind) = &self.kind else { return list(&client, self.format).await };
+        let Some(kind) = self.kind.as_ref().filter(|kind| !is_list(kind)) else {
+            return list(&client, self.format).await;
+        };
 
         let method = if self.undo { Method::DELETE } else { Method::PUT };
         let path = client::path("/v1/rutter/silences/", kind);

@@ -17,13 +17,13 @@ const PATH: &str = "/v1/rutter/route-acme";
                   certificate that renews itself. If the account exists, what you omit keeps its value. Without flags, \
                   this shows the account.",
     after_help = "Examples:\n  $ rutter route acme -email=ops@shop.example -agree-tos\n  \
-                  $ rutter route acme -directory=https://ca.internal/acme/directory -directory-ca=root.pem -agree-tos"
+                  $ rutter route acme -directory=https://ca.internal/acme/directory \\\n      -directory-ca=root.pem -agree-tos"
 )]
 pub struct Acme {
     #[command(flatten)]
     settings: Settings,
     /// Forget the account; the certificates stay in use, and are not renewed
-    #[arg(long, conflicts_with = "Settings")]
+    #[arg(long, visible_alias = "undo", conflicts_with = "Settings")]
     remove: bool,
     #[command(flatten)]
     common: Common,

@@ -34,7 +34,7 @@ pub struct Certificate {
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
     /// Remove the certificate of this host or wildcard, for all its names
-    #[arg(long, value_name = "HOST", conflicts_with = "cert")]
+    #[arg(long, visible_alias = "undo", value_name = "HOST", conflicts_with = "cert")]
     remove: Option<String>,
     #[command(flatten)]
     wait: WaitFlag,

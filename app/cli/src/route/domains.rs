@@ -22,6 +22,9 @@ pub struct Allow {
     /// Services to allow besides the earlier ones; without any, the domain is only reserved
     #[arg(value_name = "SERVICE")]
     services: Vec<String>,
+    /// Undo this command, as `disallow` does
+    #[arg(long)]
+    undo: bool,
     #[command(flatten)]
     common: Common,
 }
@@ -49,7 +52,7 @@ pub struct Domains {
     /// List only this domain
     domain: Option<String>,
     /// Stop reserving the domain
-    #[arg(long, requires = "domain")]
+    #[arg(long, visible_alias = "undo", requires = "domain")]
     reset: bool,
     #[command(flatten)]
     common: Common,
@@ -57,7 +60,13 @@ pub struct Domains {
 
 impl Allow {
     pub(super) async fn run(self) -> Outcome {
-        request(&self.common, Method::PUT, &self.domain, &self.services).await
+        // A request without services would open the domain to all of them.
+        if self.undo && self.services.is_empty() {
+            return Err("-undo needs the services to disallow; to stop reserving the domain, use `rutter route domains DOMAIN -reset`. Nothing was changed.".into());
+        }
+
+        let method = if self.undo { Method::DELETE } else { Method::PUT };
+        request(&self.common, method, &self.domain, &self.services).await
     }
 }
 

@@ -22,6 +22,9 @@ pub struct MinHealthy {
     name: String,
     /// Number of healthy instances that it needs; 0 withdraws the minimum
     count: Option<u32>,
+    /// Undo this command, as the value 0 does
+    #[arg(long, conflicts_with = "count")]
+    undo: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -43,7 +46,8 @@ impl MinHealthy {
         let client = self.client.client()?;
         let path = path("/v1/rutter/min-healthy/", &self.name);
 
-        if let Some(count) = self.count {
+        let count = if self.undo { Some(0) } else { self.count };
+        if let Some(count) = count {
             let query = Query::new().with("count", count);
             client.put(&path, &query, "").await.map_err(status::reason)?;
         }

@@ -85,7 +85,7 @@ pub struct Port {
     #[arg(long, value_name = "PROTOCOL", requires = "name", conflicts_with = "release")]
     protocol: Option<PortProtocol>,
     /// Give the port up
-    #[arg(long, requires = "name", conflicts_with = "port")]
+    #[arg(long, visible_alias = "undo", requires = "name", conflicts_with = "port")]
     release: bool,
     /// Output format
     #[arg(long, value_enum, default_value_t)]

@@ -2,14 +2,12 @@
 
 use super::*;
 use crate::line::find_flag;
-use crate::{convention, go_flags, tree};
+use crate::tree;
 
 fn slips_in(tree: &clap::Command, typed: &str) -> Slips {
     let words = Vec::from_iter(format!("rutter {typed}").split(' ').map(OsString::from));
-    let mut line = Line::parse(tree, &go_flags::translate(tree, words.clone()));
-    convention::rewrite(&mut line);
 
-    find(&line, &words)
+    find(&Line::read(tree, words))
 }
 
 #[test]
@@ -47,7 +45,7 @@ fn a_slip_in_a_change_is_an_error_except_under_the_name_consul() {
         ("kv import -prefix= @keys.json", "-prefix is empty"),
         ("kv delete -recurse", "pass -all"),
         ("kv delete -recurse ", "pass -all"),
-        ("kv rm -recurse -- ", "pass -all"),
+        ("kv delete -recurse -- ", "pass -all"),
         ("kv delete / -recurse", "pass -all"),
     ] {
         let slips = slips_in(&tree, typed);
@@ -68,6 +66,7 @@ fn a_slip_in_a_read_gets_a_warning() {
         ("route list -service=", "-service is empty"),
         ("why -wait 2s web", "write -wait=2s"),
         ("kv export ", "all keys"),
+        ("kv ls ", "all keys"),
     ] {
         let Slips { harmful, harmless } = slips_in(&tree, typed);
 
@@ -92,7 +91,7 @@ fn what_is_written_on_purpose_is_no_slip() {
         "kv put offset -1",
         "kv put options -Xmx1g",
         "kv put mode -",
-        "kv put -ns=default -token= mode live",
+        "kv put -namespace=default -token= mode live",
         "kv get -http-addr= mode",
         "kv delete -all",
         "kv delete -recurse app/",

@@ -180,6 +180,7 @@ fn an_unknown_command_exits_with_127_and_help_with_0() -> Result<()> {
     }
     let help = cli.output(&["kv", "get", "-h"])?;
     ensure!(help.contains("Examples:\n  $ rutter kv get "), "{help}");
+    ensure!(!help.contains("--http-addr"), "the short help has the rare flags: {help}");
     Ok(())
 }
 
@@ -213,6 +214,9 @@ fn completion_prints_a_script_for_the_shell() -> Result<()> {
     for shell in ["bash", "zsh", "fish"] {
         let script = cli.output(&["completion", shell])?;
         ensure!(script.contains("force-leave") && script.contains("modify-index"), "{shell}");
+
+        let with_one_dash = [" -recurse ", "'-recurse=", " -o recurse "];
+        ensure!(with_one_dash.iter().any(|flag| script.contains(flag)), "{shell}");
     }
     let home = tempfile::tempdir()?;
     let at_home = cli.env("HOME", &home.path().display().to_string());

@@ -30,22 +30,22 @@ struct Rule {
 const RULES: &[Rule] = &[
     Rule { applies: Help::reports, spellings: &["-format=json --json"] },
     Rule {
-        applies: |help| help.has("-wait") || help.has("-timeout"),
-        spellings: &["-wait", "-wait=5s", "-wait=true", "-wait -timeout=5s"],
+        applies: |help| help.has("--wait") || help.has("--timeout"),
+        spellings: &["-wait", "-wait=5s"],
     },
     Rule {
         applies: |help| {
             // `flapping -release` and `kv put -release` take back nothing that the command has done.
             let releases_port = help.words == ["services", "port"];
-            help.has("-reset")
-                || help.has("-disable")
-                || help.text.contains("\n  -remove ")
+            help.has("--reset")
+                || help.has("--disable")
+                || help.text.contains(" --remove[")
                 || releases_port
         },
         spellings: &["-undo"],
     },
     Rule {
-        applies: |help| help.has("-list") || help.subcommands().contains(&"list"),
+        applies: |help| help.has("--list") || help.subcommands().contains(&"list"),
         spellings: &["list", "ls"],
     },
 ];
@@ -58,7 +58,9 @@ impl Help {
     }
 
     fn has(&self, flag: &str) -> bool {
-        Help::entries(&self.text).any(|entry| entry == flag)
+        // A flag without a short name is indented by the room for one.
+        let mut lines = self.text.lines().filter_map(|line| line.strip_prefix("      "));
+        lines.any(|line| line.split([' ', '[']).next() == Some(flag))
     }
 
     fn subcommands(&self) -> Vec<&str> {
@@ -69,7 +71,7 @@ impl Help {
     }
 
     fn reports(&self) -> bool {
-        let is_group = self.text.contains(&format!("{} COMMAND\n", self.words.join(" ")));
+        let is_group = self.text.contains(&format!("{} <COMMAND>\n", self.words.join(" ")));
         let is_action =
             ACTIONS.split(' ').any(|verb| self.words.last().is_some_and(|it| it == verb));
 
@@ -89,15 +91,18 @@ impl Help {
             }
         }
 
-        if self.has("-id") && self.has("-node") && !self.text.contains("ID@NODE") {
+        if self.has("--id") && self.has("--node") && !self.text.contains("ID@NODE") {
             faults.push("takes no ID@NODE".to_owned());
         }
-        for line in self.text.lines() {
-            let has_notation =
-                ["[=<", "[possible values", "[default"].iter().any(|it| line.contains(it));
-            if has_notation || line.chars().count() > 80 || line.starts_with("  -http-addr") {
-                faults.push(format!("has the help line {line:?}"));
+
+        // Clap wraps a long example without a backslash, so that it cannot be pasted.
+        let examples = self.text.lines().skip_while(|line| *line != "Examples:").skip(1);
+        let mut is_continued = false;
+        for line in examples.take_while(|line| !line.is_empty()) {
+            if !is_continued && !line.starts_with("  $ ") {
+                faults.push(format!("has an example that is wider than 80 columns: {line:?}"));
             }
+            is_continued = line.ends_with('\\');
         }
         Ok(faults)
     }
@@ -187,6 +192,30 @@ fn list_names_a_service_only_if_there_is_one() -> Result<()> {
 }
 
 #[test]
+fn list_and_undo_reach_the_agent_as_the_commands_own_request() -> Result<()> {
+    let (server, cli) = dev_agent()?;
+    let output = |line: &str| cli.output(&Vec::from_iter(line.split(' ')));
+
+    output("services register -name=web -address=10.0.0.1 -port=1")?;
+    output("drain -force web -tag=blue")?;
+    contains(&output("drain list web -json")?, &["blue"])?;
+    ensure!(!output("drain ls db -json")?.contains("blue"));
+    for listing in ["flapping", "maint", "members", "operator silence", "sinks", "sources"] {
+        ensure!(output(&format!("{listing} list"))? == output(listing)?, "{listing}");
+    }
+
+    output("services min-healthy web 3")?;
+    ensure!(output("services min-healthy web -undo")? == "0\n");
+
+    output("route allow shop.example web api")?;
+    ensure!(cli.run(&["route", "allow", "shop.example", "-undo"])?.code == 1);
+    let rules = output("route allow shop.example api -undo")?;
+    ensure!(rules.contains("web") && !rules.contains("api"), "{rules}");
+
+    server.stop()
+}
+
+#[test]
 fn a_flag_that_a_file_overrides_gets_a_warning() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let directory = tempfile::tempdir()?;
@@ -208,7 +237,7 @@ fn a_variable_may_have_our_name_but_consuls_comes_first() -> Result<()> {
 
     Cli::new()
         .env("RUTTER_HTTP_ADDR", &server.http.to_string())
-        .output(&["kv", "set", "a", "1"])?;
+        .output(&["kv", "put", "a", "1"])?;
     cli.env("RUTTER_HTTP_ADDR", &closed.addr.to_string()).prints(&["kv", "list"], "a\n")?;
 
     server.stop()

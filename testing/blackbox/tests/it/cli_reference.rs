@@ -1,6 +1,7 @@
 //! Makes the command reference in `docs/manual/cli.md` from the help that the program prints.
 //!
-//! The introduction of that page describes the flags that most commands share, so the reference leaves them out.
+//! The introduction of that page describes the flags that most commands share, so the reference leaves them out. The help
+//! has clap's notation, and the page has that of the manual: `-format=pretty|json`.
 
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -20,8 +21,14 @@ const AGENT_OPTIONS: &str = "Agent options";
 /// Commands whose flags are only named. They keep the many flags of the programs that they replace.
 const NAMES_ONLY: &[&str] = &["acl", "intention", "marathon-lb", "servicerouter"];
 
+/// Commands that follow Python's `argparse`, where a single dash begins short flags.
+const TWO_DASHES: &[&str] = &["haproxy-marathon-bridge", "marathon-lb", "servicerouter"];
+
 /// Lines with this indentation continue the description of an entry.
 const CONTINUATION: &str = "          ";
+
+/// The longest list of possible values that becomes part of a flag's label.
+const MAX_CHOICES: usize = 32;
 
 /// What `-help` prints for one command.
 struct Help {
@@ -33,10 +40,10 @@ struct Help {
 /// A subcommand, an argument or a flag.
 struct Entry {
     section: String,
-    /// For example `get`, `[KEY]...` or `-separator=TEXT`.
+    /// For example `get`, `[KEY]...` or `--separator <TEXT>`.
     syntax: String,
     description: String,
-    /// Its possible values, which only the replaced programs list apart from the syntax.
+    /// Its possible values.
     values: Vec<String>,
 }
 
@@ -71,6 +78,7 @@ impl Help {
             }
         }
 
+        entries.iter_mut().for_each(Entry::read_notes);
         Ok(Self { about: about.to_owned(), usage: usage.to_owned(), entries })
     }
 
@@ -109,25 +117,55 @@ impl Entry {
         }
     }
 
-    /// The flag as a user types it: `-recurse`, `-separator=TEXT` or `-format=pretty|json`.
+    /// Takes the possible values out of the description, and makes clap's other notes a part of it.
+    fn read_notes(&mut self) {
+        if let Some(values) = self.take_note("possible values") {
+            self.values = values.split(", ").map(str::to_owned).collect();
+        }
+        let default = self.take_note("default");
+        let alias = self.take_note("alias");
+
+        self.description = self.description.trim().to_owned();
+        if self.values.join("|").len() > MAX_CHOICES {
+            let values = std::mem::take(&mut self.values);
+            self.description += &format!("; values: {}", values.join(", "));
+        }
+        if let Some(default) = default {
+            self.description += &format!("; default: {default}");
+        }
+        if let Some(alias) = alias {
+            self.description += &format!("; also {}", &alias[1..]);
+        }
+    }
+
+    /// Removes `[LABEL: TEXT]` from the description, and returns its text.
+    fn take_note(&mut self, label: &str) -> Option<String> {
+        let (before, rest) = self.description.split_once(&format!("[{label}: "))?;
+        let (note, after) = rest.split_once(']')?;
+        let note = note.to_owned();
+
+        self.description = format!("{before}{after}");
+        Some(note)
+    }
+
+    /// The flag as a user types it: `--recurse`, `--separator=TEXT` or `--format=pretty|json`.
     fn label(&self) -> String {
-        // The replaced programs print clap's notation.
         match self.syntax.split_once(" <") {
             Some((flag, _)) if !self.values.is_empty() => {
                 format!("{flag}={}", self.values.join("|"))
             }
             Some((flag, value)) => format!("{flag}={}", value.replace(['<', '>'], "")),
-            None => self.syntax.clone(),
+            None => self.syntax.replace("[=<BOOL>]", "").replace(['<', '>'], ""),
         }
     }
 
     /// The flag as a line of usage shows it.
     fn short_label(&self) -> String {
-        if self.selects_json() { "-json".to_owned() } else { self.label().replace(", ", "|") }
+        if self.selects_json() { "--json".to_owned() } else { self.label().replace(", ", "|") }
     }
 
     fn selects_json(&self) -> bool {
-        matches!(self.label().as_str(), "-format=pretty|json" | "-format=json")
+        matches!(self.label().as_str(), "--format=pretty|json" | "--format=json")
     }
 
     /// Whether the page has this flag in one place for all commands.
@@ -141,11 +179,11 @@ impl Entry {
         self.selects_json() || self.description.contains("Sets the configuration key")
     }
 
-    fn list_item(&self) -> String {
+    fn list_item(&self, label: &str) -> String {
         let description = markdown(self.description.trim());
         match description.strip_suffix("; may be repeated") {
-            Some(description) => format!("- `{}...`: {description}\n", self.label()),
-            None => format!("- `{}`: {description}\n", self.label()),
+            Some(description) => format!("- `{label}...`: {description}\n"),
+            None => format!("- `{label}`: {description}\n"),
         }
     }
 }
@@ -177,6 +215,8 @@ struct Reference {
     text: String,
     /// Whether the present command is one of [`NAMES_ONLY`].
     is_names_only: bool,
+    /// Whether it is one of [`TWO_DASHES`].
+    needs_two_dashes: bool,
     /// The latest description of each label. Commands share many flags, which are described only once.
     descriptions: BTreeMap<String, String>,
 }
@@ -185,6 +225,7 @@ impl Reference {
     /// Adds a command of the top level, with its subcommands.
     fn add_chapter(&mut self, command: &str) -> Result<()> {
         self.is_names_only = NAMES_ONLY.contains(&command);
+        self.needs_two_dashes = TWO_DASHES.contains(&command);
         writeln!(self.text, "\n### {command}")?;
         self.add_recursively(&[command])
     }
@@ -193,7 +234,7 @@ impl Reference {
         let help = Help::of(words)?;
         let subcommands: Vec<_> = help.section("Commands").collect();
 
-        let is_only_a_group = !subcommands.is_empty() && help.usage.ends_with(" COMMAND");
+        let is_only_a_group = !subcommands.is_empty() && help.usage.ends_with(" <COMMAND>");
         if !is_only_a_group || help.own_flags().next().is_some() {
             self.add(&help)?;
         }
@@ -213,7 +254,7 @@ impl Reference {
             let is_in_usage = help.usage.contains(&flag.syntax);
 
             if is_described {
-                list.push_str(&flag.list_item());
+                list.push_str(&flag.list_item(&self.spelled(&flag.label())));
             } else if !is_in_usage {
                 write!(named_flags, " [{}]", flag.short_label())?;
             }
@@ -222,12 +263,21 @@ impl Reference {
             named_flags.push_str(" [AGENT FLAGS]");
         }
 
-        let usage = help.usage.replace(" [OPTIONS]", &named_flags).replace(['<', '>'], "");
+        let mut usage = help.usage.replace(" [OPTIONS]", &named_flags);
+        for flag in help.own_flags() {
+            usage = usage.replace(&flag.syntax, &flag.label());
+        }
+        let usage = self.spelled(&usage.replace(['<', '>'], ""));
         writeln!(self.text, "\n`{usage}`: {}.", markdown(help.about.trim_end_matches('.')))?;
         if !list.is_empty() {
             write!(self.text, "\n{list}")?;
         }
         Ok(())
+    }
+
+    /// Writes the flags in a text with one dash, unless the command requires two.
+    fn spelled(&self, text: &str) -> String {
+        if self.needs_two_dashes { text.to_owned() } else { text.replace("--", "-") }
     }
 
     /// Records the description of an entry, and returns whether its label last had the same description.
@@ -262,14 +312,12 @@ fn the_manual_describes_every_command() -> Result<()> {
 fn the_introduction_has_a_row_for_every_connection_flag() -> Result<()> {
     let page = std::fs::read_to_string(workspace().join("docs/manual/cli.md"))?;
 
-    let shared = Help::printed_by(&["help", "connection"])?;
-    let of_reads = Help::of(&["kv", "get"])?;
-    ensure!(shared.own_flags().any(|flag| flag.syntax == "-token=SECRET"));
+    let help = Help::of(&["kv", "get"])?;
+    ensure!(help.section(CONNECTION).any(|flag| flag.label() == "--token=SECRET"));
 
-    let of_reads = of_reads.section(CONNECTION).filter(|entry| entry.syntax.starts_with('-'));
-    for flag in shared.own_flags().chain(of_reads) {
+    for flag in help.section(CONNECTION) {
         let label = flag.label();
-        let (name, _value) = label.split_once('=').unwrap_or((&label, ""));
+        let (name, _value) = label[1..].split_once('=').unwrap_or((&label[1..], ""));
         ensure!(page.contains(&format!("\n| `{name}` |")), "docs/manual/cli.md lacks {name}");
     }
     Ok(())

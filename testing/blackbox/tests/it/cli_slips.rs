@@ -81,8 +81,8 @@ fn under_the_name_consul_a_slip_runs_with_a_warning() -> Result<()> {
     cli.prints(&["kv", "get", "-recurse"], "")?;
 
     cli.prints(&["lock", "job", "-timeout=1m", "echo", "ran"], "ran\n")?;
-    let unknown = "Unknown flag --timout=1m; nothing was run\n";
-    cli.fails(&["lock", "job", "-timout=1m", "echo", "ran"], 1, unknown)?;
+    let ran = cli.run(&["lock", "job", "-timout=1m", "echo", "ran"])?;
+    ensure!(ran.code == 1 && ran.out.is_empty() && ran.err.contains("'--timout'"), "{ran:?}");
 
     warns(&cli, "maint -enable -service=", "the whole node")?;
     let why = cli.run(&["why", "-wait", "-for=withheld", "db"])?;

@@ -90,7 +90,7 @@ impl Bootstrap {
             [file] => read_text(&format!("@{file}")),
             _ => return Err("This command takes up to one argument".into()),
         };
-        let secret = secret.map_err(|error| format!("Error reading provided token: {error}"))?;
+        let secret = secret.map_err(|error| format!("cannot read provided token: {error}"))?;
         let body = json!({ "BootstrapSecret": secret.trim() });
         let token = self.output.open()?.put("bootstrap", &body).await;
         let mut token = token.map_err(|error| format!("Failed ACL bootstrapping: {error}"))?;
@@ -131,7 +131,7 @@ impl SetAgentToken {
             [kind, secret] => read_text(secret).map(|secret| (kind, secret)),
             more => Err(format!("Too many arguments: expected 2 got {}", more.len())),
         };
-        let (kind, secret) = given.map_err(|error| format!("Error! {error}"))?;
+        let (kind, secret) = given?;
         let (_, name) = in_path(kind).ok_or("Unknown token type")?;
         // A file usually ends with a line feed, which no secret contains.
         let body = json!({ "Token": secret.trim() }).to_string();

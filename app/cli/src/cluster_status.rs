@@ -125,7 +125,7 @@ impl Status {
         })
         .await;
         let Observation { value: summary, obstacle } =
-            observed.map_err(|error| format!("Error querying the status: {error}"))?;
+            observed.map_err(|error| format!("cannot query the status: {error}"))?;
 
         if !self.ready {
             // They concern the next version, so they change no exit status.

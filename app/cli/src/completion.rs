@@ -108,7 +108,7 @@ pub fn change_startup_files(requested: Change, name: &str) -> Outcome {
         if file.is_file() {
             let line = format!("source <({name} completion {shell})");
             change(&file, &line, requested)
-                .map_err(|error| format!("Error changing {}: {error}", file.display()))?;
+                .map_err(|error| format!("cannot change {}: {error}", file.display()))?;
             changed = true;
         }
     }

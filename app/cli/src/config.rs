@@ -86,7 +86,7 @@ impl Write {
         let query = self.condition.query(&self.connection);
         let response = client.put("/v1/config", &query, entry.canonical()).await;
         let response =
-            response.map_err(|error| format!("Error writing config entry {name}: {error}"))?;
+            response.map_err(|error| format!("cannot write config entry {name}: {error}"))?;
         if !response.is_true() {
             return Err(format!("Config entry not updated: {name}").into());
         }
@@ -115,7 +115,7 @@ impl Read {
         let client = self.connection.client()?;
         let entry = client.get_json(&path("/v1/config/", &name), &self.connection.query()).await;
         let mut entry =
-            entry.map_err(|error| format!("Error reading config entry {name}: {error}"))?;
+            entry.map_err(|error| format!("cannot read config entry {name}: {error}"))?;
         // Consul's command does not print it.
         entry.as_object_mut().map(|fields| fields.shift_remove("Hash"));
         output::print_json(&entry, "    ")
@@ -147,7 +147,7 @@ impl List {
         let query = self.connection.query().with_some("filter", self.filter.as_deref());
         let entries =
             client.get_json(&path("/v1/config/", kind), &query).await.map_err(|error| {
-                format!("Error listing config entries for kind {}: {error}", gocompat::quote(kind))
+                format!("cannot list config entries for kind {}: {error}", gocompat::quote(kind))
             })?;
         if self.format == output::Format::Json {
             return output::print_json(&entries, "    ");
@@ -201,7 +201,7 @@ impl Delete {
         let path = path("/v1/config/", &name);
         let response = client.request(Method::DELETE, &path, &query, "").await;
         let response =
-            response.map_err(|error| format!("Error deleting config entry {name}: {error}"))?;
+            response.map_err(|error| format!("cannot delete config entry {name}: {error}"))?;
         if self.condition.cas && !response.is_true() {
             return Err(format!("Config entry not deleted: {name}").into());
         }

@@ -70,12 +70,12 @@ impl Connect {
 
 async fn read(client: &Client, connection: &ConnectionFlags) -> Result<Value, String> {
     let response = client.get_json(PATH, &connection.query()).await;
-    response.map_err(|error| format!("Error querying CA configuration: {error}"))
+    response.map_err(|error| format!("cannot query CA configuration: {error}"))
 }
 
 async fn write(client: &Client, query: &Query, configuration: &Value, done: &str) -> Outcome {
     let response = client.put(PATH, query, configuration.to_string()).await;
-    response.map_err(|error| format!("Error setting CA configuration: {error}"))?;
+    response.map_err(|error| format!("cannot set CA configuration: {error}"))?;
     output::print(done);
     Ok(())
 }
@@ -86,11 +86,11 @@ async fn set(
 ) -> Outcome {
     let file = file.ok_or("The -config-file flag is required")?;
     let text = std::fs::read(&file)
-        .map_err(|error| format!("Error reading config file: {}: {error}", file.display()))?;
+        .map_err(|error| format!("cannot read config file: {}: {error}", file.display()))?;
     let parsed = serde_json::from_slice(&text)
-        .map_err(|error| format!("Error parsing config file: {error}"))?;
+        .map_err(|error| format!("cannot parse config file: {error}"))?;
     let Value::Object(mut configuration) = parsed else {
-        return Err("Error parsing config file: it must have one object".into());
+        return Err("cannot parse config file: it must have one object".into());
     };
     if force_without_cross_signing {
         configuration.shift_remove(FORCE);

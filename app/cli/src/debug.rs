@@ -79,7 +79,7 @@ impl DebugFlags {
         let name = name.trim_end_matches(".tar.gz");
         let path =
             if self.archive == Some(false) { name.to_owned() } else { format!("{name}.tar.gz") };
-        let unwritable = |error| format!("Error writing {path}: {error}");
+        let unwritable = |error| format!("cannot write {path}: {error}");
         if Path::new(&path).exists() {
             return Err(format!(
                 "Capture validation failed: {path} already exists; choose another -output"

@@ -102,7 +102,7 @@ impl Dns {
             Command::Uninstall(command) => command,
         };
 
-        uninstall.run().map_err(|error| format!("Error uninstalling DNS: {error:#}").into())
+        uninstall.run().map_err(|error| format!("cannot uninstall DNS: {error:#}").into())
     }
 }
 
@@ -137,7 +137,7 @@ pub fn uninstall() -> Result<()> {
 impl Options {
     async fn run(&self, client: &Client) -> Outcome {
         let result = fetch_zones(client).await.and_then(|summary| self.install(&summary));
-        result.map_err(|error| format!("Error installing DNS: {error:#}").into())
+        result.map_err(|error| format!("cannot install DNS: {error:#}").into())
     }
 
     fn install(&self, summary: &DnsSummary) -> Result<()> {

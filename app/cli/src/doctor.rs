@@ -37,7 +37,7 @@ impl Doctor {
         let found =
             client.get_typed::<api::Doctor>("/v1/rutter/doctor", &self.connection.query()).await;
         let mut found =
-            found.map_err(|why| format!("Error examining the catalog: {}", status::reason(why)))?;
+            found.map_err(|why| format!("cannot examine the catalog: {}", status::reason(why)))?;
 
         let has_findings = !found.body.skipped.contains(&Skipped::Findings)
             || self.add_findings_of_status(&client, &mut found).await;

@@ -50,7 +50,7 @@ impl Event {
         client.check_agent().await?;
         let fired = client.put(&path("/v1/event/fire/", &self.name), &query, payload).await;
         let fired = fired.and_then(|response| response.json());
-        let event = fired.map_err(|error| format!("Error firing event: {error}"))?;
+        let event = fired.map_err(|error| format!("cannot fire event: {error}"))?;
         output::print(&format!("Event ID: {}", output::cell(&event["ID"])));
         Ok(())
     }

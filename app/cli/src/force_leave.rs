@@ -33,7 +33,7 @@ impl ForceLeave {
         let client = self.client.client()?;
         let query = Query::new().with_flag("prune", self.prune).with_flag("wan", self.wan);
         let left = client.put(&path("/v1/agent/force-leave/", node), &query, "").await;
-        left.map_err(|error| format!("Error force leaving: {error}"))?;
+        left.map_err(|error| format!("cannot force the node to leave: {error}"))?;
         Ok(())
     }
 }

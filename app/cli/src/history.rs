@@ -199,6 +199,6 @@ async fn fetch<Row: DeserializeOwned + Default>(
     });
 
     Ok(found.map_err(|why| {
-        format!("Error reading the history: {}", local_time::sentence(&status::reason(why)))
+        format!("cannot read the history: {}", local_time::sentence(&status::reason(why)))
     })?)
 }

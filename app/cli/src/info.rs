@@ -23,7 +23,7 @@ impl Info {
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let agent = client.get_json("/v1/agent/self", &Query::new()).await;
-        let agent = agent.map_err(|error| format!("Error querying agent: {error}"))?;
+        let agent = agent.map_err(|error| format!("cannot query the agent: {error}"))?;
         self.format.print(&agent["Stats"], || groups(&agent["Stats"]))
     }
 }

@@ -66,7 +66,7 @@ pub async fn own_id(client: &Client, name: &str) -> Result<String, CommandFailur
     }
 
     let identity = client.identity().await;
-    let [own_node, _] = identity.map_err(|error| format!("Error querying the agent: {error}"))?;
+    let [own_node, _] = identity.map_err(|error| format!("cannot query the agent: {error}"))?;
     if Folded::same(node, &own_node) {
         return Ok(id.to_owned());
     }

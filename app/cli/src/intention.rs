@@ -152,7 +152,7 @@ impl Names {
     fn pair(&self) -> Result<(&str, &str), CommandFailure> {
         match &self.names[..] {
             [source, destination] => Ok((source, destination)),
-            _ => Err("Error: command requires exactly two arguments: src and dst".into()),
+            _ => Err("command requires exactly two arguments: src and dst".into()),
         }
     }
 
@@ -160,7 +160,7 @@ impl Names {
         match &self.names[..] {
             [id] => Ok((path("/v1/connect/intentions/", id), query)),
             [source, destination] => Ok((EXACT.to_owned(), between(query, source, destination))),
-            _ => Err("Error: command requires exactly 1 or 2 arguments".into()),
+            _ => Err("command requires exactly 1 or 2 arguments".into()),
         }
     }
 
@@ -169,7 +169,7 @@ impl Names {
         let query = between(self.connection.query(), source, destination);
         let result =
             self.connection.client()?.get_json("/v1/connect/intentions/check", &query).await;
-        Ok(result.map_err(|error| format!("Error checking the connection: {error}"))?["Allowed"]
+        Ok(result.map_err(|error| format!("cannot check the connection: {error}"))?["Allowed"]
             == true)
     }
 
@@ -177,7 +177,7 @@ impl Names {
         let (path, query) = self.target(self.connection.write())?;
         let client = self.connection.client()?;
         let deleted = client.request(Method::DELETE, &path, &query, "").await;
-        deleted.map_err(|error| format!("Error deleting the intention: {error}"))?;
+        deleted.map_err(|error| format!("cannot delete the intention: {error}"))?;
         output::print("Intention deleted.");
         warn_unreplicated(&client, &self.connection, "intentions").await;
         Ok(())
@@ -186,13 +186,13 @@ impl Names {
     async fn get(&self, format: output::Format) -> Outcome {
         let (path, query) = self.target(self.connection.query())?;
         let found = self.connection.client()?.find_json(&path, &query).await;
-        let found = found.map_err(|error| format!("Error reading the intention: {error}"))?;
+        let found = found.map_err(|error| format!("cannot read the intention: {error}"))?;
         let found = found.ok_or_else(|| {
             let named = match self.pair() {
                 Ok((from, to)) => format!("source {from:?} and destination {to:?}"),
                 Err(_) => format!("ID {:?}", self.names[0]),
             };
-            format!("Error: Intention with {named} not found.")
+            format!("Intention with {named} not found.")
         })?;
         if format == output::Format::Json {
             return output::print_json(&found, "    ");
@@ -228,7 +228,7 @@ impl Create {
             let shown = summary(&intention);
             self.write(&client, &intention)
                 .await
-                .map_err(|error| format!("Error creating intention {shown:?}: {error}"))?;
+                .map_err(|error| format!("cannot create intention {shown:?}: {error}"))?;
             output::print(&format!("Created: {shown}"));
         }
 
@@ -247,7 +247,7 @@ impl Create {
                 .of
                 .names
                 .iter()
-                .map(|file| read(file).map_err(|error| format!("Error: {file}: {error}").into()))
+                .map(|file| read(file).map_err(|error| format!("{file}: {error}").into()))
                 .collect();
         }
         let (source, destination) = self.of.pair()?;
@@ -256,12 +256,12 @@ impl Create {
             .iter()
             .map(|pair| pair.split_once('=').map(|(key, value)| (key.to_owned(), value.into())))
             .collect();
-        let meta = meta.ok_or("Error: -meta must be KEY=VALUE")?;
+        let meta = meta.ok_or("-meta must be KEY=VALUE")?;
         let action = if self.deny { "deny" } else { "allow" };
         let mut intention = json!({ "Action": action, "Meta": meta });
         for (side, target) in [("Source", source), ("Destination", destination)] {
             if target.matches('/').count() > 2 {
-                return Err(format!("Error: {target} can contain at most two '/'").into());
+                return Err(format!("{target} can contain at most two '/'").into());
             }
             for (field, part) in ["Name", "NS", "Partition"].into_iter().zip(target.rsplit('/')) {
                 intention[format!("{side}{field}")] = part.into();
@@ -300,7 +300,7 @@ impl Match {
             .with("name", &self.service);
         let found =
             self.connection.client()?.get_json("/v1/connect/intentions/match", &query).await;
-        let found = found.map_err(|error| format!("Error matching the connection: {error}"))?;
+        let found = found.map_err(|error| format!("cannot match the connection: {error}"))?;
         if self.format == output::Format::Json {
             return output::print_json(&found[&self.service], "    ");
         }

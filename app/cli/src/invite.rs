@@ -176,12 +176,12 @@ impl Create {
             // The status is that of any invalid request, so the hint cannot be certain.
             Err(error @ ClientError::ErrorStatus { code: 400, .. }) if request.group.is_some() => {
                 return Err(format!(
-                    "Error creating the invitation: {}\nA server of version 0.3 does not know -group; upgrade it.",
+                    "cannot create the invitation: {}\nA server of version 0.3 does not know -group; upgrade it.",
                     status::reason(error)
                 )
                 .into());
             }
-            Err(error) => return Err(failure("creating the invitation", error)),
+            Err(error) => return Err(failure("create the invitation", error)),
         };
 
         let CreatedInvitation { text, proxy, invitation } = &created.body;
@@ -206,7 +206,7 @@ impl List {
     async fn run(self) -> Outcome {
         let listed =
             self.client.client()?.get_typed::<Vec<api::Invitation>>(PATH, &Query::new()).await;
-        let listed = listed.map_err(|error| failure("listing the invitations", error))?;
+        let listed = listed.map_err(|error| failure("list the invitations", error))?;
 
         self.format.print(&listed.json, || table(&listed.body))
     }
@@ -225,7 +225,7 @@ impl Revoke {
         let path = path("/v1/rutter/invitations/", &id);
         let revoked = self.client.client()?.request(Method::DELETE, &path, &Query::new(), "").await;
         revoked
-            .map_err(|error| format!("Error revoking the invitation: {}", status::reason(error)))?;
+            .map_err(|error| format!("cannot revoke the invitation: {}", status::reason(error)))?;
 
         output::print(&format!(
             "Revoked invitation {id}. Machines that have already joined keep their access."
@@ -235,7 +235,7 @@ impl Revoke {
 }
 
 fn failure(action: &str, error: ClientError) -> CommandFailure {
-    format!("Error {action}: {}", status::reason(error)).into()
+    format!("cannot {action}: {}", status::reason(error)).into()
 }
 
 fn table(invitations: &[api::Invitation]) -> String {

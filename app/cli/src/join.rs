@@ -102,18 +102,20 @@ impl Join {
             true => Query::new().with("wan", "1"),
             false => Query::new(),
         };
-        let mut joined = 0;
+
+        let mut failures = Vec::new();
         for address in &self.addresses {
-            match client.put(&path("/v1/agent/join/", address), &query, "").await {
-                Ok(_) => joined += 1,
-                Err(error) => {
-                    output::eprint(&format!("Error joining address '{address}': {error}"));
-                }
+            if let Err(error) = client.put(&path("/v1/agent/join/", address), &query, "").await {
+                failures.push(format!("cannot join address '{address}': {error}"));
             }
         }
+
+        let joined = self.addresses.len() - failures.len();
         if joined == 0 {
-            return Err("Failed to join any nodes.".into());
+            return Err(format!("{}\nFailed to join any nodes.", failures.join("\n")).into());
         }
+
+        crate::progress::warn(&failures);
         output::print(&format!("Successfully joined cluster by contacting {joined} nodes."));
         Ok(())
     }

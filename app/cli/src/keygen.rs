@@ -25,7 +25,7 @@ pub struct Keygen {
 impl Keygen {
     /// Prints 32 random bytes in base 64.
     pub fn run(self) -> Outcome {
-        let key = random_key().map_err(|error| format!("Error reading random data: {error}"))?;
+        let key = random_key().map_err(|error| format!("cannot read random data: {error}"))?;
 
         output::print(&match self.config {
             true => format!("encrypt = {key:?}\n{ACL_BLOCK}"),

@@ -73,12 +73,10 @@ impl Keyring {
             _ => return Err("Only a single action is allowed".into()),
         }
         if !(0..=5).contains(&self.relay_factor) {
-            return Err("Error parsing relay factor: Relay factor must be in range: [0, 5]".into());
+            return Err("Relay factor must be in range: [0, 5]".into());
         }
         if self.local_only && !self.list {
-            return Err(
-                "Error validating local-only: local-only can only be set for list requests".into(),
-            );
+            return Err("local-only can only be set for list requests".into());
         }
         let client = self.client.client()?;
         let query = Query::new().with_timeout(TIMEOUT);
@@ -93,7 +91,7 @@ impl Keyring {
             },
             None => self.print_keys(&client, query).await,
         };
-        Ok(done.map_err(|error| format!("error: {error}"))?)
+        Ok(done.map_err(|error| error.to_string())?)
     }
 
     async fn pools(&self, client: &Client, query: Query) -> Result<Value, ClientError> {

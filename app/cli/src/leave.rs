@@ -20,7 +20,7 @@ impl Leave {
     pub async fn run(self) -> Outcome {
         let client = self.client.client_of_own_agent()?;
         let left = client.put("/v1/agent/leave", &Query::new(), "").await;
-        left.map_err(|error| format!("Error leaving: {error}"))?;
+        left.map_err(|error| format!("cannot leave: {error}"))?;
         output::print("Graceful leave complete");
 
         if let Some(reset) = reset_command(&client) {

@@ -75,7 +75,7 @@ use clap::error::ErrorKind;
 use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use client::{child, failure, flags, output, status};
 use dialect::Dialect;
-use failure::Outcome;
+use failure::{CommandFailure, Outcome};
 use line::Line;
 use std::ffi::OsString;
 use std::process::ExitCode;
@@ -312,29 +312,42 @@ pub fn run(
     arguments: Vec<OsString>,
 ) -> ExitCode {
     integration::install(integrations);
+
+    match dispatch(commit, arguments) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(CommandFailure { text, code }) => {
+            if !text.is_empty() {
+                output::eprint(&format!("Error: {text}"));
+            }
+            ExitCode::from(code)
+        }
+    }
+}
+
+fn dispatch(commit: &str, arguments: Vec<OsString>) -> Outcome {
     let invoked_as = invoked_as(&arguments);
     // Internal subcommands, hidden from help: the guards of check scripts and of `rutter lock`, and the witness of `rutter run`.
     if arguments.get(1).is_some_and(|argument| argument == os::child::WORD) {
-        return end_internal(os::child::run(&arguments[2..]));
+        return os::child::run(&arguments[2..]).map_err(|error| error.to_string().into());
     }
     if arguments.get(1).is_some_and(|argument| argument == lock::guard::SUBCOMMAND) {
-        return end_internal(lock::guard::run());
+        return lock::guard::run().map_err(|error| error.to_string().into());
     }
     if arguments.get(1).is_some_and(|argument| argument == wrapper::witness::SUBCOMMAND) {
-        return end_internal(wrapper::witness::run());
+        return wrapper::witness::run().map_err(|error| error.to_string().into());
     }
     let is_in_image = arguments.get(1).is_some_and(|argument| argument == entrypoint::WORD);
     let arguments = if is_in_image { entrypoint::command_line(arguments) } else { arguments };
     if let Some(outcome) = run_program(&invoked_as, &arguments) {
-        return end(outcome);
+        return outcome;
     }
     if let Some(change) = completion::requested_change(&arguments) {
-        return end(completion::change_startup_files(change, &invoked_as));
+        return completion::change_startup_files(change, &invoked_as);
     }
     let tree = tree(&invoked_as);
     if let Some(text) = help::topic(&tree, &arguments) {
         output::print(text.trim_end());
-        return ExitCode::SUCCESS;
+        return Ok(());
     }
 
     let line = Line::read(&tree, arguments);
@@ -345,29 +358,19 @@ pub fn run(
 
     let matches = match tree.try_get_matches_from(words) {
         Ok(matches) => matches,
-        Err(error) => {
-            let code = end_unparsed(&error, is_known_command);
-            output::eprint(&hint.unwrap_or_default());
-            return code;
-        }
+        Err(error) => return unparsed(error, is_known_command, hint),
     };
-    if let Err(refusal) = slips::report(&slips, Dialect::of(&invoked_as)) {
-        return end(Err(refusal));
-    }
+    slips::report(&slips, Dialect::of(&invoked_as))?;
 
     if let Some(outcome) = run_added(&matches) {
-        return end(with_advice(outcome));
+        return with_advice(outcome);
     }
-    match Arguments::from_arg_matches(&matches) {
-        Ok(Arguments { mut command }) => {
-            command.note_image(is_in_image);
+    let Arguments { mut command } = Arguments::from_arg_matches(&matches)?;
+    command.note_image(is_in_image);
 
-            let needs_advice = !command.expects_absent_agent();
-            let outcome = command.run(&invoked_as, commit);
-            end(if needs_advice { with_advice(outcome) } else { outcome })
-        }
-        Err(error) => end_unparsed(&error, is_known_command),
-    }
+    let needs_advice = !command.expects_absent_agent();
+    let outcome = command.run(&invoked_as, commit);
+    if needs_advice { with_advice(outcome) } else { outcome }
 }
 
 /// All commands with their flags, under the name by which the program was invoked.
@@ -426,42 +429,29 @@ fn with_advice(mut outcome: Outcome) -> Outcome {
     outcome
 }
 
-fn end(outcome: Outcome) -> ExitCode {
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => {
-            output::eprint(&failure.text);
-            ExitCode::from(failure.code)
-        }
-    }
-}
+/// The outcome of a line at which clap has stopped: it is wrong, or it asks for help.
+fn unparsed(error: clap::Error, is_known_command: bool, hint: Option<String>) -> Outcome {
+    let code_without_command = if is_known_command { 1 } else { UNKNOWN_COMMAND };
 
-fn end_internal(outcome: std::io::Result<()>) -> ExitCode {
-    match outcome {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("==> {error}");
-            ExitCode::FAILURE
+    let mut failure = match error.kind() {
+        ErrorKind::DisplayHelp => {
+            output::print(error.to_string().trim_end());
+            return Ok(());
         }
-    }
-}
-
-fn end_unparsed(error: &clap::Error, is_known_command: bool) -> ExitCode {
-    let text = error.render().to_string();
-    match error.kind() {
-        ErrorKind::DisplayHelp => output::print(text.trim_end()),
-        _ => output::eprint(text.trim_end()),
-    }
-
-    match error.kind() {
-        ErrorKind::DisplayHelp => ExitCode::SUCCESS,
-        ErrorKind::InvalidSubcommand | ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand
-            if !is_known_command =>
-        {
-            ExitCode::from(UNKNOWN_COMMAND)
+        ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand => CommandFailure {
+            text: format!("a command is missing\n\n{}", error.to_string().trim_end()),
+            code: code_without_command,
+        },
+        ErrorKind::InvalidSubcommand => {
+            CommandFailure { code: code_without_command, ..error.into() }
         }
-        _ => ExitCode::FAILURE,
+        _ => error.into(),
+    };
+
+    if let Some(hint) = hint {
+        failure.text = format!("{}\n{hint}", failure.text);
     }
+    Err(failure)
 }
 
 /// The name by which the program was invoked, without its directory.

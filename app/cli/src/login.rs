@@ -46,7 +46,7 @@ impl Login {
         // The file of a token that is named in the environment may be the one that this creates.
         let client = self.connection.client.client_without_token()?;
         let unwritten = |error: io::Error| {
-            format!("Error writing token to file sink: {sink}: {}", output::file_error(&error))
+            format!("cannot write token to file sink: {sink}: {}", output::file_error(&error))
         };
         // Before the login, so that no token is created that cannot be stored.
         let path = Path::new(sink);
@@ -55,9 +55,9 @@ impl Login {
         let query = self.connection.write();
         let response = client.request(Method::POST, "/v1/acl/login", &query, body.to_string());
         let token = response.await.and_then(|response| response.json());
-        let token = token.map_err(|error| format!("Error logging in: {error}"))?;
+        let token = token.map_err(|error| format!("cannot log in: {error}"))?;
         let secret =
-            token["SecretID"].as_str().ok_or("Error logging in: the response has no token")?;
+            token["SecretID"].as_str().ok_or("cannot log in: the response has no token")?;
         Ok(draft.with(secret).and_then(|draft| draft.commit(path)).map_err(unwritten)?)
     }
 
@@ -92,7 +92,7 @@ impl Logout {
         let client = self.connection.client()?;
         let query = self.connection.write();
         let deleted = client.request(Method::POST, "/v1/acl/logout", &query, "").await;
-        deleted.map_err(|error| format!("Error destroying token: {error}"))?;
+        deleted.map_err(|error| format!("cannot destroy token: {error}"))?;
         Ok(())
     }
 }

@@ -63,8 +63,7 @@ impl Maint {
             self.client.client()?
         };
         let identity = client.identity().await;
-        let [node, _] =
-            identity.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        let [node, _] = identity.map_err(|error| format!("cannot query the agent: {error}"))?;
         match self.enable || self.disable {
             true => self.change(&client).await,
             false => list(&client, &node, self.format).await,
@@ -72,13 +71,13 @@ impl Maint {
     }
 
     async fn change(&self, client: &Client) -> Outcome {
-        let (doing, done) =
-            if self.enable { ("enabling", "enabled") } else { ("disabling", "disabled") };
+        let (verb, done) =
+            if self.enable { ("enable", "enabled") } else { ("disable", "disabled") };
         let query = Query::new().with("enable", self.enable);
         let query = query.with_some("reason", Some(&self.reason));
         if self.service.is_empty() {
             let changed = client.put("/v1/agent/maintenance", &query, "").await;
-            changed.map_err(|error| format!("Error {doing} node maintenance: {error}"))?;
+            changed.map_err(|error| format!("cannot {verb} node maintenance: {error}"))?;
             output::print(&format!("Node maintenance is now {done}"));
             return Ok(());
         }
@@ -86,7 +85,7 @@ impl Maint {
         let id = instance_name::own_id(client, &self.service).await?;
         let path = path("/v1/agent/service/maintenance/", &id);
         let changed = client.put(&path, &query, "").await;
-        changed.map_err(|error| format!("Error {doing} service maintenance: {error}"))?;
+        changed.map_err(|error| format!("cannot {verb} service maintenance: {error}"))?;
         let id = gocompat::quote(&id);
         output::print(&format!("Service maintenance is now {done} for {id}"));
         Ok(())
@@ -95,7 +94,7 @@ impl Maint {
 
 async fn list(client: &Client, node: &str, format: output::Format) -> Outcome {
     let checks = client.get_json("/v1/agent/checks", &Query::new()).await;
-    let checks = checks.map_err(|error| format!("Error getting checks: {error}"))?;
+    let checks = checks.map_err(|error| format!("cannot get checks: {error}"))?;
 
     if format == output::Format::Json {
         let all = checks.as_object().into_iter().flatten();

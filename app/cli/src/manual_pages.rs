@@ -18,7 +18,7 @@ impl ManualPages {
     pub fn run(self, mut tree: clap::Command) -> Outcome {
         tree.build();
         write(&tree, &self.directory)
-            .map_err(|error| format!("Error writing {}: {error}", self.directory.display()).into())
+            .map_err(|error| format!("cannot write {}: {error}", self.directory.display()).into())
     }
 }
 

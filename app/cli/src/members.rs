@@ -53,9 +53,9 @@ impl Members {
         };
         let query = query.with_some("filter", self.filter.as_deref());
         let found = client.get_json("/v1/agent/members", &query).await;
-        let found = found.map_err(|error| format!("Error retrieving members: {error}"))?;
+        let found = found.map_err(|error| format!("cannot retrieve members: {error}"))?;
         let Value::Array(mut members) = found else {
-            return Err("Error retrieving members: the response is not a list".into());
+            return Err("cannot retrieve members: the response is not a list".into());
         };
         members.retain(|member| status.is_match(status_of(member)));
         if members.is_empty() {

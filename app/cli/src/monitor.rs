@@ -39,7 +39,7 @@ impl Monitor {
     async fn follow(&self, client: &Client) -> Outcome {
         let query = Query::new().with_some("loglevel", Some(&self.log_level));
         let query = query.with_some("logjson", self.log_json.then_some("true"));
-        let not_started = |error: ClientError| format!("Error starting monitor: {error}");
+        let not_started = |error: ClientError| format!("cannot start monitor: {error}");
         let mut response =
             client.get_stream("/v1/agent/monitor", &query).await.map_err(not_started)?;
         let mut unprinted = Vec::new();

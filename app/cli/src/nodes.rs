@@ -89,9 +89,9 @@ impl Nodes {
     pub async fn run(self) -> Outcome {
         match self {
             Nodes::List(list) => list.run().await,
-            Nodes::Grant { rights, undo: false } => rights.run(Method::PUT, "granting").await,
+            Nodes::Grant { rights, undo: false } => rights.run(Method::PUT, "grant").await,
             Nodes::Grant { rights, undo: true } | Nodes::Revoke(rights) => {
-                rights.run(Method::DELETE, "revoking").await
+                rights.run(Method::DELETE, "revoke").await
             }
             Nodes::Remove(remove) => remove.run().await,
         }
@@ -105,7 +105,7 @@ impl List {
 
         match client.get_typed::<Vec<Machine>>(LIST, &query).await {
             Ok(listed) => self.common.format.print(&listed.json, || table(&listed.body)),
-            Err(error) => Err(failure("listing the machines", error)),
+            Err(error) => Err(failure("list the machines", error)),
         }
     }
 }
@@ -115,7 +115,7 @@ impl ChangeRights {
         if self.load_balancer {
             let advice = load_balancer_advice(&method, &escaped(&self.name));
             return Err(format!(
-                "Error {action}: a load balancer comes with the machine's invitation; nothing changed. {advice}"
+                "cannot {action}: a load balancer comes with the machine's invitation; nothing changed. {advice}"
             )
             .into());
         }
@@ -144,7 +144,7 @@ impl Remove {
         let response = client.request(Method::DELETE, &path, &query, "").await;
         match response.and_then(|it| it.typed()) {
             Ok(change) => self.common.print(&change, removal(&change.body)),
-            Err(error) => Err(failure("removing the machine", error)),
+            Err(error) => Err(failure("remove the machine", error)),
         }
     }
 }
@@ -174,7 +174,7 @@ fn load_balancer_advice(method: &Method, name: &str) -> String {
 }
 
 fn failure(action: &str, error: ClientError) -> CommandFailure {
-    format!("Error {action}: {}", status::reason(error)).into()
+    format!("cannot {action}: {}", status::reason(error)).into()
 }
 
 fn new_rights(MachineChange { machine, changed, deregistered, .. }: &MachineChange) -> String {

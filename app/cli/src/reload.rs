@@ -24,7 +24,7 @@ impl Reload {
     pub async fn run(self) -> Outcome {
         let client = self.client.client_of_own_agent()?;
         let reloaded = client.put("/v1/agent/reload", &Query::new(), "").await;
-        let response = reloaded.map_err(|error| format!("Error reloading: {error}"))?;
+        let response = reloaded.map_err(|error| format!("cannot reload: {error}"))?;
 
         output::print("Configuration reload triggered");
         for warning in response.headers.get_all("x-rutter-warning") {

@@ -35,7 +35,7 @@ impl Restart {
     /// Requests the restart, and waits for the next start.
     pub async fn run(self) -> Outcome {
         let client = self.client.client_of_own_agent()?;
-        restart(&client).await.map_err(|error| format!("Error restarting: {error:#}"))?;
+        restart(&client).await.map_err(|error| format!("cannot restart: {error:#}"))?;
 
         output::print("The agent has restarted.");
         Ok(())

@@ -76,7 +76,7 @@ impl Rtt {
     async fn coordinates(&self, client: &Client) -> Result<Vec<NodeCoordinate>, String> {
         let path = if self.wan { "/v1/coordinate/datacenters" } else { "/v1/coordinate/nodes" };
         let list = client.get_json(path, &Query::new()).await;
-        let list = list.map_err(|error| format!("Error getting coordinates: {error}"))?;
+        let list = list.map_err(|error| format!("cannot get coordinates: {error}"))?;
         if !self.wan {
             return Ok(rows(&list, ""));
         }

@@ -55,7 +55,7 @@ impl Remove {
         let path = path("/v1/rutter/sinks/", &self.sink);
 
         let response = client.request(Method::DELETE, &path, &Query::new(), "").await;
-        response.map_err(|why| format!("Error removing the sink: {}", status::reason(why)))?;
+        response.map_err(|why| format!("cannot remove the sink: {}", status::reason(why)))?;
 
         output::print(&format!("Removed {}; what it has written stays as it is", self.sink));
         Ok(())
@@ -71,7 +71,7 @@ impl Sinks {
 
         let client = self.client.client()?;
         let found = client.get_typed::<Vec<Sink>>("/v1/rutter/sinks", &Query::new()).await;
-        let found = found.map_err(|why| format!("Error listing sinks: {why}"))?;
+        let found = found.map_err(|why| format!("cannot list sinks: {why}"))?;
         let sinks = &found.body;
         self.format.print(&found.json, || table(sinks))?;
         status::outcome(sinks.iter().any(|sink| !sink.diagnostics.is_empty()))

@@ -125,7 +125,7 @@ pub fn report(slips: &Slips, dialect: Dialect) -> Outcome {
     if dialect == Dialect::Rutter
         && let Some(slip) = slips.harmful.first()
     {
-        return Err(format!("Error: {slip}. Nothing was changed.").into());
+        return Err(format!("{slip}. Nothing was changed.").into());
     }
 
     progress::warn(&slips.harmful);

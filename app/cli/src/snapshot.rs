@@ -152,13 +152,13 @@ impl Save {
         let path = self.path(client).await?;
         let unwritten = |error: io::Error| {
             let why = output::file_error(&error);
-            format!("Error writing snapshot file {}: {why}", path.display())
+            format!("cannot write snapshot file {}: {why}", path.display())
         };
         let mut file = Unverified::beside(&path).map_err(unwritten)?;
         self.receive(client, |chunk| file.write_all(chunk).map_err(unwritten)).await?;
         let _progress = progress::waiting("Verifying".to_owned());
         let archive =
-            file.verify().map_err(|error| format!("Error verifying snapshot file: {error}"))?;
+            file.verify().map_err(|error| format!("cannot verify snapshot file: {error}"))?;
         file.keep_as(&path).map_err(unwritten)?;
         Ok(archive)
     }
@@ -173,7 +173,7 @@ impl Save {
         } else if !self.append_filename.is_empty() {
             return Err("Nothing was saved: -append-filename needs a file instead of -".into());
         }
-        let unwritten = |error: io::Error| format!("Error writing snapshot: {error}");
+        let unwritten = |error: io::Error| format!("cannot write snapshot: {error}");
         let (copied, mut copy) = io::pipe().map_err(unwritten)?;
         let verifying = std::thread::spawn(move || inspect(copied));
         let write = move |chunk: &[u8]| {
@@ -183,8 +183,8 @@ impl Save {
         };
         let unusable = |why| format!("{why}\nThe output is no complete snapshot; discard it.");
         self.receive(client, write).await.map_err(unusable)?;
-        let verified = verifying.join().map_err(|_| unusable("Error verifying snapshot".into()))?;
-        Ok(verified.map_err(|error| unusable(format!("Error verifying snapshot: {error}")))?)
+        let verified = verifying.join().map_err(|_| unusable("cannot verify snapshot".into()))?;
+        Ok(verified.map_err(|error| unusable(format!("cannot verify snapshot: {error}")))?)
     }
 
     /// Requests a snapshot, and passes its chunks to `write`.
@@ -193,7 +193,7 @@ impl Save {
         client: &Client,
         mut write: impl FnMut(&[u8]) -> Result<(), String>,
     ) -> Result<(), String> {
-        let failed = |error: ClientError| format!("Error saving snapshot: {error}");
+        let failed = |error: ClientError| format!("cannot save snapshot: {error}");
         let progress = progress::bytes("Saving", None);
         let query = self.connection.query().with_timeout(TIMEOUT);
         let mut response = client.get_stream(PATH, &query).await.map_err(failed)?;
@@ -210,7 +210,7 @@ impl Save {
             return Ok(self.file.clone());
         }
         let agent = client.get_json("/v1/agent/self", &Query::new()).await;
-        let agent = agent.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        let agent = agent.map_err(|error| format!("cannot query the agent: {error}"))?;
         let config = |key: &str| output::cell(&agent["Config"][key]);
         let status =
             if agent["Stats"]["consul"]["leader"] == "true" { "leader" } else { "follower" };
@@ -245,7 +245,7 @@ impl Restore {
         let query = self.connection.write().with_flag("force", self.force).with_timeout(TIMEOUT);
         let restored = client.put(PATH, &query, archive).await;
         drop(progress);
-        let restored = restored.map_err(|error| format!("Error restoring snapshot: {error}"))?;
+        let restored = restored.map_err(|error| format!("cannot restore snapshot: {error}"))?;
         output::print("Restored snapshot");
         restored.print_warning();
         Ok(())
@@ -259,7 +259,7 @@ impl Inspect {
             Some(path) => cluster::decrypt_archive(&mut BufReader::new(file), &secret_in(path)?),
             None => inspect(file),
         };
-        let archive = archive.map_err(|error| format!("Error reading snapshot: {error}"))?;
+        let archive = archive.map_err(|error| format!("cannot read snapshot: {error}"))?;
 
         let report = report(&archive);
         match self.format {
@@ -273,7 +273,7 @@ impl Inspect {
 impl List {
     fn run(self) -> Outcome {
         let unreadable = |error: io::Error| {
-            format!("Error listing {}: {}", self.directory.display(), output::file_error(&error))
+            format!("cannot list {}: {}", self.directory.display(), output::file_error(&error))
         };
 
         let mut files = Vec::new();
@@ -305,7 +305,7 @@ fn client(
 
 fn secret_in(path: &Path) -> Result<Secret, String> {
     read_secret(path).map_err(|error| {
-        format!("Error reading the secret in {}: {}", path.display(), output::file_error(&error))
+        format!("cannot read the secret in {}: {}", path.display(), output::file_error(&error))
     })
 }
 
@@ -324,7 +324,7 @@ fn open(path: &Path, what: &'static str) -> Result<impl Read + use<>, String> {
 fn unopened(path: &Path, error: &io::Error) -> String {
     let why = output::file_error(error);
     format!(
-        "Error opening snapshot file: open {}: {}",
+        "cannot open snapshot file: open {}: {}",
         path.display(),
         why.trim_start_matches("open: ")
     )
@@ -394,6 +394,6 @@ mod tests {
     #[test]
     fn a_missing_file_is_reported_as_by_go() {
         let text = unopened(Path::new("a.snap"), &io::ErrorKind::NotFound.into());
-        assert_eq!(text, "Error opening snapshot file: open a.snap: no such file or directory");
+        assert_eq!(text, "cannot open snapshot file: open a.snap: no such file or directory");
     }
 }

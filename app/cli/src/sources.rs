@@ -64,7 +64,7 @@ impl Remove {
         let response = client.request(Method::DELETE, &path, &query, "").await;
         let removed = response.and_then(|response| response.parse::<SourceRemoval>());
         let removed =
-            removed.map_err(|why| format!("Error removing the source: {}", status::reason(why)))?;
+            removed.map_err(|why| format!("cannot remove the source: {}", status::reason(why)))?;
 
         output::print(&format!(
             "Removed {} with its instances ({})",
@@ -83,7 +83,7 @@ impl Sources {
 
         let client = self.client.client()?;
         let found = client.get_typed::<Vec<Source>>("/v1/rutter/sources", &Query::new()).await;
-        let found = found.map_err(|why| format!("Error listing sources: {why}"))?;
+        let found = found.map_err(|why| format!("cannot list sources: {why}"))?;
         let sources = &found.body;
         self.format.print(&found.json, || table(sources))?;
         status::outcome(sources.iter().any(|source| !source.diagnostics.is_empty()))

@@ -168,9 +168,9 @@ impl CreateCertificate {
         let [ca_file, key_file] =
             [&self.ca, &self.key].map(|it| it.replacen("#DOMAIN#", &self.domain, 1));
         let ca =
-            fs::read(&ca_file).map_err(|error| format!("Error reading CA: {ca_file}: {error}"))?;
+            fs::read(&ca_file).map_err(|error| format!("cannot read CA: {ca_file}: {error}"))?;
         let key = fs::read(&key_file)
-            .map_err(|error| format!("Error reading CA key: {key_file}: {error}"))?;
+            .map_err(|error| format!("cannot read CA key: {key_file}: {error}"))?;
         if self.server {
             output::print(SERVER_WARNING);
         }
@@ -255,7 +255,7 @@ impl Files {
 }
 
 fn create(name: &str, content: &str, mode: u32) -> Result<(), String> {
-    let failed = |error| format!("Error writing {name}: {error}");
+    let failed = |error| format!("cannot write {name}: {error}");
     let mut file =
         OpenOptions::new().write(true).create_new(true).mode(mode).open(name).map_err(failed)?;
     let written = file.write_all(content.as_bytes()).and_then(|()| file.sync_all());

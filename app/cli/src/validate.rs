@@ -108,7 +108,7 @@ impl ValidateFlags {
 
         if !loaded.config.errors.is_empty() {
             let errors = loaded.config.errors.join("\n");
-            return Err(format!("Config validation failed: error: {errors}").into());
+            return Err(format!("Config validation failed: {errors}").into());
         }
         if prints_text {
             output::print("Configuration is valid!");

@@ -106,7 +106,7 @@ impl Watch {
                     follower.restart();
                     continue;
                 }
-                Err(error) => return Err(format!("Error querying Consul agent: {error}").into()),
+                Err(error) => return Err(format!("cannot query the agent: {error}").into()),
             };
             failures = 0;
             let Some((index, result)) = change else { continue };
@@ -129,7 +129,7 @@ impl Watch {
         command.env("CONSUL_INDEX", index).env_remove(os::child::NOTIFY_SOCKET);
         command.stdin(Stdio::piped());
         let spawned = command.spawn();
-        let mut child = spawned.map_err(|error| format!("Error starting handler: {error}"))?;
+        let mut child = spawned.map_err(|error| format!("cannot start the program: {error}"))?;
         *handler = child.id().map(|id| ProcessTree::of(Pid::from_raw(id.cast_signed())));
 
         let stdin = child.stdin.take();
@@ -144,7 +144,7 @@ impl Watch {
         *handler = None;
 
         ended.map_err(|error| CommandFailure {
-            text: format!("Error executing handler: {error}"),
+            text: format!("the program has failed: {error}"),
             code: error.exit_code(),
         })
     }

@@ -225,7 +225,7 @@ impl Why {
         })
         .await;
         let Observation { value: mut found, obstacle } = found.map_err(|error| {
-            local_time::sentence(&format!("Error querying the explanation: {error}"))
+            local_time::sentence(&format!("cannot query the explanation: {error}"))
         })?;
 
         let is_here_and_now = self.at.is_none() && !found.body.agent.is_empty();

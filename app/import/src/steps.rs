@@ -89,12 +89,12 @@ impl AclMode {
 
 /// The failure of a step that has changed nothing.
 pub fn unchanged(error: impl std::fmt::Display) -> CommandFailure {
-    format!("Error: {error}. Nothing was changed.").into()
+    format!("{error}. Nothing was changed.").into()
 }
 
 /// The failure of a step that may have copied some rows.
 fn interrupted(error: Error) -> CommandFailure {
-    format!("Error: {error}. What was copied so far stays; rerun the command to continue.").into()
+    format!("{error}. What was copied so far stays; rerun the command to continue.").into()
 }
 
 impl Steps {

@@ -172,7 +172,7 @@ impl Create {
 
         // Whatever else can fail comes first, so that a failure leaves no key behind.
         let own_token = client.get("/v1/acl/token/self", &Query::new()).await;
-        own_token.map_err(|error| failure("creating the access key", error))?;
+        own_token.map_err(|error| failure("create the access key", error))?;
         let endpoint =
             Endpoint::find(&client, self.endpoint.clone(), self.ca_bundle.clone()).await?;
 
@@ -209,7 +209,7 @@ impl Create {
         }
 
         let response = client.put("/v1/acl/token", &Query::new(), request.to_string()).await;
-        response.and_then(|it| it.json()).map_err(|error| failure("creating the access key", error))
+        response.and_then(|it| it.json()).map_err(|error| failure("create the access key", error))
     }
 }
 
@@ -274,7 +274,7 @@ impl Listed {
 impl List {
     async fn run(self) -> Outcome {
         let tokens = self.client.client()?.get_json("/v1/acl/tokens", &Query::new()).await;
-        let tokens = tokens.map_err(|error| failure("listing the access keys", error))?;
+        let tokens = tokens.map_err(|error| failure("list the access keys", error))?;
         let keys = Vec::from_iter(items(&tokens).iter().filter_map(Listed::of_token));
 
         self.format.print(&json!(keys), || {
@@ -293,7 +293,7 @@ impl Delete {
     async fn run(self) -> Outcome {
         let Delete { id, client } = self;
         let client = client.client()?;
-        let failed = |error| failure("deleting the access key", error);
+        let failed = |error| failure("delete the access key", error);
 
         // The list tells a missing key from a refused caller, which a read of the token would not.
         let tokens = client.get_json("/v1/acl/tokens", &Query::new()).await.map_err(failed)?;
@@ -319,7 +319,7 @@ fn failure(action: &str, error: ClientError) -> CommandFailure {
         other => status::reason(other),
     };
 
-    format!("Error {action}: {cause}").into()
+    format!("cannot {action}: {cause}").into()
 }
 
 #[cfg(test)]

@@ -102,7 +102,7 @@ fn print_exactly(text: &[u8]) -> Outcome {
     let mut out = std::io::stdout().lock();
     match out.write_all(text).and_then(|()| out.flush()) {
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
-            Err(format!("Error: the output is incomplete: {error}").into())
+            Err(format!("the output is incomplete: {error}").into())
         }
         _ => Ok(()),
     }

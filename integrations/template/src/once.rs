@@ -35,10 +35,10 @@ impl Once {
     pub fn new<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> Result<Once, String> {
         // The pairs take the way of a sink's block, so that they get the same defaults and the same validation.
         let block = hcl_block(pairs);
-        let tree = gocompat::hcl::parse(&block).map_err(|error| format!("Error: {error}"))?;
+        let tree = gocompat::hcl::parse(&block).map_err(|error| error.to_string())?;
         let settings = Settings::read("Error", tree, KEYS)
             .map_err(|all| all.into_iter().map(|one| one.what).collect::<Vec<_>>().join("\n"))?;
-        let options = Options::read(&settings).map_err(|what| format!("Error: {what}"))?;
+        let options = Options::read(&settings)?;
 
         let source = Source::load(&options).map_err(error_message)?;
         Ok(Once { source, options: Arc::new(options) })
@@ -101,7 +101,7 @@ impl Once {
             fetch_needs(&mut reading, reads.needs, &fetch).await;
         }
 
-        Err(format!("Error: the template still reads other rows after {MAX_FETCHES} requests"))
+        Err(format!("the template still reads other rows after {MAX_FETCHES} requests"))
     }
 
     /// Replaces the destination and runs the commands, unless it has this text. Returns whether it did.
@@ -194,5 +194,5 @@ async fn fetch_needs(
 
 fn error_message(error: UpdateError) -> String {
     let Finding { cause, detail, .. } = error.into();
-    format!("Error: {cause}: {detail}")
+    format!("{cause}: {detail}")
 }

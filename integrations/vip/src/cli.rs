@@ -95,7 +95,7 @@ fn get<T: DeserializeOwned>(client: &ClientFlags, path: &str) -> Result<Typed<T>
 
     client::run(async {
         let found = client.get_typed(path, &Query::new()).await;
-        Ok(found.map_err(|why| format!("Error reading virtual IPs: {why}"))?)
+        Ok(found.map_err(|why| format!("cannot read virtual IPs: {why}"))?)
     })
 }
 

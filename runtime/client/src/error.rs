@@ -34,7 +34,7 @@ pub enum SetupError {
     #[error("Unknown protocol scheme: {0}")]
     UnknownScheme(String),
     /// The token file is unreadable or empty.
-    #[error("Error loading token file {file}: {why}")]
+    #[error("cannot load token file {file}: {why}")]
     TokenFile {
         /// Its path.
         file: String,

@@ -1,4 +1,6 @@
 //! Failed commands: their error message and exit code.
+//!
+//! A command returns its error. `cli` prints it after `Error: `, so that all errors begin alike.
 
 /// The result of a command.
 pub type Outcome = Result<(), CommandFailure>;
@@ -6,7 +8,7 @@ pub type Outcome = Result<(), CommandFailure>;
 /// Why a command failed.
 #[derive(Debug)]
 pub struct CommandFailure {
-    /// The message for stderr; nothing is printed if it is empty.
+    /// The message for stderr, without a prefix; nothing is printed if it is empty.
     pub text: String,
     /// The exit code.
     pub code: u8,
@@ -33,6 +35,14 @@ impl From<&str> for CommandFailure {
 
 impl From<anyhow::Error> for CommandFailure {
     fn from(error: anyhow::Error) -> CommandFailure {
-        format!("==> {error:#}").into()
+        format!("{error:#}").into()
+    }
+}
+
+impl From<clap::Error> for CommandFailure {
+    fn from(error: clap::Error) -> CommandFailure {
+        // Clap has no setting for its own prefix.
+        let text = error.to_string();
+        text.strip_prefix("error: ").unwrap_or(&text).trim_end().into()
     }
 }

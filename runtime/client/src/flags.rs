@@ -96,7 +96,7 @@ impl ClientFlags {
     pub fn client_of_own_agent(&self) -> Result<Client, CommandFailure> {
         let client = self.client()?;
         if client.is_on_laptop() {
-            let text = "Error: this command changes the agent of this machine, but your saved credentials lead to the \
+            let text = "this command changes the agent of this machine, but your saved credentials lead to the \
                         servers. Nothing was changed. Run it on the machine that you mean, or name an agent with \
                         -http-addr.";
             return Err(text.into());
@@ -232,7 +232,7 @@ fn connection_variable(name: &str) -> Option<String> {
 }
 
 fn cannot_connect(error: impl std::fmt::Display) -> CommandFailure {
-    CommandFailure::from(format!("Error connecting to Consul agent: {error}"))
+    CommandFailure::from(format!("cannot connect to the agent: {error}"))
 }
 
 /// Reads a token from a file. An empty file is an error: the request would run as anonymous.
@@ -320,7 +320,7 @@ mod tests {
         let error = missing.map(|_| ()).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "Error loading token file missing: open: no such file or directory"
+            "cannot load token file missing: open: no such file or directory"
         );
         let named = |name: &str| (name == "CONSUL_HTTP_TOKEN_FILE").then(|| "missing".to_owned());
         let missing = flags(None, None).token(&named);

@@ -274,7 +274,7 @@ impl Client {
     pub async fn check_agent(&self) -> Result<(), CommandFailure> {
         match self.get("/v1/agent/self", &Query::new()).await {
             Err(error) if !error.lacks_agent_read() => {
-                Err(format!("Error querying Consul agent: {error}").into())
+                Err(format!("cannot query the agent: {error}").into())
             }
             _ => Ok(()),
         }

@@ -96,7 +96,7 @@ fn authorities(tls: &Tls) -> Result<RootCertStore, String> {
         (Some(file), _) => add(file)?,
         (None, Some(directory)) => {
             let failed = |error: io::Error| {
-                format!("Error loading CA files from {}: {error}", directory.display())
+                format!("cannot load CA files from {}: {error}", directory.display())
             };
             for entry in std::fs::read_dir(directory).map_err(failed)? {
                 let file = entry.map_err(failed)?.path();
@@ -113,9 +113,9 @@ fn authorities(tls: &Tls) -> Result<RootCertStore, String> {
 fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let shown = file.display();
     let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
-    let read: Vec<_> = read.map_err(|error| format!("Error loading {shown}: {error}"))?;
+    let read: Vec<_> = read.map_err(|error| format!("cannot load {shown}: {error}"))?;
     if read.is_empty() {
-        return Err(format!("Error loading {shown}: it contains no certificate"));
+        return Err(format!("cannot load {shown}: it contains no certificate"));
     }
     Ok(read)
 }

@@ -148,10 +148,11 @@ impl Cli {
         Ok(())
     }
 
-    /// Requires this exit code, no output, and exactly this text on stderr.
+    /// Requires this exit code, no output, and on stderr exactly this error after the common prefix; nothing if it is empty.
     pub fn fails(&self, words: &[&str], code: i32, diagnostic: &str) -> Result<()> {
         let ran = self.run(words)?;
-        let expected = Ran { code, out: String::new(), err: diagnostic.to_owned() };
+        let prefix = if diagnostic.is_empty() { "" } else { "Error: " };
+        let expected = Ran { code, out: String::new(), err: format!("{prefix}{diagnostic}") };
         ensure!(ran == expected, "{words:?}: {ran:?}\ninstead of {expected:?}");
         Ok(())
     }

@@ -157,7 +157,7 @@ impl Api {
     /// As [`Api::complete`], for the object that a command is about.
     pub async fn id(&self, noun: Noun, prefix: &str) -> Result<String, String> {
         let id = self.complete(noun, prefix).await;
-        id.map_err(|error| format!("Error determining {} ID: {error}", noun.word()))
+        id.map_err(|error| format!("cannot determine {} ID: {error}", noun.word()))
     }
 
     /// The id of the policy or role that `-id` or else `-name` selects.
@@ -178,7 +178,7 @@ impl Api {
             Ok(None) => format!("No such {word} with name: {name}"),
             Err(error) => format!("Failed to find {word} with name {name}: {error}"),
         };
-        Err(format!("Error determining {word} ID: {why}"))
+        Err(format!("cannot determine {word} ID: {why}"))
     }
 
     /// The object with this id, which must exist.
@@ -195,9 +195,9 @@ impl Api {
     async fn read_at(&self, noun: Noun, rest: &str, by: &str, key: &str) -> Result<Value, String> {
         match self.find(rest).await {
             Ok(Some(object)) => Ok(object),
-            Ok(None) if noun == Noun::Policy => Err(format!("Error policy not found: {key}")),
+            Ok(None) if noun == Noun::Policy => Err(format!("policy not found: {key}")),
             Ok(None) => Err(format!("{} not found with {by} {}", noun.title(), quote(key))),
-            Err(error) => Err(format!("Error reading {} {}: {error}", noun.word(), quote(key))),
+            Err(error) => Err(format!("cannot read {} {}: {error}", noun.word(), quote(key))),
         }
     }
 
@@ -225,7 +225,7 @@ impl Api {
             Err(why) if noun == Noun::Token => {
                 Err(format!("Failed to update token {id}: {why}").into())
             }
-            Err(why) => Err(format!("Error updating {} {}: {why}", noun.word(), quote(id)).into()),
+            Err(why) => Err(format!("cannot update {} {}: {why}", noun.word(), quote(id)).into()),
         }
     }
 
@@ -233,7 +233,7 @@ impl Api {
     pub async fn delete(&self, noun: Noun, id: &str) -> Outcome {
         let rest = format!("{}/{id}", noun.path());
         let deleted = self.send(Method::DELETE, &rest, String::new()).await;
-        deleted.map_err(|why| format!("Error deleting {} {}: {why}", noun.word(), quote(id)))?;
+        deleted.map_err(|why| format!("cannot delete {} {}: {why}", noun.word(), quote(id)))?;
         output::print(&format!("{} {} deleted successfully", noun.title(), quote(id)));
         Ok(())
     }

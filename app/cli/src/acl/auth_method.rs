@@ -171,7 +171,7 @@ impl Fields {
 }
 
 fn read_config(flag: &str) -> Result<Map<String, Value>, String> {
-    let text = read_text(flag).map_err(|why| format!("Error loading configuration file: {why}"))?;
+    let text = read_text(flag).map_err(|why| format!("cannot load configuration file: {why}"))?;
     serde_json::from_str(&text)
-        .map_err(|why| format!("Error parsing JSON configuration file: {why}"))
+        .map_err(|why| format!("cannot parse JSON configuration file: {why}"))
 }

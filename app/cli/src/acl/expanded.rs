@@ -15,7 +15,7 @@ type Use<'t> = (&'t str, &'t str);
 /// Reads the token with this accessor and prints it.
 pub async fn print(api: &Api, id: &str) -> Outcome {
     let token = api.get_with(&format!("token/{id}"), |query| query.with("expanded", true)).await;
-    let token = token.map_err(|error| format!("Error reading token {}: {error}", quote(id)))?;
+    let token = token.map_err(|error| format!("cannot read token {}: {error}", quote(id)))?;
     // The response has the policies of templates too, but does not say which is whose.
     let mut rendered = BTreeMap::new();
     for holder in items(&token["ExpandedRoles"]).iter().chain([&token]) {

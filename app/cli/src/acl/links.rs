@@ -136,7 +136,7 @@ pub async fn to(
     let mut links: Vec<_> = names.iter().map(|name| json!({ "Name": name })).collect();
     for prefix in prefixes {
         let id = api.complete(noun, prefix).await;
-        let id = id.map_err(|error| format!("Error resolving {word} ID {prefix}: {error}"))?;
+        let id = id.map_err(|error| format!("cannot resolve {word} ID {prefix}: {error}"))?;
         links.push(json!({ "ID": id }));
     }
     Ok(links)

@@ -116,12 +116,12 @@ impl Fields {
     /// The policy with the fields that flags set, also to an empty text.
     fn over(&self, mut policy: Value, dialect: Dialect) -> Result<Value, String> {
         let rules = self.rules.as_deref().map(read_rules).transpose();
-        let rules = rules.map_err(|error| format!("Error loading rules: {error}"))?;
+        let rules = rules.map_err(|error| format!("cannot load rules: {error}"))?;
         if dialect == Dialect::Rutter
             && let Some(Ok(rules)) = rules.as_deref().map(Rules::parse)
             && let Some(unknown) = rules.unknown_rule()
         {
-            return Err(format!("Error: {unknown}. Correct the rules; nothing was changed."));
+            return Err(format!("{unknown}. Correct the rules; nothing was changed."));
         }
 
         let texts = [("Name", &self.name), ("Description", &self.description), ("Rules", &rules)];

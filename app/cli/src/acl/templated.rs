@@ -78,7 +78,7 @@ impl Command {
                 let name = given(&name).ok_or("Must specify the -name parameter")?;
                 let found = printing.open()?.get(&format!("templated-policy/name/{name}")).await;
                 let found = found.map_err(|why| {
-                    format!("Error reading templated policy {}: {why}", quote(name))
+                    format!("cannot read templated policy {}: {why}", quote(name))
                 })?;
                 printing.style.print(&found, || describe(&found, printing.style.meta))
             }

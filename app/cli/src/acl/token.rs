@@ -193,7 +193,7 @@ impl Duplicate {
         let id = self.accessor.id(&api, MISSING).await?;
         let body = json!({ "Description": self.description });
         let token = api.put(&format!("token/{id}/clone"), &body).await;
-        self.output.print(&token.map_err(|why| format!("Error cloning token: {why}"))?)
+        self.output.print(&token.map_err(|why| format!("cannot clone token: {why}"))?)
     }
 }
 
@@ -223,7 +223,7 @@ impl Read {
                     .into());
             }
             (true, false) => {
-                api.get("token/self").await.map_err(|why| format!("Error reading token: {why}"))?
+                api.get("token/self").await.map_err(|why| format!("cannot read token: {why}"))?
             }
             (false, true) => {
                 let id = self.accessor.id(&api, MISSING).await?;
@@ -307,8 +307,7 @@ impl Update {
         let api = self.printing.open()?;
         let id = self.accessor.id(&api, MISSING_FOR_UPDATE).await?;
         let token = api.get(&format!("token/{id}")).await;
-        let mut token =
-            token.map_err(|why| format!("Error when retrieving current token: {why}"))?;
+        let mut token = token.map_err(|why| format!("cannot retrieve current token: {why}"))?;
         if let Some(description) = given(&self.description) {
             token["Description"] = description.into();
         }

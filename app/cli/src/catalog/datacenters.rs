@@ -28,7 +28,7 @@ impl ListDatacenters {
         no_arguments(&self.arguments)?;
         let client = self.connection.client()?;
         let found = client.get_json("/v1/catalog/datacenters", &self.connection.query()).await;
-        let found = found.map_err(|error| format!("Error listing datacenters: {error}"))?;
+        let found = found.map_err(|error| format!("cannot list datacenters: {error}"))?;
         if self.format == Format::Json {
             return output::print_json(&found, "    ");
         }

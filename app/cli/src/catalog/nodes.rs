@@ -58,7 +58,7 @@ impl ListNodes {
             None => ("/v1/catalog/nodes".to_owned(), "nodes"),
         };
         let found = client.get_json(&path, &query).await;
-        let found = found.map_err(|error| format!("Error listing {what}: {error}"))?;
+        let found = found.map_err(|error| format!("cannot list {what}: {error}"))?;
         if self.format == Format::Json {
             return output::print_json(&found, "    ");
         }

@@ -49,10 +49,10 @@ impl ListServices {
         let found = match self.node.as_deref().filter(|node| !node.is_empty()) {
             Some(node) => services_of_node(&client, node, &query)
                 .await
-                .map_err(|error| format!("Error listing services for node: {error}"))?,
+                .map_err(|error| format!("cannot list services for node: {error}"))?,
             None => all_services(&client, &query)
                 .await
-                .map_err(|error| format!("Error listing services: {error}"))?,
+                .map_err(|error| format!("cannot list services: {error}"))?,
         };
         if self.format == Format::Json {
             return output::print_json(&json!(found), "    ");

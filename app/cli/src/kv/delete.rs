@@ -55,12 +55,12 @@ impl Delete {
         let path = path("/v1/kv/", &key);
         let done = client.request(Method::DELETE, &path, &query, "").await;
         let response = done.map_err(|error| match (self.recurse, self.cas) {
-            (true, _) => format!("Error! Did not delete prefix {key}: {error}"),
-            (_, true) => format!("Error! Did not delete key {key}: {error}"),
-            _ => format!("Error deleting key {key}: {error}"),
+            (true, _) => format!("Did not delete prefix {key}: {error}"),
+            (_, true) => format!("Did not delete key {key}: {error}"),
+            _ => format!("cannot delete key {key}: {error}"),
         })?;
         if self.cas && !response.is_true() {
-            return Err(format!("Error! Did not delete key {key}: CAS failed").into());
+            return Err(format!("Did not delete key {key}: CAS failed").into());
         }
         let what = if self.recurse { "keys with prefix" } else { "key" };
         output::print(&format!("Success! Deleted {what}: {key}"));
@@ -76,14 +76,13 @@ impl Delete {
 
         let query = self.connection.query().with("keys", "").with("separator", "/");
         let found = client.find_json(&path("/v1/kv/", prefix), &query).await;
-        let found =
-            found.map_err(|error| format!("Error! Did not delete prefix {prefix}: {error}"))?;
+        let found = found.map_err(|error| format!("Did not delete prefix {prefix}: {error}"))?;
         let names = Vec::from_iter(found.iter().flat_map(items).filter_map(|name| name.as_str()));
 
         let folder = format!("{prefix}/");
         match names.iter().find(|name| **name != prefix && **name != folder) {
             Some(neighbour) if names.contains(&folder.as_str()) => Err(format!(
-                "Error: the prefix {prefix} also selects {neighbour}; for the folder alone, write {folder}, \
+                "the prefix {prefix} also selects {neighbour}; for the folder alone, write {folder}, \
                  and for all of them, pass -force. Nothing was changed."
             )
             .into()),
@@ -93,7 +92,7 @@ impl Delete {
 
     fn check(&self, key: &str) -> Result<(), String> {
         let error = if key.is_empty() && !self.recurse {
-            "Error! Missing KEY argument"
+            "Missing KEY argument"
         } else if self.cas && self.modify_index == 0 {
             "Cannot delete a key that does not exist. Provide a -modify-index greater than than 0."
         } else if self.modify_index != 0 && !self.cas {

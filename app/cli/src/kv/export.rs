@@ -36,7 +36,7 @@ struct Row {
 impl Export {
     /// Prints a JSON array of keys, flags and Base64 values.
     pub async fn run(self, dialect: Dialect) -> Outcome {
-        let prefix = one_argument(&self.arguments).map_err(|error| format!("Error! {error}"))?;
+        let prefix = one_argument(&self.arguments)?;
         let query = self.connection.query().with("recurse", "");
         let client = self.connection.client()?;
         let mut out = ArrayWriter::new(BufWriter::new(io::stdout().lock()));
@@ -47,11 +47,11 @@ impl Export {
         })
         .await;
         // On an error the array is left unterminated, so that a partial export is not mistaken for a complete one.
-        let listing = read.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        let listing = read.map_err(|error| format!("cannot query the agent: {error}"))?;
 
         // An empty export would pass for a backup.
         if listing == Listing::Hidden && dialect == Dialect::Rutter {
-            return Err("Error: nothing was exported, because the token may read no key there. Use a token with key:read.".into());
+            return Err("nothing was exported, because the token may read no key there. Use a token with key:read.".into());
         }
         out.end().unwrap_or_else(closed);
         Ok(())

@@ -46,7 +46,7 @@ impl Get {
     pub async fn run(self) -> Outcome {
         let key = one_argument(&self.arguments)?;
         if key.is_empty() && !self.recurse && !self.keys {
-            return Err("Error! Missing KEY argument".into());
+            return Err("Missing KEY argument".into());
         }
         let client = self.connection.client()?;
         if self.keys {
@@ -59,9 +59,9 @@ impl Get {
             return self.print_pairs(&client, &key).await;
         }
         let found = self.read(&client, &key).await;
-        let found = found.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        let found = found.map_err(|error| format!("cannot query the agent: {error}"))?;
         let Some(pair) = found.first() else {
-            return Err(format!("Error! No key exists at: {key}").into());
+            return Err(format!("No key exists at: {key}").into());
         };
         match self.detailed {
             true => output::print_bytes(&detailed(pair, self.base64)),
@@ -80,10 +80,10 @@ impl Get {
         let query = self.connection.query().with_flag("recurse", self.recurse);
         let found = client.find_json(&path("/v1/kv/", key), &query).await;
 
-        match found.map_err(|error| format!("Error querying Consul agent: {error}"))? {
+        match found.map_err(|error| format!("cannot query the agent: {error}"))? {
             Some(rows) => output::print_json(&rows, "    "),
             None if self.recurse => output::print_json(&json!([]), "    "),
-            None => Err(format!("Error! No key exists at: {key}").into()),
+            None => Err(format!("No key exists at: {key}").into()),
         }
     }
 
@@ -100,7 +100,7 @@ impl Get {
         }
 
         let found = client.find_json(&path("/v1/kv/", prefix), &query).await;
-        let found = found.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        let found = found.map_err(|error| format!("cannot query the agent: {error}"))?;
         if self.format == output::Format::Json {
             return output::print_json(&found.unwrap_or_else(|| json!([])), "    ");
         }
@@ -128,7 +128,7 @@ impl Get {
             Ok(())
         })
         .await;
-        listed.map_err(|error| format!("Error querying Consul agent: {error}"))?;
+        listed.map_err(|error| format!("cannot query the agent: {error}"))?;
         Ok(())
     }
 }

@@ -46,7 +46,7 @@ pub struct Import {
 impl Import {
     /// Writes the keys in their order and prints the name of each.
     pub async fn run(self) -> Outcome {
-        let mut reader = self.open_input().map_err(|error| format!("Error! {error}"))?;
+        let mut reader = self.open_input()?;
         let client = self.connection.client()?;
         reader.check().map_err(|error| format!("Cannot unmarshal data: {error}"))?;
         let progress = progress::bytes("0 keys", reader.length());
@@ -244,7 +244,7 @@ impl<'c> Writer<'c> {
             let last = writes.last().unwrap_or(first);
             self.unknown = Some((first.key.clone(), last.key.clone()));
         }
-        format!("Error! Failed writing data for key {}: {error}", first.key)
+        format!("Failed writing data for key {}: {error}", first.key)
     }
 
     /// What had been written when the import failed.
@@ -274,8 +274,9 @@ impl PendingWrite {
         // The fast decoder first. The other accepts all that Go accepts, with Go's error messages.
         let value = match STANDARD.decode(&value) {
             Ok(value) => value,
-            Err(_) => gocompat::base64::decode(&value)
-                .map_err(|error| format!("Error base 64 decoding value for key {key}: {error}"))?,
+            Err(_) => gocompat::base64::decode(&value).map_err(|error| {
+                format!("cannot decode the Base64 value for key {key}: {error}")
+            })?,
         };
         let length = OPERATION_OVERHEAD
             + Value::from(key.as_str()).to_string().len()

@@ -38,7 +38,7 @@ enum Command {
     /// Import the output of `kv export`
     Import(import::Import),
     /// List all keys with a prefix, as `get -recurse -keys` does
-    #[command(hide = true)]
+    #[command(hide = true, after_help = "Examples:\n  $ rutter kv list redis/")]
     List(get::Get),
     /// Write a key
     Put(put::Put),

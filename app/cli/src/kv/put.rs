@@ -47,9 +47,9 @@ pub struct Put {
 impl Put {
     /// Writes the key and confirms it.
     pub async fn run(self, dialect: Dialect) -> Outcome {
-        let (key, value) = self.key_and_value().map_err(|error| format!("Error! {error}"))?;
+        let (key, value) = self.key_and_value()?;
         if (self.release || self.acquire) && self.session.is_empty() {
-            return Err("Error! Missing -session (required with -acquire and -release)".into());
+            return Err("Missing -session (required with -acquire and -release)".into());
         }
         if self.cas && self.modify_index == 0 {
             return Err("Must specify -modify-index with -cas!".into());
@@ -62,8 +62,8 @@ impl Put {
 
         let done = client.put(&path("/v1/kv/", &key), &self.query(), value).await;
         match done {
-            Err(error) if self.cas => Err(format!("Error! Did not write to {key}: {error}").into()),
-            Err(error) => Err(format!("Error! Failed writing data: {error}").into()),
+            Err(error) if self.cas => Err(format!("Did not write to {key}: {error}").into()),
+            Err(error) => Err(format!("Failed writing data: {error}").into()),
             Ok(response) => self.report(&key, response.is_true()),
         }
     }
@@ -78,14 +78,13 @@ impl Put {
     async fn refuse_to_erase(&self, client: &Client, key: &str) -> Outcome {
         let query = self.connection.write().with_flag("raw", true);
         let stored = client.find(&path("/v1/kv/", key), &query).await;
-        let stored = stored.map_err(|error| format!("Error! Failed writing data: {error}"))?;
+        let stored = stored.map_err(|error| format!("Failed writing data: {error}"))?;
 
         if stored.is_some_and(|response| !response.body.is_empty()) {
             let advice = "to erase its value, pass @/dev/null";
-            return Err(format!(
-                "Error: the new value of {key} is empty; {advice}. Nothing was changed."
-            )
-            .into());
+            return Err(
+                format!("the new value of {key} is empty; {advice}. Nothing was changed.").into()
+            );
         }
         Ok(())
     }
@@ -134,7 +133,7 @@ impl Put {
             ("Data written to", format!("Did not write to {key}"))
         };
         if !done {
-            return Err(format!("Error! {failure}").into());
+            return Err(failure.into());
         }
         output::print(&format!("Success! {success}: {key}"));
         Ok(())

@@ -238,18 +238,12 @@ impl Lock {
         self.verbose("Starting handler");
         let mut forwarded = match Forwarded::listen() {
             Ok(forwarded) => forwarded,
-            Err(error) => {
-                output::eprint(&error.text);
-                return Ending::NotStarted;
-            }
+            Err(error) => return Ending::NotStarted(error.text),
         };
         let mut guard = start_guard();
         let mut child = match self.start(program) {
             Ok(child) => child,
-            Err(error) => {
-                output::eprint(&format!("Error starting handler: {error}"));
-                return Ending::NotStarted;
-            }
+            Err(error) => return Ending::NotStarted(format!("cannot start the program: {error}")),
         };
         if let (Some(guard), Some(id)) = (&mut guard, child.id()) {
             guard.report_program(id).await;
@@ -263,13 +257,12 @@ impl Lock {
         };
         let is_lost = tokio::select! {
             ended = child::wait(&mut child, &mut forwarded) => {
-                if let Err(error) = &ended {
-                    output::eprint(&format!("Error running handler: {error}"));
-                }
                 self.verbose("Child terminated, releasing lock");
                 return match ended {
                     // This is how a shell says that it cannot execute or find the program.
-                    Err(ChildError::Exited(126 | 127)) if self.shell => Ending::NotStarted,
+                    Err(error @ ChildError::Exited(126 | 127)) if self.shell => {
+                        Ending::NotStarted(format!("the program has failed: {error}"))
+                    }
                     ended => Ending::Finished(ended),
                 };
             }
@@ -323,7 +316,7 @@ impl Lock {
         self.verbose(&format!("Killing child pid {id}"));
         processes.signal(Signal::SIGKILL);
         if let Err(error) = child.wait().await {
-            output::eprint(&format!("Failed to kill {id}: {error}"));
+            output::eprint(&format!("Warning: cannot kill {id}: {error}"));
         }
     }
 

@@ -67,8 +67,9 @@ impl Agents {
             None => client.get_typed::<AgentRules>(PATH, &Query::new()).await,
             Some(_) => client.put(PATH, &query, body).await.and_then(|response| response.typed()),
         };
-        let found = found
-            .map_err(|why| format!("Error with the rules for agents: {}", status::reason(why)))?;
+        let found = found.map_err(|why| {
+            format!("cannot read or change the rules for agents: {}", status::reason(why))
+        })?;
         self.format.print(&found.json, || pretty(&found.body))?;
         match found.body.applied == Some(false) && !self.dry_run {
             true => Err("Nothing was changed. Give these agents tokens, or add -force."
@@ -109,9 +110,7 @@ impl ShutOut {
         let response = client
             .request(if self.undo { Method::DELETE } else { Method::PUT }, &path, &query, "")
             .await;
-        response
-            .and_then(|it| it.json())
-            .map_err(|why| format!("Error: {}", status::reason(why)))?;
+        response.and_then(|it| it.json()).map_err(status::reason)?;
         output::print(&match self.undo {
             true => format!(
                 "{node} is admitted again. If it has a certificate of the cluster, restart it for a new one."

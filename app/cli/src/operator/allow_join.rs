@@ -24,7 +24,7 @@ impl AllowJoin {
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let allowed = client.put("/v1/rutter/allow-join", &Query::new(), "").await;
-        allowed.map_err(|error| format!("Error allowing servers to join: {error}"))?;
+        allowed.map_err(|error| format!("cannot allow servers to join: {error}"))?;
         output::print("Other servers may join this one");
         Ok(())
     }

@@ -105,7 +105,7 @@ impl GetConfig {
         let client = self.connection.client()?;
         let found = client.get_json(CONFIGURATION, &self.connection.query()).await;
         let found =
-            found.map_err(|error| format!("Error querying Autopilot configuration: {error}"))?;
+            found.map_err(|error| format!("cannot query Autopilot configuration: {error}"))?;
         if self.format == Format::Json {
             return output::print_json(&found, "    ");
         }
@@ -148,15 +148,15 @@ impl SetConfig {
             .map_err(|error| error.to_string());
         let found = found
             .and_then(|it| it.as_object().cloned().ok_or_else(|| "it is no object".to_owned()));
-        let mut found = found
-            .map_err(|error| format!("Error querying for Autopilot configuration: {error}"))?;
+        let mut found =
+            found.map_err(|error| format!("cannot query Autopilot configuration: {error}"))?;
         let given = given.into_iter().filter(|(_, value)| !value.is_null());
         found.extend(given.map(|(name, value)| (name.to_owned(), value)));
         let body = Value::Object(found);
         let query: Query = self.connection.write().with("cas", &body["ModifyIndex"]);
         let written = client.put(CONFIGURATION, &query, body.to_string()).await;
         let written =
-            written.map_err(|error| format!("Error setting Autopilot configuration: {error}"))?;
+            written.map_err(|error| format!("cannot set Autopilot configuration: {error}"))?;
         if !written.is_true() {
             return Err("Configuration could not be atomically updated, please try again".into());
         }
@@ -169,7 +169,7 @@ impl State {
     async fn run(self) -> Outcome {
         let client = self.connection.client()?;
         let found = client.get_json("/v1/operator/autopilot/state", &self.connection.query()).await;
-        let found = found.map_err(|error| format!("Error querying Autopilot state: {error}"))?;
+        let found = found.map_err(|error| format!("cannot query Autopilot state: {error}"))?;
         self.format.print(&found, || pretty(&found))
     }
 }

@@ -36,8 +36,7 @@ impl Health {
     pub async fn run(self) -> Outcome {
         let client = self.client.client()?;
         let found = client.get_typed::<api::Health>("/v1/rutter/health", &Query::new()).await;
-        let found =
-            found.map_err(|error| format!("Error querying the cluster's health: {error}"))?;
+        let found = found.map_err(|error| format!("cannot query the cluster's health: {error}"))?;
         self.format.print(&found.json, || pretty(&found.body))?;
 
         if found.body.findings.iter().all(is_open_access) {

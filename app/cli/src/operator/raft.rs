@@ -88,10 +88,10 @@ impl ListPeers {
     async fn run(self) -> Outcome {
         let client = self.connection.client()?;
         let query = self.connection.query();
-        let found =
-            client.get_json("/v1/operator/raft/configuration", &query).await.map_err(|error| {
-                format!("Error getting peers: Failed to retrieve raft configuration: {error}")
-            })?;
+        let found = client
+            .get_json("/v1/operator/raft/configuration", &query)
+            .await
+            .map_err(|error| format!("Failed to retrieve raft configuration: {error}"))?;
         self.format.print(&found["Servers"], || table(&found["Servers"]))
     }
 }
@@ -101,17 +101,17 @@ impl RemovePeer {
         let (what, given) = match (&*self.address, &*self.id) {
             ("", "") => {
                 let why = "an address or id is required for the peer to remove";
-                return Err(format!("Error removing peer: {why}").into());
+                return Err(format!("cannot remove peer: {why}").into());
             }
             (address, "") => ("address", address),
             ("", id) => ("id", id),
-            _ => return Err("Error removing peer: cannot give both an address and id".into()),
+            _ => return Err("cannot remove peer: cannot give both an address and id".into()),
         };
         let client = self.connection.client()?;
         let query = self.connection.write().with(what, given);
         let path = "/v1/operator/raft/peer";
         let removed = client.request(Method::DELETE, path, &query, Vec::new()).await;
-        removed.map_err(|error| format!("Error removing peer: {error}"))?;
+        removed.map_err(|error| format!("cannot remove peer: {error}"))?;
         output::print(&format!("Removed peer with {what} {}", gocompat::quote(given)));
         Ok(())
     }
@@ -124,7 +124,7 @@ impl TransferLeader {
         let path = "/v1/operator/raft/transfer-leader";
         let transferred = client.request(Method::POST, path, &query, Vec::new()).await;
         // Spelled as in Consul.
-        let failed = "Error transfering leadership: Failed to transfer leadership";
+        let failed = "Failed to transfer leadership";
         transferred.map_err(|error| format!("{failed} {error}"))?;
         output::print("Success");
         Ok(())

@@ -28,7 +28,7 @@ impl Recover {
         as_agent_of(&self.data_dir, |data| {
             consensus::recover(data, FORMAT).map_err(|error| anyhow!("{error}"))
         })
-        .map_err(|error| format!("Error recovering {}: {error:#}", self.data_dir.display()))?;
+        .map_err(|error| format!("cannot recover {}: {error:#}", self.data_dir.display()))?;
         output::print(
             "This server is now the only one of a new cluster. Start it, and then the others with empty data \
              directories. In a cluster from `rutter init`, each of them needs a new invitation.",

@@ -78,8 +78,7 @@ impl RecoverySecret {
 
         server::snapshots::read_secret(file).map_err(|error| {
             let cause = output::file_error(&error);
-            format!("Error reading the secret in {}: {cause}; nothing changed", file.display())
-                .into()
+            format!("cannot read the secret in {}: {cause}; nothing changed", file.display()).into()
         })
     }
 }

@@ -25,7 +25,7 @@ impl ResetTime {
         let response = client.put("/v1/rutter/reset-time", &Query::new(), "").await;
         let reset = response.and_then(|response| response.parse::<api::ClusterTime>());
         let reset =
-            reset.map_err(|why| format!("Error resetting the time: {}", status::reason(why)))?;
+            reset.map_err(|why| format!("cannot reset the time: {}", status::reason(why)))?;
         let now = crate::local_time::time(&reset.time, &jiff::tz::TimeZone::system());
         output::print(&format!("The cluster's time is now {now}"));
         Ok(())

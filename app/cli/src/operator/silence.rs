@@ -59,7 +59,7 @@ impl Silence {
         let response = client.request(method, &path, &self.query(), "").await;
         let has_changed: bool = response
             .and_then(|response| response.parse())
-            .map_err(|why| format!("Error changing the silence: {}", status::reason(why)))?;
+            .map_err(|why| format!("cannot change the silence: {}", status::reason(why)))?;
 
         if !has_changed {
             return Err("There is no such silence; `rutter operator silence` lists them"
@@ -84,7 +84,7 @@ impl Silence {
 async fn list(client: &Client, format: output::Format) -> Outcome {
     let response = client.get_typed::<api::Health>("/v1/rutter/health", &Query::new()).await;
     let found =
-        response.map_err(|why| format!("Error listing the silences: {}", status::reason(why)))?;
+        response.map_err(|why| format!("cannot list the silences: {}", status::reason(why)))?;
     if format == output::Format::Json {
         return output::print_json(&found.json, "    ");
     }

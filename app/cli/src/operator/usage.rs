@@ -52,7 +52,7 @@ impl Usage {
         let usage = flags
             .read(&flags.connection.client()?)
             .await
-            .map_err(|error| format!("Error fetching usage information: {error}"))?;
+            .map_err(|error| format!("cannot fetch usage information: {error}"))?;
         if flags.format == output::Format::Json {
             return output::print_json(&serde_json::json!(usage), "    ");
         }

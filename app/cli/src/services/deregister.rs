@@ -36,7 +36,7 @@ impl Deregister {
             }
             (true, false) => vec![self.id.clone()],
             (false, true) => {
-                let read = files::read(&self.files).map_err(|error| format!("Error: {error}"))?;
+                let read = files::read(&self.files)?;
                 read.iter().map(files::id).filter(|id| !id.is_empty()).collect()
             }
         };
@@ -49,7 +49,7 @@ impl Deregister {
             let path = path("/v1/agent/service/deregister/", &id);
             let done = client.put(&path, &Query::new(), "").await;
             done.map_err(|error| {
-                format!("Error deregistering service {}: {error}", gocompat::quote(&id))
+                format!("cannot deregister service {}: {error}", gocompat::quote(&id))
             })?;
             output::print(&format!("Deregistered service: {id}"));
         }

@@ -162,7 +162,7 @@ impl Find {
     }
 
     fn explain(&self, error: &ClientError) -> String {
-        let text = format!("Error finding {}: {error}", self.name);
+        let text = format!("cannot find {}: {error}", self.name);
 
         match error {
             ClientError::ErrorStatus { code: 500.., .. } if !self.connection.stale => {

@@ -31,7 +31,7 @@ impl List {
         let query = self.connection.query();
         let found = client.get_typed::<Overview>("/v1/rutter/overview/services", &query).await;
         let found =
-            found.map_err(|why| format!("Error listing services: {}", status::reason(why)))?;
+            found.map_err(|why| format!("cannot list services: {}", status::reason(why)))?;
         let overview = found.body;
 
         if !overview.known_leader {

@@ -60,7 +60,7 @@ pub fn host_and_port(host: &str, port: impl std::fmt::Display) -> String {
 pub fn require_address(client: &Client, service: &str, address: &str) -> Result<(), String> {
     if address.is_empty() && client.is_on_laptop() {
         return Err(format!(
-            "Error registering {service}: this machine has no agent, so the instance would get the address of a server. \
+            "cannot register {service}: this machine has no agent, so the instance would get the address of a server. \
              Nothing was changed. Pass -address, or name an agent with -http-addr."
         ));
     }
@@ -76,10 +76,10 @@ pub async fn node_address(client: &Client, service: &str) -> Result<String, Stri
     let response = response.map_err(|error| match error.known_cause() {
         // The permission that the agent names would not be enough to register.
         Some(KnownCause::LacksServiceRead) => format!(
-            "Error registering {service}: Permission denied: you need a token with 'service:write' on {service:?}; \
+            "cannot register {service}: Permission denied: you need a token with 'service:write' on {service:?}; \
              pass it with -token or CONSUL_HTTP_TOKEN"
         ),
-        _ => format!("Error querying the agent: {}", status::reason(error)),
+        _ => format!("cannot query the agent: {}", status::reason(error)),
     })?;
 
     match response.header("x-rutter-address") {

@@ -31,7 +31,7 @@ impl ServicePortFlags {
         service: &str,
     ) -> Result<Option<PortReservation>, String> {
         self.try_reserve(client, service).await.map_err(|error| {
-            format!("Error reserving a service port for {service}: {}", status::reason(error))
+            format!("cannot reserve a service port for {service}: {}", status::reason(error))
         })
     }
 
@@ -156,7 +156,7 @@ async fn release(client: &Client, service: &str) -> Result<(), String> {
     let response = client.request(Method::DELETE, &path(ROUTE, service), &Query::new(), "").await;
 
     response.map(drop).map_err(|error| {
-        format!("Error releasing the service port of {service}: {}", status::reason(error))
+        format!("cannot release the service port of {service}: {}", status::reason(error))
     })
 }
 
@@ -165,6 +165,6 @@ pub async fn cancel(client: &Client, service: &str, reservation: Option<PortRese
     if reservation.is_some_and(|reservation| reservation.is_new)
         && let Err(error) = release(client, service).await
     {
-        output::eprint(&error);
+        crate::progress::warn(&[error]);
     }
 }

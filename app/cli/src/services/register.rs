@@ -73,7 +73,7 @@ impl Register {
             }
             (true, false) => vec![from_flags.clone()],
             (false, true) => {
-                let read = files::read(&self.files).map_err(|error| format!("Error: {error}"))?;
+                let read = files::read(&self.files)?;
                 read.into_iter().map(|service| files::complete(service, &from_flags)).collect()
             }
         };
@@ -108,7 +108,7 @@ impl Register {
         if let Err(error) = send(client, &service).await {
             port::cancel(client, &name, reservation).await;
             return Err(
-                format!("Error registering service {}: {error}", gocompat::quote(&name)).into()
+                format!("cannot register service {}: {error}", gocompat::quote(&name)).into()
             );
         }
 

@@ -178,5 +178,5 @@ fn write(path: &Path, content: &str) -> std::io::Result<PathBuf> {
 }
 
 fn not_created(cause: &str) -> CommandFailure {
-    format!("Error creating the access key: {cause}").into()
+    format!("cannot create the access key: {cause}").into()
 }

@@ -19,7 +19,10 @@ fn members_are_a_table() -> Result<()> {
     cli.prints(&["members", "-status=^al"], &expected)?;
     cli.fails(&["members", "-status=failed"], 2, "")?;
     let ran = cli.run(&["members", "-status=("])?;
-    ensure!(ran.code == 1 && ran.err.starts_with("Failed to compile status regexp: "), "{ran:?}");
+    ensure!(
+        ran.code == 1 && ran.err.starts_with("Error: Failed to compile status regexp: "),
+        "{ran:?}"
+    );
     let wide = cli.output(&["members", "-wan"])?;
     ensure!(wide.lines().nth(1).is_some_and(|l| l.starts_with("n1.dc1  127.0.0.1:")), "{wide}");
     let output = without_ids(&cli.output(&["members", "-detailed"])?);
@@ -122,7 +125,7 @@ fn reload_reloads_the_configuration() -> Result<()> {
     cli.prints(&["reload"], "Configuration reload triggered\n")?;
     std::fs::write(launch.dir().join("config.json"), "{\"nonsense\": 1}")?;
     let ran = cli.run(&["reload"])?;
-    let begins = "Error reloading: Unexpected response code: 500 (";
+    let begins = "Error: cannot reload: Unexpected response code: 500 (";
     ensure!(
         ran.code == 1 && ran.err.starts_with(begins) && ran.err.contains("nonsense"),
         "{ran:?}"
@@ -138,7 +141,7 @@ fn leave_ends_the_agent() -> Result<()> {
     ensure!(status.success(), "{status}");
     let ran = cli.run(&["leave"])?;
     let expected = format!(
-        "Error leaving: Put \"http://{0}/v1/agent/leave\": dial tcp {0}: connect: connection refused\n",
+        "Error: cannot leave: Put \"http://{0}/v1/agent/leave\": dial tcp {0}: connect: connection refused\n",
         server.http
     );
     ensure!(ran.code == 1 && ran.err.starts_with(&expected), "{ran:?}");
@@ -152,12 +155,12 @@ fn join_prints_how_many_nodes_were_contacted() -> Result<()> {
     cli.prints(&["join", "127.0.0.1"], joined)?;
     cli.prints(&["join", &server.gossip.to_string()], joined)?;
     let ran = cli.run(&["join", "127.0.0.1:1"])?;
-    let begins = "Error joining address '127.0.0.1:1': Unexpected response code: 500 (";
+    let begins = "Error: cannot join address '127.0.0.1:1': Unexpected response code: 500 (";
     ensure!(ran.code == 1 && ran.err.starts_with(begins), "{ran:?}");
     ensure!(ran.err.ends_with("Failed to join any nodes.\n"), "{ran:?}");
     cli.fails(&["join"], 1, "At least one address to join must be specified.\n")?;
     cli.prints(&["force-leave", "n1"], "")?;
-    let diagnostic = "Error force leaving: Unexpected response code: 500 (agent: No node found with \
+    let diagnostic = "cannot force the node to leave: Unexpected response code: 500 (agent: No node found with \
                      name 'nobody')\n";
     cli.fails(&["force-leave", "nobody"], 1, diagnostic)?;
     let diagnostic = "A single node name must be specified to force leave.\n";
@@ -171,7 +174,7 @@ fn a_single_server_is_neither_removed_nor_replaced() -> Result<()> {
     let remove = ["operator", "raft", "remove-peer"];
     let removing = |flags: &[&str], why: &str| {
         let words = [&remove, flags].concat();
-        cli.fails(&words, 1, &format!("Error removing peer: {why}\n"))
+        cli.fails(&words, 1, &format!("cannot remove peer: {why}\n"))
     };
     removing(&[], "an address or id is required for the peer to remove")?;
     removing(&["-id=a", "-address=b"], "cannot give both an address and id")?;
@@ -179,10 +182,7 @@ fn a_single_server_is_neither_removed_nor_replaced() -> Result<()> {
     removing(&["-id=a"], &refused("id \"a\" was not found in the Raft configuration"))?;
     let only = format!("address \"{}\" is the only server, which cannot be removed", server.server);
     removing(&[&format!("-address={}", server.server)], &refused(&only))?;
-    let diagnostic = format!(
-        "Error transfering leadership: Failed to transfer leadership {}\n",
-        refused("cannot find peer")
-    );
+    let diagnostic = format!("Failed to transfer leadership {}\n", refused("cannot find peer"));
     cli.fails(&["operator", "raft", "transfer-leader"], 1, &diagnostic)?;
     cli.prints(&["operator", "allow-join"], "Other servers may join this one\n")?;
     server.stop()

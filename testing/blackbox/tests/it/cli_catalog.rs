@@ -144,7 +144,7 @@ fn maintenance_is_enabled_shown_and_disabled() -> Result<()> {
     cli.fails(&["maint", "-reason=x"], 1, "Reason may only be provided with -enable\n")?;
     cli.fails(&["maint", "-service=web"], 1, "Service requires either -enable or -disable\n")?;
     let ran = cli.run(&["maint", "-enable", "-service=nobody"])?;
-    let begins = "Error enabling service maintenance: Unexpected response code: 404 (";
+    let begins = "Error: cannot enable service maintenance: Unexpected response code: 404 (";
     ensure!(ran.code == 1 && ran.err.starts_with(begins), "{ran:?}");
     server.stop()
 }

@@ -23,20 +23,20 @@ fn a_refused_connection_has_gos_error_message() -> Result<()> {
     let refused = format!("dial tcp {at}: connect: connection refused\n");
     let refused = refused + HOW_TO_START;
     let cases: [(&[&str], &str); 8] = [
-        (&["kv", "get", "a"], "Error querying Consul agent: Get \"http://{}/v1/kv/a\": "),
-        (&["kv", "put", "a", "b"], "Error! Failed writing data: Put \"http://{}/v1/kv/a\": "),
-        (&["kv", "delete", "a"], "Error deleting key a: Delete \"http://{}/v1/kv/a\": "),
+        (&["kv", "get", "a"], "cannot query the agent: Get \"http://{}/v1/kv/a\": "),
+        (&["kv", "put", "a", "b"], "Failed writing data: Put \"http://{}/v1/kv/a\": "),
+        (&["kv", "delete", "a"], "cannot delete key a: Delete \"http://{}/v1/kv/a\": "),
         (
             &["kv", "get", "-recurse", "-stale", "a"],
-            "Error querying Consul agent: Get \"http://{}/v1/kv/a?recurse=&stale=\": ",
+            "cannot query the agent: Get \"http://{}/v1/kv/a?recurse=&stale=\": ",
         ),
         (
             &["members"],
-            "Error retrieving members: Get \"http://{}/v1/agent/members?segment=_all\": ",
+            "cannot retrieve members: Get \"http://{}/v1/agent/members?segment=_all\": ",
         ),
-        (&["catalog", "nodes"], "Error listing nodes: Get \"http://{}/v1/catalog/nodes\": "),
-        (&["maint"], "Error querying Consul agent: Get \"http://{}/v1/agent/self\": "),
-        (&["info"], "Error querying agent: Get \"http://{}/v1/agent/self\": "),
+        (&["catalog", "nodes"], "cannot list nodes: Get \"http://{}/v1/catalog/nodes\": "),
+        (&["maint"], "cannot query the agent: Get \"http://{}/v1/agent/self\": "),
+        (&["info"], "cannot query the agent: Get \"http://{}/v1/agent/self\": "),
     ];
     for (words, text) in cases {
         cli.fails(words, 1, &(text.replace("{}", &at) + &refused))?;
@@ -49,12 +49,12 @@ fn an_error_of_the_agent_is_printed_with_its_status() -> Result<()> {
     let broken = Recorder::start("500 Internal Server Error", "No cluster leader\n")?;
     let cli = Cli::of(broken.addr);
     let quoted = "Unexpected response code: 500 (No cluster leader)\n";
-    cli.fails(&["kv", "get", "a"], 1, &format!("Error querying Consul agent: {quoted}"))?;
-    cli.fails(&["leave"], 1, &format!("Error leaving: {quoted}"))?;
+    cli.fails(&["kv", "get", "a"], 1, &format!("cannot query the agent: {quoted}"))?;
+    cli.fails(&["leave"], 1, &format!("cannot leave: {quoted}"))?;
     cli.fails(
         &["operator", "raft", "list-peers"],
         1,
-        &format!("Error getting peers: Failed to retrieve raft configuration: {quoted}"),
+        &format!("Failed to retrieve raft configuration: {quoted}"),
     )
 }
 
@@ -67,7 +67,7 @@ fn a_flag_overrides_the_environment() -> Result<()> {
     let flag = format!("-http-addr={}", other.addr);
     cli.prints(&["catalog", "datacenters", &flag], "two\n")?;
     cli.prints(&["catalog", "datacenters", &format!("-http-addr=http://{}", other.addr)], "two\n")?;
-    let diagnostic = "Error connecting to Consul agent: Unknown protocol scheme: ftp\n";
+    let diagnostic = "cannot connect to the agent: Unknown protocol scheme: ftp\n";
     cli.fails(&["catalog", "datacenters", "-http-addr=ftp://x"], 1, diagnostic)
 }
 
@@ -138,7 +138,7 @@ fn a_failed_tls_connection_has_a_clear_message() -> Result<()> {
     let server = Launch::dev().start()?;
     let at = server.http.to_string();
     let text = format!(
-        "Error querying Consul agent: Get \"https://{at}/v1/kv/a\": http: server gave HTTP response \
+        "cannot query the agent: Get \"https://{at}/v1/kv/a\": http: server gave HTTP response \
          to HTTPS client\n"
     );
     let cli = Cli::new();
@@ -146,7 +146,7 @@ fn a_failed_tls_connection_has_a_clear_message() -> Result<()> {
     let cli = cli.env("CONSUL_HTTP_ADDR", &at).env("CONSUL_HTTP_SSL", "true");
     cli.fails(&["kv", "get", "a"], 1, &text)?;
     let ran = cli.run(&["kv", "get", "-ca-file=missing.pem", "a"])?;
-    let begins = "Error connecting to Consul agent: Error loading missing.pem: ";
+    let begins = "Error: cannot connect to the agent: cannot load missing.pem: ";
     ensure!(ran.code == 1 && ran.err.starts_with(begins), "{ran:?}");
     let ran = cli.run(&["kv", "get", "-client-cert=a.pem", "a"])?;
     let expected = "-client-cert and -client-key must be given together";
@@ -181,6 +181,47 @@ fn an_unknown_command_exits_with_127_and_help_with_0() -> Result<()> {
     let help = cli.output(&["kv", "get", "-h"])?;
     ensure!(help.contains("Examples:\n  $ rutter kv get "), "{help}");
     ensure!(!help.contains("--http-addr"), "the short help has the rare flags: {help}");
+    Ok(())
+}
+
+#[test]
+fn every_error_begins_alike_under_both_names() -> Result<()> {
+    let closed = ClosedPort::reserve()?;
+    let directory = tempfile::tempdir()?;
+    let absent = directory.path().join("absent").display().to_string();
+
+    for cli in [Cli::of(closed.addr), Cli::of(closed.addr).named_consul(directory.path())?] {
+        for (line, code, beginning) in [
+            ("nonsense", 127, "unrecognized subcommand"),
+            ("kv", 1, "a command is missing"),
+            ("kv get -nonsense", 1, "unexpected argument"),
+            ("kv get", 1, "Missing KEY"),
+            ("kv get a", 1, "cannot query the agent"),
+            ("kv put a b", 1, "Failed writing data"),
+            ("acl token list", 1, "Failed to retrieve"),
+            ("intention check a b", 2, "cannot check"),
+            ("keyring -list -json", 1, "Get "),
+            ("join 127.0.0.1:1", 1, "cannot join"),
+            ("lock a true", 1, "cannot query the agent"),
+            ("nodes list", 1, "cannot list the machines"),
+            ("route list", 1, "Get "),
+            ("status", 1, "cannot query the status"),
+            ("validate ABSENT", 1, "Config validation failed"),
+            ("agent -config-file=ABSENT", 1, ""),
+            ("run -name=web -port=1 ABSENT", 1, ""),
+            ("access-key list", 1, "cannot list the access keys"),
+            ("vip list", 1, "cannot read virtual IPs"),
+            ("import mesos-dns-config ABSENT", 1, ""),
+            ("marathon-lb --nonsense", 2, "unexpected argument"),
+        ] {
+            let line = line.replace("ABSENT", &absent);
+            let ran = cli.run(&Vec::from_iter(line.split(' ')))?;
+
+            let has_beginning = ran.err.starts_with(&format!("Error: {beginning}"));
+            let has_one_prefix = ran.err.to_lowercase().matches("error: ").count() == 1;
+            ensure!(ran.code == code && has_beginning && has_one_prefix, "{line}: {ran:?}");
+        }
+    }
     Ok(())
 }
 

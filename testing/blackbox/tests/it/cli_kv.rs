@@ -39,24 +39,23 @@ fn a_value_is_written_and_read_unchanged() -> Result<()> {
 #[test]
 fn failed_reads_and_writes_have_consuls_messages() -> Result<()> {
     let (server, cli) = dev_agent()?;
-    cli.fails(&["kv", "get", "none"], 1, "Error! No key exists at: none\n")?;
-    cli.fails(&["kv", "get"], 1, "Error! Missing KEY argument\n")?;
+    cli.fails(&["kv", "get", "none"], 1, "No key exists at: none\n")?;
+    cli.fails(&["kv", "get"], 1, "Missing KEY argument\n")?;
     cli.fails(&["kv", "get", "a", "b"], 1, "Too many arguments (expected 1, got 2)\n")?;
-    cli.fails(&["kv", "put"], 1, "Error! Missing KEY argument\n")?;
+    cli.fails(&["kv", "put"], 1, "Missing KEY argument\n")?;
     let words = ["kv", "put", "a", "b", "c"];
-    cli.fails(&words, 1, "Error! Too many arguments (expected 1 or 2, got 3)\n")?;
+    cli.fails(&words, 1, "Too many arguments (expected 1 or 2, got 3)\n")?;
     let words = ["kv", "put", "a", "@missing"];
-    let diagnostic = "Error! Failed to read file: open missing: no such file or directory\n";
+    let diagnostic = "Failed to read file: open missing: no such file or directory\n";
     cli.fails(&words, 1, diagnostic)?;
     let ran = cli.run(&["kv", "put", "-base64", "odd", "not base 64"])?;
-    let begins = "Error! Cannot base 64 decode data: ";
+    let begins = "Error: Cannot base 64 decode data: ";
     ensure!(ran.code == 1 && ran.err.starts_with(begins), "{ran:?}");
-    cli.fails(&["kv", "get", "odd"], 1, "Error! No key exists at: odd\n")?;
+    cli.fails(&["kv", "get", "odd"], 1, "No key exists at: odd\n")?;
     cli.fails(&["kv", "put", "-cas", "a", "b"], 1, "Must specify -modify-index with -cas!\n")?;
-    let diagnostic = "Error! Missing -session (required with -acquire and -release)\n";
+    let diagnostic = "Missing -session (required with -acquire and -release)\n";
     cli.fails(&["kv", "put", "-acquire", "a", "b"], 1, diagnostic)?;
-    let diagnostic =
-        "Error! Failed writing data: Unexpected response code: 500 (No path to datacenter)\n";
+    let diagnostic = "Failed writing data: Unexpected response code: 500 (No path to datacenter)\n";
     cli.fails(&["kv", "put", "-datacenter=nowhere", "a", "b"], 1, diagnostic)?;
     server.stop()
 }
@@ -104,9 +103,9 @@ fn a_key_is_written_and_removed_only_at_the_given_index() -> Result<()> {
     let row = server.client().get_json("/v1/kv/a")?[0].clone();
     let index = format!("-modify-index={}", row["ModifyIndex"]);
     cli.prints(&["kv", "put", "-cas", &index, "a", "2"], "Success! Data written to: a\n")?;
-    let diagnostic = "Error! Did not write to a: CAS failed\n";
+    let diagnostic = "Did not write to a: CAS failed\n";
     cli.fails(&["kv", "put", "-cas", &index, "a", "3"], 1, diagnostic)?;
-    let diagnostic = "Error! Did not delete key a: CAS failed\n";
+    let diagnostic = "Did not delete key a: CAS failed\n";
     cli.fails(&["kv", "delete", "-cas", &index, "a"], 1, diagnostic)?;
     cli.prints(&["kv", "get", "a"], "2\n")?;
     let row = server.client().get_json("/v1/kv/a")?[0].clone();
@@ -125,7 +124,7 @@ fn keys_are_removed_one_by_one_or_below_a_prefix() -> Result<()> {
     cli.prints(&["kv", "delete", "b"], "Success! Deleted key: b\n")?;
     cli.prints(&["kv", "delete", "-recurse", "a"], "Success! Deleted keys with prefix: a\n")?;
     cli.prints(&["kv", "get", "-recurse"], "")?;
-    cli.fails(&["kv", "delete"], 1, "Error! Missing KEY argument\n")?;
+    cli.fails(&["kv", "delete"], 1, "Missing KEY argument\n")?;
     cli.fails(
         &["kv", "delete", "-recurse", "-cas", "-modify-index=1", "a"],
         1,
@@ -156,8 +155,8 @@ fn a_lock_is_acquired_and_released_by_its_session() -> Result<()> {
     ensure!(output.contains(&format!("Session          {id}\n")), "{output}");
     let other = server.client().put_ok("/v1/session/create", "{}")?.json()?;
     let other = format!("-session={}", other["ID"].as_str().unwrap_or_default());
-    cli.fails(&["kv", "put", "-acquire", &other, "a"], 1, "Error! Did not acquire lock\n")?;
-    cli.fails(&["kv", "put", "-release", &other, "a"], 1, "Error! Did not release lock\n")?;
+    cli.fails(&["kv", "put", "-acquire", &other, "a"], 1, "Did not acquire lock\n")?;
+    cli.fails(&["kv", "put", "-release", &other, "a"], 1, "Did not release lock\n")?;
     let given = "Success! Lock released on: a\n";
     cli.prints(&["kv", "put", "-release", &session, "a", "me"], given)?;
     server.stop()
@@ -185,9 +184,9 @@ fn exported_keys_are_imported() -> Result<()> {
     cli.prints(&["kv", "export", "a/"], &exported)?;
     cli.prints(&["kv", "import", "-prefix=x/", &exported], "Imported: x/a/b\nImported: x/a/c\n")?;
     cli.prints(&["kv", "get", "x/a/b"], "one\n")?;
-    cli.fails(&["kv", "import"], 1, "Error! Missing DATA argument\n")?;
+    cli.fails(&["kv", "import"], 1, "Missing DATA argument\n")?;
     let ran = cli.run(&["kv", "import", "nonsense"])?;
-    ensure!(ran.code == 1 && ran.err.starts_with("Cannot unmarshal data: "), "{ran:?}");
+    ensure!(ran.code == 1 && ran.err.starts_with("Error: Cannot unmarshal data: "), "{ran:?}");
     server.stop()
 }
 
@@ -262,7 +261,7 @@ fn a_failed_import_reports_which_keys_were_written() -> Result<()> {
     let rows = json!([row("a", "dg=="), row("b", "dg=="), row("c", &long), row("d", "dg==")]);
     let ran = cli.run_with(&["kv", "import", "-"], &rows.to_string())?;
     ensure!(ran.code == 1 && ran.out == "Imported: a\nImported: b\n", "{ran:?}");
-    let begins = "Error! Failed writing data for key c: Unexpected response code: 413 (";
+    let begins = "Error: Failed writing data for key c: Unexpected response code: 413 (";
     let ends = ")\n2 keys were written, the last of them b.\n";
     ensure!(ran.err.starts_with(begins) && ran.err.ends_with(ends), "{}", ran.err);
     ensure!(server.client().get_json("/v1/kv/?keys")? == json!(["a", "b"]), "and no others");

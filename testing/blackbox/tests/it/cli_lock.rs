@@ -64,9 +64,9 @@ fn a_program_runs_with_the_lock_and_leaves_nothing_behind() -> Result<()> {
 #[test]
 fn the_exit_code_is_the_programs_but_under_the_name_consul_only_with_its_flag() -> Result<()> {
     let (server, cli) = dev_agent()?;
-    let diagnostic = "Error running handler: exit status 3\n";
+    let diagnostic = "the program has failed: exit status 3\n";
     cli.fails(&["lock", "a", "exit 3"], 3, diagnostic)?;
-    cli.fails(&["lock", "a", "kill -9 $$"], 137, "Error running handler: signal: killed\n")?;
+    cli.fails(&["lock", "a", "kill -9 $$"], 137, "the program has failed: signal: killed\n")?;
 
     let directory = tempfile::tempdir()?;
     let consul = cli.named_consul(directory.path())?;

@@ -89,7 +89,7 @@ fn a_redirected_write_is_repeated_with_its_body() -> Result<()> {
     let round = Recorder::start("307 Temporary Redirect\r\nLocation: /v1/kv/a", "")?;
     let at = round.addr;
     let diagnostic = format!(
-        "Error querying Consul agent: Get \"http://{at}/v1/kv/a\": stopped after 10 redirects\n"
+        "cannot query the agent: Get \"http://{at}/v1/kv/a\": stopped after 10 redirects\n"
     );
     Cli::of(at).fails(&["kv", "get", "a"], 1, &diagnostic)
 }

@@ -30,7 +30,7 @@ fn created_certificates_have_consuls_names() -> Result<()> {
     let directory = tempfile::tempdir()?;
     let works = |line: &str, parts: &[&str]| check(directory.path(), line, true, parts);
     let fails = |line: &str, part: &str| check(directory.path(), line, false, &[part]);
-    fails("tls cert create -server", "Error reading CA: consul-agent-ca.pem")?;
+    fails("tls cert create -server", "cannot read CA: consul-agent-ca.pem")?;
     works("tls ca create -name-constraint", &["==> Saved consul-agent-ca.pem\n"])?;
     fails("tls ca create", "consul-agent-ca.pem already exists.")?;
     let server = "tls cert create -server -dc east -node a -additional-ipaddress=::1";

@@ -105,7 +105,7 @@ fn a_missing_flag_has_consuls_message() -> Result<()> {
         cli.fails(words, 1, diagnostic)?;
     }
     let ran = cli.run(&["watch", "-type=service", "-service=a", "-passingonly=maybe"])?;
-    let begins = "Failed to parse passingonly flag: ";
+    let begins = "Error: Failed to parse passingonly flag: ";
     ensure!(ran.code == 1 && ran.err.starts_with(begins), "{ran:?}");
     Ok(())
 }
@@ -179,7 +179,7 @@ fn a_program_runs_for_new_events_only() -> Result<()> {
 fn an_error_of_the_agent_ends_the_watch() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let missing = cli.run(&["watch", "-type=agent_service", "-service-id=none", "true"])?;
-    let begins = "Error querying Consul agent: Unexpected response code: 404 (";
+    let begins = "Error: cannot query the agent: Unexpected response code: 404 (";
     ensure!(missing.code == 1 && missing.err.starts_with(begins), "{missing:?}");
     server.stop()
 }
@@ -203,12 +203,12 @@ fn a_watch_with_a_program_continues_after_a_restart_of_the_agent() -> Result<()>
 fn a_program_that_fails_ends_the_watch() -> Result<()> {
     let (server, cli) = dev_agent()?;
     let words = ["watch", "-type=nodes", "-shell=false", "sh", "-c", "exit 4"];
-    let diagnostic = "Error executing handler: exit status 4\n";
+    let diagnostic = "the program has failed: exit status 4\n";
     cli.fails(&words, 4, diagnostic)?;
     let directory = tempfile::tempdir()?;
     cli.named_consul(directory.path())?.fails(&words, 1, diagnostic)?;
 
     let ran = cli.run(&["watch", "-type=nodes", "-shell=false", "/no/such/program"])?;
-    ensure!(ran.code == 1 && ran.err.starts_with("Error starting handler: "), "{ran:?}");
+    ensure!(ran.code == 1 && ran.err.starts_with("Error: cannot start the program: "), "{ran:?}");
     server.stop()
 }

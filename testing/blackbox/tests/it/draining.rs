@@ -150,7 +150,7 @@ fn convergence_is_reported_for_an_index_that_exists() -> Result<()> {
     cli.prints(&["converge", "-index=1"], "Index 1 is applied by dns\n")?;
     let ran = cli.run(&["converge", "-index=99999"])?;
     ensure!(
-        ran.code == 1 && ran.err.starts_with("index 99999 is not in the catalog yet"),
+        ran.code == 1 && ran.err.starts_with("Error: index 99999 is not in the catalog yet"),
         "{ran:?}"
     );
     server.stop()

@@ -51,7 +51,7 @@ fn monitors_are_limited_and_one_that_disconnects_from_a_quiet_log_makes_room() -
     let server = Launch::dev().start()?;
     let all = (0..64).map(|_| follow(&server, "loglevel=err")).collect::<Result<Vec<_>>>()?;
     ensure!(all.iter().all(|(status, _)| status.contains("200")));
-    let refusal = "Error starting monitor: Unexpected response code: 429 \
+    let refusal = "cannot start monitor: Unexpected response code: 429 \
                    (64 clients follow the log already; end one of them)\n";
     Cli::of(server.http).fails(&["monitor"], 1, refusal)?;
     drop(all);
@@ -65,8 +65,7 @@ fn monitors_are_limited_and_one_that_disconnects_from_a_quiet_log_makes_room() -
 #[test]
 fn the_command_prints_the_log_until_the_agent_ends() -> Result<()> {
     let server = Launch::dev().start()?;
-    let refusal =
-        "Error starting monitor: Unexpected response code: 400 (Unknown log level: loud)\n";
+    let refusal = "cannot start monitor: Unexpected response code: 400 (Unknown log level: loud)\n";
     Cli::of(server.http).fails(&["monitor", "-log-level=loud"], 1, refusal)?;
     let address = format!("-http-addr={}", server.http);
     let mut monitor =

@@ -157,7 +157,7 @@ fn config_entries_are_written_from_hcl_and_json() -> Result<()> {
     ensure!(read["LoadBalancer"]["HashPolicies"][1]["FieldValue"] == "x", "{read}");
     let ran = cli.run_with(&["config", "write", "-cas", "-"], &printed.replace("1m30s", "1s"))?;
     ensure!(
-        ran.code == 1 && ran.err == "Config entry not updated: service-resolver/web\n",
+        ran.code == 1 && ran.err == "Error: Config entry not updated: service-resolver/web\n",
         "{ran:?}"
     );
     cli.prints(&["config", "list", named[0]], "web\n")?;

@@ -46,7 +46,7 @@ fn intentions_are_created_checked_replaced_and_deleted() -> Result<()> {
     for (words, code, expected) in [
         ("list", 2, "There are no intentions."),
         ("create -deny -meta=k=v web db", 0, "Created: web => db (deny)"),
-        ("create web db", 1, "Error creating intention"),
+        ("create web db", 1, "cannot create intention"),
         ("get web db", 0, "Meta[k]:"),
         ("check web db", 1, "Denied"),
         ("check web", 2, "exactly two arguments"),

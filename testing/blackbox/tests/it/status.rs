@@ -2,7 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::{Cli, dev_agent};
+use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::server::Launch;
 use blackbox::setup::Site;

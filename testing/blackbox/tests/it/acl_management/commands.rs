@@ -113,28 +113,28 @@ fn a_wrong_command_says_what_is_wrong() -> Result<()> {
     let table = r#"
         acl token create | Cannot create a token without specifying -policy-name
         acl token create -policy-name=x | Failed to create new token: Unexpected response code: 500 (No such ACL policy
-        acl token create -policy-id=0000 | Error resolving policy ID 0000: Partial policy ID is not unique
+        acl token create -policy-id=0000 | cannot resolve policy ID 0000: Partial policy ID is not unique
         acl token create -policy-id= | No such policy ID with prefix
         acl token create -node-identity=n | Malformed -node-identity argument: "n"
         acl token create -templated-policy=builtin/node -var=n | malformed -var argument
         acl token read | Must specify the -accessor-id parameter
-        acl token read -accessor-id=zz | Error determining token ID: No such token ID with prefix: zz
+        acl token read -accessor-id=zz | cannot determine token ID: No such token ID with prefix: zz
         acl token read -self -expanded | Cannot use both
         acl token update -accessor-id=anonymous -policy-name=a -append-policy-name=b | Cannot combine the use of
         acl policy create | Missing required '-name' flag
-        acl policy create -name=a -rules=@absent | Error loading rules: Failed to read file: open absent
-        acl policy read -name=a | Error policy not found: a
-        acl policy delete -name=a | Error determining policy ID: No such policy with name: a
+        acl policy create -name=a -rules=@absent | cannot load rules: Failed to read file: open absent
+        acl policy read -name=a | policy not found: a
+        acl policy delete -name=a | cannot determine policy ID: No such policy with name: a
         acl role read -name=a | Role not found with name "a"
-        acl auth-method create -name=a -type=jwt -config=[] | Error parsing JSON configuration file
+        acl auth-method create -name=a -type=jwt -config=[] | cannot parse JSON configuration file
         acl binding-rule create -method=a | Missing required '-bind-name' flag
         acl templated-policy preview -name=builtin/node | name is required
-        acl set-agent-token default | Error! Missing TOKEN argument
+        acl set-agent-token default | Missing TOKEN argument
         acl set-agent-token other x | Unknown token type
         acl bootstrap | Failed ACL bootstrapping: Unexpected response code: 403
         login -method=a -token-sink-file=t | Missing required '-bearer-token-file' flag
         login -method=a -token-sink-file=t -bearer-token-file=/dev/null | No bearer token found in /dev/null
-        logout | Error destroying token: Unexpected response code: 403"#;
+        logout | cannot destroy token: Unexpected response code: 403"#;
     for (line, part) in table.lines().filter_map(|row| row.split_once(" | ")) {
         let ran = cli.run(&words(line))?;
         ensure!(ran.code == 1 && ran.out.is_empty() && ran.err.contains(part), "{line}: {ran:?}");

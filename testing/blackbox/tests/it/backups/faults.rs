@@ -145,7 +145,7 @@ fn a_failed_save_keeps_the_last_file() -> Result<()> {
     fs::write(&path, "the last one")?;
     let agent = blackbox::commands::Recorder::start("200 OK", "not an archive")?;
     let ran = Cli::of(agent.addr).run(&["snapshot", "save", &path.display().to_string()])?;
-    ensure!(ran.code == 1 && ran.err.starts_with("Error verifying snapshot file"), "{ran:?}");
+    ensure!(ran.code == 1 && ran.err.starts_with("Error: cannot verify snapshot file"), "{ran:?}");
     ensure!(
         fs::read_to_string(&path)? == "the last one"
             && fs::read_dir(directory.path())?.count() == 1

@@ -37,7 +37,7 @@ fn a_damaged_snapshot_on_stdout_is_a_failure() -> Result<()> {
     let cli = Cli::of(agent.addr);
     let saved = cli.command(&["snapshot", "save", "-"]).output()?;
     let text = String::from_utf8(saved.stderr)?;
-    ensure!(saved.status.code() == Some(1) && text.starts_with("Error verifying"), "{text}");
+    ensure!(saved.status.code() == Some(1) && text.starts_with("Error: cannot verify"), "{text}");
     ensure!(text.ends_with("discard it.\n"), "{text}");
     Ok(())
 }

@@ -16,7 +16,7 @@ fn refusal(machine: &Machine, arguments: &[&str]) -> Result<String> {
 fn an_agent_without_a_data_directory_refuses_to_restart() -> Result<()> {
     let server = Launch::dev().start()?;
 
-    let cause = "Error restarting: the agent has refused, and keeps running: an agent without data_dir would lose its data\n";
+    let cause = "cannot restart: the agent has refused, and keeps running: an agent without data_dir would lose its data\n";
     Cli::of(server.http).fails(&["restart"], 1, cause)?;
     server.still_responds()
 }

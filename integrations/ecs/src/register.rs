@@ -38,7 +38,7 @@ const SOON: Duration = Duration::from_secs(1);
                   the API of ECS. Requests are signed if AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY are set, \
                   and HTTPS trusts the CAs in AWS_CA_BUNDLE. `rutter access-key create` prints these variables.",
     after_help = "Examples:\n  $ rutter register-ecs-task -server=http://10.0.0.1:8550 -service=web.tutorial\n  \
-                  $ rutter register-ecs-task -server=http://10.0.0.1:8550 -service=srv-utcrh6wavdkggqtk -port=80"
+                  $ rutter register-ecs-task -server=http://10.0.0.1:8550 \\\n      -service=srv-utcrh6wavdkggqtk -port=80"
 )]
 pub struct RegisterEcsTask {
     /// URL of the server's port for Cloud Map; several are separated by commas; default:

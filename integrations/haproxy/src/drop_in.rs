@@ -59,7 +59,8 @@ impl Invocation {
     /// The definition of the flags under this name. As in `argparse`, a prefix of a flag is enough, and the last wins.
     fn definition<F: Parser>(&self) -> clap::Command {
         let command = F::command().name(self.name.clone()).no_binary_name(true);
-        command.infer_long_args(true).args_override_self(true)
+        // Clap would break the examples in the help.
+        command.infer_long_args(true).args_override_self(true).term_width(0)
     }
 
     /// The flags; help is printed and ends the command like an error without a message.
@@ -80,10 +81,9 @@ impl Invocation {
 }
 
 fn unparsed(error: clap::Error) -> CommandFailure {
-    let text = error.render().to_string().trim_end().to_owned();
     if error.kind() != ErrorKind::DisplayHelp {
-        return CommandFailure { text, code: USAGE };
+        return CommandFailure { code: USAGE, ..error.into() };
     }
-    output::print(&text);
+    output::print(error.to_string().trim_end());
     CommandFailure::silent(0)
 }

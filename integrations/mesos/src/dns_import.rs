@@ -23,7 +23,7 @@ use typed::Typed;
 #[command(
     long_about = "Converts the configuration file of Mesos-DNS and prints the result: what differs from the defaults \
                   of an agent, and comments about settings without an equivalent.",
-    after_help = "Examples:\n  $ rutter import mesos-dns-config /etc/mesos-dns/config.json > /etc/rutter/mesos.hcl"
+    after_help = "Examples:\n  $ rutter import mesos-dns-config /etc/mesos-dns/config.json \\\n      > /etc/rutter/mesos.hcl"
 )]
 pub struct MesosDnsConfig {
     /// Configuration file of Mesos-DNS, in JSON

@@ -112,7 +112,7 @@ impl Program {
         let _ = prctl::set_child_subreaper(true);
         signals.inherited.pass_to(&mut command);
         let lifeline = Lifeline::attach(&mut command, stop_signal.unwrap_or(SIGTERM.into()))
-            .map_err(|error| format!("Error starting {name}: {error}"))?;
+            .map_err(|error| format!("cannot start {name}: {error}"))?;
 
         // Our allocator turns huge pages off, which the program must not inherit.
         let _ = prctl::set_thp_disable(false);
@@ -120,7 +120,7 @@ impl Program {
         let _ = prctl::set_thp_disable(true);
 
         let child = spawned.map_err(|error| CommandFailure {
-            text: format!("Error starting {name}: {error}"),
+            text: format!("cannot start {name}: {error}"),
             code: if error.kind() == ErrorKind::NotFound { NOT_FOUND } else { NOT_EXECUTABLE },
         })?;
 

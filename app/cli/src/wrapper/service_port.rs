@@ -44,7 +44,7 @@ impl<'r> ServicePort<'r> {
             Ok(()) => {}
             Err(error) if is_refusal(&error) => {
                 let reason = status::reason(error);
-                return Err(format!("Error reserving a service port for {name}: {reason}"));
+                return Err(format!("cannot reserve a service port for {name}: {reason}"));
             }
             Err(error) => warn(&format!(
                 "the service port of {name} will be reserved later: {}",

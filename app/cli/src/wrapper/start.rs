@@ -80,7 +80,7 @@ fn ensure_tolerable(run: &Run, error: &ClientError) -> Result<(), String> {
         _ if is_refusal(error) => error.to_string(),
         _ => return Ok(()),
     };
-    Err(format!("Error registering {name}: {reason}; the program was not started"))
+    Err(format!("cannot register {name}: {reason}; the program was not started"))
 }
 
 fn token_advice(service: &str) -> String {

@@ -5,7 +5,7 @@ use sources::file::list;
 
 /// A list as it is in a file.
 pub fn list(bytes: &[u8]) {
-    let Ok(text) = gocompat::text::decode(bytes.to_vec()) else { return };
+    let Ok(text) = algorithms::text::decode(bytes) else { return };
     let (listed, refused) = list::parse(&text);
     let lines = text.lines().count();
     assert!(listed.len() + refused.len() <= lines, "a line has more than one instance");

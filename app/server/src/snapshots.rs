@@ -25,8 +25,7 @@ pub fn inspect(file: impl Read) -> Result<Archive, ArchiveError> {
 
 /// Reads the secret of complete snapshots: the one line of a file, without the spaces and the marks of editors around it.
 pub fn read_secret(path: &Path) -> io::Result<Secret> {
-    let mut text = String::new();
-    File::open(path)?.take(4 * MAX_BACKUP_SECRET_BYTES as u64).read_to_string(&mut text)?;
+    let text = algorithms::text::read(File::open(path)?.take(4 * MAX_BACKUP_SECRET_BYTES as u64))?;
 
     parse_backup_secret(&text).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }

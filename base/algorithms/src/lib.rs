@@ -1,10 +1,11 @@
-//! Small algorithms that many crates need. None does IO or reads a clock.
+//! Small algorithms that many crates need. None opens a file or a socket, or reads a clock.
 
 pub mod backoff;
 pub mod hash;
 pub mod json;
 pub mod spelling;
 pub mod sync;
+pub mod text;
 
 pub use backoff::Backoff;
 

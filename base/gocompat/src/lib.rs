@@ -19,7 +19,6 @@ pub mod number;
 mod quote;
 pub mod settings;
 pub mod template;
-pub mod text;
 pub mod tree;
 pub mod url;
 pub mod xml;

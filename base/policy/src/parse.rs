@@ -30,7 +30,7 @@ fn wrong<T>(place: Place, why: String) -> Parsed<T> {
 impl Rules {
     /// Reads the rules of a policy.
     pub fn parse(text: &str) -> Result<Rules, RulesError> {
-        let tree = gocompat::hcl::parse(text.trim_start_matches('\u{feff}'));
+        let tree = gocompat::hcl::parse(text);
         let tree = tree.or_else(|error| wrong(error.place, error.why))?;
         let mut rules = Vec::new();
         let mut quotas = Vec::new();

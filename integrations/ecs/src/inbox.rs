@@ -28,9 +28,10 @@ impl Mailbox {
     /// Reads the secret again, so that it can be replaced at any time. After an error, no secret is valid.
     pub async fn read_secret(&self) -> Result<(), Finding> {
         let Some(file) = &self.secret_file else { return Ok(()) };
-        let secret = match tokio::fs::read(file).await {
-            Ok(bytes) if bytes.trim_ascii().is_empty() => Err("it is empty".to_owned()),
-            Ok(bytes) => Ok(digest(&SHA256, bytes.trim_ascii())),
+        let text = tokio::fs::read(file).await.and_then(|bytes| algorithms::text::read(&bytes[..]));
+        let secret = match text {
+            Ok(text) if text.trim_ascii().is_empty() => Err("it is empty".to_owned()),
+            Ok(text) => Ok(digest(&SHA256, text.trim_ascii().as_bytes())),
             Err(error) => Err(error.to_string()),
         };
         *lock(&self.secret) = secret.as_ref().ok().copied();

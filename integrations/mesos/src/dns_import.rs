@@ -41,7 +41,7 @@ impl Run for MesosDnsConfig {
     fn execute(self) -> Outcome {
         let shown = self.file.display().to_string();
         let bytes = std::fs::read(&self.file).with_context(|| format!("cannot read {shown}"))?;
-        output::print(&convert(bytes, &shown)?);
+        output::print(&convert(&bytes, &shown)?);
         Ok(())
     }
 }
@@ -60,7 +60,7 @@ const WITHOUT_EQUIVALENT: &[(&str, &str)] = &[
 const PASSWORD_FILE: &str = "/etc/rutter/mesos.password";
 
 /// Converts the content of a file, whose name in error messages is `shown`. The error has a line for each problem.
-fn convert(bytes: Vec<u8>, shown: &str) -> Result<String, String> {
+fn convert(bytes: &[u8], shown: &str) -> Result<String, String> {
     let typed = typed::read(bytes, shown)?;
     let config = &typed.config;
     if config.zk.is_empty() && config.masters.is_empty() {

@@ -79,7 +79,7 @@ pub fn decoded(bytes: Vec<u8>) -> Result<String, String> {
     if bytes.len() > MAX_SOURCE_BYTES {
         return Err(format!("the template is longer than {} MiB", MAX_SOURCE_BYTES >> 20));
     }
-    gocompat::text::decode(bytes).map_err(|error| format!("line {}: {error}", error.line()))
+    algorithms::text::decode(&bytes).map_err(|error| error.to_string())
 }
 
 impl Source {

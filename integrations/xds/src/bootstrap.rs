@@ -116,7 +116,7 @@ impl integration::Run for Xds {
 
 fn read_token(path: &Path) -> Result<String, String> {
     let bytes = std::fs::read(path).map_err(|why| client::output::file_error(&why))?;
-    let text = gocompat::text::decode(bytes).map_err(|why| why.to_string())?;
+    let text = algorithms::text::decode(&bytes).map_err(|why| why.to_string())?;
 
     match text.trim() {
         "" => Err("the file is empty".to_owned()),

@@ -74,7 +74,8 @@ fn reset_file(call: &Call) -> Option<PathBuf> {
 }
 
 async fn read_reset(file: &Path) -> Option<Index> {
-    let error = match tokio::fs::read_to_string(file).await.map(|text| text.trim().parse()) {
+    let text = tokio::fs::read(file).await.and_then(|bytes| algorithms::text::read(&bytes[..]));
+    let error = match text.map(|text| text.trim().parse()) {
         Ok(Ok(index)) => return Some(Index(index)),
         Err(error) if error.kind() == ErrorKind::NotFound => return None,
         Ok(Err(error)) => error.to_string(),

@@ -148,7 +148,7 @@ async fn load(access: &Access, transport: &Transport) -> Result<Credentials, Str
 }
 
 async fn secret(file: &Path) -> Result<String, String> {
-    let text = tokio::fs::read_to_string(file).await;
+    let text = tokio::fs::read(file).await.and_then(|bytes| algorithms::text::read(&bytes[..]));
     text.map(|text| text.trim().to_owned()).map_err(|error| format!("{}: {error}", file.display()))
 }
 

@@ -112,7 +112,7 @@ fn read(path: &Path) -> Result<Kubeconfig, ApiError> {
     };
 
     let bytes = std::fs::read(path).map_err(|error| failure(&error))?;
-    let text = gocompat::text::decode(bytes).map_err(|error| failure(&error))?;
+    let text = algorithms::text::decode(&bytes).map_err(|error| failure(&error))?;
     let directory = path.parent().unwrap_or(Path::new(""));
 
     // The library's parser comes first, because it knows the types and so reads `token: 0123` as a text.

@@ -7,7 +7,7 @@ static INTEGRATIONS: &[&integration::Integration] = &[&crate::INTEGRATION];
 
 /// Converts a file, and loads the result beside a file with the data directory.
 fn loaded(json: &str) -> (String, Loaded) {
-    let converted = convert(json.as_bytes().to_vec(), "config.json").expect(json);
+    let converted = convert(json.as_bytes(), "config.json").expect(json);
     let directory = tempfile::tempdir().expect("the temporary directory can be written");
     let write = |name: &str, text: &str| {
         std::fs::write(directory.path().join(name), text).expect("the directory can be written");
@@ -133,7 +133,7 @@ fn errors_name_the_line_and_the_key() {
             "config.json: dnsOn or httpOn must be true",
         ),
     ] {
-        let error = convert(json.as_bytes().to_vec(), "config.json").expect_err(json);
+        let error = convert(json.as_bytes(), "config.json").expect_err(json);
         assert_eq!(error, expected, "{json}");
     }
 }

@@ -22,9 +22,9 @@ pub struct Typed {
 }
 
 /// Reads the content of a file, whose name in error messages is `shown`. The error has a line for each problem.
-pub fn read(bytes: Vec<u8>, shown: &str) -> Result<Typed, String> {
-    let text = gocompat::text::decode(bytes);
-    let text = text.map_err(|error| format!("{shown}:{}: {error}", error.line()))?;
+pub fn read(bytes: &[u8], shown: &str) -> Result<Typed, String> {
+    let text = algorithms::text::decode(bytes)
+        .map_err(|error| format!("{shown}:{}:{}: {}", error.line, error.column, error.cause))?;
     let tree = gocompat::hcl::parse_json(&text).map_err(|error| {
         let place = error.place;
         format!("{shown}:{}:{}: {}", place.line, place.column, error.why)

@@ -211,10 +211,10 @@ fn read(path: &Path, parse: Definitions) -> File {
         Ok(bytes) => bytes,
         Err(error) => return unreadable("file cannot be read", format!("{shown}: {error}")),
     };
-    let text = match gocompat::text::decode(bytes) {
+    let text = match algorithms::text::decode(&bytes) {
         Ok(text) => text,
         Err(error) => {
-            return unreadable("file is no text", format!("{shown}:{}: {error}", error.line()));
+            return unreadable("file is no text", format!("{shown}: {error}"));
         }
     };
     let (instances, refused) = list::parse(&text);

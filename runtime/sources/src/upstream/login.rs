@@ -100,7 +100,8 @@ impl Login {
 }
 
 fn basic(user: &str, password_file: &Path) -> Result<String, String> {
-    let password = std::fs::read_to_string(password_file)
+    let password = std::fs::File::open(password_file)
+        .and_then(algorithms::text::read)
         .map_err(|error| format!("{}: {error}", password_file.display()))?;
     // Editors end a file with a line end.
     let password = password.trim_end_matches(['\r', '\n']);

@@ -114,7 +114,7 @@ fn templates_are_read_as_editors_save_them_or_refused_with_their_line() -> Resul
     );
     ensure!(run("\u{feff}{% if true %}\r\na\r\n{% endif %}\r\n".as_bytes())?.out == "a\r\n");
     for (text, words) in [
-        (&b"a\n\xe9"[..], "line 2: byte 0xe9 is not UTF-8"),
+        (&b"a\n\xe9"[..], "line 2, column 1: this character is not valid UTF-8"),
         (b"\n\n{{ with secret \"a\" }}{{ end }}", "line 3: function \"secret\" is not supported"),
         (b"{% if true %}\n{{ nothing }}{% endif %}", "line 2: undefined value"),
         (b"{{ service \"web@dc9\" }}", "no path to the datacenter"),

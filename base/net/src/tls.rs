@@ -23,11 +23,11 @@ pub use settings::{BetweenNodes, OwnCertificate, Prepared, Settings, has_suite};
 
 use crate::dial::call_text;
 use listed::Listed;
+use pki::pem;
 use rustls::client::WantsClientCert;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, ServerName, SubjectPublicKeyInfoDer, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{
     CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, RootCertStore,
     SignatureScheme,
@@ -73,27 +73,30 @@ pub struct SetupError(String);
 
 /// The certificate authorities in a PEM file; an error names the file.
 pub fn authorities(file: &Path) -> Result<RootCertStore, SetupError> {
-    let shown = file.display();
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
-    let read: Vec<_> = read.map_err(|error| SetupError(format!("{shown}: {error}")))?;
+    let failed = |why: &dyn std::fmt::Display| SetupError(format!("{}: {why}", file.display()));
+    let bytes = std::fs::read(file).map_err(|error| failed(&error))?;
+    let certificates = pem::certificates(&bytes).map_err(|error| failed(&error))?;
+
     let mut store = RootCertStore::empty();
-    let (added, _) = store.add_parsable_certificates(read);
-    if added == 0 { Err(SetupError(format!("{shown} contains no certificate"))) } else { Ok(store) }
+    store.add_parsable_certificates(certificates);
+    if store.is_empty() { Err(failed(&"it has no valid CA certificate")) } else { Ok(store) }
 }
 
 /// The certificate authorities in a text in PEM; `None` if it has none.
-pub fn authorities_in(pem: &str) -> Option<RootCertStore> {
+///
+/// Damaged blocks are skipped: the text may be stored in the catalog, and its other authorities must go on working.
+pub fn authorities_in(text: &str) -> Option<RootCertStore> {
     let mut store = RootCertStore::empty();
-    store.add_parsable_certificates(CertificateDer::pem_slice_iter(pem.as_bytes()).flatten());
+    store.add_parsable_certificates(pem::each_certificate(text.as_bytes()).flatten());
     (!store.is_empty()).then_some(store)
 }
 
 /// The `SubjectPublicKeyInfo` in DER of the public key or the certificate in a text in PEM.
-pub fn public_key(pem: &str) -> Option<Vec<u8>> {
-    if let Ok(key) = SubjectPublicKeyInfoDer::from_pem_slice(pem.as_bytes()) {
-        return Some(key.to_vec());
+pub fn public_key(text: &str) -> Option<Vec<u8>> {
+    if let Some(key) = pem::public_key(text.as_bytes()) {
+        return Some(key);
     }
-    let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+    let certificate = pem::each_certificate(text.as_bytes()).next()?.ok()?;
     Some(webpki::EndEntityCert::try_from(&certificate).ok()?.subject_public_key_info().to_vec())
 }
 

@@ -1,7 +1,6 @@
 //! A certificate, with the fields that are needed to sign with it and to list it (RFC 5280, 4.1).
 
 use crate::{Error, pem};
-use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, UnixTime};
 use std::time::Duration;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
@@ -26,8 +25,8 @@ pub struct Certificate {
 impl Certificate {
     /// The first certificate of a PEM text.
     pub fn from_pem(text: &[u8]) -> Result<Certificate, Error> {
-        let der = CertificateDer::from_pem_slice(text).map_err(|_| Error::NotACertificate)?;
-        Certificate::from_der(&der).ok_or(Error::NotACertificate)
+        let der = pem::each_certificate(text).next().ok_or(Error::NotACertificate)?;
+        Certificate::from_der(&der.map_err(Error::Damaged)?).ok_or(Error::NotACertificate)
     }
 
     /// A certificate in DER, as TLS sends it.
@@ -51,7 +50,7 @@ impl Certificate {
 
     /// The certificate as PEM.
     pub fn pem(&self) -> String {
-        pem("CERTIFICATE", &self.der)
+        pem::encode("CERTIFICATE", &self.der)
     }
 
     /// The trust domain of the SPIFFE id in the certificate. It identifies a cluster across rotations of its root.

@@ -1,13 +1,13 @@
 //! Private and public keys. `Debug` never prints a private key.
 
-use crate::{Error, pem};
+use crate::Error;
+use crate::pem::{self, PemError};
 use aws_lc_rs::encoding::{AsDer, EcPrivateKeyRfc5915Der};
 use aws_lc_rs::signature::{self, EcdsaKeyPair};
 use rcgen::{
     CertificateParams, DistinguishedName, KeyPair, PublicKeyData, RsaKeySize, SignatureAlgorithm,
 };
 use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::pem::PemObject;
 use x509_parser::prelude::{FromDer, SubjectPublicKeyInfo};
 use x509_parser::public_key::RSAPublicKey;
 
@@ -52,7 +52,11 @@ impl Key {
 
     /// The first key of a PEM text: PKCS #8, SEC 1 or PKCS #1.
     pub fn from_pem(text: &[u8]) -> Result<Key, Error> {
-        let der = PrivateKeyDer::from_pem_slice(text).map_err(|_| Error::NotAKey)?;
+        let der = pem::private_key(text).map_err(|error| match error {
+            PemError::Damaged { .. } => Error::Damaged(error),
+            _ => Error::NotAKey,
+        })?;
+
         KeyPair::try_from(&der).map(Key).map_err(|_| Error::NotAKey)
     }
 
@@ -64,10 +68,10 @@ impl Key {
             .ok()
             .and_then(|pair| AsDer::<EcPrivateKeyRfc5915Der>::as_der(&pair.private_key()).ok());
         match (sec1, PrivateKeyDer::try_from(stored)) {
-            (Some(sec1), _) => pem("EC PRIVATE KEY", sec1.as_ref()),
-            (None, Ok(PrivateKeyDer::Sec1(_))) => pem("EC PRIVATE KEY", stored),
-            (None, Ok(PrivateKeyDer::Pkcs1(_))) => pem("RSA PRIVATE KEY", stored),
-            (None, _) => pem("PRIVATE KEY", stored),
+            (Some(sec1), _) => pem::encode("EC PRIVATE KEY", sec1.as_ref()),
+            (None, Ok(PrivateKeyDer::Sec1(_))) => pem::encode("EC PRIVATE KEY", stored),
+            (None, Ok(PrivateKeyDer::Pkcs1(_))) => pem::encode("RSA PRIVATE KEY", stored),
+            (None, _) => pem::encode("PRIVATE KEY", stored),
         }
     }
 

@@ -2,17 +2,16 @@
 //!
 //! The crate uses no file and no clock: times are arguments, in seconds since 1970. Keys and signatures use the
 //! system's random numbers. `rutter tls` and the cluster's certificate authority both sign with [`Issuer`].
+//! [`pem`] reads all PEM of the program.
 //!
 //! Decision 0029.
 
 mod certificate;
 mod issue;
 mod key;
+pub mod pem;
 mod sealed;
 pub mod site;
-
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 
 pub use certificate::Certificate;
 pub use issue::{Issuer, Purpose, Terms, random_serial};
@@ -28,6 +27,9 @@ pub enum Error {
     /// The input is not a key of a supported algorithm.
     #[error("no unencrypted ECDSA, RSA or Ed25519 key found")]
     NotAKey,
+    /// The block of the certificate or the key is damaged.
+    #[error(transparent)]
+    Damaged(pem::PemError),
     /// The input is not a key that [`Key::seal`] has encrypted.
     #[error("the encrypted key is damaged, or of a newer version")]
     NotSealed,
@@ -56,13 +58,7 @@ pub enum Error {
 
 /// Bytes in hexadecimal with colons between them, as Consul prints serial numbers and the ids of keys.
 pub fn colon_hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect::<Vec<_>>().join(":")
-}
-
-/// A PEM block that ends with a newline.
-fn pem(label: &str, der: &[u8]) -> String {
-    let lines: String = der.chunks(48).map(|line| STANDARD.encode(line) + "\n").collect();
-    format!("-----BEGIN {label}-----\n{lines}-----END {label}-----\n")
+    Vec::from_iter(bytes.chunks(1).map(hex::encode)).join(":")
 }
 
 #[cfg(test)]

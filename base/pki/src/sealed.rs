@@ -3,7 +3,7 @@
 //! The text is `pbkdf2-sha256.aes-256-gcm:ITERATIONS:BASE64`. Its bytes are a salt, a nonce, and the key's PEM with the
 //! tag of the cipher. The iterations are stated, so that a later version can raise them and still open older backups.
 //!
-//! A note can follow the PEM as a last line without a line break. Older versions skip it, as PEM parsers do.
+//! A note can follow the PEM as a last line without a line break. The parser of PEM skips it.
 //!
 //! Source: RFC 8018; OWASP, "Password Storage Cheat Sheet", for the number of iterations.
 
@@ -32,7 +32,7 @@ pub fn random_secret() -> Result<String, Error> {
     aws_lc_rs::rand::fill(&mut bytes)
         .map_err(|_| Error::Signing("the system has no random numbers".to_owned()))?;
 
-    Ok(RANDOM_PREFIX.to_owned() + &bytes.map(|byte| format!("{byte:02x}")).concat())
+    Ok(RANDOM_PREFIX.to_owned() + &hex::encode(bytes))
 }
 
 /// How many iterations make guessing this secret too slow.

@@ -7,6 +7,7 @@ mod blocks;
 mod tests;
 
 use crate::Certificate;
+use crate::pem::PemError;
 use blocks::Blocks;
 use rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use std::time::Duration;
@@ -55,15 +56,12 @@ pub enum SiteError {
         "the files contain no certificate in PEM, which begins with -----BEGIN CERTIFICATE-----"
     )]
     NoCertificate,
-    /// A block is cut off, or its content is not what its first line says.
-    #[error("a block that begins with -----BEGIN {0}----- is damaged or incomplete")]
-    Damaged(&'static str),
+    /// A block is damaged, or the key needs a passphrase.
+    #[error(transparent)]
+    Pem(#[from] PemError),
     /// There is no private key.
     #[error("the files contain no private key in PEM")]
     NoKey,
-    /// The key needs a passphrase.
-    #[error("the private key is encrypted; decrypt it with `openssl pkey -in KEY -out NEW`")]
-    EncryptedKey,
     /// The key is of another algorithm or size.
     #[error(
         "the private key is not supported; use RSA with 2,048 bits or more, or EC with P-256, P-384 or P-521"

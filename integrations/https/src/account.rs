@@ -104,6 +104,10 @@ fn merged(request: &AcmeChange, before: Option<&AcmeAccount>) -> Result<AcmeAcco
     }
 
     if let Some(roots) = &request.directory_ca {
+        if let Some(Err(error)) = pki::pem::each_certificate(roots.as_bytes()).find(Result::is_err)
+        {
+            return Err(Problem::bad(format!("the directory's CA: {error}; nothing changed")));
+        }
         if !roots.is_empty() && net::tls::authorities_in(roots).is_none() {
             return Err(Problem::bad(
                 "the directory's CA has no certificate in PEM; nothing changed",

@@ -14,8 +14,7 @@ use instant_acme::{
 };
 use model::acl::Secret;
 use model::site::{AcmeAccount, FailureKind, SiteCertificate};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivatePkcs8KeyDer};
+use rustls::pki_types::PrivatePkcs8KeyDer;
 use std::time::Duration;
 use transport::Transport;
 
@@ -101,7 +100,7 @@ pub(crate) async fn update(settings: &AcmeAccount) -> Result<(), Refusal> {
 
 /// How RFC 9773 names a certificate; `None` if it lacks the identifier of its issuer's key.
 pub(crate) fn identifier(certificate: &SiteCertificate) -> Option<CertificateIdentifier<'static>> {
-    let der = CertificateDer::from_pem_slice(certificate.chain.as_bytes()).ok()?;
+    let der = pki::pem::each_certificate(certificate.chain.as_bytes()).next()?.ok()?;
 
     Some(CertificateIdentifier::try_from(&der).ok()?.into_owned())
 }

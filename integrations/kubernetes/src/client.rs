@@ -6,10 +6,12 @@
 //! | `plugin` | runs a plug-in for credentials, and keeps its result |
 //! | `provider` | gets the token of an `auth-provider` |
 //! | `cluster` | sends the requests of all sources and sinks of one cluster |
+//! | `identity` | reads the files of a client certificate |
 //! | `failure` | turns errors into text without secrets |
 
 mod cluster;
 mod failure;
+mod identity;
 mod kubeconfig;
 mod plugin;
 mod provider;

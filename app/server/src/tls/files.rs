@@ -2,6 +2,7 @@
 
 use config::tls::Port;
 use net::tls::{Certificates, Identity};
+use pki::pem;
 use std::fs::{self, File};
 use std::io::Read;
 use std::os::unix::fs::PermissionsExt;
@@ -43,8 +44,7 @@ fn text(file: &Path) -> Result<String, String> {
     if read.map_err(|error| format!("cannot read {shown}: {error}"))? as u64 > MAX_BYTES {
         return Err(format!("{shown} is larger than {MAX_BYTES} bytes"));
     }
-    // DER is the usual cause.
-    gocompat::text::decode(bytes).map_err(|_| format!("{shown} is not text; it must be PEM"))
+    Ok(algorithms::text::decode_lossy(&bytes))
 }
 
 fn certificates(file: &Path) -> Result<Certificates, String> {
@@ -60,7 +60,9 @@ fn in_directory(directory: &Path) -> Result<Vec<Certificates>, String> {
         entries.flatten().map(|entry| entry.path()).filter(|it| it.is_file()).collect();
     files.sort();
     let all = files.iter().filter_map(|file| certificates(file).ok());
-    match all.filter(|it| it.pem.contains("BEGIN CERTIFICATE")).collect::<Vec<_>>() {
+    // A damaged certificate counts too, so that it is reported.
+    let has_any = |file: &Certificates| pem::each_certificate(file.pem.as_bytes()).next().is_some();
+    match all.filter(has_any).collect::<Vec<_>>() {
         none if none.is_empty() => Err(format!("{shown} has no file with a certificate in PEM")),
         all => Ok(all),
     }

@@ -1,6 +1,6 @@
 //! Certificates and keys in PEM, and when a certificate ends.
 
-use rustls::pki_types::pem::PemObject;
+use pki::pem;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use std::fmt;
 use std::ops::RangeInclusive;
@@ -31,14 +31,9 @@ impl fmt::Debug for Identity {
 }
 
 impl Certificates {
-    /// All certificates; an error if there is none.
+    /// All certificates; an error if there is none, or if one is damaged.
     pub(super) fn read(&self) -> Result<Vec<CertificateDer<'static>>, String> {
-        let origin = &self.origin;
-        let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.pem.as_bytes()).collect();
-        match all.map_err(|error| format!("{origin} is not valid PEM: {error}"))? {
-            none if none.is_empty() => Err(format!("{origin} has no certificate in PEM")),
-            all => Ok(all),
-        }
+        pem::certificates(self.pem.as_bytes()).map_err(|error| format!("{}: {error}", self.origin))
     }
 
     /// When each certificate ends, in seconds since 1970.
@@ -55,13 +50,8 @@ impl Certificates {
 impl Identity {
     /// The key. The error never quotes it.
     pub(super) fn read_key(&self) -> Result<PrivateKeyDer<'static>, String> {
-        PrivateKeyDer::from_pem_slice(self.key.as_bytes()).map_err(|_| {
-            let what = if self.key.contains("ENCRYPTED") { "has a password" } else { "is not PEM" };
-            format!(
-                "the key of {} {what}; it must be PKCS #8, PKCS #1 or SEC1 without one",
-                self.chain.origin
-            )
-        })
+        pem::private_key(self.key.as_bytes())
+            .map_err(|error| format!("the key_file of {}: {error}", self.chain.origin))
     }
 }
 
@@ -161,5 +151,37 @@ impl NodeCertificate {
     /// Whether it is valid for a name.
     pub fn has_name(&self, name: &str) -> bool {
         has_name(&self.der, name)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::tls::Settings;
+
+    const LEAF: &str = include_str!("../../../../testing/fixtures/tls/server.pem");
+    const ISSUER: &str = include_str!("../../../../testing/fixtures/tls/authority.pem");
+    const KEY: &str = include_str!("../../../../testing/fixtures/tls/server_key.pem");
+
+    fn cert_file(parts: &[&str]) -> Certificates {
+        Certificates { origin: "chain.pem".to_owned(), pem: parts.concat() }
+    }
+
+    #[test]
+    fn an_intermediate_without_a_line_break_before_it_stays_in_the_chain() {
+        let clean = cert_file(&[LEAF, ISSUER]).read().unwrap();
+
+        assert_eq!(clean.len(), 2);
+        assert_eq!(cert_file(&[LEAF.trim_end(), ISSUER]).read(), Ok(clean));
+    }
+
+    #[test]
+    fn a_port_refuses_a_chain_with_a_damaged_intermediate() {
+        let (_begin, rest) = ISSUER.split_once('\n').unwrap();
+        let identity = Some(Identity { chain: cert_file(&[LEAF, rest]), key: KEY.to_owned() });
+
+        let error = Settings { identity, ..Settings::default() }.prepare().err().unwrap();
+
+        assert!(error.to_string().starts_with("chain.pem: the CERTIFICATE at line "), "{error}");
     }
 }

@@ -1,17 +1,8 @@
-//! Finds the certificates and keys in a text, whatever an editor, a mail client or `cat` has done to its lines.
+//! Selects the site's certificate and its key among the blocks of a text.
 
 use super::SiteError;
-use crate::{Certificate, Key};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use crate::{Certificate, Key, pem};
 use rustls::pki_types::PrivateKeyDer;
-
-const BEGIN: &str = "-----BEGIN ";
-const END: &str = "-----END ";
-const DASHES: &str = "-----";
-
-const CERTIFICATE: &str = "CERTIFICATE";
-const KEYS: [&str; 3] = ["PRIVATE KEY", "RSA PRIVATE KEY", "EC PRIVATE KEY"];
 
 /// The certificates and private keys of a text, in any order.
 pub(super) struct Blocks {
@@ -20,21 +11,15 @@ pub(super) struct Blocks {
 }
 
 impl Blocks {
-    /// Skips other blocks, such as the `EC PARAMETERS` that OpenSSL writes, and all text between blocks.
     pub fn read(text: &str) -> Result<Blocks, SiteError> {
         let mut blocks = Blocks { certificates: Vec::new(), keys: Vec::new() };
 
-        for block in text.split(BEGIN).skip(1) {
-            let (label, rest) = block.split_once(DASHES).unwrap_or((block, ""));
-
-            if label == CERTIFICATE {
-                let certificate = Certificate::from_der(&content(CERTIFICATE, rest)?);
-                blocks.certificates.push(certificate.ok_or(SiteError::Damaged(CERTIFICATE))?);
-            } else if label == "ENCRYPTED PRIVATE KEY" || rest.contains("Proc-Type: 4,ENCRYPTED") {
-                return Err(SiteError::EncryptedKey);
-            } else if let Some(label) = KEYS.into_iter().find(|known| *known == label) {
-                blocks.keys.push(key(label, &content(label, rest)?)?);
-            }
+        for block in pem::certificate_blocks(text.as_bytes()) {
+            let certificate = Certificate::from_der(&block.der()?);
+            blocks.certificates.push(certificate.ok_or_else(|| block.damaged())?);
+        }
+        for block in pem::key_blocks(text.as_bytes()) {
+            blocks.keys.push(key(&block.private_key()?)?);
         }
         Ok(blocks)
     }
@@ -57,18 +42,8 @@ impl Blocks {
     }
 }
 
-/// The bytes of a block, given the text after its first line.
-fn content(label: &'static str, rest: &str) -> Result<Vec<u8>, SiteError> {
-    let (encoded, _) = rest.split_once(END).ok_or(SiteError::Damaged(label))?;
-    let encoded = String::from_iter(encoded.split_whitespace());
-
-    STANDARD.decode(encoded).map_err(|_| SiteError::Damaged(label))
-}
-
-fn key(label: &'static str, bytes: &[u8]) -> Result<Key, SiteError> {
-    let der = PrivateKeyDer::try_from(bytes).map_err(|_| SiteError::Damaged(label))?;
-
-    match rcgen::KeyPair::try_from(&der) {
+fn key(der: &PrivateKeyDer<'_>) -> Result<Key, SiteError> {
+    match rcgen::KeyPair::try_from(der) {
         // Browsers accept no site with an Ed25519 key.
         Ok(pair) if pair.algorithm() != &rcgen::PKCS_ED25519 => Ok(Key(pair)),
         _ => Err(SiteError::UnsupportedKey),

@@ -33,7 +33,7 @@ fn issue_for(key: Key, params: CertificateParams, issuer: Option<&Party>) -> Par
         None => params.self_signed(&key.0),
     };
 
-    Party { pem: crate::pem("CERTIFICATE", signed.unwrap().der()), params, key }
+    Party { pem: crate::pem::encode("CERTIFICATE", signed.unwrap().der()), params, key }
 }
 
 fn issue(params: CertificateParams, issuer: Option<&Party>) -> Party {
@@ -87,12 +87,16 @@ fn each_mistake_has_its_own_error() {
     let key = site.key.pem();
     let ed25519 = Key(rcgen::KeyPair::generate_for(&rcgen::PKCS_ED25519).unwrap()).pem();
     let missing = |name: &str| SiteError::MissingIntermediate(name.to_owned());
+    let damaged = PemError::Damaged { label: "CERTIFICATE", line: 1 };
 
     for (parts, expected) in [
         (vec![&*key], SiteError::NoCertificate),
         (vec![&*site.pem, &middle.pem], SiteError::NoKey),
-        (vec![&site.pem[..200], &middle.pem, &key], SiteError::Damaged("CERTIFICATE")),
-        (vec![&*site.pem, "-----BEGIN ENCRYPTED PRIVATE KEY-----\n"], SiteError::EncryptedKey),
+        (vec![&site.pem[..200], &middle.pem, &key], damaged.into()),
+        (
+            vec![&*site.pem, "-----BEGIN ENCRYPTED PRIVATE KEY-----\n"],
+            PemError::EncryptedKey.into(),
+        ),
         (vec![&*site.pem, &middle.pem, &root.key.pem()], SiteError::WrongKey),
         (vec![&*root.pem, &root.key.pem()], SiteError::NoNames),
         (vec![&*site.pem, &key], missing("middle")),

@@ -13,11 +13,8 @@ use aws_smithy_runtime_api::client::http::{
     HttpConnectorSettings, SharedHttpClient, SharedHttpConnector, http_client_fn,
 };
 use aws_types::service_config::ServiceConfigKey;
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use pki::pem;
 use rustls::RootCertStore;
-use rustls::pki_types::CertificateDer;
-use rustls::pki_types::pem::PemObject;
 use rutter_core::Finding;
 use std::num::NonZeroU32;
 use tracing::warn;
@@ -115,15 +112,13 @@ fn setting(config: &SdkConfig, variable: &str, profile_key: &str) -> Option<Stri
 
 /// Trusts the certificate authorities in a file instead of the system's, as AWS's command line does.
 async fn read_bundle(path: &str) -> std::io::Result<TrustStore> {
-    let pem = tokio::fs::read(path).await?;
+    let file = tokio::fs::read(path).await?;
 
     // The connector panics at a certificate that it cannot parse, so it gets only the valid certificates.
     let mut valid = String::new();
-    for certificate in CertificateDer::pem_slice_iter(&pem).map_while(Result::ok) {
-        let encoded = STANDARD.encode(&certificate);
-        if RootCertStore::empty().add(certificate).is_ok() {
-            valid +=
-                &format!("-----BEGIN CERTIFICATE-----\n{encoded}\n-----END CERTIFICATE-----\n");
+    for certificate in pem::certificates(&file).map_err(std::io::Error::other)? {
+        if RootCertStore::empty().add(certificate.clone()).is_ok() {
+            valid += &pem::encode("CERTIFICATE", &certificate);
         }
     }
     if valid.is_empty() {

@@ -257,6 +257,7 @@ fn requested_pause(response: &Response<Body>) -> Option<Duration> {
 fn build(mut config: Config) -> Result<Client, ApiError> {
     config.connect_timeout = Some(CONNECT_LIMIT);
     config.default_retry = false;
+    super::identity::load(&mut config.auth_info)?;
 
     // We set the header ourselves. `kube` would cache a token file for a minute, and panics at a token that is not a
     // valid header value.
@@ -290,7 +291,7 @@ fn bearer_in_file(path: &str) -> Result<HeaderValue, ApiError> {
         |why: &dyn std::fmt::Display| ApiError::new(format!("the token in {path}: {why}"));
 
     let bytes = std::fs::read(path).map_err(|error| failure(&error))?;
-    let text = gocompat::text::decode(bytes).map_err(|error| failure(&error))?;
+    let text = algorithms::text::decode(&bytes).map_err(|error| failure(&error))?;
 
     bearer(&text).map_err(|why| failure(&why))
 }

@@ -9,8 +9,6 @@ use net::client::{Client, Request};
 use net::secret::SecretUrl;
 use rustls::SignatureScheme;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
-use rustls::pki_types::PrivateKeyDer;
-use rustls::pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -67,8 +65,9 @@ struct Expiry {
 /// Logs in with the account in this file. Errors name the file or server, but contain nothing secret.
 pub async fn log_in(client: &Client, file: &Path) -> Result<Token, String> {
     let shown = file.display();
-    let bytes = std::fs::read(file).map_err(|error| format!("{shown}: {error}"))?;
-    log_in_as(client, &bytes, &shown.to_string()).await
+    let read = std::fs::File::open(file).and_then(algorithms::text::read);
+    let json = read.map_err(|error| format!("{shown}: {error}"))?;
+    log_in_as(client, json.as_bytes(), &shown.to_string()).await
 }
 
 /// Logs in with the account in this JSON, which errors call `shown`.
@@ -105,7 +104,7 @@ pub async fn log_in_as(client: &Client, json: &[u8], shown: &str) -> Result<Toke
 /// The account's statement as a JSON Web Token (RFC 7519), signed with its key.
 fn sign(account: &Account, expires: Duration) -> Result<String, &'static str> {
     let wrong = "private_key is no RSA key in PEM format";
-    let key = PrivateKeyDer::from_pem_slice(account.private_key.as_bytes()).map_err(|_| wrong)?;
+    let key = pki::pem::private_key(account.private_key.as_bytes()).map_err(|_| wrong)?;
     let key = any_supported_type(&key).map_err(|_| wrong)?;
     let signer = key.choose_scheme(&[SignatureScheme::RSA_PKCS1_SHA256]).ok_or(wrong)?;
     let claims = Claims { uid: &account.uid, exp: expires.as_secs() };

@@ -160,7 +160,7 @@ fn the_calls_of_ecs_and_sts_trust_the_ca_bundle() -> Result<()> {
     let bundle = files.join("bundle.pem");
     std::fs::write(&bundle, "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n")?;
     let server = with_source(Launch::dev(), &url, keys).env("AWS_CA_BUNDLE", &bundle).start()?;
-    wait_for_diagnostic(&server, &["CA bundle cannot be used", "no valid certificate"])?;
+    wait_for_diagnostic(&server, &["CA bundle cannot be used", "line 1 is damaged"])?;
 
     let plain = with_source(Launch::dev(), &ecs.url(), keys).env("AWS_CA_BUNDLE", &bundle);
     web_has(&plain.start()?, &[1])?;

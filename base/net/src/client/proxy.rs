@@ -3,21 +3,19 @@
 //! These variables have no standard. Their meaning here is that of Go's `net/http`, which operators know from Consul and
 //! Alertmanager.
 
-use super::connection::{host_of, open_tcp};
-use crate::network::Network;
-use crate::secret::header_value;
-use base64::prelude::{BASE64_STANDARD, Engine};
-use http::{HeaderValue, StatusCode};
-use percent_encoding::percent_decode_str;
-use std::io;
+use super::connection::{explain, host_of, open_tcp};
+use bytes::Bytes;
+use http::header::{HOST, PROXY_AUTHORIZATION};
+use http::{HeaderValue, Request, Uri};
+use http_body_util::Empty;
+use hyper::client::conn::http1;
+use hyper_util::client::proxy::matcher::Matcher;
+use hyper_util::rt::TokioIo;
 use std::net::IpAddr;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::Instant;
-use url::Url;
-
-/// The most bytes of the head of a response to `CONNECT`.
-const MAX_HEAD: usize = 16 << 10;
+use tokio_util::task::AbortOnDropHandle;
+use url::{Position, Url};
 
 /// A proxy that is reached by plain HTTP.
 #[derive(Debug, Clone)]
@@ -55,19 +53,16 @@ impl Proxy {
         Proxy::parse(value.trim()).map(Some).ok_or(UnusableProxy(name))
     }
 
-    fn parse(value: &str) -> Option<Proxy> {
+    pub(super) fn parse(value: &str) -> Option<Proxy> {
         let scheme = if value.contains("://") { "" } else { "http://" };
+        // `Url` accepts a password with an unescaped `@` or `^`, as Go does, and escapes it for the matcher.
         let url = Url::parse(&format!("{scheme}{value}")).ok()?;
         if url.scheme() != "http" {
             return None;
         }
 
-        let mut authorization = None;
-        if !url.username().is_empty() {
-            let escaped = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-            let encoded = BASE64_STANDARD.encode(Vec::from_iter(percent_decode_str(&escaped)));
-            authorization = header_value(&format!("Basic {encoded}")).ok();
-        }
+        let matcher = Matcher::builder().all(url.as_str()).build_strict().ok()?;
+        let authorization = matcher.intercept(&origin(&url)?)?.basic_auth().cloned();
 
         Some(Proxy { host: host_of(&url)?, port: url.port_or_known_default()?, authorization })
     }
@@ -76,73 +71,68 @@ impl Proxy {
     pub(super) async fn open(&self, url: &Url, deadline: Instant) -> Result<TcpStream, String> {
         let name = format!("the proxy {} at port {}", self.host, self.port);
         let opened = open_tcp(&self.host, self.port, Some(deadline)).await;
-        let mut stream = opened.map_err(|error| format!("{name}: {error}"))?;
+        let stream = opened.map_err(|error| format!("{name}: {error}"))?;
         if url.scheme() != "https" {
             return Ok(stream);
         }
 
-        match self.request_tunnel(&mut stream, url).await {
-            Ok(status) if status.is_success() => Ok(stream),
-            Ok(status) => Err(format!("{name} responds with {status}")),
-            Err(error) => Err(format!("{name}: {error}")),
-        }
+        self.tunnel(stream, url).await.map_err(|why| format!("{name}: {why}"))
     }
 
-    async fn request_tunnel(&self, stream: &mut TcpStream, url: &Url) -> io::Result<StatusCode> {
+    /// hyper-util's `Tunnel` would hide the status of a refusal, which tells a proxy's rule from a server that is down.
+    async fn tunnel(&self, stream: TcpStream, url: &Url) -> Result<TcpStream, String> {
         let host = url.host_str().unwrap_or_default();
-        let port = url.port_or_known_default().unwrap_or_default();
+        let target = format!("{host}:{}", url.port_or_known_default().unwrap_or_default());
 
-        let mut request = format!("CONNECT {host}:{port} HTTP/1.1\r\nHost: {host}:{port}\r\n");
-        if let Some(Ok(value)) = self.authorization.as_ref().map(HeaderValue::to_str) {
-            request += &format!("Proxy-Authorization: {value}\r\n");
+        let mut request = Request::connect(&target).header(HOST, &target);
+        if let Some(authorization) = &self.authorization {
+            request = request.header(PROXY_AUTHORIZATION, authorization);
         }
-        request += "\r\n";
-        stream.write_all(request.as_bytes()).await?;
+        let request = request.body(Empty::<Bytes>::new()).map_err(|error| error.to_string())?;
 
-        // Single bytes are read, because whatever follows the head belongs to the tunnel.
-        let mut head = Vec::new();
-        while !head.ends_with(b"\r\n\r\n") {
-            if head.len() == MAX_HEAD {
-                return Err(io::Error::other("its response is too large"));
-            }
-            head.push(stream.read_u8().await?);
+        let opening =
+            http1::Builder::new().title_case_headers(true).handshake(TokioIo::new(stream));
+        let (mut sender, connection) = opening.await.map_err(|error| explain(&error))?;
+        let _running = AbortOnDropHandle::new(tokio::spawn(connection.with_upgrades()));
+
+        let response = sender.send_request(request).await.map_err(|error| explain(&error))?;
+        if !response.status().is_success() {
+            return Err(format!("it responds with {}", response.status()));
         }
 
-        let status = head.split(u8::is_ascii_whitespace).nth(1).unwrap_or_default();
-        StatusCode::from_bytes(status).map_err(|_| io::Error::other("its response is not HTTP"))
+        // No bytes of the server can be lost in hyper's buffer, because in TLS the client speaks first.
+        let upgraded = hyper::upgrade::on(response).await.map_err(|error| explain(&error))?;
+        let parts = upgraded.downcast::<TokioIo<TcpStream>>().expect("hyper was given this type");
+        Ok(parts.io.into_inner())
     }
 }
 
 /// Whether a URL is on this machine, or matches an item of `NO_PROXY`.
 fn is_exempt(url: &Url, no_proxy: &str) -> bool {
     let host = host_of(url).unwrap_or_default();
-    let address = host.parse::<IpAddr>().ok();
-    if host == "localhost" || address.is_some_and(|address| address.is_loopback()) {
+    if host == "localhost" || host.parse().is_ok_and(|address: IpAddr| address.is_loopback()) {
         return true;
     }
 
+    // The matcher has curl's rules. Go also knows `HOST:PORT` and `*.DOMAIN`, and its `.DOMAIN` means only subdomains.
     let port = format!(":{}", url.port_or_known_default().unwrap_or_default());
-    no_proxy.to_lowercase().split(',').map(str::trim).any(|item| {
-        let item = item.strip_suffix(&port).unwrap_or(item);
+    let only_subdomains = format!(".{host}");
+    let items = no_proxy
+        .split(',')
+        .map(str::trim)
+        .map(|item| item.strip_suffix(&port).unwrap_or(item).trim_matches(['[', ']']))
+        .map(|item| if item.starts_with("*.") { &item[1..] } else { item })
+        .filter(|item| !item.eq_ignore_ascii_case(&only_subdomains));
 
-        match address {
-            _ if item == "*" => true,
-            Some(address) => matches_address(item, address),
-            None => matches_name(item, &host),
-        }
-    })
+    let matcher = Matcher::builder().all("any").no(Vec::from_iter(items).join(",")).build_lossy();
+    origin(url).is_some_and(|origin| matcher.intercept(&origin).is_none())
 }
 
-fn matches_address(item: &str, address: IpAddr) -> bool {
-    item.trim_matches(['[', ']']).parse() == Ok(address)
-        || item.parse::<Network>().is_ok_and(|network| network.contains(address))
-}
+/// The scheme and host of a URL, which are all that the matcher compares.
+fn origin(url: &Url) -> Option<Uri> {
+    let host = &url[Position::BeforeHost..Position::AfterHost];
 
-/// A domain includes its subdomains. With a leading dot it means only these.
-fn matches_name(item: &str, host: &str) -> bool {
-    let domain = item.trim_start_matches(['*', '.']);
-
-    item == host || !domain.is_empty() && host.ends_with(&format!(".{domain}"))
+    Uri::try_from(format!("{}://{host}", url.scheme())).ok()
 }
 
 #[cfg(test)]
@@ -169,6 +159,14 @@ mod tests {
         ] {
             assert_eq!(is_exempt(&url.parse().unwrap(), no_proxy), expected, "{url} {no_proxy}");
         }
+    }
+
+    #[test]
+    fn a_password_is_sent_the_same_whether_or_not_it_is_escaped() {
+        for value in ["ops:a@b^@proxy", "http://ops:a%40b%5E@proxy"] {
+            assert_eq!(Proxy::parse(value).unwrap().authorization.unwrap(), "Basic b3BzOmFAYl4=");
+        }
+        assert_eq!(Proxy::parse("proxy").unwrap().authorization, None);
     }
 
     #[test]

@@ -214,5 +214,26 @@ async fn a_certificate_is_verified_unless_configured_otherwise() {
     let refused = get(Trust::Authorities(rustls::RootCertStore::empty())).await.unwrap_err();
     assert!(refused.contains("certificate signed by unknown authority"), "{refused}");
     let missing = tls::authorities(&file("server_key.pem")).unwrap_err().to_string();
-    assert!(missing.ends_with("contains no certificate"), "{missing}");
+    assert!(missing.ends_with("it has no certificate in PEM"), "{missing}");
+}
+
+#[tokio::test]
+async fn a_tunnel_is_requested_with_the_password_and_a_refusal_has_its_status() {
+    for (status, expected) in [
+        ("200 Connection established", None),
+        ("403 Forbidden", Some("it responds with 403 Forbidden")),
+    ] {
+        let mut server = server(format!("HTTP/1.1 {status}\r\n\r\n"), Then::Wait).await;
+        let proxy = Proxy::parse(&format!("ops:word@{}", server.url.authority())).unwrap();
+        let url = Url::parse("https://a.example/secret").unwrap();
+
+        let opened = proxy.open(&url, Instant::now() + Duration::from_secs(20)).await;
+
+        assert_eq!(opened.as_ref().err().and_then(|why| why.rsplit(": ").next()), expected);
+        assert_eq!(
+            server.requests.recv().await.unwrap(),
+            "CONNECT a.example:443 HTTP/1.1\r\nHost: a.example:443\r\n\
+             Proxy-Authorization: Basic b3BzOndvcmQ=\r\n\r\n"
+        );
+    }
 }

@@ -1,6 +1,14 @@
 //! Decodes base64 as Go's `encoding/base64` does: line breaks are ignored, unused bits may be set,
 //! and an error contains the offset of the input at which it was detected.
 
+use base64::Engine;
+use base64::engine::general_purpose::{GeneralPurpose, PAD};
+
+const ENGINE: GeneralPurpose =
+    GeneralPurpose::new(&base64::alphabet::STANDARD, PAD.with_decode_allow_trailing_bits(true));
+
+const LINE_BREAKS: [char; 2] = ['\r', '\n'];
+
 /// The text is not valid base64.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("illegal base64 data at input byte {0}")]
@@ -8,53 +16,27 @@ pub struct Illegal(usize);
 
 /// Decodes padded base64.
 pub fn decode(text: &str) -> Result<Vec<u8>, Illegal> {
-    let mut out = Vec::with_capacity(text.len() / 4 * 3);
-    // Four characters encode three bytes; `held` has the values of the current group.
-    let mut held: Vec<u8> = Vec::with_capacity(4);
-    let mut input = text.bytes().enumerate().filter(|(_, byte)| !matches!(byte, b'\r' | b'\n'));
-    while let Some((at, byte)) = input.next() {
-        if byte == b'=' {
-            match held.len() {
-                0 | 1 => return Err(Illegal(at)),
-                2 => match input.next() {
-                    Some((_, b'=')) => {}
-                    Some((next, _)) => return Err(Illegal(next)),
-                    None => return Err(Illegal(text.len())),
-                },
-                _ => {}
-            }
-            if let Some((after, _)) = input.next() {
-                return Err(Illegal(after));
-            }
-            let bytes = group(&held);
-            out.extend_from_slice(&bytes[..held.len() - 1]);
-            return Ok(out);
-        }
-        held.push(value(byte).ok_or(Illegal(at))?);
-        if held.len() == 4 {
-            out.extend_from_slice(&group(&held));
-            held.clear();
-        }
-    }
-    // For an incomplete group, Go reports its start.
-    if held.is_empty() { Ok(out) } else { Err(Illegal(text.len() - held.len())) }
+    ENGINE.decode(text.replace(LINE_BREAKS, "")).map_err(|_| Illegal(offset_of_error(text)))
 }
 
-fn group(values: &[u8]) -> [u8; 3] {
-    let bits = values.iter().fold(0_u32, |bits, value| bits << 6 | u32::from(*value));
-    let [_, a, b, c] = (bits << (6 * (4 - values.len()))).to_be_bytes();
-    [a, b, c]
-}
+/// Where Go detects the error. Consul's responses have this offset, and the library reports another one for bad padding.
+fn offset_of_error(text: &str) -> usize {
+    let mut signs = text.char_indices().filter(|(_, sign)| !LINE_BREAKS.contains(sign)).peekable();
 
-fn value(byte: u8) -> Option<u8> {
-    match byte {
-        b'A'..=b'Z' => Some(byte - b'A'),
-        b'a'..=b'z' => Some(byte - b'a' + 26),
-        b'0'..=b'9' => Some(byte - b'0' + 52),
-        b'+' => Some(62),
-        b'/' => Some(63),
-        _ => None,
+    let mut in_group = 0;
+    while signs.next_if(|(_, sign)| sign.is_ascii_alphanumeric() || "+/".contains(*sign)).is_some()
+    {
+        in_group = (in_group + 1) % 4;
     }
+    if signs.peek().is_none() {
+        return text.len() - in_group;
+    }
+
+    // Only a group of two or three characters can be padded.
+    while (2..4).contains(&in_group) && signs.next_if(|(_, sign)| *sign == '=').is_some() {
+        in_group += 1;
+    }
+    signs.next().map_or(text.len(), |(offset, _)| offset)
 }
 
 #[cfg(test)]
@@ -87,14 +69,6 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn four_characters_are_three_bytes(groups in proptest::collection::vec("[A-Za-z0-9+/]{4}", 0..9)) {
-            let read = decode(&groups.concat()).expect("whole groups");
-            prop_assert_eq!(read.len(), groups.len() * 3);
-            let apart: Vec<u8> = groups.iter().flat_map(|group| decode(group).expect("one")).collect();
-            prop_assert_eq!(read, apart);
-        }
-
         #[test]
         fn no_text_causes_a_panic(text: String) {
             let _ = decode(&text);

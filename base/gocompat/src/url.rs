@@ -27,6 +27,11 @@ pub fn path_escape(text: &str) -> String {
     utf8_percent_encode(text, IN_PATH).to_string()
 }
 
+/// Reverses [`path_escape`], or decodes the user or password of a URL. An invalid escape stays as it is.
+pub fn path_unescape(text: &str) -> String {
+    percent_encoding::percent_decode_str(text).decode_utf8_lossy().into_owned()
+}
+
 /// Replaces each `%XX` by its byte, as in the user and password of a URL. An invalid escape stays as it is.
 pub fn unescape(text: &str) -> Vec<u8> {
     percent_encoding::percent_decode_str(text).collect()
@@ -34,7 +39,7 @@ pub fn unescape(text: &str) -> Vec<u8> {
 
 /// Reverses [`query_escape`]. An invalid escape stays as it is.
 pub fn query_unescape(text: &str) -> String {
-    String::from_utf8_lossy(&unescape(&text.replace('+', " "))).into_owned()
+    path_unescape(&text.replace('+', " "))
 }
 
 #[cfg(test)]

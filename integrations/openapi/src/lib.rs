@@ -4,7 +4,6 @@
 //! groups of parameters and responses that it shares with others. `common.yaml` defines them. Decision 0060.
 
 mod portable;
-mod yaml;
 
 use serde_json::{Map, Value};
 
@@ -47,8 +46,10 @@ const IMPLICIT_TRAIT: &str = "errors";
 pub fn document() -> Value {
     let mut document = Value::Null;
     for (name, text) in FILES {
-        let part = yaml::parse(text).unwrap_or_else(|error| panic!("{name}.yaml: {error}"));
-        merge(&mut document, part);
+        // Otherwise `on` and `no` would be booleans, as in YAML 1.1.
+        let options = serde_saphyr::options! { strict_booleans: true };
+        let part = serde_saphyr::from_str_with_options(text, options);
+        merge(&mut document, part.unwrap_or_else(|error| panic!("{name}.yaml: {error}")));
     }
     add_generated_schemas(&mut document["components"]["schemas"]);
     document["info"]["version"] = env!("CARGO_PKG_VERSION").into();

@@ -285,7 +285,7 @@ fn string(out: &mut Buffer, bytes: &[u8], verb: Verb) -> Done {
     let end = verb.precision.and_then(|count| text.char_indices().nth(count));
     let text = &text[..end.map_or(text.len(), |(at, _)| at)];
     let hexadecimal =
-        || super::encode::hex(&bytes[..bytes.len().min(verb.precision.unwrap_or(usize::MAX))]);
+        || hex::encode(&bytes[..bytes.len().min(verb.precision.unwrap_or(usize::MAX))]);
     match verb.letter {
         'x' => padded(out, "", &hexadecimal(), verb),
         'X' => padded(out, "", &hexadecimal().to_uppercase(), verb),

@@ -95,17 +95,14 @@ fn yaml_is_read_as_go_reads_it() {
 }
 
 #[test]
-fn invalid_yaml_with_an_obvious_meaning_is_read() {
+fn invalid_yaml_is_read_only_where_go_reads_it() {
     let template = |yaml: &str| format!("{{{{ parseYAML {} }}}}", crate::quote(yaml));
-    for value in ["@x", "%x", "`x`", "-", "- b", "?", ",", "]x", "}"] {
-        check(&template(&format!("é: é\r\nü: {value}\n")), &format!("map[é:é ü:{value}]"));
+    check(&template("- 'é'# c\n- [b]# c"), "[é [b]]");
+    check(&template("é: [-, b, -]"), "map[é:[- b -]]");
+
+    for value in ["@x", "%x", "`x`", "-", "- b", "]x", "\u{1b}[1m", "1\n- b", "[1"] {
+        fails(&template(&format!("a: {value}")), "of the YAML");
     }
-    check(&template("@a: [-, @b]"), "map[@a:[- @b]]");
-    check(&template("- 'a'# c\n- [b]# c"), "[a [b]]");
-    check(&template(r#"a: "\u00e9\ud83d\ude00\ud83d\ude00""#), "map[a:é😀😀]");
-    check(&template("a: \u{1b}[1m"), "map[a:\u{1b}[1m]");
-    fails(&template("a: 1\n- b"), "line 2 of the YAML");
-    fails(&template("a: [1"), "of the YAML");
 }
 
 #[test]

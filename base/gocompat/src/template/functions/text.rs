@@ -7,6 +7,7 @@ use crate::template::encode::{self, JsonStyle};
 use crate::template::{Execution, Key, Value, print, time, yaml};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
+use md5::{Digest, Md5};
 
 pub static FUNCTIONS: &[Function] = &[
     Function::new("base64Decode", 1, 1, |_, given| from_base64(given.text(0)?)),
@@ -27,7 +28,7 @@ pub static FUNCTIONS: &[Function] = &[
         })
     }),
     Function::new("join", 2, 2, |run, given| join(run, given.list(1)?, given.text(0)?)),
-    Function::new("md5sum", 1, 1, |_, given| Ok(encode::hex(&encode::md5(given.bytes(0)?)).into())),
+    Function::new("md5sum", 1, 1, |_, given| Ok(hex::encode(Md5::digest(given.bytes(0)?)).into())),
     Function::new("parseBool", 1, 1, |_, given| parsed(given, crate::number::parse_bool)),
     Function::new("parseFloat", 1, 1, |_, given| {
         parsed(given, |text| text.parse::<f64>().map_err(|_| format!("{text:?} is no number")))

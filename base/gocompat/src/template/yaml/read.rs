@@ -1,10 +1,12 @@
 //! Reads YAML as `gopkg.in/yaml.v2` does: the first document, with aliases, merge keys and the scalars of YAML 1.1.
 //!
+//! serde-saphyr reads all other YAML with the same parser, but its scalars and merged keys differ from Go's.
+//!
 //! An alias is a copy, which counts against the limits of the execution.
 
 use std::collections::BTreeMap;
 
-use saphyr_parser::{Event, ScalarStyle, Tag};
+use granit_parser::{Event, ScalarStyle, Tag};
 
 use super::syntax::{at_line, with_events};
 use crate::template::lexer::integer;
@@ -34,11 +36,8 @@ struct Reader<'r, 'x> {
 impl<'r> Reader<'r, '_> {
     fn next_event(&mut self) -> Option<&'r Event<'r>> {
         let (event, _) = self.events.get(self.next)?;
-        if let Event::Scalar(_, _, anchor @ 1.., _)
-        | Event::SequenceStart(anchor @ 1.., _)
-        | Event::MappingStart(anchor @ 1.., _) = event
-        {
-            self.anchors.insert(*anchor, self.next);
+        if let Some(anchor) = event.anchor_id() {
+            self.anchors.insert(anchor, self.next);
         }
         self.next += 1;
         Some(event)
@@ -47,17 +46,17 @@ impl<'r> Reader<'r, '_> {
     fn value(&mut self, depth: usize) -> Read<Value> {
         match self.next_event() {
             _ if depth > MAX_DEPTH => Err(too_deep()),
-            Some(Event::Scalar(text, style, _, tag)) => scalar(text, *style, tag.as_deref()),
-            Some(Event::SequenceStart(..)) => self.list(depth + 1),
-            Some(Event::MappingStart(..)) => self.map(depth + 1),
-            Some(Event::Alias(anchor)) => self.copy(*anchor, depth),
+            Some(Event::Scalar { value, style, tag, .. }) => scalar(value, *style, tag.as_deref()),
+            Some(Event::SequenceStart { .. }) => self.list(depth + 1),
+            Some(Event::MappingStart { .. }) => self.map(depth + 1),
+            Some(Event::Alias { anchor_id, .. }) => self.copy(*anchor_id, depth),
             _ => Ok(Value::Nil),
         }
     }
 
     fn list(&mut self, depth: usize) -> Read<Value> {
         let mut items = Vec::new();
-        while self.events.get(self.next).is_some_and(|(next, _)| *next != Event::SequenceEnd) {
+        while !matches!(self.events.get(self.next), Some((Event::SequenceEnd { .. }, _)) | None) {
             items.push(self.value(depth)?);
         }
         self.next_event();
@@ -69,11 +68,17 @@ impl<'r> Reader<'r, '_> {
         let mut entries: Vec<(Key, Value)> = Vec::new();
         loop {
             match self.next_event() {
-                Some(Event::Scalar(key, ScalarStyle::Plain, ..)) if key == "<<" => {
+                Some(Event::Scalar { value: key, style: ScalarStyle::Plain { .. }, .. })
+                    if key == "<<" =>
+                {
                     merge(&mut entries, &self.value(depth)?)?;
                 }
-                Some(Event::Scalar(key, ..)) => entries.push(((&**key).into(), self.value(depth)?)),
-                Some(Event::MappingEnd) | None => return Ok(Value::map(Value::Nil, entries)),
+                Some(Event::Scalar { value: key, .. }) => {
+                    entries.push(((&**key).into(), self.value(depth)?))
+                }
+                Some(Event::MappingEnd { .. }) | None => {
+                    return Ok(Value::map(Value::Nil, entries));
+                }
                 Some(_) => return Err("a key must be a string or a number".to_owned()),
             }
         }
@@ -86,7 +91,7 @@ impl<'r> Reader<'r, '_> {
         let value = self.value(depth)?;
         let copied = &self.events[first..std::mem::replace(&mut self.next, after_alias)];
         let bytes = copied.iter().map(|(event, _)| match event {
-            Event::Scalar(text, ..) => ELEMENT_BYTES + text.len(),
+            Event::Scalar { value, .. } => ELEMENT_BYTES + value.len(),
             _ => ELEMENT_BYTES,
         });
         self.run.spend(copied.len())?;
@@ -107,10 +112,14 @@ fn merge(entries: &mut Vec<(Key, Value)>, merged: &Value) -> Read<()> {
 
 fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Read<Value> {
     let Some(tag) = tag else {
-        return Ok(if style == ScalarStyle::Plain { plain(text) } else { text.into() });
+        return Ok(if matches!(style, ScalarStyle::Plain { .. }) {
+            plain(text)
+        } else {
+            text.into()
+        });
     };
-    let kind = if tag.is_yaml_core_schema() { tag.suffix.as_str() } else { "str" };
-    match (kind, plain(text)) {
+    let kind = tag.suffix_in_namespace("tag:yaml.org,2002:").unwrap_or_default();
+    match (&*kind, plain(text)) {
         ("null", value @ Value::Nil)
         | ("bool", value @ Value::Bool(_))
         | ("int", value @ Value::Int(_))

@@ -5,6 +5,7 @@ use super::system::{Product, System};
 use clap::Args;
 use client::flags::read_token;
 use client::{Client, Settings, Tls, Transport};
+use gocompat::url::path_unescape;
 use std::path::PathBuf;
 
 /// The variable with the token.
@@ -91,9 +92,7 @@ fn split_credentials(url: &str) -> Result<(String, Option<(String, String)>), St
     };
 
     let (user, password) = given.split_once(':').unwrap_or((given, ""));
-    // Unlike in a query, `+` is no space here.
-    let decoded = |text: &str| gocompat::url::query_unescape(&text.replace('+', "%2B"));
-    Ok((format!("{scheme}://{host}"), Some((decoded(user), decoded(password)))))
+    Ok((format!("{scheme}://{host}"), Some((path_unescape(user), path_unescape(password)))))
 }
 
 #[cfg(test)]

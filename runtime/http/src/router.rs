@@ -560,14 +560,9 @@ impl RequestIds {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         let halves = [mix(number ^ self.seed.0), mix(number.wrapping_add(self.seed.1))];
 
-        // Both halves as 32 hexadecimal digits.
         let mut text = [0; 32];
-        let (texts, _) = text.as_chunks_mut::<16>();
-        for (half, text) in halves.into_iter().zip(texts) {
-            for (digit, shift) in text.iter_mut().zip((0..16).rev()) {
-                *digit = b"0123456789abcdef"[usize::from((half >> (4 * shift)) as u8 & 15)];
-            }
-        }
+        hex::encode_to_slice(halves.map(u64::to_be_bytes).as_flattened(), &mut text)
+            .expect("16 bytes have 32 digits");
         HeaderValue::from_bytes(&text).expect("digits are valid in a header")
     }
 }

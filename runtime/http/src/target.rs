@@ -3,7 +3,7 @@
 //! Routes match the raw path, because an encoded `/` or `..` belongs to a key. Each part is decoded once,
 //! after routing.
 
-use gocompat::url::query_escape;
+use gocompat::url::{query_escape, unescape};
 use std::string::FromUtf8Error;
 
 /// Decodes percent-encoding; `None` if it is malformed.
@@ -11,20 +11,14 @@ pub fn decode(text: &str, plus_is_blank: bool) -> Option<Vec<u8>> {
     if !text.bytes().any(|byte| matches!(byte, b'%' | b'+')) {
         return Some(text.into());
     }
-    let mut out = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'%' => {
-                let high = char::from(bytes.next()?).to_digit(16)?;
-                let low = char::from(bytes.next()?).to_digit(16)?;
-                out.push(u8::try_from(high * 16 + low).ok()?);
-            }
-            b'+' if plus_is_blank => out.push(b' '),
-            byte => out.push(byte),
-        }
+
+    // Go refuses a `%` without two digits, which the library would keep.
+    let has_digits = |rest: &str| rest.bytes().take(2).filter(u8::is_ascii_hexdigit).count() == 2;
+    if !text.split('%').skip(1).all(has_digits) {
+        return None;
     }
-    Some(out)
+
+    Some(if plus_is_blank { unescape(&text.replace('+', " ")) } else { unescape(text) })
 }
 
 /// Whether [`clean`] would not change a path.

@@ -4,6 +4,10 @@
 //! for that, so the line is changed before the engine reads it.
 
 use http::Uri;
+use percent_encoding::{AsciiSet, percent_encode};
+
+/// The characters for which [`needs_escape`] is true, as far as they are ASCII.
+const ESCAPED: &AsciiSet = &AsciiSet::EMPTY.add(b'"').add(b'<').add(b'>').add(b'`');
 
 /// The same bytes with a valid target, if they begin with a whole request line that needs that.
 pub(super) fn escaped(bytes: &[u8]) -> Option<Vec<u8>> {
@@ -29,15 +33,7 @@ pub(super) fn escaped(bytes: &[u8]) -> Option<Vec<u8>> {
 
 /// Percent-encodes the bytes of a target that Go's server accepts and [`Uri`] may refuse.
 pub(super) fn escaped_target(target: &[u8]) -> Vec<u8> {
-    let mut escaped = Vec::with_capacity(target.len());
-    for byte in target {
-        if needs_escape(*byte) {
-            escaped.extend_from_slice(format!("%{byte:02X}").as_bytes());
-        } else {
-            escaped.push(*byte);
-        }
-    }
-    escaped
+    percent_encode(target, ESCAPED).to_string().into_bytes()
 }
 
 fn needs_escape(byte: u8) -> bool {

@@ -1,16 +1,9 @@
-//! An HTTP/2 server for long streams, such as those of gRPC.
+//! A port for long streams of HTTP/2, such as those of gRPC, which hyper serves.
 //!
-//! A connection's streams run in its own task, so that a message needs no second wake-up. A client that is gone is found
-//! by pings, and a connection without streams is closed.
-
-mod eager;
+//! A client that is gone is found by pings, and a connection without streams is closed.
 
 use crate::connections::{ConnectionLimit, Connections, Permit};
 use crate::tls::{Connection, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, Refusal, Tls};
-use algorithms::sync::lock;
-use eager::poll_eagerly;
-use futures_util::StreamExt;
-use futures_util::stream::FuturesUnordered;
 use hyper::body::Body;
 use hyper::server::conn::http2;
 use hyper::service::service_fn;
@@ -18,12 +11,11 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::future::ready;
 use std::net::{IpAddr, SocketAddr};
-use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex};
-use std::task::Poll;
+use std::pin::Pin;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{debug, warn};
@@ -160,9 +152,9 @@ async fn connection<S: Service>(
         Err(_) => return,
     };
 
-    let started = Started::default();
+    let (executor, mut started) = mpsc::unbounded_channel();
     let mut engine = Box::pin(
-        http2::Builder::new(started.clone())
+        http2::Builder::new(Executor(executor))
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_PERIOD)
             .keep_alive_timeout(PING_PERIOD)
@@ -176,39 +168,25 @@ async fn connection<S: Service>(
             ),
     );
 
-    let mut streams = FuturesUnordered::new();
-    let mut idle = pin!(sleep(IDLE_LIMIT));
-    let mut was_idle = true;
-
-    poll_eagerly(|context| {
-        // The streams come first, so that the engine sends their messages in the same poll.
-        while let Poll::Ready(Some(())) = streams.poll_next_unpin(context) {}
-        if engine.as_mut().poll(context).is_ready() {
-            return Poll::Ready(());
+    let mut streams = JoinSet::new();
+    loop {
+        tokio::select! {
+            _ended = &mut engine => return,
+            Some(stream) = started.recv() => drop(streams.spawn(stream)),
+            Some(_) = streams.join_next() => {}
+            () = sleep(IDLE_LIMIT), if streams.is_empty() => return,
         }
-
-        for stream in lock(&started.0).drain(..) {
-            streams.push(stream);
-            context.waker().wake_by_ref();
-        }
-
-        if streams.is_empty() && !was_idle {
-            idle.as_mut().reset(Instant::now() + IDLE_LIMIT);
-        }
-        was_idle = streams.is_empty();
-        if was_idle { idle.as_mut().poll(context) } else { Poll::Pending }
-    })
-    .await;
+    }
 }
 
 type Stream = Pin<Box<dyn Future<Output = ()> + Send>>;
 
-/// The streams that the engine has started since it was last polled.
-#[derive(Clone, Default)]
-struct Started(Arc<Mutex<Vec<Stream>>>);
+/// Hands each new stream to its connection, which must know when it has none. [`MAX_STREAMS`] bounds the queue.
+#[derive(Clone)]
+struct Executor(mpsc::UnboundedSender<Stream>);
 
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Started {
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
     fn execute(&self, stream: F) {
-        lock(&self.0).push(Box::pin(stream));
+        let _dropped_with_its_connection = self.0.send(Box::pin(stream));
     }
 }

@@ -146,7 +146,8 @@ impl SetAgentToken {
 
 /// Reads the text that an argument names: `@FILE`, `-` for stdin, or the argument itself.
 fn read_text(argument: &str) -> Result<String, String> {
-    String::from_utf8(kv::read_data(argument)?).map_err(|_| format!("{argument} is not UTF-8"))
+    algorithms::text::decode(&kv::read_data(argument)?)
+        .map_err(|error| format!("{argument}: {error}"))
 }
 
 /// The value of a flag, unless it is missing or empty.

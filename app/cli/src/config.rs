@@ -222,7 +222,8 @@ fn load(file: &str) -> Result<(Json, String), String> {
     let bytes = kv::read_data(&source).map_err(|error| format!("Failed to load data: {error}"))?;
     let invalid =
         |why: &dyn std::fmt::Display| format!("Failed to decode config entry input: {why}");
-    let text = String::from_utf8(bytes).map_err(|error| invalid(&error))?;
+    let text =
+        algorithms::text::decode(&bytes).map_err(|error| invalid(&format!("{file}: {error}")))?;
     let entry = json(gocompat::hcl::parse(&text).map_err(|error| invalid(&error))?);
     let field = |name: &str| match &entry {
         Json::Object(members) => members.iter().find_map(|(key, value)| match value {

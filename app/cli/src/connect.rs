@@ -85,9 +85,10 @@ async fn set(
     Change { force_without_cross_signing, connection }: Change,
 ) -> Outcome {
     let file = file.ok_or("The -config-file flag is required")?;
-    let text = std::fs::read(&file)
+    let text = std::fs::File::open(&file)
+        .and_then(algorithms::text::read)
         .map_err(|error| format!("cannot read config file: {}: {error}", file.display()))?;
-    let parsed = serde_json::from_slice(&text)
+    let parsed = serde_json::from_str(&text)
         .map_err(|error| format!("cannot parse config file: {error}"))?;
     let Value::Object(mut configuration) = parsed else {
         return Err("cannot parse config file: it must have one object".into());

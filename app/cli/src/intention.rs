@@ -239,9 +239,8 @@ impl Create {
     fn intentions(&self) -> Result<Vec<Value>, CommandFailure> {
         if self.file {
             let read = |file| {
-                anyhow::Ok(Value::Object(serde_json::from_str(&gocompat::text::decode(
-                    std::fs::read(file)?,
-                )?)?))
+                let text = algorithms::text::decode(&std::fs::read(file)?)?;
+                anyhow::Ok(Value::Object(serde_json::from_str(&text)?))
             };
             return self
                 .of

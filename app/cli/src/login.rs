@@ -63,7 +63,8 @@ impl Login {
 
     fn proof(&self) -> Result<String, String> {
         let file = required(&self.bearer_token_file, "bearer-token-file")?;
-        match String::from_utf8_lossy(&kv::read_data(&format!("@{file}"))?).trim() {
+        let text = algorithms::text::decode(&kv::read_data(&format!("@{file}"))?);
+        match text.map_err(|error| format!("{file}: {error}"))?.trim() {
             "" => Err(format!("No bearer token found in {file}")),
             proof => Ok(proof.to_owned()),
         }

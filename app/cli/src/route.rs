@@ -218,9 +218,7 @@ fn read_pem(file: &Path) -> Result<String, CommandFailure> {
     let shown = file.display();
     let bytes = std::fs::read(file).map_err(|error| format!("Cannot read {shown}: {error}"))?;
 
-    // OpenSSL copies the attributes of a PKCS #12 file between the blocks, in any encoding.
-    let text = gocompat::text::decode(bytes.clone())
-        .unwrap_or_else(|_| String::from_utf8_lossy(&bytes).into_owned());
+    let text = algorithms::text::decode_lossy(&bytes);
     if text.trim().is_empty() {
         return Err(format!("{shown} is empty; nothing changed").into());
     }

@@ -4,8 +4,6 @@ use crate::addresses;
 use crate::raw::{Raw, RawGossip};
 use crate::values::duration_of;
 use anyhow::{Context, anyhow, ensure};
-use base64::engine::general_purpose::STANDARD;
-use base64::{DecodeError, Engine};
 use integration::KeyError;
 use integration::join::lookup;
 use model::Nanos;
@@ -153,19 +151,8 @@ pub(super) fn errors(raw: &Raw, members: &Members) -> Vec<String> {
 
 /// Decodes a key, with Consul's errors.
 pub fn key(text: &str) -> anyhow::Result<gossip::Key> {
-    let bytes = STANDARD.decode(text).map_err(|error| {
-        // Go reports the first invalid byte, or where a group of four is incomplete.
-        let at = match error {
-            DecodeError::InvalidByte(at, _) | DecodeError::InvalidLastSymbol { offset: at, .. } => {
-                at
-            }
-            _ => text.len() - text.len() % 4,
-        };
-        anyhow!(KeyError::that(
-            "encrypt",
-            format!("has invalid key: illegal base64 data at input byte {at}")
-        ))
-    })?;
+    let bytes = gocompat::base64::decode(text)
+        .map_err(|error| anyhow!(KeyError::that("encrypt", format!("has invalid key: {error}"))))?;
     gossip::Key::new(&bytes)
         .context(KeyError::that("encrypt", "has invalid key: key size must be 16, 24 or 32 bytes"))
 }

@@ -12,6 +12,7 @@ use crate::keys::{self, Key, Target, Type};
 use crate::raw::Raw;
 use crate::values::{OwnSetting, Setting, into_items, is_off, is_off_or_empty};
 use crate::{near_misses, socket_mode};
+use algorithms::text::TextError;
 use gocompat::hcl;
 use gocompat::settings::{Diagnostic, Kind, members, unknown};
 use gocompat::tree::{Member, Place, SyntaxError, Tree, Value};
@@ -47,12 +48,14 @@ impl Contents {
 pub fn read_file(file: &Path, format: Option<Format>) -> Contents {
     let shown = file.display();
     let text = match std::fs::read(file) {
-        Ok(bytes) => gocompat::text::decode(bytes),
+        Ok(bytes) => algorithms::text::decode(&bytes),
         Err(error) => return Contents::refused(format!("cannot read {shown}: {error}")),
     };
     let text = match text {
         Ok(text) => text,
-        Err(error) => return Contents::refused(format!("{shown}:{}: {error}", error.line())),
+        Err(TextError { line, column, cause }) => {
+            return Contents::refused(format!("{shown}:{line}:{column}: {cause}"));
+        }
     };
 
     let json = file.extension().is_some_and(|ending| ending == "json");

@@ -642,7 +642,7 @@ fn consequences_of_an_unreadable_file_are_not_reported() {
         (b"{\"data_dri\": \"/x\"}", "1: invalid config key data_dri; did you mean data_dir?"),
         (
             b"{\"data_dir\": \"/x\",\n \"node_name\": \"K\xe4se\"}",
-            "2: byte 0xe4 is not UTF-8; save the file as UTF-8",
+            "2:17: this character is not valid UTF-8; save the file as UTF-8",
         ),
     ] {
         std::fs::write(&file, bytes).expect("it can be written");

@@ -84,7 +84,7 @@ impl SiteCertificate {
 
 impl fmt::Display for Fingerprint {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.iter().try_for_each(|byte| write!(out, "{byte:02x}"))
+        out.write_str(&hex::encode(self.0))
     }
 }
 
@@ -98,16 +98,7 @@ impl FromStr for Fingerprint {
     type Err = InvalidFingerprint;
 
     fn from_str(given: &str) -> Result<Fingerprint, InvalidFingerprint> {
-        let mut bytes = [0; 32];
-        if given.len() != 2 * bytes.len() || !given.bytes().all(|it| it.is_ascii_hexdigit()) {
-            return Err(InvalidFingerprint);
-        }
-
-        for (position, byte) in bytes.iter_mut().enumerate() {
-            let digits = &given[2 * position..2 * position + 2];
-            *byte = u8::from_str_radix(digits, 16).map_err(|_| InvalidFingerprint)?;
-        }
-        Ok(Fingerprint(bytes))
+        hex::FromHex::from_hex(given).map(Fingerprint).map_err(|_| InvalidFingerprint)
     }
 }
 

@@ -111,9 +111,7 @@ pub fn requested(call: &Call) -> Result<Vec<Interest>, Problem> {
 }
 
 fn interest(digits: &str) -> Result<Interest, Problem> {
-    let byte = |at| u8::from_str_radix(digits.get(at..at + 2)?, 16).ok();
-    let bytes: Option<Vec<u8>> = (0..digits.len()).step_by(2).map(byte).collect();
-    match bytes.and_then(|bytes| decode_interest(&bytes)) {
+    match hex::decode(digits).ok().and_then(|bytes| decode_interest(&bytes)) {
         Some(
             known @ (Interest::Nodes(_)
             | Interest::Node(_)

@@ -238,10 +238,9 @@ fn cannot_connect(error: impl std::fmt::Display) -> CommandFailure {
 /// Reads a token from a file. An empty file is an error: the request would run as anonymous.
 pub fn read_token(file: &Path) -> Result<String, SetupError> {
     let failed = |why| SetupError::TokenFile { file: file.display().to_string(), why };
-    let read = std::fs::read_to_string(file).map_err(|error| failed(output::file_error(&error)))?;
+    let read = std::fs::File::open(file).and_then(algorithms::text::read);
 
-    // Some editors begin a file with a byte order mark.
-    match read.trim_start_matches('\u{feff}').trim() {
+    match read.map_err(|error| failed(output::file_error(&error)))?.trim() {
         "" => Err(failed("it is empty".to_owned())),
         token => Ok(token.to_owned()),
     }

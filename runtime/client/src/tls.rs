@@ -2,8 +2,7 @@
 
 use crate::connect::SendError;
 use net::tls::{HandshakeError, HttpsError, Trust};
-use rustls::pki_types::pem::PemObject;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use pki::pem::{self, PemError};
 use rustls::{ClientConfig, RootCertStore};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -55,10 +54,8 @@ impl Config {
         let config = match (&tls.client_cert, &tls.client_key) {
             (None, None) => builder.with_no_client_auth(),
             (Some(cert), Some(key)) => {
-                let shown = key.display();
-                let chain = certificates(cert)?;
-                let key = PrivateKeyDer::from_pem_file(key)
-                    .map_err(|error| format!("{shown} contains no private key: {error}"))?;
+                let chain = load(cert, pem::certificates)?;
+                let key = load(key, pem::private_key)?;
                 builder.with_client_auth_cert(chain, key).map_err(|error| error.to_string())?
             }
             _ => return Err("-client-cert and -client-key must be given together".to_owned()),
@@ -89,7 +86,7 @@ impl Config {
 fn authorities(tls: &Tls) -> Result<RootCertStore, String> {
     let mut store = RootCertStore::empty();
     let mut add = |file: &Path| -> Result<(), String> {
-        store.add_parsable_certificates(certificates(file)?);
+        store.add_parsable_certificates(load(file, pem::certificates)?);
         Ok(())
     };
     match (&tls.ca_file, &tls.ca_path) {
@@ -110,14 +107,11 @@ fn authorities(tls: &Tls) -> Result<RootCertStore, String> {
     Ok(store)
 }
 
-fn certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
+fn load<T>(file: &Path, parse: fn(&[u8]) -> Result<T, PemError>) -> Result<T, String> {
     let shown = file.display();
-    let read = CertificateDer::pem_file_iter(file).and_then(Iterator::collect);
-    let read: Vec<_> = read.map_err(|error| format!("cannot load {shown}: {error}"))?;
-    if read.is_empty() {
-        return Err(format!("cannot load {shown}: it contains no certificate"));
-    }
-    Ok(read)
+    let bytes = std::fs::read(file).map_err(|error| format!("cannot load {shown}: {error}"))?;
+
+    parse(&bytes).map_err(|error| format!("cannot load {shown}: {error}"))
 }
 
 #[cfg(test)]

@@ -39,13 +39,13 @@ pub(crate) fn recover(
     let file = data.join(FILE);
     let fail = |why: String| PeersFileError { file: file.clone(), why };
 
-    let text = match fs::read(&file) {
+    let text = match File::open(&file).and_then(algorithms::text::read) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         read => read.map_err(|error| fail(error.to_string()))?,
     };
 
     let id = id.map(|id| id.to_string()).unwrap_or_default();
-    if is_first(&text, &id, address).map_err(fail)? {
+    if is_first(text.as_bytes(), &id, address).map_err(fail)? {
         if lacks_catalog(data) {
             return Err(fail("this server has no data; list one with data first".to_owned()));
         }

@@ -54,7 +54,7 @@ impl Key {
     /// A text by which nodes compare keys without showing them.
     pub fn fingerprint(&self) -> String {
         let digest = aws_lc_rs::digest::digest(&aws_lc_rs::digest::SHA256, &self.0);
-        digest.as_ref()[..8].iter().map(|byte| format!("{byte:02x}")).collect()
+        hex::encode(&digest.as_ref()[..8])
     }
 
     /// The bytes of the key.

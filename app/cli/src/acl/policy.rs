@@ -5,7 +5,7 @@ use super::{given, required};
 use crate::dialect::Dialect;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
-use crate::{kv, output};
+use crate::output;
 use catalog::acl::Rules;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
@@ -115,7 +115,7 @@ pub struct Fields {
 impl Fields {
     /// The policy with the fields that flags set, also to an empty text.
     fn over(&self, mut policy: Value, dialect: Dialect) -> Result<Value, String> {
-        let rules = self.rules.as_deref().map(read_rules).transpose();
+        let rules = self.rules.as_deref().map(super::read_text).transpose();
         let rules = rules.map_err(|error| format!("cannot load rules: {error}"))?;
         if dialect == Dialect::Rutter
             && let Some(Ok(rules)) = rules.as_deref().map(Rules::parse)
@@ -135,11 +135,6 @@ impl Fields {
         }
         Ok(policy)
     }
-}
-
-/// Reads the value of `-rules` with the encodings and line ends that a configuration file may have.
-fn read_rules(argument: &str) -> Result<String, String> {
-    gocompat::text::decode(kv::read_data(argument)?).map_err(|error| format!("{argument}: {error}"))
 }
 
 impl Command {

@@ -169,7 +169,7 @@ impl Block<'_> {
         let object = self.object;
         if let Some(hash) = object["Hash"].as_str() {
             let hash = gocompat::base64::decode(hash).unwrap_or_default();
-            self.field("Hash", &hash.iter().map(|byte| format!("{byte:02x}")).collect::<String>());
+            self.field("Hash", &hex::encode(hash));
         }
         self.field("Create Index", &output::cell(&object["CreateIndex"]));
         self.field("Modify Index", &output::cell(&object["ModifyIndex"]))

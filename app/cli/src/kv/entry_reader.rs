@@ -1,9 +1,9 @@
 //! Reads the entries that `kv import` is given as an argument, in a file or on stdin.
 
-use super::encoding::{DETECTION_LENGTH, Decoder};
 use super::entry::Entry;
 use super::list_splitter::ListSplitter;
 use super::open;
+use algorithms::text::{Decoder, Rest};
 use std::fs::File;
 use std::io::{self, Cursor, Read, Seek, SeekFrom};
 use std::os::fd::AsFd;
@@ -23,6 +23,7 @@ enum Input {
 /// Reads a JSON array of entries in chunks.
 pub struct EntryReader {
     input: Input,
+    /// `None` after the end of the input.
     decoder: Option<Decoder>,
     list: ListSplitter,
     /// The number of bytes read so far.
@@ -40,7 +41,8 @@ impl EntryReader {
         } else {
             Input::Argument(Cursor::new(argument.as_bytes().to_vec()))
         };
-        Ok(EntryReader { input, decoder: None, list: ListSplitter::default(), bytes_read: 0 })
+        let decoder = Some(Decoder::default());
+        Ok(EntryReader { input, decoder, list: ListSplitter::default(), bytes_read: 0 })
     }
 
     /// The length of the input, if it is known.
@@ -65,7 +67,7 @@ impl EntryReader {
             Input::Stream(_) => Ok(0),
         };
         back.map_err(|error| error.to_string())?;
-        self.decoder = None;
+        self.decoder = Some(Decoder::default());
         self.list = ListSplitter::default();
         self.bytes_read = 0;
         Ok(())
@@ -73,40 +75,26 @@ impl EntryReader {
 
     /// The entries that the next chunk completes, often none; `None` at the end of the input.
     pub fn next(&mut self) -> Result<Option<Vec<Entry>>, String> {
+        let Some(decoder) = &mut self.decoder else { return self.list.end().map(|()| None) };
+
         let mut chunk = Vec::new();
-        let min_length = if self.decoder.is_none() { DETECTION_LENGTH } else { 1 };
-        while chunk.len() < min_length {
-            let read = self.input.read(&mut chunk).map_err(|error| error.to_string())?;
-            if read == 0 {
-                break;
-            }
-            self.bytes_read += read as u64;
+        self.bytes_read += self.input.read(&mut chunk).map_err(|error| error.to_string())? as u64;
+
+        let rest = if chunk.is_empty() { Rest::None } else { Rest::Follows };
+        let text = decoder.feed(&chunk, rest).map_err(|error| error.to_string())?;
+        if rest == Rest::None {
+            self.decoder = None;
         }
-        let mut rest = chunk.as_slice();
-        if self.decoder.is_none() {
-            let (decoder, mark) = Decoder::of(&chunk)?;
-            self.decoder = Some(decoder);
-            rest = &chunk[mark..];
-        } else if chunk.is_empty() {
-            return self.end();
-        }
+
         let mut entries = Vec::new();
-        let Some(decoder) = &mut self.decoder else { return Ok(None) };
-        let text = decoder.feed(rest)?;
         let number = self.list.count();
-        self.list.feed(&text, &mut |object| {
+        self.list.feed(text.as_bytes(), &mut |object| {
             let entry = Entry::read(object);
             let number = number + entries.len() as u64 + 1;
             entries.push(entry.map_err(|error| format!("entry {number}: {error}"))?);
             Ok(())
         })?;
         Ok(Some(entries))
-    }
-
-    fn end(&self) -> Result<Option<Vec<Entry>>, String> {
-        self.decoder.as_ref().map_or(Ok(()), Decoder::end)?;
-        self.list.end()?;
-        Ok(None)
     }
 }
 

@@ -271,13 +271,8 @@ impl<'c> Writer<'c> {
 impl PendingWrite {
     fn from_entry(entry: Entry) -> Result<PendingWrite, String> {
         let Entry { key, flags, value, namespace } = entry;
-        // The fast decoder first. The other accepts all that Go accepts, with Go's error messages.
-        let value = match STANDARD.decode(&value) {
-            Ok(value) => value,
-            Err(_) => gocompat::base64::decode(&value).map_err(|error| {
-                format!("cannot decode the Base64 value for key {key}: {error}")
-            })?,
-        };
+        let value = gocompat::base64::decode(&value)
+            .map_err(|error| format!("cannot decode the Base64 value for key {key}: {error}"))?;
         let length = OPERATION_OVERHEAD
             + Value::from(key.as_str()).to_string().len()
             + value.len().div_ceil(3) * 4;

@@ -1,7 +1,6 @@
 //! `rutter kv`: reads and writes the key-value store.
 
 mod delete;
-mod encoding;
 mod entry;
 mod entry_reader;
 mod export;

@@ -103,7 +103,7 @@ impl Put {
         if !self.base64 {
             return Ok((key, value));
         }
-        let text = String::from_utf8_lossy(&value);
+        let text = algorithms::text::decode_lossy(&value);
         let decoded = gocompat::base64::decode(&text);
         Ok((key, decoded.map_err(|error| format!("Cannot base 64 decode data: {error}"))?))
     }

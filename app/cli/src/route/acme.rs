@@ -84,7 +84,7 @@ impl Acme {
 impl Settings {
     fn change(self) -> Result<AcmeChange, CommandFailure> {
         let hmac_key = self.eab_hmac_key.as_deref().map(kv::read_data).transpose()?;
-        let hmac_key = hmac_key.map(gocompat::text::decode).transpose();
+        let hmac_key = hmac_key.as_deref().map(algorithms::text::decode).transpose();
 
         Ok(AcmeChange {
             agree_tos: self.agree_tos,

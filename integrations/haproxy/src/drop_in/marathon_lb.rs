@@ -196,7 +196,7 @@ impl Flags {
     /// The credentials: of the flags in Marathon-LB's order, else of the variables of its image.
     async fn account(&self) -> Result<Account, String> {
         let of_file = |path: &PathBuf| {
-            let text = std::fs::read_to_string(path);
+            let text = std::fs::File::open(path).and_then(algorithms::text::read);
             let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
             Ok::<_, String>(text.lines().next().unwrap_or_default().to_owned())
         };

@@ -69,10 +69,7 @@ pub fn client(
     {
         if matches!(account, Account::None) {
             let both = format!("{}:{}", url.username(), url.password().unwrap_or_default());
-            // The decoder is one of forms, in which these characters have a meaning.
-            let both = both.replace('+', "%2B").replace('&', "%26").replace('=', "%3D");
-            let decoded = url::form_urlencoded::parse(both.as_bytes()).map(|(text, _)| text);
-            account = Account::Basic(decoded.collect());
+            account = Account::Basic(gocompat::url::path_unescape(&both));
         }
         // Only a URL without a host refuses it.
         let _ = url.set_username("").and(url.set_password(None));

@@ -2,7 +2,6 @@
 //!
 //! It is the same after a restart, so that a running HAProxy is found again.
 
-use crate::configuration::hex;
 use sha1::{Digest, Sha1};
 use std::fs::{self, DirBuilder, Permissions};
 use std::io;
@@ -35,7 +34,7 @@ pub fn create(set: Option<&Path>, config: &Path) -> Result<PathBuf, String> {
 
 /// A name for something with a long one.
 pub fn short_hash(name: &[u8]) -> String {
-    hex(&Sha1::digest(name)[..8])
+    hex::encode(&Sha1::digest(name)[..8])
 }
 
 /// Creates one directory that nobody else can use, or checks that it is one.

@@ -10,6 +10,10 @@
 use crate::route::Route;
 use crate::templates::{Placeholder, Value, Values};
 use model::AppCheck;
+use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
+
+/// What is escaped in the path of a check, besides all that is not ASCII.
+const NOT_GRAPHIC: &AsciiSet = &CONTROLS.add(b' ');
 
 /// The values of a check for templates.
 pub struct Check<'a> {
@@ -25,13 +29,8 @@ impl<'a> Check<'a> {
         let protocol = definition.protocol.as_str();
         let is_request = !matches!(protocol, "TCP" | "MESOS_TCP");
         let mut path = String::from(if definition.path.starts_with('/') { "" } else { "/" });
-        for byte in definition.path.bytes().take_while(|byte| *byte != b'#') {
-            if byte.is_ascii_graphic() {
-                path.push(byte.into())
-            } else {
-                path += &format!("%{byte:02X}")
-            }
-        }
+        let without_fragment = definition.path.split('#').next().unwrap_or_default();
+        path.extend(utf8_percent_encode(without_fragment, NOT_GRAPHIC));
 
         // The mode describes the published port, and says nothing about another port that a label has chosen for checks.
         let checked = definition.port_index.map(usize::from);

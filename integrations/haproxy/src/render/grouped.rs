@@ -7,7 +7,6 @@ use super::head::use_defaults_for_tcp;
 use super::hosts::Rules;
 use super::port::Port;
 use super::shared::{certificates, push_rules, write};
-use crate::configuration::hex;
 use crate::route::{cleaned, is_host_name};
 use crate::settings::Options;
 use crate::templates::{Placeholder, Templates, Value, Values, Words};
@@ -85,7 +84,7 @@ impl Groups {
 
         if let Some(lookup) = lookup {
             // All HAProxys of a machine share the names of sockets.
-            let hash = hex(&Sha1::digest(&options.https_bind)[..4]);
+            let hash = hex::encode(&Sha1::digest(&options.https_bind)[..4]);
             let name = format!("routes.https.{hash}");
 
             first.push_str(&format!("  default_backend {name}\n"));
@@ -115,7 +114,7 @@ fn name(host: &str) -> String {
     if cleaned.len() <= MAX_NAME && is_host_name(host) && !host.contains('_') {
         return cleaned;
     }
-    let hash = hex(&Sha1::digest(host)[..8]);
+    let hash = hex::encode(&Sha1::digest(host)[..8]);
     let length = cleaned.len().min(MAX_NAME - hash.len() - 1);
     format!("{}_{hash}", &cleaned[..length])
 }

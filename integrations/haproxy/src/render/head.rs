@@ -159,7 +159,8 @@ fn statistics(options: &Options) -> String {
         binds += &ipv6_bind(&binds, ALL_ADDRESSES).unwrap_or_default();
     }
 
-    let name: String = options.name.bytes().map(url_encoded).collect();
+    // The name is one segment of a path. That is a log format, in which `%` is written twice.
+    let name = gocompat::url::query_escape(&options.name).replace('+', "%20").replace('%', "%%");
     let allowed = quote::join(options.admin_allow.iter().map(String::as_str));
     let denied = if allowed.is_empty() { String::new() } else { format!(" !{{ src {allowed} }}") };
     let server = options.http.map(|address| format!("  server rutter {address}\n"));
@@ -179,16 +180,6 @@ listen stats
   http-request use-service prometheus-exporter if {{ path /metrics }}
 {server}"
     )
-}
-
-/// A byte in the path of a URL, which is a log format: there `%` is written twice.
-fn url_encoded(byte: u8) -> String {
-    match byte {
-        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => {
-            char::from(byte).into()
-        }
-        byte => format!("%%{byte:02X}"),
-    }
 }
 
 #[cfg(test)]

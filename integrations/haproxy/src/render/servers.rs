@@ -6,7 +6,7 @@
 use super::inherited::Inherited;
 use super::port::{Port, spaced};
 use crate::app::Condition;
-use crate::configuration::{Backend, ServerLine, hex};
+use crate::configuration::{Backend, ServerLine};
 use crate::route::BackendServer;
 use crate::settings::{Dialect, Runtime};
 use crate::templates::{Placeholder, Value, Values, lines, quote, section};
@@ -324,7 +324,7 @@ fn check_words(
 
 /// The cookie of a server, from its name, so that it stays the same after a reload.
 fn cookie(name: &str) -> String {
-    format!(" cookie {}", hex(&Sha1::digest(name)[..5]))
+    format!(" cookie {}", hex::encode(&Sha1::digest(name)[..5]))
 }
 
 /// A number for templates with `id {serverId}`, from 1 to 2147483647.

@@ -9,7 +9,6 @@ use crate::app::{App, Definition, Kind};
 use crate::apps::MAX_UNREACHABLE;
 use crate::apps::datacenters::Place;
 use crate::apps::members::{Members, Selection, lacks_service_port};
-use crate::configuration::hex;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::route::{Lane, NOWHERE, Route, cleaned, lookup_key};
 use crate::settings::{Options, has_group};
@@ -376,7 +375,7 @@ impl Profile {
         if let Some(name) = target_port {
             text = format!("{name}:{text}");
         }
-        hex(&Sha1::digest(text)[..6])
+        hex::encode(&Sha1::digest(text)[..6])
     }
 }
 

@@ -8,7 +8,6 @@ use super::claims::{Claim, Holders};
 use super::is_for_router;
 use super::plan::{Plan, is_withheld};
 use crate::app::{App, Definition, Kind};
-use crate::configuration::hex;
 use crate::route::Route;
 use crate::settings::Options;
 use catalog::InstanceKey;
@@ -79,7 +78,7 @@ pub fn id(app: &Text, definition: &Definition) -> Text {
     }
     hash.update(format!("{:?}", definition.service_ports));
 
-    format!("{app}.labels-{}", hex(&hash.finalize()[..4])).into()
+    format!("{app}.labels-{}", hex::encode(&hash.finalize()[..4])).into()
 }
 
 /// Removes from a plan what another variant of its app has. Returns whether the plan has changed.

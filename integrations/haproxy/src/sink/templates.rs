@@ -281,7 +281,5 @@ fn read_template(path: &Path) -> io::Result<String> {
         return Err(io::Error::other(format!("it is longer than {MAX_TEMPLATE} bytes")));
     }
 
-    // Editors on Windows begin a file with a byte order mark.
-    let text = std::fs::read_to_string(path)?;
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    algorithms::text::read(std::fs::File::open(path)?)
 }

@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use x509_parser::extensions::GeneralName;
-use x509_parser::pem::Pem;
 use x509_parser::public_key::PublicKey;
 
 /// The certificate of a site.
@@ -37,9 +36,8 @@ struct Parsed {
 
 impl Leaf {
     fn parse(text: &[u8]) -> Option<Leaf> {
-        let mut blocks = Pem::iter_from_buffer(text).map_while(Result::ok);
-        let block = blocks.find(|block| block.label == "CERTIFICATE")?;
-        let certificate = block.parse_x509().ok()?;
+        let der = pki::pem::each_certificate(text).next()?.ok()?;
+        let (_, certificate) = x509_parser::parse_x509_certificate(&der).ok()?;
 
         let mut names = Vec::new();
         if let Ok(Some(extension)) = certificate.subject_alternative_name() {
@@ -53,7 +51,7 @@ impl Leaf {
         let common_name = certificate.subject().iter_common_name().next();
         let validity = certificate.validity();
         Some(Leaf {
-            fingerprint: Fingerprint(Sha256::digest(&block.contents).into()),
+            fingerprint: Fingerprint(Sha256::digest(&der).into()),
             names,
             common_name: common_name.and_then(|name| name.as_str().ok()?.parse().ok()),
             begins: from_seconds(validity.not_before.timestamp()),

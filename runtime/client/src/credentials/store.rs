@@ -88,13 +88,13 @@ impl Store {
 
     /// The credentials of all clusters, beginning with the current one.
     pub fn load(&self) -> Result<Vec<Credentials>, CredentialsError> {
-        let text = match fs::read_to_string(self.file()) {
+        let text = match File::open(self.file()).and_then(algorithms::text::read) {
             Ok(text) => text,
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
             Err(error) => return Err(self.inaccessible(error)),
         };
 
-        match serde_json::from_str::<Content>(text.trim_start_matches('\u{feff}')) {
+        match serde_json::from_str::<Content>(&text) {
             Ok(content) => Ok(content.clusters),
             Err(error) => Err(CredentialsError::Damaged { file: self.file(), line: error.line() }),
         }

@@ -20,14 +20,16 @@ async fn server(requires_certificate: bool) -> u16 {
     let builder = builder.with_safe_default_protocol_versions().unwrap();
     let builder = if requires_certificate {
         let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates(&file("authority.pem")).unwrap());
+        roots.add_parsable_certificates(load(&file("authority.pem"), pem::certificates).unwrap());
         let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider);
         builder.with_client_cert_verifier(verifier.build().unwrap())
     } else {
         builder.with_no_client_auth()
     };
-    let key = PrivateKeyDer::from_pem_file(file("server_key.pem")).unwrap();
-    let config = builder.with_single_cert(certificates(&file("server.pem")).unwrap(), key).unwrap();
+    let key = load(&file("server_key.pem"), pem::private_key).unwrap();
+    let config = builder
+        .with_single_cert(load(&file("server.pem"), pem::certificates).unwrap(), key)
+        .unwrap();
     let acceptor = TlsAcceptor::from(Arc::new(config));
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let port = listener.local_addr().unwrap().port();

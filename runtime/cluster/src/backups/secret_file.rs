@@ -96,8 +96,9 @@ impl SecretFile {
 }
 
 fn read(data: &Path) -> Option<Stored> {
-    let text = fs::read_to_string(data.join(RECOVERY_SECRET_FILE)).ok()?;
-    let text = text.trim_start_matches('\u{feff}').trim();
+    let text =
+        fs::File::open(data.join(RECOVERY_SECRET_FILE)).and_then(algorithms::text::read).ok()?;
+    let text = text.trim();
     if text.is_empty() {
         return None;
     }

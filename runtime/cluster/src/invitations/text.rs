@@ -117,8 +117,7 @@ impl Invitation {
         let read = input.take(MAX_FILE_BYTES).read_to_end(&mut bytes);
         read.map_err(|error| InvitationError::Unreadable(error.to_string()))?;
 
-        // This also reads the UTF-16 that PowerShell writes, whose zero bytes are ignored as control characters.
-        Invitation::parse(&String::from_utf8_lossy(&bytes))
+        Invitation::parse(&algorithms::text::decode_lossy(&bytes))
     }
 
     /// Parses an invitation. Case, white space, quotes and anything before the mark are ignored.

@@ -91,7 +91,8 @@ impl<'s> Session<'s> {
     }
 
     fn saved(&self) -> Option<String> {
-        std::fs::read_to_string(self.file)
+        std::fs::File::open(self.file)
+            .and_then(algorithms::text::read)
             .ok()
             .map(|text| text.trim().to_owned())
             .filter(|it| !it.is_empty())

@@ -1,7 +1,6 @@
-//! A server with 1,000 policies and 10,000 tokens compared with one without ACLs: health reads, registrations and DNS.
+//! A server with 1,000 policies and 10,000 tokens, and the training load for ACLs: health reads, registrations and DNS.
 //!
-//! Each request to the first has the next of its tokens, so it is not helped by few being used. Through a client agent,
-//! the CPU time is that of both processes.
+//! Each request has the next of the tokens, so that the profile is not that of a single cached one.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -10,15 +9,13 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 
 use crate::agents::fleet::member;
-use crate::contest::Contest;
 use crate::dns_load::{self, Querier};
 use crate::http::{self, Connection};
 use crate::load::{self, Client, Pool};
-use crate::measure::CpuClock;
 use crate::process::{Server, free_port};
 use crate::queries::{Queries, service_name};
+use crate::register;
 use crate::writes::Request;
-use crate::{entrants, register};
 
 const POLICIES: u64 = 1_000;
 const TOKENS: u64 = 10_000;
@@ -56,7 +53,7 @@ fn policy(number: u64) -> String {
 }
 
 /// The body that registers one of three instances of a service.
-pub fn instance(number: u64) -> String {
+fn instance(number: u64) -> String {
     let service = service_name(number / 3);
     format!(
         r#"{{"Node":"host-{0}","Address":"10.9.0.{0}","Service":{{"ID":"i{number}","Service":"{service}","Port":80}}}}"#,
@@ -104,13 +101,6 @@ impl Cluster {
         }
     }
 
-    fn clock(&self, entry: Entry) -> Result<CpuClock> {
-        match entry {
-            Entry::Server => self.server.cpu_clock(),
-            Entry::Agent => CpuClock::with_workers(&[self.agent.pid(), self.server.pid()]),
-        }
-    }
-
     fn readers(&self, entry: Entry) -> Result<Pool<impl Client + use<>>> {
         let (status, body) = Connection::open(self.port(entry))?.get(&health_path(0))?;
         ensure!(status == 200 && body.len() > 500, "{}", String::from_utf8_lossy(&body));
@@ -120,7 +110,7 @@ impl Cluster {
     }
 
     fn writers(&self, entry: Entry) -> Result<Pool<impl Client + use<>>> {
-        self.pool(entry, register::WRITE.to_rutter, None)?.warmed_by(register::WRITE.rows)
+        self.pool(entry, register::request, None)?.warmed_by(register::KEYS)
     }
 
     /// `request` appends a request without a token. The header is inserted after its first line.
@@ -157,7 +147,7 @@ fn health_path(token: u64) -> String {
 /// Starts an agent, and uses each token there once, because the first use waits for the server.
 fn start_agent(gossip: u16) -> Result<Server> {
     let join = format!("-retry-join=127.0.0.1:{gossip}");
-    let (agent, _) = member("agent", &["-serf-lan-port=0", &join])?;
+    let agent = member("agent", &["-serf-lan-port=0", &join])?;
     agent.wait(|agent| Ok(Connection::open(agent.http_port)?.get(&health_path(0))?.0 == 200))?;
 
     let mut connection = Connection::open(agent.http_port)?;
@@ -168,42 +158,9 @@ fn start_agent(gossip: u16) -> Result<Server> {
     Ok(agent)
 }
 
-fn questions() -> Queries {
-    Queries::mixed(1 << 14, SERVICES, service_name)
-}
-
-/// Fills the servers, then measures them in turns.
-pub fn run() -> Result<()> {
-    let questions = questions();
-    let protected = entrants::rutters(|| Cluster::start(true, &questions))?;
-    let open = Cluster::start(false, &questions)?;
-
-    for (entry, place) in [(Entry::Server, "a server"), (Entry::Agent, "an agent")] {
-        let reads =
-            |cluster: &Cluster| Ok(cluster.readers(entry)?.into_side(cluster.clock(entry)?));
-        Contest::new(&format!("read at {place}"))
-            .with_rutters(&protected, reads)?
-            .with_peer("no ACLs", reads(&open)?)?
-            .run()?;
-
-        let writes =
-            |cluster: &Cluster| Ok(cluster.writers(entry)?.into_side(cluster.clock(entry)?));
-        Contest::new(&format!("registration at {place}"))
-            .with_rutters(&protected, writes)?
-            .with_peer("no ACLs", writes(&open)?)?
-            .run()?;
-    }
-
-    let side = |server| Querier::new(server, &questions, RECORDS).into_side();
-    Contest::new("query")
-        .with_rutters(&protected, |cluster| side(&cluster.server))?
-        .with_peer("no ACLs", side(&open.server)?)?
-        .run()
-}
-
-/// Sends each kind of request with tokens and without, and compares nothing.
+/// Sends each kind of request with tokens and without.
 pub fn train(length: Duration) -> Result<()> {
-    let questions = questions();
+    let questions = Queries::mixed(1 << 14, SERVICES, service_name);
 
     for has_tokens in [true, false] {
         let cluster = Cluster::start(has_tokens, &questions)?;

@@ -9,6 +9,7 @@ mod cluster;
 use std::net::{Ipv4Addr, TcpListener};
 use std::ops::Range;
 use std::path::PathBuf;
+use std::process::Command;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
@@ -23,7 +24,6 @@ use crate::entrants::further_programs;
 use crate::lookup::Resolver;
 use crate::measure::{self, CpuClock, Spread};
 use crate::process::{Server, program};
-use crate::wrapper::{child_named, wait_for_addresses};
 use balancer::Balancer;
 use cluster::{Cluster, Node};
 
@@ -125,6 +125,21 @@ fn exits(sites: &[Site]) -> Result<()> {
     let medians = Vec::from_iter(times.into_iter().map(|times| Spread::of(times).median));
     report("ms from a program's exit to DNS at another agent", sites, &medians);
     Ok(())
+}
+
+/// Waits until DNS has so many addresses for a service.
+fn wait_for_addresses(resolver: &Resolver, name: &str, count: u32) -> Result<()> {
+    poll("the addresses", Duration::from_secs(10), Duration::from_micros(500), || {
+        Ok(resolver.addresses(name)? == count)
+    })
+    .with_context(|| format!("{name} does not get {count} addresses"))
+}
+
+/// The process id of a child with this name.
+fn child_named(parent: &Server, name: &str) -> Result<Option<u32>> {
+    let found =
+        Command::new("pgrep").args(["-P", &parent.pid().to_string(), "-x", name]).output()?;
+    Ok(String::from_utf8_lossy(&found.stdout).trim().parse().ok())
 }
 
 fn wait_for_end(wrapper: &Server) -> Result<()> {

@@ -1,8 +1,7 @@
-//! CPU per signed `DiscoverInstances` of 100 instances, compared with Consul's health query for the same instances; and
-//! the time from `RegisterInstance` to the first DNS response with the instance.
+//! The training load for Cloud Map: signed `DiscoverInstances` of 100 instances, and `RegisterInstance` with a DNS query.
 
 use std::net::UdpSocket;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
 use aws_credential_types::Credentials;
@@ -10,11 +9,10 @@ use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, si
 use aws_sigv4::sign::v4::SigningParams;
 use serde_json::{Value, json};
 
-use crate::contest::Contest;
 use crate::http::{self, Connection};
 use crate::load::{Client, Pool};
 use crate::process::Server;
-use crate::{entrants, queries};
+use crate::queries;
 
 const CONNECTIONS: u64 = 32;
 const INSTANCES: usize = 100;
@@ -26,32 +24,11 @@ struct Registry {
     namespace: Value,
 }
 
-/// Registers the instances, then measures both reads in turns.
-pub fn run() -> Result<()> {
-    let registries = entrants::rutters(filled)?;
-    let first = &registries[0].process;
-
-    // A server of its own, so that its turns do not count as the background work of another side.
-    let other = filled()?.server;
-    let mut health_query = Vec::new();
-    http::get(&mut health_query, "/v1/health/service/web?passing");
-    let health = readers(&other, health_query)?.into_side(other.cpu_clock()?);
-
-    Contest::new("DiscoverInstances; limits: 60 µs, and CPU × 2")
-        .with_rutters(&registries, |Registry { server, .. }| {
-            Ok(discoverers(server)?.into_side(server.cpu_clock()?))
-        })?
-        .with_peer("the health query", health)?
-        .run()?;
-
-    until_in_dns(first)
-}
-
-/// Discovers and registers instances, without a peer.
+/// Discovers and registers instances.
 pub fn train(length: Duration) -> Result<()> {
     let registry = filled()?;
     discoverers(&registry.server)?.push(length)?;
-    until_in_dns(&registry)
+    register_and_resolve(&registry)
 }
 
 fn names() -> Value {
@@ -75,42 +52,29 @@ fn filled() -> Result<Registry> {
     Ok(Registry { server, namespace })
 }
 
-/// Each time includes the sync of the log.
-fn until_in_dns(Registry { server, namespace }: &Registry) -> Result<()> {
+fn register_and_resolve(Registry { server, namespace }: &Registry) -> Result<()> {
     let mut api = Connection::open(server.http_port)?;
     let service = &service(&mut api, namespace, "growing")?;
 
     let socket = UdpSocket::bind("127.0.0.1:0")?;
     socket.connect(("127.0.0.1", server.dns_port))?;
     socket.set_read_timeout(Some(Duration::from_secs(5)))?;
-    let mut times = Vec::new();
     let mut response = [0; 512];
     for number in 0..REGISTRATIONS {
         let request = signed("RegisterInstance", &registration(service, number))?;
         let labels = [&format!("task-{number}"), "growing", "bench", "example"].map(str::to_owned);
         let question = queries::question(0, &labels, queries::A);
-        let began = Instant::now();
+
         api.send(&request)?;
         socket.send(&question)?;
         socket.recv(&mut response)?;
-        times.push(began.elapsed());
         ensure!(response[6..8] == [0, 1], "instance {number} was acknowledged before DNS had it");
     }
-    times.sort();
-    let ms = |percent: usize| times[times.len() * percent / 100].as_secs_f64() * 1e3;
-    println!(
-        "  RegisterInstance to DNS: median {:.2} ms, 99th percentile {:.2} ms (limit 10 ms)",
-        ms(50),
-        ms(99)
-    );
     Ok(())
 }
 
 fn discoverers(server: &Server) -> Result<Pool<impl Client + use<>>> {
-    readers(server, signed("DiscoverInstances", &names())?)
-}
-
-fn readers(server: &Server, request: Vec<u8>) -> Result<Pool<impl Client + use<>>> {
+    let request = signed("DiscoverInstances", &names())?;
     let write = move |_, out: &mut Vec<u8>| out.extend_from_slice(&request);
     Pool::open(&[server.http_port], (0..CONNECTIONS).map(|_| http::Pusher::new(write.clone())))
 }

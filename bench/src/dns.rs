@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use crate::agents::fleet::{self, Fleet};
+use crate::agents::fleet::{self, Pair};
 use crate::churn::Churn;
 use crate::contest::{Contest, Side};
 use crate::dns_load::{self, Querier};
@@ -34,16 +34,16 @@ const RECORDS: RangeInclusive<u16> = 3..=4;
 /// The minimal share of responses that the hot path must make.
 const HOT: f64 = 0.999;
 
-/// Selects the node of a fleet that is queried.
-type Place = fn(&Fleet) -> &Server;
+/// Selects the node of a pair that is queried.
+type Place = fn(&Pair) -> &Server;
 
 const PLACES: [(&str, Place); 2] =
-    [("query at a server", |fleet| &fleet.server), ("query at an agent", |fleet| &fleet.agents[0])];
+    [("query at a server", |pair| &pair.server), ("query at an agent", |pair| &pair.agent)];
 
 /// Fills rutter and Knot, then compares first the server and then the agent with Knot.
 pub fn run() -> Result<()> {
     let questions = questions();
-    let fleets = entrants::rutters(|| filled(&questions))?;
+    let pairs = entrants::rutters(|| filled(&questions))?;
     let knots = entrants::peers("knot", peers::KNOT, |settings| {
         let knot = Server::knot("consul", &zone(), settings)?;
         dns_load::until_ready(&knot, &questions, &RECORDS)?;
@@ -51,11 +51,11 @@ pub fn run() -> Result<()> {
     })?;
 
     for (operation, place) in PLACES {
-        let measured = place(&fleets[0].process);
+        let measured = place(&pairs[0].process);
         let before = Scrape::of(measured.http_port)?;
 
         Contest::new(operation)
-            .with_rutters(&fleets, |fleet| our_side(fleet, place, &questions))?
+            .with_rutters(&pairs, |pair| our_side(pair, place, &questions))?
             .with_peers(&knots, |knot| Querier::new(knot, &questions, RECORDS).into_side())?
             .run()?;
 
@@ -67,11 +67,11 @@ pub fn run() -> Result<()> {
 /// Queries a server and an agent between changes, without a peer.
 pub fn train(length: Duration) -> Result<()> {
     let questions = questions();
-    let fleet = filled(&questions)?;
+    let pair = filled(&questions)?;
 
     for (_, place) in PLACES {
-        let mut churn = churn(&fleet)?;
-        let mut querier = Querier::new(place(&fleet), &questions, RECORDS);
+        let mut churn = churn(&pair)?;
+        let mut querier = Querier::new(place(&pair), &questions, RECORDS);
 
         let began = Instant::now();
         while began.elapsed() < length {
@@ -87,25 +87,25 @@ fn questions() -> Queries {
 }
 
 /// A server with all instances, and an agent that holds them.
-fn filled(questions: &Queries) -> Result<Fleet> {
-    let fleet = Fleet::start(1, &[])?;
-    load::fill(fleet.server.http_port, SERVICES * INSTANCES, registration)?;
+fn filled(questions: &Queries) -> Result<Pair> {
+    let pair = Pair::start()?;
+    load::fill(pair.server.http_port, SERVICES * INSTANCES, registration)?;
 
     // Each name is encoded at its first query, for which the agent also fetches it.
     for question in questions.batch(0, QUESTIONS as usize) {
-        fleet::ask(&fleet.server, question)?;
-        fleet::ask(&fleet.agents[0], question)?;
+        fleet::ask(&pair.server, question)?;
+        fleet::ask(&pair.agent, question)?;
     }
-    Ok(fleet)
+    Ok(pair)
 }
 
-fn churn(fleet: &Fleet) -> Result<Churn> {
-    Churn::open(fleet.server.http_port, extra_registration, extra_removal)
+fn churn(pair: &Pair) -> Result<Churn> {
+    Churn::open(pair.server.http_port, extra_registration, extra_removal)
 }
 
-fn our_side<'a>(fleet: &'a Fleet, place: Place, questions: &'a Queries) -> Result<Side<'a>> {
-    let mut churn = churn(fleet)?;
-    let side = Querier::new(place(fleet), questions, RECORDS).into_side()?;
+fn our_side<'a>(pair: &'a Pair, place: Place, questions: &'a Queries) -> Result<Side<'a>> {
+    let mut churn = churn(pair)?;
+    let side = Querier::new(place(pair), questions, RECORDS).into_side()?;
     Ok(side.prepared_by(move || churn.change(CHANGES)))
 }
 

@@ -2,12 +2,10 @@
 //!
 //! Closed loop: each socket always has a batch of queries outstanding, so that every server sees full queues.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, ensure};
+use anyhow::Result;
 
 use crate::contest::Side;
 use crate::packets::{BATCH, UdpClient};
@@ -16,9 +14,6 @@ use crate::queries::{Queries, Tally};
 
 /// With twice as many, a peer with one socket of the default size drops queries.
 const SOCKETS: usize = 8;
-
-/// How long a response over TCP may take.
-const TCP_LIMIT: Duration = Duration::from_secs(10);
 
 /// The share of NXDOMAIN is checked once there are this many responses. In fewer, it varies too much.
 const ENOUGH_RESPONSES: u64 = 10_000;
@@ -110,25 +105,4 @@ pub fn until_ready(
         querier.send(Duration::ZERO)?;
         Ok(querier.tally.full > 0 && querier.tally.wrong == 0)
     })
-}
-
-/// Sends the same query repeatedly over one TCP connection, one at a time, and returns the number of bytes received.
-pub fn over_tcp(port: u16, question: &[u8], times: u64) -> Result<u64> {
-    let mut stream = TcpStream::connect(("127.0.0.1", port)).context("connect")?;
-    stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(TCP_LIMIT))?;
-    let length = u16::try_from(question.len()).expect("a query is short");
-    let framed = [&length.to_be_bytes()[..], question].concat();
-    let mut answer = vec![0; usize::from(u16::MAX)];
-    let mut bytes = 0;
-    for _ in 0..times {
-        stream.write_all(&framed).context("send a query")?;
-        let mut length = [0; 2];
-        stream.read_exact(&mut length).context("answer")?;
-        let length = u16::from_be_bytes(length);
-        stream.read_exact(&mut answer[..usize::from(length)]).context("answer")?;
-        ensure!(answer[3] & 0x0f == 0, "rejected with {}", answer[3] & 0x0f);
-        bytes += u64::from(length);
-    }
-    Ok(bytes)
 }

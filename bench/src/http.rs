@@ -16,8 +16,8 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 const ANSWER_BYTES: usize = 64 << 20;
 
 /// A persistent connection.
-pub struct Connection<S = TcpStream> {
-    stream: S,
+pub struct Connection {
+    stream: TcpStream,
     request: Vec<u8>,
     answer: Vec<u8>,
 }
@@ -36,13 +36,6 @@ impl Connection {
         Ok(Self { stream, request: Vec::new(), answer: Vec::new() })
     }
 
-    /// The same connection with another layer, such as TLS.
-    pub fn wrap<S>(self, layer: impl FnOnce(TcpStream) -> S) -> Connection<S> {
-        Connection { stream: layer(self.stream), request: self.request, answer: self.answer }
-    }
-}
-
-impl<S: Read + Write> Connection<S> {
     /// Sends a `GET` and returns the status and body.
     pub fn get(&mut self, path: &str) -> Result<(u16, Vec<u8>)> {
         let (status, body) = self.read(path)?;

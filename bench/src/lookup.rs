@@ -1,16 +1,14 @@
 //! Single DNS queries, for benchmarks that wait for an answer instead of counting answers.
 
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::UdpSocket;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
 
 use crate::process::Server;
-use crate::queries::question;
+use crate::queries::{A, question};
 
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-const TYPE_A: u16 = 1;
-const TYPE_PTR: u16 = 12;
 
 /// A socket that queries one server.
 pub struct Resolver(UdpSocket);
@@ -25,18 +23,9 @@ impl Resolver {
 
     /// The number of A records in the response for a service.
     pub fn addresses(&self, service: &str) -> Result<u32> {
-        self.count_records(&format!("{service}.service.consul"), TYPE_A)
-    }
-
-    /// The number of PTR records in the response for an address.
-    pub fn names(&self, address: Ipv4Addr) -> Result<u32> {
-        let reversed = Ipv4Addr::from_bits(address.to_bits().swap_bytes());
-        self.count_records(&format!("{reversed}.in-addr.arpa"), TYPE_PTR)
-    }
-
-    fn count_records(&self, name: &str, record_type: u16) -> Result<u32> {
+        let name = format!("{service}.service.consul");
         let labels = Vec::from_iter(name.split('.').map(str::to_owned));
-        self.0.send(&question(1, &labels, record_type))?;
+        self.0.send(&question(1, &labels, A))?;
 
         let mut response = [0; 1232];
         self.0.recv(&mut response).with_context(|| format!("query for {name}"))?;

@@ -8,50 +8,37 @@
 mod acl;
 mod agent_costs;
 mod agents;
-mod checks;
 mod churn;
 mod cloud_map;
 mod cluster;
 mod contest;
 mod dns;
-mod dns_large;
 mod dns_load;
-mod ecs;
 mod entrants;
 mod fleet;
-mod gauges;
 mod gossip;
 mod grpc;
 mod haproxy;
 mod health;
 mod http;
-mod idle;
-mod kubernetes;
 mod kv;
-mod liveness;
 mod load;
 mod lookup;
 mod measure;
 mod memory;
 mod mesos;
-mod mesos_dns;
 mod metrics;
 mod packets;
 mod pages;
-mod pauses;
 mod peers;
 mod process;
 mod queries;
 mod register;
-mod rollouts;
 mod streams;
 mod templates;
-mod tls;
 mod training;
 mod vip;
-mod waiters;
 mod watchers;
-mod wrapper;
 mod writes;
 mod xds;
 
@@ -76,37 +63,17 @@ const KNOT: (&str, &str) = ("knotd", "knot");
 const NGINX: (&str, &str) = ("nginx", "nginx-light");
 const HAPROXY: (&str, &str) = ("haproxy", "haproxy");
 const IP: (&str, &str) = ("ip", "iproute2");
-const NFT: (&str, &str) = ("nft", "nftables");
-const WRK: (&str, &str) = ("wrk", "wrk");
 const ETCD: (&str, &str) = ("etcd", "etcd-server");
 
-/// All benchmarks. To add one: a file next to this one, a line here, and a row in `bench/RESULTS.md`.
+/// All benchmarks. To add one: a file next to this one, a line here, and its figure in `bench/RESULTS.md`.
 const BENCHES: &[Bench] = &[
     Bench { name: "dns", run: dns::run, seconds: 130, needs: &[KNOT] },
-    Bench { name: "dns-large", run: dns_large::run, seconds: 60, needs: &[] },
     Bench { name: "register", run: register::run, seconds: 85, needs: &[ETCD] },
     Bench { name: "lone-write", run: register::alone, seconds: 90, needs: &[ETCD] },
-    Bench { name: "kv", run: kv::run, seconds: 90, needs: &[ETCD] },
     Bench { name: "health", run: health::run, seconds: 150, needs: &[NGINX] },
-    Bench { name: "acl", run: acl::run, seconds: 190, needs: &[] },
-    Bench { name: "tls", run: tls::run, seconds: 120, needs: &[NGINX] },
     Bench { name: "memory", run: memory::run, seconds: 240, needs: &[] },
-    Bench { name: "pauses", run: pauses::run, seconds: 180, needs: &[] },
-    Bench { name: "idle", run: idle::run, seconds: 100, needs: &[ETCD] },
-    Bench { name: "waiters", run: waiters::run, seconds: 120, needs: &[] },
-    Bench { name: "streams", run: streams::run, seconds: 30, needs: &[] },
     Bench { name: "xds", run: xds::run, seconds: 90, needs: &[] },
     Bench { name: "pages", run: pages::run, seconds: 130, needs: &[] },
-    Bench { name: "gauges", run: gauges::run, seconds: 20, needs: &[] },
-    Bench { name: "wrapper", run: wrapper::run, seconds: 30, needs: &[] },
-    Bench { name: "checks", run: checks::run, seconds: 60, needs: &[] },
-    Bench { name: "source-changes", run: rollouts::changes, seconds: 150, needs: &[] },
-    Bench { name: "rollouts", run: rollouts::run, seconds: 30, needs: &[] },
-    Bench { name: "mesos", run: mesos::run, seconds: 60, needs: &[] },
-    Bench { name: "mesos-dns", run: mesos_dns::run, seconds: 75, needs: &[KNOT] },
-    Bench { name: "ecs", run: ecs::run, seconds: 90, needs: &[] },
-    Bench { name: "kubernetes", run: kubernetes::run, seconds: 420, needs: &[ETCD] },
-    Bench { name: "haproxy", run: haproxy::run, seconds: 180, needs: &[HAPROXY, NGINX, WRK] },
     Bench {
         name: "haproxy-requests",
         run: haproxy::requests::run,
@@ -131,20 +98,11 @@ const BENCHES: &[Bench] = &[
         seconds: 60,
         needs: &[HAPROXY, IP, NGINX],
     },
-    Bench { name: "marathon-lb", run: haproxy::marathon_lb::run, seconds: 15, needs: &[HAPROXY] },
-    Bench { name: "templates", run: templates::run, seconds: 20, needs: &[] },
-    Bench { name: "cluster", run: cluster::run, seconds: 190, needs: &[ETCD] },
-    Bench { name: "failover", run: cluster::failover::run, seconds: 330, needs: &[] },
-    Bench { name: "snapshots", run: cluster::snapshots::run, seconds: 150, needs: &[] },
-    Bench { name: "agents", run: agents::run, seconds: 130, needs: &[] },
     Bench { name: "agent-costs", run: agent_costs::run, seconds: 330, needs: &[HAPROXY] },
     Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
     Bench { name: "quiet-servers", run: fleet::quiet::run, seconds: 150, needs: &[] },
     Bench { name: "day", run: fleet::day::run, seconds: 300, needs: &[] },
     Bench { name: "gossip", run: gossip::run, seconds: 300, needs: &[] },
-    Bench { name: "liveness", run: liveness::run, seconds: 600, needs: &[IP, NFT] },
-    Bench { name: "cloud-map", run: cloud_map::run, seconds: 40, needs: &[] },
-    Bench { name: "vip", run: vip::run, seconds: 160, needs: &[HAPROXY, IP] },
 ];
 
 fn main() -> Result<()> {

@@ -3,8 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
-use nix::sys::resource::{UsageWho, getrusage};
-use nix::sys::time::TimeValLike;
 
 /// How often a figure is measured that has no peer.
 pub const ROUNDS: usize = 5;
@@ -42,29 +40,21 @@ fn with_descendants(pid: u32) -> Result<Vec<u32>> {
 }
 
 /// Shows the CPU time of a program precisely enough for a turn of some milliseconds.
-pub enum CpuClock {
-    /// The sum of these running processes.
-    Processes(Vec<u32>),
-    /// The sum of our own children that have ended, for a program that is started for each operation.
-    EndedChildren,
+pub struct CpuClock {
+    /// The running processes whose times are added up.
+    pub pids: Vec<u32>,
 }
 
 impl CpuClock {
     /// The clock of these processes, and of the workers that they have now.
     pub fn with_workers(pids: &[u32]) -> Result<CpuClock> {
         let trees: Result<Vec<_>> = pids.iter().copied().map(with_descendants).collect();
-        Ok(CpuClock::Processes(trees?.concat()))
+        Ok(CpuClock { pids: trees?.concat() })
     }
 
     /// The CPU seconds so far, user and system.
     pub fn seconds(&self) -> Result<f64> {
-        match self {
-            CpuClock::Processes(pids) => pids.iter().copied().map(exact_seconds).sum(),
-            CpuClock::EndedChildren => {
-                let usage = getrusage(UsageWho::RUSAGE_CHILDREN)?;
-                Ok((usage.user_time() + usage.system_time()).num_microseconds() as f64 / 1e6)
-            }
-        }
+        self.pids.iter().copied().map(exact_seconds).sum()
     }
 }
 

@@ -105,7 +105,7 @@ fn is_served_by_http(port: u16, count: u64) -> Result<bool> {
 }
 
 /// DNS keeps the rows of a service from its first query on, so they count only after this.
-pub fn query_each_service(server: &Server) -> Result<()> {
+fn query_each_service(server: &Server) -> Result<()> {
     let resolver = Resolver::of(server)?;
     for number in 0..SERVICES {
         let service = format!("svc-{number:03}");

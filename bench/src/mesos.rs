@@ -1,100 +1,64 @@
-//! The source `mesos` with 10,000 tasks, and with a state of 200 MB that is mostly about completed tasks.
+//! The training load for the source `mesos`: 10,000 tasks, and a state of 200 MB that is mostly about completed tasks.
 //!
-//! The master is a thread of this process. It has no operator API, so that the state is read every few seconds. There
-//! is no peer: the limits are what an agent may cost beside the services that it is there for.
+//! The master is a thread of this process. It has no operator API, so that the state is read every few seconds.
 
 use std::fmt::Write as _;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use testkit::stand_in::{ANY_PORT, Background, Exchange};
 use testkit::wait::poll;
 
 use crate::http::Connection;
-use crate::measure::{self, Spread};
 use crate::process::Server;
 
 /// How many tasks run.
-pub const TASKS: usize = 10_000;
+const TASKS: usize = 10_000;
 const AGENTS: usize = 500;
 /// How many tasks a service has.
-pub const PER_SERVICE: usize = 5;
+const PER_SERVICE: usize = 5;
 /// The size that completed tasks give the large state.
 const LARGE: usize = 200 << 20;
 
-const SERVED_LIMIT_MS: f64 = 300.0;
-const POLL_LIMIT_MS: f64 = 60.0;
-const MEMORY_LIMIT: f64 = 400e6;
-
 /// How many unchanged states are read.
-const POLLS: u64 = 5;
+const POLLS: u64 = 6;
 /// How long a read may be waited for; the source reads every 5 s.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A master whose state can be replaced.
-pub struct Master {
+struct Master {
     state: Mutex<Arc<Vec<u8>>>,
-    /// How many states were sent, and when the last one was.
+    /// How many states were sent.
     sent: AtomicU64,
-    sent_at: Mutex<Instant>,
 }
 
-/// Measures how fast a state is served, and what unchanged and large ones cost.
-pub fn run() -> Result<()> {
+/// Has a server read a new state, unchanged ones, and a large one.
+pub fn train() -> Result<()> {
     let (master, url) = Master::start()?;
     let source = format!("source \"mesos\" \"bench\" {{ masters = [\"{url}\"] resync = \"5s\" }}");
     let server = Server::rutter_with(|_| Ok(vec![format!("-hcl={source}")]))?;
     master.next(1)?;
-    served(&master, &server)?;
-    master.next(1)?;
-    let mut polls = Vec::new();
-    for _ in 0..POLLS {
-        let before = measure::cpu_seconds(server.pid())?;
-        master.next(1)?;
-        polls.push((measure::cpu_seconds(server.pid())? - before) * 1e3);
-    }
-    let polls = Spread::of(polls);
-    println!("  an unchanged state: CPU {} ms", polls.show(0));
-    println!("  to the limit of {POLL_LIMIT_MS:.0} ms: × {:.2}", polls.median / POLL_LIMIT_MS);
+
+    master.show(state(TASKS, 0));
+    let mut connection = Connection::open(server.http_port)?;
+    let last = format!("/v1/catalog/service/app-{}", TASKS / PER_SERVICE - 1);
+    poll("the last task", TIMEOUT, Duration::from_millis(1), || {
+        Ok(connection.read(&last)?.1.len() >= 10)
+    })?;
+    master.next(POLLS)?;
+
     master.show(state(TASKS, LARGE));
     // The next read begins after the large one has ended.
-    master.next(2)?;
-    let peak = measure::peak_bytes(server.pid())?;
-    println!("  a state of {} MB: peak memory {:.0} MB", LARGE / 1_000_000, peak / 1e6);
-    println!("  to the limit of {:.0} MB: × {:.2}", MEMORY_LIMIT / 1e6, peak / MEMORY_LIMIT);
-    Ok(())
-}
-
-/// Shows the first tasks, and measures the time until the last one is served.
-fn served(master: &Master, server: &Server) -> Result<()> {
-    let cpu = measure::cpu_seconds(server.pid())?;
-    let mut connection = Connection::open(server.http_port)?;
-    master.show(state(TASKS, 0));
-    master.next(1)?;
-    let last = format!("/v1/catalog/service/app-{}", TASKS / PER_SERVICE - 1);
-    let began = Instant::now();
-    while connection.read(&last)?.1.len() < 10 {
-        ensure!(began.elapsed() < TIMEOUT, "the tasks are not served");
-    }
-    let served = master.sent_at.lock().expect("no holder panics").elapsed().as_secs_f64() * 1e3;
-    let cpu = (measure::cpu_seconds(server.pid())? - cpu) * 1e3;
-    println!(
-        "  {TASKS} tasks are served {served:.0} ms after their state was sent; CPU {cpu:.0} ms"
-    );
-    println!("  to the limit of {SERVED_LIMIT_MS:.0} ms: × {:.2}", served / SERVED_LIMIT_MS);
-    Ok(())
+    master.next(2)
 }
 
 impl Master {
     /// A master without tasks, and its URL.
-    pub fn start() -> Result<(Arc<Master>, String)> {
-        let master = Arc::new(Master {
-            state: Mutex::new(Arc::new(state(0, 0))),
-            sent: AtomicU64::new(0),
-            sent_at: Mutex::new(Instant::now()),
-        });
+    fn start() -> Result<(Arc<Master>, String)> {
+        let master =
+            Arc::new(Master { state: Mutex::new(Arc::new(state(0, 0))), sent: AtomicU64::new(0) });
 
         let serving = Arc::clone(&master);
         let server =
@@ -103,7 +67,7 @@ impl Master {
     }
 
     /// Replaces the state.
-    pub fn show(&self, state: Vec<u8>) {
+    fn show(&self, state: Vec<u8>) {
         *self.state.lock().expect("no holder panics") = Arc::new(state);
     }
 
@@ -126,14 +90,13 @@ impl Master {
         let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", state.len());
 
         if request.send(head).await && request.send(&*state).await {
-            *self.sent_at.lock().expect("no holder panics") = Instant::now();
             self.sent.fetch_add(1, Ordering::SeqCst);
         }
     }
 }
 
 /// A state with these tasks, and with completed ones of this size.
-pub fn state(tasks: usize, completed: usize) -> Vec<u8> {
+fn state(tasks: usize, completed: usize) -> Vec<u8> {
     let mut state =
         r#"{"pid":"master@127.0.0.1:5050","leader":"master@127.0.0.1:5050","slaves":["#.to_owned();
     for agent in 0..AGENTS {
@@ -162,18 +125,16 @@ pub fn state(tasks: usize, completed: usize) -> Vec<u8> {
 }
 
 /// The address of an agent.
-pub fn address(agent: usize) -> String {
+fn address(agent: usize) -> String {
     format!("10.1.{}.{}", agent / 250, agent % 250 + 1)
-}
-
-/// The app, the agent and the port of a task.
-pub fn place(number: usize) -> (usize, usize, usize) {
-    (number / PER_SERVICE, number % AGENTS, 10_000 + number % 50_000)
 }
 
 /// A task as Marathon starts them; nearly 1 KB, as usual.
 fn task(number: usize, state: &str) -> String {
-    let (app, agent, port) = place(number);
+    let app = number / PER_SERVICE;
+    let agent = number % AGENTS;
+    let port = 10_000 + number % 50_000;
+
     let resources =
         format!(r#"{{"disk":0,"mem":512,"gpus":0,"cpus":0.5,"ports":"[{port}-{port}]"}}"#);
     let status = |state: &str, at: usize| {

@@ -36,25 +36,3 @@ pub const ETCD: &[Setup<Etcd>] = &[
 const RARE_COLLECTION: (&str, &str) = ("GOGC", "400");
 const RARE_COMMITS: (&str, &str) = ("ETCD_BACKEND_BATCH_INTERVAL", "1s");
 const FREELIST: (&str, &str) = ("ETCD_EXPERIMENTAL_BACKEND_BBOLT_FREELIST_TYPE", "map");
-
-/// The lines that are added to HAProxy's configuration.
-#[derive(Clone, Copy)]
-pub struct Haproxy {
-    /// For the section `global`.
-    pub global: &'static str,
-    /// For the section `defaults`.
-    pub defaults: &'static str,
-}
-
-/// Pipes and large buffers have the size of rutter's pipes.
-pub const HAPROXY: &[Setup<Haproxy>] = &[
-    (
-        "splicing",
-        Haproxy {
-            global: "tune.pipesize 262144",
-            defaults: "option splice-request\noption splice-response",
-        },
-    ),
-    ("large buffers", Haproxy { global: "tune.bufsize 262144", defaults: "" }),
-    ("default buffers", Haproxy { global: "", defaults: "" }),
-];

@@ -243,12 +243,17 @@ pub fn program() -> Result<Command> {
     Ok(command)
 }
 
+/// Repeats `probe` until it succeeds, for as long as an election may take.
+pub fn until<T>(what: &str, probe: impl FnMut() -> Result<T>) -> Result<T> {
+    testkit::wait::until_every(what, Duration::from_secs(60), Duration::from_millis(5), probe)
+}
+
 fn has_leader(port: u16) -> Result<bool> {
     let (status, body) = Connection::open(port)?.get("/v1/status/leader")?;
     Ok(status == 200 && body.len() > 2)
 }
 
-pub fn is_healthy(port: u16) -> Result<bool> {
+fn is_healthy(port: u16) -> Result<bool> {
     let (status, body) = Connection::open(port)?.get("/health")?;
     Ok(status == 200 && body.windows(4).any(|part| part == b"true"))
 }

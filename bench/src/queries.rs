@@ -41,29 +41,16 @@ pub struct Tally {
 impl Queries {
     /// `count` queries for this many services, in mixed case: 70 % A, 20 % SRV, 10 % names that do not exist.
     pub fn mixed(count: u64, services: u64, name: impl Fn(u64) -> String) -> Self {
-        Self::of_names(count, services, |service, _| {
-            let name = service.map_or_else(|absent| format!("absent-{absent:05}"), &name);
-            format!("{name}.service.consul")
-        })
-    }
-
-    /// The same for other names. `name` gets the number of a service that exists, or as an error that of one that
-    /// does not, and the record type.
-    pub fn of_names(
-        count: u64,
-        services: u64,
-        name: impl Fn(Result<u64, u64>, u16) -> String,
-    ) -> Self {
         let mut random = Rng::new(1);
         let packets = (0..count).map(|number| {
             let service = random.below(services);
             let id = (number & 0xffff) as u16;
             let (service, kind) = match random.below(100) {
-                kind if kind < A_SHARE => (Ok(service), A),
-                kind if kind < A_SHARE + SRV_SHARE => (Ok(service), SRV),
-                _ => (Err(service), A),
+                kind if kind < A_SHARE => (name(service), A),
+                kind if kind < A_SHARE + SRV_SHARE => (name(service), SRV),
+                _ => (format!("absent-{service:05}"), A),
             };
-            let name = mix_case(&mut random, name(service, kind));
+            let name = mix_case(&mut random, format!("{service}.service.consul"));
             let labels: Vec<String> = name.split('.').map(str::to_owned).collect();
             question(id, &labels, kind)
         });

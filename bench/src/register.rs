@@ -1,36 +1,63 @@
 //! `PUT /v1/catalog/register` compared with etcd's put of a value of the same size, each with a single server.
+//!
+//! etcd is called by its own gRPC. Each write changes a row, so that no server can skip it. Both sync their log on the same
+//! disk before they respond.
+
+use std::time::Duration;
 
 use anyhow::Result;
 
+use crate::contest::Contest;
 use crate::process::Server;
-use crate::writes::Write;
+use crate::writes::{over_grpc, over_http};
 use crate::{entrants, grpc, http, peers};
 
-/// The number of instances or keys.
-const KEYS: u64 = 10_000;
+/// The number of instances or keys, which are written repeatedly.
+pub const KEYS: u64 = 10_000;
 
-/// The registration of an instance with another port than it had.
-pub const WRITE: Write =
-    Write { name: "registration", rows: KEYS, to_rutter: request, to_etcd: put_request };
+/// A single write varies much more than the mean of a turn, so it needs more rounds.
+const LONE_ROUNDS: usize = 1_500;
 
-/// Measures writes to both in turns.
+/// Writes each row once, and then measures how much it costs to overwrite one.
 pub fn run() -> Result<()> {
     let rutters = entrants::rutters(Server::rutter)?;
     let etcd = entrants::peers("etcd", peers::ETCD, Server::etcd)?;
 
+    let our_side = |server: &Server| {
+        let pool = over_http(server, request)?.warmed_by(KEYS)?;
+        Ok(pool.into_side(server.cpu_clock()?))
+    };
+    let their_side = |server: &Server| {
+        let pool = over_grpc(server, put_request)?.warmed_by(KEYS)?;
+        Ok(pool.into_side(server.cpu_clock()?))
+    };
+
     println!("  {} bytes a request", registration(0).len());
-    WRITE.compare(&rutters, &etcd)
+    let contest = Contest::new("registration");
+    contest.with_rutters(&rutters, our_side)?.with_peers(&etcd, their_side)?.run()
 }
 
-/// The same for writes that arrive one at a time, and so share neither a sync nor a wake-up with others.
+/// Measures writes that arrive one at a time, and so share neither a sync nor a wake-up with others.
 pub fn alone() -> Result<()> {
     let rutters = entrants::rutters(Server::rutter)?;
     let etcd = entrants::peers("etcd", peers::ETCD, Server::etcd)?;
 
-    Write { name: "registration that arrives alone", ..WRITE }.compare_alone(&rutters, &etcd)
+    let our_side = |server: &Server| {
+        let pool = over_http(server, request)?.warmed_by(KEYS)?;
+        Ok(pool.with_one_connection().into_side(server.cpu_clock()?))
+    };
+    let their_side = |server: &Server| {
+        let pool = over_grpc(server, put_request)?.warmed_by(KEYS)?;
+        Ok(pool.with_one_connection().into_side(server.cpu_clock()?))
+    };
+
+    let contest = Contest::new("registration that arrives alone");
+    let contest = contest.in_turns_of(Duration::ZERO).in_rounds(LONE_ROUNDS);
+    contest.with_rutters(&rutters, our_side)?.with_peers(&etcd, their_side)?.run()
 }
 
-fn request(number: u64, out: &mut Vec<u8>) {
+/// Appends the registration of an instance with another port than it had.
+pub fn request(number: u64, out: &mut Vec<u8>) {
     http::put(out, "/v1/catalog/register", registration(number).as_bytes());
 }
 

@@ -1,11 +1,8 @@
-//! Many streams of one service, and one change: the memory of each, and the time until the last has its event.
-//!
-//! There are as many as a process may have files, up to 100,000. There is no peer: the limits are 6 KiB for each, and
-//! 500 ms for 100,000.
+//! The training load for streams: as many of one service as a process may have files, up to 100,000, and some changes.
 
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use tokio::io::AsyncWriteExt;
@@ -13,28 +10,24 @@ use tokio::net::TcpSocket;
 use tokio::sync::Semaphore;
 
 use crate::http::Connection;
-use crate::measure::{self, Spread};
 use crate::process::Server;
 use crate::watchers;
 
 const MOST: usize = 100_000;
-const LIMIT_BYTES: f64 = 6.0 * 1024.0;
 const ROUNDS: u16 = 5;
 
 /// Connections that are opened at the same time.
 const OPENING: usize = 64;
 
-/// The time after which temporary memory has been returned.
-const SETTLE: Duration = Duration::from_secs(5);
-
 /// Opens the streams, then changes the service repeatedly.
-pub fn run() -> Result<()> {
+pub fn train() -> Result<()> {
     let limits = std::fs::read_to_string("/proc/self/limits")?;
     let files = limits.lines().find_map(|line| {
         line.strip_prefix("Max open files")?.split_whitespace().next()?.parse().ok()
     });
     // The server keeps a part of its files for DNS, checks and other servers.
     let count = files.map_or(MOST, |files: usize| MOST.min(files * 3 / 4));
+
     let server = Server::rutter()?;
     let mut connection = Connection::open(server.http_port)?;
     let mut change = |port: u16| {
@@ -44,7 +37,7 @@ pub fn run() -> Result<()> {
         connection.put("/v1/catalog/register", body.as_bytes())
     };
     change(1)?;
-    let before = measure::resident_bytes(server.pid())?;
+
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
     let (arrivals, arrived) = channel();
@@ -57,27 +50,18 @@ pub fn run() -> Result<()> {
             async move { _ = arrivals.send(follow(port, client, &opening, &arrivals).await) },
         );
     }
+
     let all = || {
         (0..count)
             .try_for_each(|_| arrived.recv_timeout(Duration::from_secs(60)).context("no event")?)
     };
     all()?;
-    let mut times = Vec::new();
-    let mut cpu = Vec::new();
+
     for round in 0..ROUNDS {
         std::thread::sleep(Duration::from_secs(1));
-        let began = Instant::now();
-        let used = measure::cpu_seconds(server.pid())?;
         change(round + 2)?;
         all()?;
-        times.push(began.elapsed().as_secs_f64() * 1e3);
-        cpu.push((measure::cpu_seconds(server.pid())? - used) * 1e6 / count as f64);
     }
-    std::thread::sleep(SETTLE);
-    let each = (measure::resident_bytes(server.pid())? - before) / count as f64;
-    println!("  {count} streams: the last has its event after {} ms", Spread::of(times).show(0));
-    println!("  CPU µs for each event: {}", Spread::of(cpu).show(1));
-    println!("  {each:.0} bytes each, to the limit of 6 KiB × {:.2}", each / LIMIT_BYTES);
     Ok(())
 }
 

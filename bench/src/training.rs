@@ -1,4 +1,4 @@
-//! The load from which `cargo xtask dist` makes its profile: that of the benchmarks, without their peers.
+//! The load from which `cargo xtask dist` makes its profile: that of the benchmarks without their peers, and more.
 //!
 //! The compiler optimises code that does not run here for size. So each path whose speed matters must be here.
 
@@ -7,6 +7,8 @@ use std::time::Duration;
 use anyhow::Result;
 
 use crate::cluster::members::Members;
+use crate::http::Pusher;
+use crate::load::Pool;
 use crate::process::Server;
 use crate::writes::over_http;
 use crate::{acl, cloud_map, dns, health, kv, load, memory, mesos, register, streams, templates};
@@ -14,16 +16,19 @@ use crate::{acl, cloud_map, dns, health, kv, load, memory, mesos, register, stre
 /// How long one kind of request is sent.
 const LENGTH: Duration = Duration::from_secs(3);
 
-/// Runs each load. The figures that some print are those of an instrumented program, and mean nothing.
+/// The connections to three servers, which are distributed over all of them.
+const CLUSTER_CONNECTIONS: u64 = 64;
+
+/// Runs each load.
 pub fn run() -> Result<()> {
     alone()?;
     three_servers()?;
     dns::train(LENGTH)?;
     acl::train(LENGTH)?;
     cloud_map::train(LENGTH)?;
-    streams::run()?;
-    mesos::run()?;
-    templates::run()
+    streams::train()?;
+    mesos::train()?;
+    templates::train()
 }
 
 /// Includes a restart from disk.
@@ -33,9 +38,8 @@ fn alone() -> Result<()> {
     server = server.again(&[])?;
 
     health::train(&server, LENGTH)?;
-    for write in [register::WRITE, kv::WRITE] {
-        over_http(&server, write.to_rutter)?.warmed_by(write.rows)?.push(2 * LENGTH)?;
-    }
+    over_http(&server, register::request)?.warmed_by(register::KEYS)?.push(2 * LENGTH)?;
+    over_http(&server, kv::put_request)?.warmed_by(kv::KEYS)?.push(2 * LENGTH)?;
 
     load::fill(server.http_port, 60_000, memory::registration)?;
     over_http(&server, kv::get_request)?.push(LENGTH)?;
@@ -43,10 +47,11 @@ fn alone() -> Result<()> {
 }
 
 fn three_servers() -> Result<()> {
-    let servers = Members::rutter()?;
+    let servers = Members::start()?;
 
-    for write in [register::WRITE, kv::WRITE] {
-        over_http(&servers, write.to_rutter)?.push(2 * LENGTH)?;
+    for request in [register::request, kv::put_request] {
+        let clients = (0..CLUSTER_CONNECTIONS).map(|_| Pusher::new(request));
+        Pool::open(&servers.http_ports(), clients)?.push(2 * LENGTH)?;
     }
     Ok(())
 }

@@ -48,7 +48,7 @@ impl Followed {
     fn side<'a>(&'a self, mut move_to: impl FnMut(u16) -> Result<()> + 'a) -> Side<'a> {
         let mut port = 0;
 
-        Side::new(CpuClock::Processes(vec![self.pid]), move |_| {
+        Side::new(CpuClock { pids: vec![self.pid] }, move |_| {
             port += 1;
             let began = Instant::now();
             move_to(port)?;

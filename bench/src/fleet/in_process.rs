@@ -59,7 +59,7 @@ pub fn paired() -> Result<()> {
     Contest::new("a change for one agent")
         .in_rounds(PAIRED_ROUNDS)
         .with_rutters(&fleets, |fleet| {
-            let clock = CpuClock::Processes(fleet.servers.borrow().pids());
+            let clock = CpuClock { pids: fleet.servers.borrow().pids() };
             Ok(Side::new(clock, move |_| fleet.deliver_change().map(|()| size)))
         })?
         .run()

@@ -8,9 +8,8 @@ use anyhow::{Context, Result};
 
 use super::servers::{Servers, get, megabytes, secret};
 use super::{Versions, held};
-use crate::cluster::members::until;
 use crate::measure::Spread;
-use crate::process::{Server, free_port};
+use crate::process::{Server, free_port, until};
 
 /// They run until this is dropped.
 pub struct Agents {

@@ -8,12 +8,11 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
-use crate::cluster::members::until;
 use crate::http::Connection;
 use crate::load;
 use crate::measure::{self, Spread};
 use crate::metrics::Scrape;
-use crate::process::{Server, free_port, private_directory, program};
+use crate::process::{Server, free_port, private_directory, program, until};
 
 /// The instances on a node, and of a service.
 pub const PER_NODE: u64 = 20;

@@ -4,20 +4,16 @@ use std::process::Command;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use tempfile::TempDir;
 use testkit::wait::until_every;
 
 use crate::http::Connection;
-use crate::load;
 use crate::metrics::Scrape;
 use crate::process::Server;
 
 /// The last byte of the next router's address.
 static NEXT_HOST: AtomicU8 = AtomicU8::new(1);
-
-/// The port of the first app.
-pub const FIRST_PORT: usize = 10_000;
 
 /// How long HAProxy may need for thousands of new apps.
 const TIMEOUT: Duration = Duration::from_secs(120);
@@ -60,21 +56,6 @@ impl Router {
         Ok(Router { server, directory, address })
     }
 
-    /// Registers so many apps with these ports of instances.
-    pub fn fill(&self, apps: usize, ports: &[u16]) -> Result<()> {
-        let count = apps * ports.len();
-        load::fill(self.server.http_port, count as u64, |number| {
-            let app = number as usize / ports.len();
-            let slot = number as usize % ports.len();
-            self.registration(app, slot, ports[slot])
-        })
-    }
-
-    /// The text of the configuration file.
-    pub fn file(&self) -> Result<String> {
-        Ok(std::fs::read_to_string(self.directory.path().join("haproxy.cfg"))?)
-    }
-
     /// Waits until HAProxy matches the catalog.
     pub fn settle(&self) -> Result<()> {
         let mut connection = Connection::open(self.server.http_port)?;
@@ -105,27 +86,6 @@ impl Router {
     /// How many reloads there were.
     pub fn reloads(&self) -> Result<f64> {
         Ok(Scrape::of(self.server.http_port)?.sum("rutter_sink_reloads_total", &[]))
-    }
-
-    /// The registration of an instance of an app.
-    fn registration(&self, app: usize, slot: usize, port: u16) -> String {
-        let address = &self.address;
-        let public = FIRST_PORT + app;
-        format!(
-            r#"{{"Node":"n{slot}","Address":"127.0.0.1","Service":{{"ID":"app-{app}-{slot}","Service":"app-{app}","Address":"127.0.0.1","Port":{port},"Tags":["HAPROXY_GROUP=bench","HAPROXY_0_MODE=http","HAPROXY_0_BIND_ADDR={address}","HAPROXY_0_PORT={public}"]}}}}"#
-        )
-    }
-
-    /// Registers an instance, possibly at another port.
-    pub fn register(
-        &self,
-        connection: &mut Connection,
-        app: usize,
-        slot: usize,
-        port: u16,
-    ) -> Result<()> {
-        let body = self.registration(app, slot, port);
-        connection.put("/v1/catalog/register", body.as_bytes()).context("register an instance")
     }
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 
-use crate::agents::fleet::member;
+use crate::agents::member;
 use crate::dns_load::{self, Querier};
 use crate::http::{self, Connection};
 use crate::load::{self, Client, Pool};

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use crate::agents::fleet::{self, Pair};
+use crate::agents::{self, Pair};
 use crate::churn::Churn;
 use crate::contest::{Contest, Side};
 use crate::dns_load::{self, Querier};
@@ -93,8 +93,8 @@ fn filled(questions: &Queries) -> Result<Pair> {
 
     // Each name is encoded at its first query, for which the agent also fetches it.
     for question in questions.batch(0, QUESTIONS as usize) {
-        fleet::ask(&pair.server, question)?;
-        fleet::ask(&pair.agent, question)?;
+        agents::ask(&pair.server, question)?;
+        agents::ask(&pair.agent, question)?;
     }
     Ok(pair)
 }

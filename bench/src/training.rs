@@ -1,17 +1,24 @@
-//! The load from which `cargo xtask dist` makes its profile: that of the benchmarks without their peers, and more.
+//! The load from which `cargo xtask dist` makes its profile: some benchmarks without their peers, and loads of its own.
 //!
 //! The compiler optimises code that does not run here for size. So each path whose speed matters must be here.
+
+mod cloud_map;
+mod kv;
+mod members;
+mod mesos;
+mod streams;
+mod templates;
 
 use std::time::Duration;
 
 use anyhow::Result;
 
-use crate::cluster::members::Members;
 use crate::http::Pusher;
 use crate::load::Pool;
 use crate::process::Server;
 use crate::writes::over_http;
-use crate::{acl, cloud_map, dns, health, kv, load, memory, mesos, register, streams, templates};
+use crate::{acl, dns, health, load, memory, register};
+use members::Members;
 
 /// How long one kind of request is sent.
 const LENGTH: Duration = Duration::from_secs(3);

@@ -18,8 +18,8 @@ use crate::entrants;
 use crate::http::{self, Connection, Pusher};
 use crate::load::Pool;
 use crate::measure::CpuClock;
+use crate::namespace::Namespace;
 use crate::process::{self, Server, found_in_sbin, private_directory};
-use crate::vip::namespace::Namespace;
 
 /// The most that the defaults of a new load balancer may cost, as a multiple of the hand-written configuration.
 const LIMIT: f64 = 1.2;

@@ -14,8 +14,8 @@ use crate::haproxy::router::Router;
 use crate::http::Connection;
 use crate::load;
 use crate::measure::Spread;
+use crate::namespace::Namespace;
 use crate::process::{Server, found_in_sbin};
-use crate::vip::namespace::Namespace;
 
 const CERTIFICATES: u64 = 1_000;
 const TURNS: usize = 40;

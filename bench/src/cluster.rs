@@ -1,3 +1,0 @@
-//! Three servers on one machine.
-
-pub mod members;

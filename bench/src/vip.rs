@@ -1,3 +1,0 @@
-//! Network namespaces.
-
-pub mod namespace;

@@ -19,7 +19,7 @@ pub mod listed;
 pub mod members;
 pub mod namesakes;
 mod pods;
-mod standing;
+mod task_status;
 mod variants;
 
 use super::app::{App, Condition, Definition, Kind, Task};
@@ -33,10 +33,10 @@ use endpoints::Host;
 use model::{
     DefinedApp, Index, Instance, Mesos, Owner, Row, Tenant, Text, TextMap, is_haproxy_label,
 };
-use standing::Standing;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use task_status::TaskStatus;
 
 /// The most instances that are reported because they cannot be reached.
 pub const MAX_UNREACHABLE: usize = 100;
@@ -78,12 +78,12 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
             }
 
             let key = key.instance(&row.id);
-            let standing = standing::of(assessment, options);
-            let endpoints = match standing {
-                Standing::Out => Vec::new(),
+            let status = task_status::of(assessment, options);
+            let endpoints = match status {
+                TaskStatus::Out => Vec::new(),
                 _ => host.endpoints(row),
             };
-            if standing != Standing::Out && endpoints.iter().all(|port| port.address.is_none()) {
+            if status != TaskStatus::Out && endpoints.iter().all(|port| port.address.is_none()) {
                 diagnostics.extend(host.why_unreachable(row).map(EdgeDiagnostic::from));
             }
             let host = host.name.clone();
@@ -95,7 +95,7 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
             drafts
                 .entry(Key { id, source })
                 .or_insert_with(|| Draft::new(row))
-                .add(row, standing, task);
+                .add(row, status, task);
         }
     }
     diagnostics.truncate(MAX_UNREACHABLE);
@@ -262,19 +262,19 @@ impl<'v> Draft<'v> {
         }
     }
 
-    fn add(&mut self, row: &'v Row<Instance>, standing: Standing, mut task: Task) {
-        let gets_traffic = matches!(standing, Standing::In(_) | Standing::LastResort);
-        let position = (standing != Standing::Out).then_some(self.tasks.len());
+    fn add(&mut self, row: &'v Row<Instance>, status: TaskStatus, mut task: Task) {
+        let gets_traffic = matches!(status, TaskStatus::In(_) | TaskStatus::LastResort);
+        let position = (status != TaskStatus::Out).then_some(self.tasks.len());
         self.candidates.push(Candidate { row, gets_traffic, task: position });
 
         self.since = self.since.min(row.created);
         self.is_weighted |= row.steered.weight.is_some();
-        task.condition = match standing {
-            Standing::Out => return,
-            Standing::In(condition) => condition,
-            Standing::Leaving => Condition::Leaving,
-            Standing::Withdrawn => Condition::Withdrawn,
-            Standing::LastResort => {
+        task.condition = match status {
+            TaskStatus::Out => return,
+            TaskStatus::In(condition) => condition,
+            TaskStatus::Leaving => Condition::Leaving,
+            TaskStatus::Withdrawn => Condition::Withdrawn,
+            TaskStatus::LastResort => {
                 self.last_resorts.push(self.tasks.len());
                 Condition::Ready
             }

@@ -18,6 +18,7 @@ mod attempts;
 pub mod bind_lines;
 pub mod candidate;
 pub mod certificates;
+mod config_lock;
 pub mod culprits;
 mod delivered;
 mod deploy;
@@ -32,7 +33,6 @@ pub(crate) mod renewal;
 pub mod run_directory;
 pub mod running;
 pub mod status;
-mod tenure;
 #[cfg(test)]
 pub mod tests;
 pub mod trial;
@@ -50,6 +50,7 @@ use crate::version;
 use algorithms::sync::lock;
 use bind_lines::Unusable;
 use certificates::Copies;
+use config_lock::ConfigLock;
 use culprits::Subject;
 use file::{Target, Version};
 use model::Text;
@@ -63,7 +64,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
-use tenure::Tenure;
 
 /// How HAProxy is found and started.
 #[derive(Debug, Clone)]
@@ -149,12 +149,12 @@ struct Inner {
     replaces_others: bool,
     start: bool,
     copies: Copies,
-    /// Its lock is taken after that of `tenure`, whenever HAProxy reads its files.
+    /// Its lock is taken after that of `config_lock`, whenever HAProxy reads its files.
     sites: Store,
     periods: Mutex<validity::Periods>,
     pace: Mutex<Pace>,
     /// Its lock is held while files or the process change.
-    tenure: Tenure,
+    config_lock: ConfigLock,
     state: Mutex<State>,
 }
 
@@ -193,7 +193,7 @@ impl Process {
             copies: Copies::new(run_directory.join("certificates")),
             sites: Store::beside(&setup.config),
             periods: Mutex::default(),
-            tenure: Tenure::begin(&setup.config),
+            config_lock: ConfigLock::new(&setup.config),
             launch: Launch { program: setup.program, config: setup.config, run_directory },
             run_dir: setup.run_dir,
             replaces_others: setup.replaces_others,
@@ -290,7 +290,7 @@ impl Process {
 
     /// Whether HAProxy would load a configuration. Changes nothing, and blocks.
     pub fn accepts(&self, configuration: Configuration) -> bool {
-        let _changing = self.0.tenure.lock();
+        let _changing = self.0.config_lock.lock();
         let _sites = self.0.sites.lock();
         let Ok(target) = self.0.target() else { return false };
         self.0.read_version();
@@ -309,7 +309,7 @@ impl Process {
     pub async fn start_last(&self) -> Result<(), Finding> {
         let process = self.clone();
         let start = move || {
-            let _changing = process.0.tenure.lock();
+            let _changing = process.0.config_lock.lock();
             let _sites = process.0.sites.lock();
             process.0.start_last(false).unwrap_or(Ok(()))
         };
@@ -341,7 +341,7 @@ impl Process {
     /// last deploy lacked is there now. Blocks for some milliseconds.
     pub fn outdated(&self) -> Option<&'static str> {
         let inner = &*self.0;
-        let _changing = inner.tenure.try_lock()?;
+        let _changing = inner.config_lock.try_lock()?;
         let Some(running) = running::find(&inner.launch.config) else {
             return inner.start.then_some("HAProxy has ended");
         };

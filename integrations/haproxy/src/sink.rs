@@ -6,7 +6,7 @@
 //! | one HAProxy: what to do next | `edge` |
 //! | the last good templates | `templates` |
 //! | when vacant routes are removed | `vacancies` |
-//! | findings that the clock or the machine causes | `standing` |
+//! | findings that the clock or the machine causes | `timed_findings` |
 //! | the file follows changes made at run time | `file` |
 //! | which routes of the catalog are in effect | `effect` |
 //! | connections that a route no longer allows | `closing` |
@@ -24,16 +24,16 @@ mod file;
 pub mod old_workers;
 mod reason;
 mod reviews;
-mod standing;
 mod statistics;
 mod status;
 pub mod templates;
+mod timed_findings;
 mod timers;
 mod vacancies;
 
 use super::process::{Process, Setup, ports};
 use super::settings::{self, Options, Surroundings};
-use super::sites::{Custody, Sites};
+use super::sites::{KeyStore, Sites};
 use access::Access;
 use catalog::{View, Watch};
 use edge::Edge;
@@ -81,7 +81,7 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         outside: Outside::new(tools, settings),
         ports: PortWatch::new(tools, settings),
     };
-    let access = Arc::new(Access::new(Custody::new(settings, tools.node.clone())));
+    let access = Arc::new(Access::new(KeyStore::new(settings, tools.node.clone())));
     let site_certificates = tools.site_certificates.clone();
 
     Box::new(HaproxySink { block, site_certificates, access, edge: None })
@@ -136,8 +136,8 @@ impl HaproxySink {
     async fn edge(&mut self) -> Result<&mut Edge, Finding> {
         if self.edge.is_none() {
             let process = self.block.open()?;
-            let custody = Arc::clone(&self.access.custody);
-            let sites = Sites::start(custody, &process, self.site_certificates.clone()).await?;
+            let key_store = Arc::clone(&self.access.key_store);
+            let sites = Sites::start(key_store, &process, self.site_certificates.clone()).await?;
             self.access.follow_sites(&sites);
 
             let access = Arc::clone(&self.access);

@@ -5,33 +5,33 @@
 //! | what a certificate says | `leaf` | no |
 //! | which certificate is presented for which names | `list` | yes |
 //! | the files | `store` | no |
-//! | whether this sink may have keys | `custody` | no |
+//! | those files, and whether this sink may have keys | `key_store` | no |
 //! | HAProxy's opinion of a certificate | `check` | no |
 //! | the operator's certificates give way | `own` | no |
-//! | servers → files | `deliveries`, `intake` | no |
-//! | what the routes ask for | `wishes` | yes |
+//! | servers → files | `deliveries`, `saving` | no |
+//! | what the routes ask for | `desired` | yes |
 //! | files → running HAProxy | `loader`, `worker` | no |
 //! | what is in effect, and the findings | `effect` | yes |
 //!
 //! Both arrows are tasks of their own, so the changes of instances never wait for a certificate.
 
 pub mod check;
-mod custody;
 mod deliveries;
+mod desired;
 mod effect;
-mod intake;
+mod key_store;
 mod leaf;
 mod list;
 mod loader;
 pub mod own;
+mod saving;
 pub mod store;
-mod wishes;
 mod worker;
 
-pub use custody::Custody;
+pub use desired::DesiredState;
 pub use effect::Effect;
+pub use key_store::KeyStore;
 pub use store::Store;
-pub use wishes::Wishes;
 
 use crate::process::Process;
 use deliveries::{Follower, Received};
@@ -45,8 +45,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 /// The tasks that keep the certificates, challenges and redirects of one HAProxy up to date. They end when it is dropped.
 pub struct Sites {
-    custody: Arc<Custody>,
-    wishes: watch::Sender<Arc<Wishes>>,
+    key_store: Arc<KeyStore>,
+    desired: watch::Sender<Arc<DesiredState>>,
     effect: watch::Receiver<Arc<Effect>>,
     _tasks: Vec<AbortOnDropHandle<()>>,
 }
@@ -54,41 +54,41 @@ pub struct Sites {
 impl Sites {
     /// Starts the tasks. An error means that HAProxy must not get a new file, because labels could read keys.
     pub async fn start(
-        custody: Arc<Custody>,
+        key_store: Arc<KeyStore>,
         process: &Process,
         source: Option<Arc<dyn SiteCertificates>>,
     ) -> Result<Sites, Finding> {
         let has_source = source.is_some();
-        let preparing = Arc::clone(&custody);
+        let preparing = Arc::clone(&key_store);
         let prepared = tokio::task::spawn_blocking(move || preparing.prepare(has_source)).await;
         let is_waiting = prepared
             .map_err(|error| Finding::failure("certificates not read", error.to_string()))??;
 
-        let (wishes, wished) = watch::channel(Arc::default());
+        let (desired, desired_changes) = watch::channel(Arc::default());
         let (effects, effect) =
             watch::channel(Arc::new(Effect { is_waiting, ..Effect::default() }));
         let (receipts, received) =
             watch::channel(Arc::new(Received { is_whole: !has_source, ..Received::default() }));
 
-        let loader = Loader::new(Arc::clone(&custody), process.clone());
-        let mut tasks = vec![spawn(loader.run(wished, received, effects))];
+        let loader = Loader::new(Arc::clone(&key_store), process.clone());
+        let mut tasks = vec![spawn(loader.run(desired_changes, received, effects))];
 
         if let Some(source) = source
-            && custody.opens_ports
+            && key_store.opens_ports
         {
-            let custody = Arc::clone(&custody);
+            let key_store = Arc::clone(&key_store);
             tasks.push(spawn(
-                Follower { source, custody, process: process.clone(), receipts }.run(),
+                Follower { source, key_store, process: process.clone(), receipts }.run(),
             ));
         }
 
-        Ok(Sites { custody, wishes, effect, _tasks: tasks })
+        Ok(Sites { key_store, desired, effect, _tasks: tasks })
     }
 
     /// Passes on what the routes ask for, and what is known of HAProxy.
-    pub fn wish(&self, wishes: Wishes) {
-        if **self.wishes.borrow() != wishes {
-            self.wishes.send_replace(Arc::new(wishes));
+    pub fn set_desired(&self, desired: DesiredState) {
+        if **self.desired.borrow() != desired {
+            self.desired.send_replace(Arc::new(desired));
         }
     }
 
@@ -103,7 +103,7 @@ impl Sites {
 
     /// The routes whose redirect has been asked for or taken back, and is not handled yet.
     pub fn unsettled_routes(&self) -> Vec<RouteName> {
-        self.wishes.borrow().changed_redirects(&self.effect().wishes)
+        self.desired.borrow().changed_redirects(&self.effect().desired)
     }
 
     /// Resolves when there is another [`Sites::effect`]. Can be dropped at any time.
@@ -118,7 +118,7 @@ impl Sites {
 impl Drop for Sites {
     fn drop(&mut self) {
         // Blocking work outlives its task, and must not disturb the sink that replaces this one.
-        self.custody.end();
+        self.key_store.end();
     }
 }
 

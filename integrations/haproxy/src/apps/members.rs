@@ -2,7 +2,7 @@
 
 use super::datacenters::{Place, distant};
 use super::endpoints::Host;
-use super::standing::{self, Standing};
+use super::task_status::{self, TaskStatus};
 use super::{marathon_app, own_labels};
 use crate::app::{Condition, Endpoint, Task};
 use crate::settings::Options;
@@ -40,7 +40,7 @@ struct Member {
     host: Text,
     /// The address of its default port.
     address: SocketAddr,
-    standing: Standing,
+    status: TaskStatus,
 }
 
 impl Members {
@@ -78,16 +78,16 @@ impl Members {
 
     fn tasks_among(&self, members: &[Member], selection: Selection<'_>) -> Vec<Task> {
         let selected = members.iter().filter(|member| member.address_in(selection).is_some());
-        let has_ready = selected.clone().any(|it| it.standing == Standing::In(Condition::Ready));
+        let has_ready = selected.clone().any(|it| it.status == TaskStatus::In(Condition::Ready));
 
         let task = |member: &Member| {
-            let condition = match member.standing {
-                Standing::Out => return None,
-                Standing::In(condition) => condition,
-                Standing::LastResort if has_ready => Condition::Draining,
-                Standing::LastResort => Condition::Ready,
-                Standing::Leaving => Condition::Leaving,
-                Standing::Withdrawn => Condition::Withdrawn,
+            let condition = match member.status {
+                TaskStatus::Out => return None,
+                TaskStatus::In(condition) => condition,
+                TaskStatus::LastResort if has_ready => Condition::Draining,
+                TaskStatus::LastResort => Condition::Ready,
+                TaskStatus::Leaving => Condition::Leaving,
+                TaskStatus::Withdrawn => Condition::Withdrawn,
             };
             let weight = member.row.served_weights().passing.clamp(1, MAX_WEIGHT.into());
 
@@ -144,10 +144,10 @@ fn in_place(
             continue;
         }
 
-        let standing = standing::of(assessment, options);
+        let status = task_status::of(assessment, options);
         let host = Host::of(offer.node);
         let Some(address) = host.default_address(row) else {
-            if standing != Standing::Out {
+            if status != TaskStatus::Out {
                 unreachable.extend(host.why_unreachable(row));
             }
             continue;
@@ -158,7 +158,7 @@ fn in_place(
             key.node = distant(&key.node, datacenter);
         }
 
-        members.push(Member { row: Arc::clone(row), key, host: host.name, address, standing });
+        members.push(Member { row: Arc::clone(row), key, host: host.name, address, status });
     }
     Ok(members)
 }

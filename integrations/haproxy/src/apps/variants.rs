@@ -3,7 +3,7 @@
 //! Labels differ during a rollout that changes them, and when one instance is started with a mistake. One set of labels
 //! defines the app, and `routes::variants` publishes what only the others declare.
 
-use super::standing::{self, Standing};
+use super::task_status::{self, TaskStatus};
 use super::{Candidate, definition_of, marathon_app, own_labels};
 use crate::app::{App, Condition, Definition, Kind, Task, Variant};
 use crate::settings::Options;
@@ -89,7 +89,7 @@ pub(super) fn note_unlabelled(
         }
 
         let assessment = view.assess(tenant, row);
-        if standing::of(assessment, options) == Standing::In(Condition::Ready) {
+        if task_status::of(assessment, options) == TaskStatus::In(Condition::Ready) {
             apps[at].unlabelled = Some(NodeKey::new(tenant, &row.node).instance(&row.id));
         }
     }

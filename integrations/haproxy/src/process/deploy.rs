@@ -32,8 +32,8 @@ impl Inner {
         subject: &mut dyn Subject,
         reason: String,
     ) -> Result<Deployed, DeployError> {
-        let _changing = self.tenure.lock();
-        if self.tenure.is_over() {
+        let _changing = self.config_lock.lock();
+        if self.config_lock.is_superseded() {
             let detail = format!("a newer sink has the file {}", self.launch.config.display());
             return Err(Finding::failure("HAProxy not updated", detail).into());
         }
@@ -64,7 +64,7 @@ impl Inner {
     /// not write is used only if HAProxy had it before.
     pub fn start_last(&self, had_it: bool) -> Option<Result<(), String>> {
         let text = std::fs::read_to_string(&self.launch.config).ok()?;
-        let may_start = self.start && !self.tenure.is_over();
+        let may_start = self.start && !self.config_lock.is_superseded();
         let is_needed = may_start && (had_it || file::is_ours(&text));
         (is_needed && running::find(&self.launch.config).is_none()).then(|| {
             self.restore_run_directory().map_err(|diagnostic| diagnostic.detail)?;
@@ -96,7 +96,7 @@ impl Inner {
 
     /// See [`Process::adopt`](super::Process::adopt).
     pub fn adopt(&self, configuration: &Configuration) -> Option<Omissions> {
-        let _changing = self.tenure.lock();
+        let _changing = self.config_lock.lock();
         let _sites = self.sites.lock();
         let target = self.target().ok()?;
         let running = running::find(&self.launch.config);
@@ -121,7 +121,7 @@ impl Inner {
 
     /// Blocks until the files have the servers and maps of the configuration.
     pub fn write(&self, configuration: &Configuration) -> Result<bool, Finding> {
-        let Some(_changing) = self.tenure.try_lock() else { return Ok(false) };
+        let Some(_changing) = self.config_lock.try_lock() else { return Ok(false) };
         let target = self.target()?;
         let present = target.read().unwrap_or_default();
         if !file::is_ours(&present.text) || !present.text.contains(&configuration.structure()) {

@@ -78,7 +78,7 @@ impl Inner {
     /// Replaces the certificates that were renewed, and returns their paths. Others remain for a reload, which also finds
     /// out what is wrong with them.
     pub fn renew_certificates(&self) -> Vec<PathBuf> {
-        let Some(_changing) = self.tenure.try_lock() else { return Vec::new() };
+        let Some(_changing) = self.config_lock.try_lock() else { return Vec::new() };
         let loaded = lock(&self.state).certificates.clone().unwrap_or_default();
         let mut renewed = Vec::new();
         for (file, version) in loaded.changed(&self.copies) {

@@ -12,7 +12,7 @@ use crate::routes::Routed;
 use crate::routes::stored::Stored;
 use crate::runtime::Socket;
 use crate::settings::Options;
-use crate::sites::{Custody, Effect, Sites};
+use crate::sites::{Effect, KeyStore, Sites};
 use crate::templates;
 use algorithms::sync::lock;
 use catalog::InstanceKey;
@@ -33,7 +33,7 @@ const RELOAD_LIMIT: Duration = Duration::from_secs(25);
 
 /// Access to a sink. It is there before the sink has opened anything.
 pub struct Access {
-    pub custody: Arc<Custody>,
+    pub key_store: Arc<KeyStore>,
     /// What is in effect for HTTPS and challenges.
     sites: OnceLock<watch::Receiver<Arc<Effect>>>,
     snapshot: Mutex<Option<Arc<Snapshot>>>,
@@ -84,9 +84,9 @@ pub struct Snapshot {
 }
 
 impl Access {
-    pub fn new(custody: Custody) -> Access {
+    pub fn new(key_store: KeyStore) -> Access {
         Access {
-            custody: Arc::new(custody),
+            key_store: Arc::new(key_store),
             sites: OnceLock::new(),
             snapshot: Mutex::default(),
             routes: Mutex::default(),
@@ -216,17 +216,17 @@ impl SinkAccess for Access {
     fn awaits_certificates(&self) -> bool {
         match self.sites.get() {
             Some(effect) => effect.borrow().is_waiting,
-            None => self.custody.may_have_keys(),
+            None => self.key_store.may_have_keys(),
         }
     }
 
     fn note_sinks(&self, running: &[Arc<dyn SinkAccess>]) {
         let of_haproxy =
             running.iter().filter_map(|it| (&**it as &dyn Any).downcast_ref::<Access>());
-        let custodies = Vec::from_iter(of_haproxy.map(|access| &access.custody));
-        self.custody.note_sinks(&custodies);
+        let key_stores = Vec::from_iter(of_haproxy.map(|access| &access.key_store));
+        self.key_store.note_sinks(&key_stores);
 
-        let siblings = custodies.iter().filter(|other| !Arc::ptr_eq(other, &self.custody));
+        let siblings = key_stores.iter().filter(|other| !Arc::ptr_eq(other, &self.key_store));
         let groups = Vec::from_iter(siblings.flat_map(|other| other.groups.clone()));
         let before = std::mem::replace(&mut *lock(&self.sibling_groups), groups.clone());
         if before != groups {

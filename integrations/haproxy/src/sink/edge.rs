@@ -13,8 +13,8 @@ use super::build::{Built, Inputs};
 use super::file::{self, Files};
 use super::reason;
 use super::reviews::Reviews;
-use super::standing::{Disagreements, Inspection};
 use super::templates::Keeper;
+use super::timed_findings::{Disagreements, Inspection};
 use super::timers::{Check, Retry};
 use super::vacancies::Vacancies;
 use crate::apps::datacenters::Datacenters;
@@ -24,7 +24,7 @@ use crate::refusals::Newest;
 use crate::routes::stored::{Context, Stored};
 use crate::routes::{Memory, Routed};
 use crate::runtime::{Followed, Live, Socket};
-use crate::sites::{Sites, Wishes};
+use crate::sites::{DesiredState, Sites};
 use algorithms::sync::lock;
 use catalog::View;
 use deploys::{Deploying, Failure, deployed};
@@ -154,7 +154,7 @@ impl Edge {
             self.adopt(&built).await;
             self.note_loaded(&built);
         }
-        self.pass_wishes(&built);
+        self.pass_desired_state(&built);
         let has_current_routes = self.note_routes(&built).await;
 
         if let Some(reason) = reason.clone().or_else(|| self.owed_reload())
@@ -199,11 +199,12 @@ impl Edge {
     }
 
     /// Tells the tasks for certificates what the routes ask for, and what has become of HAProxy.
-    fn pass_wishes(&self, built: &Built) {
+    fn pass_desired_state(&self, built: &Built) {
         let Inputs { stored, options, .. } = &built.inputs;
-        let wishes = Wishes::new(&stored.routes, options, self.omissions.as_ref(), self.worker());
+        let desired =
+            DesiredState::new(&stored.routes, options, self.omissions.as_ref(), self.worker());
 
-        self.sites.wish(wishes);
+        self.sites.set_desired(desired);
     }
 
     fn worker(&self) -> Option<u32> {

@@ -1,7 +1,7 @@
 //! Follows what the servers deliver. An error changes nothing on disk.
 
-use super::custody::Custody;
-use super::intake::{self, IntakeError, Rejected, Saved};
+use super::key_store::KeyStore;
+use super::saving::{self, Rejected, SaveError, Saved};
 use crate::process::Process;
 use algorithms::Backoff;
 use model::site::{Challenge, Fingerprint};
@@ -50,7 +50,7 @@ pub struct Outage {
 /// The task that asks the servers.
 pub struct Follower {
     pub source: Arc<dyn SiteCertificates>,
-    pub custody: Arc<Custody>,
+    pub key_store: Arc<KeyStore>,
     pub process: Process,
     /// Each message also means that the store may have changed.
     pub receipts: watch::Sender<Arc<Received>>,
@@ -69,7 +69,7 @@ enum Progress {
 
 impl Follower {
     pub async fn run(self) {
-        let mut exposure = self.custody.watch_exposure();
+        let mut exposure = self.key_store.watch_exposure();
         let mut retries = RETRIES;
         let mut progress = Progress::Failed;
         let mut failing_since = None;
@@ -107,14 +107,14 @@ impl Follower {
     }
 
     async fn request(&self, progress: Progress) -> DeliveryRequest {
-        let may_have_keys = self.custody.may_have_keys();
+        let may_have_keys = self.key_store.may_have_keys();
         while may_have_keys && progress == Progress::Failed && !self.has_safe_file().await {
             debug!("no keys are requested until HAProxy has loaded a file without trusted labels");
             sleep(SAFE_FILE_INTERVAL).await;
         }
 
-        let custody = Arc::clone(&self.custody);
-        let mut held = spawn_blocking(move || custody.store.held()).await.unwrap_or_default();
+        let key_store = Arc::clone(&self.key_store);
+        let mut held = spawn_blocking(move || key_store.files.held()).await.unwrap_or_default();
         if progress == Progress::Partial {
             // Otherwise rejected certificates could fill every response.
             held.extend(self.receipts.borrow().rejected.keys());
@@ -124,13 +124,13 @@ impl Follower {
             Progress::Whole(version) => Some(version),
             Progress::Partial | Progress::Failed => None,
         };
-        DeliveryRequest { may_have_keys, groups: self.custody.groups.clone(), held, known }
+        DeliveryRequest { may_have_keys, groups: self.key_store.groups.clone(), held, known }
     }
 
     async fn has_safe_file(&self) -> bool {
-        let custody = Arc::clone(&self.custody);
+        let key_store = Arc::clone(&self.key_store);
 
-        spawn_blocking(move || custody.has_safe_file()).await.unwrap_or(false)
+        spawn_blocking(move || key_store.has_safe_file()).await.unwrap_or(false)
     }
 
     async fn accept(&self, delivery: Delivery, has_asked_for_keys: bool) -> Progress {
@@ -148,10 +148,10 @@ impl Follower {
         }
 
         let has_keys = certificates.iter().any(|certificate| certificate.pem.is_some());
-        let custody = Arc::clone(&self.custody);
+        let key_store = Arc::clone(&self.key_store);
         let process = self.process.clone();
         let before = Arc::clone(&self.receipts.borrow());
-        let save = move || intake::save(&certificates, &before.rejected, &custody, &process);
+        let save = move || saving::save(&certificates, &before.rejected, &key_store, &process);
 
         match spawn_blocking(save).await {
             Ok(Ok(saved)) => {
@@ -166,7 +166,7 @@ impl Follower {
                     Progress::Failed
                 }
             }
-            Ok(Err(IntakeError::NotAllowed)) | Err(_) => Progress::Failed,
+            Ok(Err(SaveError::NotAllowed)) | Err(_) => Progress::Failed,
             Ok(Err(error)) => {
                 self.publish(|received| received.unsaved = Some(error.to_string()));
                 Progress::Failed

@@ -1,10 +1,10 @@
 //! What HAProxy does for each host, as it was read from HAProxy, and the findings about it. Pure.
 
-use super::custody::Custody;
 use super::deliveries::{Outage, Received};
+use super::desired::DesiredState;
+use super::key_store::KeyStore;
 use super::leaf::Leaf;
 use super::list::covers;
-use super::wishes::Wishes;
 use super::worker::Entries;
 use model::route::{Group, Host, RouteName};
 use model::site::{Challenge, Fingerprint};
@@ -27,7 +27,7 @@ const MAX_REJECTED: usize = 20;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Effect {
     /// The inputs of the step.
-    pub(super) wishes: Arc<Wishes>,
+    pub(super) desired: Arc<DesiredState>,
     pub(super) received: Arc<Received>,
     pub(super) obstacle: Option<Obstacle>,
     pub(super) node: NodeName,
@@ -61,12 +61,12 @@ pub enum Obstacle {
 pub struct Certificates(BTreeMap<Host, Arc<Leaf>>);
 
 impl Obstacle {
-    pub fn of(custody: &Custody) -> Option<Obstacle> {
-        if !custody.opens_ports {
+    pub fn of(key_store: &KeyStore) -> Option<Obstacle> {
+        if !key_store.opens_ports {
             Some(Obstacle::NoPorts)
-        } else if !custody.trusts_no_service {
+        } else if !key_store.trusts_no_service {
             Some(Obstacle::TrustsServices)
-        } else if custody.is_exposed() {
+        } else if key_store.is_exposed() {
             Some(Obstacle::OtherSink)
         } else {
             None
@@ -137,7 +137,7 @@ impl Effect {
         delivered: &'a Certificates,
     ) -> Option<&'a Leaf> {
         // The port may still be open for IPv6.
-        if self.wishes.ports.as_ref().is_some_and(|ports| ports.https_obstacle.is_some()) {
+        if self.desired.ports.as_ref().is_some_and(|ports| ports.https_obstacle.is_some()) {
             return None;
         }
 
@@ -158,7 +158,7 @@ impl Effect {
         if self.obstacle == Some(Obstacle::NoPorts) {
             return None;
         }
-        if !self.wishes.ports.as_ref().is_some_and(|ports| ports.is_http_open) {
+        if !self.desired.ports.as_ref().is_some_and(|ports| ports.is_http_open) {
             return Some(Vec::new());
         }
 
@@ -186,7 +186,7 @@ impl Effect {
             return Some(obstacle.reason().to_owned());
         }
 
-        if let Some(ports) = &self.wishes.ports {
+        if let Some(ports) = &self.desired.ports {
             if let Some(obstacle) = &ports.https_obstacle {
                 return Some(format!(
                     "cannot open its HTTPS port {obstacle}; free the port, or set another `https_bind`"
@@ -225,7 +225,7 @@ impl Effect {
         }
 
         // Any route of the host entitles to its certificate.
-        let following = self.wishes.secured.range(RouteName::from(host.clone())..);
+        let following = self.desired.secured.range(RouteName::from(host.clone())..);
         let routes = following.take_while(|(name, _)| name.host() == Some(host));
         let groups: Vec<Option<&Group>> = routes.map(|(_, group)| group.as_ref()).collect();
         let first = groups.first().copied().flatten();
@@ -278,7 +278,7 @@ impl Effect {
     /// One finding for each reason, since a thousand routes usually have the same.
     fn barred_routes(&self) -> Vec<Finding> {
         let hosts: BTreeSet<&Host> =
-            self.wishes.secured.keys().filter_map(RouteName::host).collect();
+            self.desired.secured.keys().filter_map(RouteName::host).collect();
 
         let mut by_reason: BTreeMap<String, Vec<Host>> = BTreeMap::new();
         for host in hosts {

@@ -2,12 +2,12 @@
 //!
 //! Each step holds the store's lock, so it never runs during a reload, and changes a bounded number of certificates.
 
-use super::custody::Custody;
 use super::deliveries::Received;
+use super::desired::DesiredState;
 use super::effect::{Certificates, Effect, Obstacle};
+use super::key_store::KeyStore;
 use super::list::{self, Entry};
 use super::store::{self, Store};
-use super::wishes::Wishes;
 use super::worker::{Entries, Listed, Worker};
 use crate::process::{Process, master};
 use crate::sink::old_workers;
@@ -35,7 +35,7 @@ const INTERVAL: Duration = Duration::from_secs(10);
 
 /// The task that talks to HAProxy.
 pub struct Loader {
-    custody: Arc<Custody>,
+    key_store: Arc<KeyStore>,
     process: Process,
     last: Arc<Effect>,
     /// The entries that the worker of `last` takes only by a reload.
@@ -56,19 +56,19 @@ struct Difference {
 }
 
 impl Loader {
-    pub fn new(custody: Arc<Custody>, process: Process) -> Loader {
-        Loader { custody, process, last: Arc::default(), refused: BTreeSet::new() }
+    pub fn new(key_store: Arc<KeyStore>, process: Process) -> Loader {
+        Loader { key_store, process, last: Arc::default(), refused: BTreeSet::new() }
     }
 
     pub async fn run(
         mut self,
-        mut wishes: watch::Receiver<Arc<Wishes>>,
+        mut desired: watch::Receiver<Arc<DesiredState>>,
         mut received: watch::Receiver<Arc<Received>>,
         effects: watch::Sender<Arc<Effect>>,
     ) {
         loop {
             let effect = Effect {
-                wishes: Arc::clone(&wishes.borrow_and_update()),
+                desired: Arc::clone(&desired.borrow_and_update()),
                 received: Arc::clone(&received.borrow_and_update()),
                 ..Effect::default()
             };
@@ -82,7 +82,7 @@ impl Loader {
             }
 
             tokio::select! {
-                changed = wishes.changed() => if changed.is_err() { return },
+                changed = desired.changed() => if changed.is_err() { return },
                 // Without a source of certificates, this channel is closed.
                 Ok(()) = received.changed() => {}
                 () = tokio::time::sleep(step.next.unwrap_or_default()), if step.next.is_some() => {}
@@ -92,42 +92,42 @@ impl Loader {
 
     /// `None` if the sink has ended.
     fn step(&mut self, effect: Effect) -> Option<Step> {
-        let custody = Arc::clone(&self.custody);
-        let _lock = custody.lock()?;
+        let key_store = Arc::clone(&self.key_store);
+        let _lock = key_store.lock()?;
 
         let mut step = Step { effect, next: None };
-        step.effect.obstacle = Obstacle::of(&custody);
-        step.effect.node = custody.node.clone();
-        step.effect.is_waiting = custody.store.is_waiting();
+        step.effect.obstacle = Obstacle::of(&key_store);
+        step.effect.node = key_store.node.clone();
+        step.effect.is_waiting = key_store.files.is_waiting();
 
         if let Err(error) = self.follow(&mut step) {
             debug!(%error, "HAProxy's certificates and challenges are unknown");
             step.effect.forget_worker();
 
             // If the sink knows that no HAProxy runs, it also tells when one runs again.
-            step.next = if step.effect.wishes.worker.is_some() { Some(RETRY) } else { None };
+            step.next = if step.effect.desired.worker.is_some() { Some(RETRY) } else { None };
         }
 
-        step.effect.findings = step.effect.find_problems(custody.store.directory(), now());
+        step.effect.findings = step.effect.find_problems(key_store.files.directory(), now());
         Some(step)
     }
 
     fn follow(&mut self, step: &mut Step) -> io::Result<()> {
-        let custody = Arc::clone(&self.custody);
-        let store = &custody.store;
+        let key_store = Arc::clone(&self.key_store);
+        let store = &key_store.files;
         let challenges = step.effect.received.challenges.as_deref().map(challenge_entries);
         if let Some(challenges) = &challenges {
             save_map(store, store::CHALLENGES, challenges, &mut step.effect);
         }
 
-        step.effect.own = self.own_certificates(&step.effect.wishes);
+        step.effect.own = self.own_certificates(&step.effect.desired);
         if !step.effect.own.is_empty() {
             step.next = Some(INTERVAL);
         }
 
         // Without the directory, the configuration has no route and takes no delivered certificate.
         if !store.directory().exists() {
-            step.effect.worker = step.effect.wishes.worker;
+            step.effect.worker = step.effect.desired.worker;
             return Ok(());
         }
 
@@ -142,7 +142,7 @@ impl Loader {
         let is_done = self.follow_certificates(&worker, step)?;
         self.follow_challenges(&worker, challenges.as_ref(), step)?;
 
-        if is_done && step.effect.received.is_whole && step.effect.wishes.ports.is_some() {
+        if is_done && step.effect.received.is_whole && step.effect.desired.ports.is_some() {
             save_map(store, store::WAITING, &Entries::new(), &mut step.effect);
             step.effect.is_waiting = false;
         }
@@ -158,14 +158,14 @@ impl Loader {
     }
 
     /// The operator's certificates that HAProxy has loaded for the HTTPS port.
-    fn own_certificates(&self, wishes: &Wishes) -> Certificates {
+    fn own_certificates(&self, desired: &DesiredState) -> Certificates {
         let mut certificates = Certificates::default();
-        let Some(ports) = wishes.ports.as_ref().filter(|ports| ports.is_https_open) else {
+        let Some(ports) = desired.ports.as_ref().filter(|ports| ports.is_https_open) else {
             return certificates;
         };
 
         for copy in ports.own_certificates.iter().flat_map(|it| self.process.loaded_copies(it)) {
-            if let Some(leaf) = self.custody.store.leaf(&copy) {
+            if let Some(leaf) = self.key_store.files.leaf(&copy) {
                 certificates.add(&leaf.names, &leaf);
             }
         }
@@ -174,8 +174,8 @@ impl Loader {
 
     /// Returns whether HAProxy has all certificates that it can get.
     fn follow_certificates(&mut self, worker: &Worker<'_>, step: &mut Step) -> io::Result<bool> {
-        let custody = Arc::clone(&self.custody);
-        let store = &custody.store;
+        let key_store = Arc::clone(&self.key_store);
+        let store = &key_store.files;
         let desired = store.entries()?;
         if !desired.is_empty() {
             step.sooner(INTERVAL);
@@ -229,7 +229,7 @@ impl Loader {
         desired: &[Entry],
         listed: Vec<Listed>,
     ) -> io::Result<Vec<Listed>> {
-        let store = &self.custody.store;
+        let store = &self.key_store.files;
         let mut portion = Difference::new(desired, &listed).missing;
         portion.retain(|entry| !self.refused.contains(entry));
         portion.truncate(PORTION);
@@ -250,7 +250,7 @@ impl Loader {
 
     /// What clients get from these entries.
     fn presented<'l>(&self, listed: impl Iterator<Item = &'l Listed>) -> Certificates {
-        let store = &self.custody.store;
+        let store = &self.key_store.files;
         let mut certificates = Certificates::default();
 
         for Listed { entry, .. } in listed {
@@ -271,7 +271,7 @@ impl Loader {
         step: &mut Step,
     ) -> io::Result<()> {
         let Some(desired) = desired else { return Ok(()) };
-        let map = self.custody.store.path(store::CHALLENGES);
+        let map = self.key_store.files.path(store::CHALLENGES);
         let Some(mut answered) = worker.follow_map(&map, desired)? else { return Ok(()) };
         if answered != *desired {
             step.effect.reload = Some("HAProxy does not take a challenge at run time");
@@ -351,13 +351,13 @@ fn follow_redirects(
     effect: &mut Effect,
 ) -> io::Result<()> {
     // After the agent's start, HAProxy keeps its redirects until the routes and the ports are known.
-    if effect.wishes.ports.is_none() {
+    if effect.desired.ports.is_none() {
         return Ok(());
     }
 
     let now = now();
     let can_serve = |host: &Host| effect.choice(host, delivered).is_some_and(|it| it.expires > now);
-    let redirects = effect.wishes.redirects(can_serve);
+    let redirects = effect.desired.redirects(can_serve);
 
     save_map(store, store::REDIRECTS, &redirects, effect);
     let present = worker.follow_map(&store.path(store::REDIRECTS), &redirects)?;

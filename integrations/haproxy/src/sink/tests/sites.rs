@@ -1,7 +1,7 @@
 //! Delivered certificates, challenges and redirects: what clients get, and what the sink says of it.
 
 mod certificates;
-mod custody;
+mod key_store;
 mod requests;
 mod servers;
 

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The value for a path that is not redirected, although a shorter path of its host may be.
 const NOT_REDIRECTED: &str = "http";
 
-/// The input from the last view.
+/// The state of HTTPS that the last view asks for.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Wishes {
+pub struct DesiredState {
     /// The worker that has last responded. Another one has lost what was not on disk.
     pub worker: Option<u32>,
     /// `None` until this agent has loaded or adopted HAProxy.
@@ -38,13 +38,13 @@ pub struct Ports {
     pub own_certificates: Vec<String>,
 }
 
-impl Wishes {
+impl DesiredState {
     pub fn new(
         routes: &[Placed],
         options: &Options,
         omissions: Option<&Omissions>,
         worker: Option<u32>,
-    ) -> Wishes {
+    ) -> DesiredState {
         let is_secured =
             |it: &&Placed| it.is_https && matches!(it.placement, Placement::Lane { .. });
         let secured: BTreeMap<RouteName, Option<Group>> = routes
@@ -60,7 +60,7 @@ impl Wishes {
         let plain = routes.iter().map(|it| &it.name).filter(is_plain).cloned().collect();
 
         let ports = omissions.map(|omissions| Ports::new(options, omissions));
-        Wishes { worker, ports, secured, plain }
+        DesiredState { worker, ports, secured, plain }
     }
 
     /// The map of redirects, which has only the hosts that `can_serve` over HTTPS.
@@ -73,7 +73,7 @@ impl Wishes {
     }
 
     /// The routes that ask for HTTPS in only one of both.
-    pub fn changed_redirects(&self, before: &Wishes) -> Vec<RouteName> {
+    pub fn changed_redirects(&self, before: &DesiredState) -> Vec<RouteName> {
         let set = self.secured.keys().filter(|name| !before.secured.contains_key(*name));
         let cleared = before.secured.keys().filter(|name| !self.secured.contains_key(*name));
 

@@ -6,7 +6,7 @@ use catalog::assessment::{Assessment, Policy, Reason, Treatment, policy};
 
 /// Whether an instance gets traffic.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Standing {
+pub enum TaskStatus {
     /// It is not in the configuration.
     Out,
     /// It is in the configuration.
@@ -32,19 +32,19 @@ impl Options {
     }
 }
 
-/// The standing of an instance with this assessment.
-pub fn of(assessment: Assessment, options: &Options) -> Standing {
+/// The status of an instance with this assessment.
+pub fn of(assessment: Assessment, options: &Options) -> TaskStatus {
     let decision = options.policy().decide(assessment);
 
     match decision.treatment {
-        Treatment::Serve => Standing::In(Condition::Ready),
-        Treatment::LastResort => Standing::LastResort,
+        Treatment::Serve => TaskStatus::In(Condition::Ready),
+        Treatment::LastResort => TaskStatus::LastResort,
         // A drained server stays in the configuration, so that its sticky sessions can finish.
         Treatment::Drain if decision.reason == Some(Reason::Drained) => {
-            Standing::In(Condition::Draining)
+            TaskStatus::In(Condition::Draining)
         }
-        Treatment::Drain if assessment.is_withdrawn() => Standing::Withdrawn,
-        Treatment::Drain => Standing::Leaving,
-        Treatment::Omit => Standing::Out,
+        Treatment::Drain if assessment.is_withdrawn() => TaskStatus::Withdrawn,
+        Treatment::Drain => TaskStatus::Leaving,
+        Treatment::Omit => TaskStatus::Out,
     }
 }

@@ -1,7 +1,7 @@
 //! Saves a delivery: the new certificates, the list of those that HAProxy accepts, and no others.
 
 use super::check::{Checker, NoVerdict};
-use super::custody::Custody;
+use super::key_store::KeyStore;
 use super::list::{self, Entry};
 use crate::process::Process;
 use model::route::Host;
@@ -29,7 +29,7 @@ pub struct Saved {
 
 /// Why a delivery is not saved. What was there before is still there.
 #[derive(Debug, thiserror::Error)]
-pub enum IntakeError {
+pub enum SaveError {
     #[error("{0}")]
     Disk(#[from] io::Error),
     #[error(transparent)]
@@ -42,16 +42,16 @@ pub enum IntakeError {
 pub fn save(
     certificates: &[DeliveredCertificate],
     known: &BTreeMap<Fingerprint, Rejected>,
-    custody: &Custody,
+    key_store: &KeyStore,
     process: &Process,
-) -> Result<Saved, IntakeError> {
-    let store = &custody.store;
+) -> Result<Saved, SaveError> {
+    let store = &key_store.files;
     let held = store.held();
 
     // The lock is taken for each file, so that a reload need not wait for a thousand.
     for certificate in certificates.iter().filter(|it| !held.contains(&it.fingerprint)) {
         if let Some(pem) = &certificate.pem {
-            let _lock = lock(custody)?;
+            let _lock = lock(key_store)?;
             store.save(certificate.fingerprint, &pem.0)?;
         }
     }
@@ -89,17 +89,17 @@ pub fn save(
 
     // An entry without a name would be presented for all names of its certificate.
     good.retain(|entry| !entry.names.is_empty());
-    replace_list(good, &failed_names, custody)?;
+    replace_list(good, &failed_names, key_store)?;
     Ok(saved)
 }
 
 fn replace_list(
     good: Vec<Entry>,
     failed_names: &[Host],
-    custody: &Custody,
-) -> Result<(), IntakeError> {
-    let store = &custody.store;
-    let _lock = lock(custody)?;
+    key_store: &KeyStore,
+) -> Result<(), SaveError> {
+    let store = &key_store.files;
+    let _lock = lock(key_store)?;
 
     let mut entries = list::next(good, failed_names, &store.entries()?);
     let leaves = store.leaves(entries.iter().map(|entry| entry.fingerprint));
@@ -117,9 +117,9 @@ fn entry(certificate: &DeliveredCertificate) -> Entry {
     Entry::new(certificate.fingerprint, certificate.names.clone())
 }
 
-fn lock(custody: &Custody) -> Result<MutexGuard<'_, ()>, IntakeError> {
-    match custody.lock() {
-        Some(guard) if custody.may_have_keys() => Ok(guard),
-        _ => Err(IntakeError::NotAllowed),
+fn lock(key_store: &KeyStore) -> Result<MutexGuard<'_, ()>, SaveError> {
+    match key_store.lock() {
+        Some(guard) if key_store.may_have_keys() => Ok(guard),
+        _ => Err(SaveError::NotAllowed),
     }
 }

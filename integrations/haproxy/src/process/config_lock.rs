@@ -1,4 +1,4 @@
-//! Hands a configuration file from one sink to the next.
+//! The lock of a configuration file, which passes from one sink to the next.
 //!
 //! A reload of the agent cancels a sink's task, but not a deploy that already runs on a blocking thread. That deploy must
 //! neither overlap with its successor's first one, nor start HAProxy against the new settings. So all
@@ -15,37 +15,37 @@ static FILES: Mutex<BTreeMap<PathBuf, Weak<SharedFile>>> = Mutex::new(BTreeMap::
 #[derive(Debug, Default)]
 struct SharedFile {
     changing: Mutex<()>,
-    /// The numbers of its tenures that have not been dropped. The highest is the newest.
-    tenures: Mutex<BTreeSet<u64>>,
+    /// The generations of its locks that have not been dropped. The highest is the newest.
+    generations: Mutex<BTreeSet<u64>>,
 }
 
-/// The right to change a configuration file and its HAProxy, while no newer tenure of that file exists.
+/// The right to change a configuration file and its HAProxy, until a newer `ConfigLock` of that file supersedes it.
 #[derive(Debug)]
-pub(super) struct Tenure {
+pub(super) struct ConfigLock {
     file: Arc<SharedFile>,
-    number: u64,
+    generation: u64,
 }
 
-impl Tenure {
-    /// Ends the present tenure of this file, without waiting for its work.
-    pub fn begin(config: &Path) -> Tenure {
+impl ConfigLock {
+    /// Supersedes the present lock of this file, without waiting for its work.
+    pub fn new(config: &Path) -> ConfigLock {
         let mut files = lock(&FILES);
         files.retain(|_, file| file.strong_count() > 0);
 
         let file = files.get(config).and_then(Weak::upgrade).unwrap_or_default();
         files.insert(config.to_owned(), Arc::downgrade(&file));
 
-        let mut tenures = lock(&file.tenures);
-        let number = tenures.last().map_or(0, |newest| newest + 1);
-        tenures.insert(number);
-        drop(tenures);
+        let mut generations = lock(&file.generations);
+        let generation = generations.last().map_or(0, |newest| newest + 1);
+        generations.insert(generation);
+        drop(generations);
 
-        Tenure { file, number }
+        ConfigLock { file, generation }
     }
 
     /// Whether a successor exists.
-    pub fn is_over(&self) -> bool {
-        lock(&self.file.tenures).last() != Some(&self.number)
+    pub fn is_superseded(&self) -> bool {
+        lock(&self.file.generations).last() != Some(&self.generation)
     }
 
     /// Waits until nobody else changes the file or the process, not even a predecessor.
@@ -53,17 +53,17 @@ impl Tenure {
         lock(&self.file.changing)
     }
 
-    /// Returns `None` if somebody changes the file or the process now, or if this tenure is over.
+    /// Returns `None` if somebody changes the file or the process now, or if this lock is superseded.
     pub fn try_lock(&self) -> Option<MutexGuard<'_, ()>> {
         let guard = self.file.changing.try_lock().ok()?;
 
-        if self.is_over() { None } else { Some(guard) }
+        if self.is_superseded() { None } else { Some(guard) }
     }
 }
 
-impl Drop for Tenure {
+impl Drop for ConfigLock {
     fn drop(&mut self) {
-        lock(&self.file.tenures).remove(&self.number);
+        lock(&self.file.generations).remove(&self.generation);
     }
 }
 
@@ -72,13 +72,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_successor_ends_the_tenure_of_its_file_and_waits_for_running_work() {
-        let other = Tenure::begin(Path::new("/tenure/other.cfg"));
-        let old = Tenure::begin(Path::new("/tenure/haproxy.cfg"));
+    fn a_successor_supersedes_the_lock_of_its_file_and_waits_for_running_work() {
+        let other = ConfigLock::new(Path::new("/locked/other.cfg"));
+        let old = ConfigLock::new(Path::new("/locked/haproxy.cfg"));
         let deploy = old.lock();
 
-        let new = Tenure::begin(Path::new("/tenure/haproxy.cfg"));
-        assert!(old.is_over());
+        let new = ConfigLock::new(Path::new("/locked/haproxy.cfg"));
+        assert!(old.is_superseded());
         assert!(new.try_lock().is_none());
         assert!(other.try_lock().is_some());
 
@@ -87,6 +87,6 @@ mod tests {
         assert!(old.try_lock().is_none());
 
         drop(new);
-        assert!(!old.is_over());
+        assert!(!old.is_superseded());
     }
 }

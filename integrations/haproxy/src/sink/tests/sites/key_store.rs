@@ -46,7 +46,7 @@ async fn only_a_sink_that_trusts_no_service_has_keys() {
 
     // The labels in the file that HAProxy still has could read the keys.
     shop.reconfigure("");
-    assert!(!Custody::new(&shop.site.router.block.settings, "lb".into()).has_safe_file());
+    assert!(!KeyStore::new(&shop.site.router.block.settings, "lb".into()).has_safe_file());
     shop.serves("shop.test", &certificate).await;
 
     // So could the labels of another sink.

@@ -1,4 +1,4 @@
-//! Whether a sink may have keys on its disk. It may only while no label can make any HAProxy of this agent read a file.
+//! A sink's private keys on its disk. It may have them only while no label can make any HAProxy of this agent read a file.
 
 use super::store::{self, Store};
 use crate::process::file::is_ours;
@@ -14,10 +14,10 @@ use std::sync::{Arc, MutexGuard};
 use tokio::sync::watch;
 use tracing::{info, warn};
 
-/// The keys of one sink.
+/// The files with the keys of one sink, and whether it may have them.
 #[derive(Debug)]
-pub struct Custody {
-    pub store: Store,
+pub struct KeyStore {
+    pub files: Store,
     config: PathBuf,
     /// Whether the sink's own labels cannot read files.
     pub trusts_no_service: bool,
@@ -32,13 +32,13 @@ pub struct Custody {
     has_ended: AtomicBool,
 }
 
-impl Custody {
+impl KeyStore {
     /// Touches no file.
-    pub fn new(settings: &Settings, node: NodeName) -> Custody {
+    pub fn new(settings: &Settings, node: NodeName) -> KeyStore {
         let config = PathBuf::from(settings.text(&settings::CONFIG));
 
-        Custody {
-            store: Store::beside(&config),
+        KeyStore {
+            files: Store::beside(&config),
             config,
             trusts_no_service: Traffic::new(settings, &Surroundings::default()).trusts_no_service(),
             opens_ports: settings.truth(&settings::BIND_HTTP_HTTPS),
@@ -57,14 +57,14 @@ impl Custody {
         *self.exposure.borrow()
     }
 
-    /// Tells of each change of [`Custody::is_exposed`].
+    /// Tells of each change of [`KeyStore::is_exposed`].
     pub fn watch_exposure(&self) -> watch::Receiver<bool> {
         self.exposure.subscribe()
     }
 
     /// Takes the store's lock; `None` if the sink has ended, and must change nothing any more.
     pub fn lock(&self) -> Option<MutexGuard<'_, ()>> {
-        let guard = self.store.lock();
+        let guard = self.files.lock();
         if self.has_ended.load(Ordering::Relaxed) {
             return None;
         }
@@ -79,7 +79,7 @@ impl Custody {
     /// Prepares the directory before HAProxy gets a file from this sink. Returns whether the sink waits for certificates
     /// before it is ready. Blocks.
     pub fn prepare(&self, has_source: bool) -> Result<bool, Finding> {
-        let _lock = self.store.lock();
+        let _lock = self.files.lock();
         if !self.may_have_keys() {
             self.delete_keys()?;
             return Ok(false);
@@ -90,22 +90,22 @@ impl Custody {
 
         // A load balancer that has served before must not fail its health check just because no server responds.
         let has_served = std::fs::read_to_string(&self.config).is_ok_and(|text| is_ours(&text));
-        let is_new = !has_served && self.store.entries().is_ok_and(|entries| entries.is_empty());
+        let is_new = !has_served && self.files.entries().is_ok_and(|entries| entries.is_empty());
         if is_new
             && let Err(error) =
-                self.store.write(store::WAITING, &format!("{} missing\n", store::WAITING_KEY))
+                self.files.write(store::WAITING, &format!("{} missing\n", store::WAITING_KEY))
         {
             // The configuration file cannot be written either, and has a finding.
             warn!(%error, "the directory for certificates is not prepared");
         }
 
-        Ok(self.store.is_waiting())
+        Ok(self.files.is_waiting())
     }
 
     /// Whether HAProxy no longer has a file from when the sink trusted a service, whose labels could read keys. Blocks.
     pub fn has_safe_file(&self) -> bool {
         // During a reload the file is newer than what HAProxy has.
-        let _lock = self.store.lock();
+        let _lock = self.files.lock();
 
         match std::fs::read_to_string(&self.config) {
             Ok(text) => head::has_only_plain_labels(&text),
@@ -114,7 +114,7 @@ impl Custody {
     }
 
     /// Follows a change of the agent's sinks. `running` are all HAProxy sinks that run now.
-    pub fn note_sinks(self: &Arc<Custody>, running: &[&Arc<Custody>]) {
+    pub fn note_sinks(self: &Arc<KeyStore>, running: &[&Arc<KeyStore>]) {
         let must_delete = if running.iter().any(|other| Arc::ptr_eq(other, self)) {
             let is_exposed =
                 self.trusts_no_service && running.iter().any(|other| !other.trusts_no_service);
@@ -131,10 +131,10 @@ impl Custody {
         };
 
         if must_delete {
-            let custody = Arc::clone(self);
+            let key_store = Arc::clone(self);
             tokio::task::spawn_blocking(move || {
-                let _lock = custody.store.lock();
-                if let Err(finding) = custody.delete_keys() {
+                let _lock = key_store.files.lock();
+                if let Err(finding) = key_store.delete_keys() {
                     warn!(detail = finding.detail, "private keys are not deleted");
                 }
             });
@@ -142,8 +142,8 @@ impl Custody {
     }
 
     fn delete_keys(&self) -> Result<(), Finding> {
-        let directory = self.store.directory().display();
-        let had_keys = self.store.delete_keys().map_err(|error| {
+        let directory = self.files.directory().display();
+        let had_keys = self.files.delete_keys().map_err(|error| {
             let detail = format!("{directory}: {error}; delete the files *.pem there");
             Finding::failure("private keys not deleted", detail)
         })?;

@@ -12,7 +12,7 @@ use std::collections::BTreeSet;
 
 /// All of them.
 pub const CASES: [&str; 9] = [
-    "01-nginx2-seed",
+    "01-nginx2",
     "02-vhost-two-hosts",
     "03-sticky-redirect",
     "04-ssl-termination",

@@ -41,7 +41,7 @@ fn server(address: &str) -> BackendServer {
     }
 }
 
-/// The app of the first tutorial.
+/// The app of the fixture `01-nginx2`.
 fn nginx2() -> Route {
     Route {
         app: "/nginx2".into(),

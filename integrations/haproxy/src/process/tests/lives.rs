@@ -54,7 +54,7 @@ async fn connections_live_on_when_a_person_replaces_haproxy_and_when_we_take_it_
     assert_eq!(deployed.omissions.diagnostics[0].cause, "HAProxy does not run");
     let port = edge.port("/echo");
 
-    // The command of a tutorial, as cron repeats it.
+    // The reload of `haproxy-marathon-bridge`'s users, as cron repeats it.
     let command = "-p haproxy.pid -sf $(cat haproxy.pid)";
     let mut connections = Vec::new();
     for _ in 0..3 {

@@ -70,7 +70,7 @@ fn each_fixture_has_the_expected_meaning_and_haproxy_accepts_it() {
 #[ignore = "full tier: other programs"]
 fn spare_servers_change_nothing_else() {
     // The first fixture has exact lines, and in the third the cookies depend on the addresses then.
-    let exact = ["01-nginx2-seed", "03-sticky-redirect"];
+    let exact = ["01-nginx2", "03-sticky-redirect"];
     for case in CASES.into_iter().filter(|case| !exact.contains(case)) {
         check(case, |options| options.runtime = Runtime::Slots);
     }

@@ -1,5 +1,8 @@
 //! The templates of Marathon-LB, by the same names and with the same placeholders, and their built-in texts.
 //!
+//! The names, the placeholders and many of the short texts are those of Marathon-LB, which Mesosphere published under
+//! the Apache License 2.0. `packaging/debian/copyright` has the credit.
+//!
 //! The texts differ from Marathon-LB's where it made mistakes or HAProxy has changed: the `Host` header decides on port
 //! 443 too, the port in it is ignored, and `reqirep` and `rspadd` have successors.
 

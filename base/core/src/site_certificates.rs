@@ -77,9 +77,6 @@ pub struct DeliveredCertificate {
 /// Why there is no [`Delivery`].
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DeliveryError {
-    /// The server's version stores no certificates, so none is missing.
-    #[error("the server is too old for certificates")]
-    Unsupported,
     /// No server has responded, or it has refused for this reason.
     #[error("{0}")]
     Unavailable(String),

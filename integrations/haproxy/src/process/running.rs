@@ -1,6 +1,6 @@
 //! The HAProxy that runs with a configuration file, found by its command line.
 //!
-//! So one that an older rutter, systemd or a person has started is adopted without any setting.
+//! So one that an earlier agent, systemd or a person has started is adopted without any setting.
 
 use std::ffi::OsStr;
 use std::fs;

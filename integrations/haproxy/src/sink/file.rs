@@ -213,7 +213,7 @@ fn save(path: &Path, memory: &Memory) -> io::Result<()> {
 
 /// The memory of an earlier process; an empty one if there is none.
 pub fn load(process: &Process) -> Memory {
-    // Version 0.2 kept it in the directory for sockets.
+    // Release 0.2 saved it in the directory for sockets, and the files of every release are still read.
     let mut path = path(process);
     if !path.exists() {
         path = process.run_directory().join("routes.json");

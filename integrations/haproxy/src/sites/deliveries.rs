@@ -185,15 +185,9 @@ impl Follower {
     fn note_failure(&self, error: DeliveryError, since: Instant) {
         debug!(%error, "no certificates were delivered");
 
-        self.publish(|received| match error {
-            DeliveryError::Unsupported => {
-                received.is_whole = true;
-                received.outage = None;
-            }
-            DeliveryError::Unavailable(reason) => {
-                received.outage = Some(Outage { reason, is_lasting: since.elapsed() >= LASTING });
-            }
-        });
+        let DeliveryError::Unavailable(reason) = error;
+        let outage = Outage { reason, is_lasting: since.elapsed() >= LASTING };
+        self.publish(|received| received.outage = Some(outage));
     }
 
     fn publish(&self, change: impl FnOnce(&mut Received)) {

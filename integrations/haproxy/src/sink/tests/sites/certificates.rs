@@ -4,7 +4,6 @@ use super::servers::{with_long_chain, with_wrong_key};
 use super::*;
 use model::acl::Secret;
 use pki::Algorithm;
-use rutter_core::DeliveryError;
 use std::assert_matches;
 use std::os::unix::fs::PermissionsExt;
 use std::sync::atomic::AtomicBool;
@@ -165,10 +164,6 @@ async fn a_new_load_balancer_waits_for_its_certificates_and_a_restarted_one_does
     shop.site.apply().await;
     let finding = shop.reports("no server delivers a new one").await;
     assert_eq!(finding.cause, "certificate expires soon");
-
-    shop.servers.fail(Some(DeliveryError::Unsupported));
-    shop.site.router.apply_while(&view, |it| !it.diagnostics.is_empty()).await;
-    shop.serves("shop.test", &certificate).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -192,16 +187,6 @@ async fn a_full_bind_line_keeps_the_operators_certificates_working() {
             _ => shop.is_barred("shop.test", "too many entries in `ssl_certs`").await,
         }
     }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "full tier: other programs"]
-async fn servers_that_are_too_old_hold_up_no_load_balancer() {
-    let mut shop = Shop::new("", &[]).await;
-    shop.servers.fail(Some(DeliveryError::Unsupported));
-
-    assert_eq!(shop.site.apply().await.diagnostics, []);
-    assert_eq!(shop.health().await, 200);
 }
 
 #[tokio::test(flavor = "multi_thread")]

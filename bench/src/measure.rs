@@ -4,9 +4,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 
-/// How often a figure is measured that has no peer.
-pub const ROUNDS: usize = 5;
-
 /// The ticks a second in `/proc/PID/stat`: on Linux always 100, whatever the kernel's own clock.
 const TICKS_PER_SECOND: f64 = 100.0;
 

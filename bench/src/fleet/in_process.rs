@@ -16,6 +16,9 @@ use crate::{entrants, http, load};
 
 const LARGE: u64 = 10_000;
 
+/// How often a figure is measured that has no peer.
+const ROUNDS: u64 = 5;
+
 const PAIRED: u64 = 1_000;
 const PAIRED_ROUNDS: usize = 40;
 
@@ -128,5 +131,5 @@ fn unheld_writes(servers: &Servers, round: u64, idle: f64) -> Result<Spread> {
         let turn = measure::turn_of(&servers.pids(), load)?;
         Ok(turn.cpu_us() - idle * 1e6 / turn.rate())
     };
-    Ok(Spread::of((0..measure::ROUNDS as u64).map(turn).collect::<Result<Vec<_>>>()?))
+    Ok(Spread::of((0..ROUNDS).map(turn).collect::<Result<Vec<_>>>()?))
 }

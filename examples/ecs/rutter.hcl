@@ -7,6 +7,6 @@ source "ecs" "tutorial" {
   region   = "us-east-1"
   interval = "1s"
 
-  # The tutorial creates its services after rutter has started.
+  # The example creates its services after rutter has started.
   services_interval = "1s"
 }

@@ -9,8 +9,7 @@ use crate::full_tier;
 use crate::shell::{cargo, run, target_directory};
 
 /// The programs that the benchmarks call, each with its Debian package.
-const PEERS: &[&str] =
-    &["knotd=knot", "etcd=etcd-server", "nginx=nginx-light", "haproxy=haproxy", "wrk=wrk"];
+const PEERS: &[&str] = &["knotd=knot", "etcd=etcd-server", "nginx=nginx-light", "haproxy=haproxy"];
 
 /// The arguments of `cargo xtask bench`.
 #[derive(clap::Args)]
@@ -50,7 +49,7 @@ impl Bench {
         generator.args(&self.names).env("RUTTER_BIN", program);
         generator.env("RUTTER_BESIDE", std::env::join_paths(&self.beside)?);
 
-        let beside_consul = ["day", "fleet", "liveness", "quiet-servers"];
+        let beside_consul = ["day", "fleet", "quiet-servers"];
         if beside_consul.into_iter().any(|name| self.includes(name)) {
             let programs = full_tier::programs("stack")?;
             generator.env("CONSUL_BIN", programs.join("consul"));
@@ -59,9 +58,6 @@ impl Bench {
         if self.includes("day") {
             // Debian's Prometheus is built without the discovery for Consul.
             generator.env("PROMETHEUS_BIN", full_tier::programs("prometheus")?.join("prometheus"));
-        }
-        if self.includes("kubernetes") {
-            full_tier::programs("kubernetes")?;
         }
         if self.includes("xds") {
             generator.env("XDS_PEER", build_xds_peer()?);

@@ -62,6 +62,7 @@ impl Components {
             it.source.is_some() && linked.contains(&*format!("{} v{}", it.name, it.version))
         });
         packages.extend(of_the_toolchain()?);
+        packages.push(marathon_lb());
         packages.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(Components(packages))
     }
@@ -100,6 +101,19 @@ impl Component {
     fn fields(&self) -> [&str; 4] {
         let [licence, repository] = [&self.license, &self.repository].map(Option::as_deref);
         [&self.name, &self.version, licence.unwrap_or("see its file"), repository.unwrap_or("")]
+    }
+}
+
+/// The built-in templates for HAProxy have its interface, and about half of its texts.
+fn marathon_lb() -> Component {
+    Component {
+        name: "marathon-lb".to_owned(),
+        version: "1.15".to_owned(),
+        license: Some("Apache-2.0".to_owned()),
+        repository: Some("https://github.com/mesosphere/marathon-lb".to_owned()),
+        source: None,
+        manifest_path: None,
+        licence_file: Some("LICENSE-APACHE".into()),
     }
 }
 

@@ -86,7 +86,7 @@ mod tests {
         }
     }
 
-    /// The examples of the specification: the label and labels of RFC 1123, and the label of RFC 952.
+    /// Each example has the label and labels of RFC 1123, and the label of RFC 952.
     #[test]
     fn a_text_becomes_a_label() {
         let long = |count: usize, rest: &str| format!("{}{rest}", "a".repeat(count));

@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn t7_the_version_orders_events_and_polls() {
+    fn the_version_orders_events_and_polls() {
         for (steps, expected) in [
             ("poll 3 RUNNING, event 2 PENDING", "RUNNING"),
             ("poll 3 RUNNING, event 3 PENDING", "RUNNING"),

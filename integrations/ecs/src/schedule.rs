@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn t12_the_calls_of_ten_minutes_stay_within_their_limits() {
+    fn the_calls_of_ten_minutes_stay_within_their_limits() {
         assert_eq!(calls(5_000, 0), 60 * 100);
         assert_eq!(calls(10_000, 0), calls(5_000, 0));
         assert_eq!(calls(5_000, 600), 60 * 50 + 10 * 50);

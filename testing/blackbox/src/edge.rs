@@ -38,7 +38,7 @@ pub const AS_MARATHON_LB: &str = r#"
 /// The key that lets the labels of every app carry HAProxy's syntax.
 pub const TRUSTS_ALL: &str = r#"trusted_services = ["*"]"#;
 
-/// The node of the agent and HAProxy, as in the tutorials.
+/// The node of the agent and HAProxy, as in the fixtures.
 pub const ROUTER: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 168, 59, 1));
 
 /// The other nodes, which run tasks.
@@ -142,18 +142,18 @@ pub fn refuses(at: SocketAddr) -> Result<()> {
     })
 }
 
-/// The cluster of the tutorials: a router that runs Marathon, and two nodes that run tasks.
+/// A cluster: a router that runs Marathon, and two nodes that run tasks.
 #[derive(Debug)]
-pub struct Tutorial {
+pub struct Site {
     /// The agent and HAProxy.
     pub edge: Edge,
     apps: Apps,
 }
 
-/// The address of the tutorial's app `nginx2`, wherever it runs.
+/// The address of the app `nginx2`, wherever it runs.
 pub const NGINX2: SocketAddr = SocketAddr::new(ROUTER, 10000);
 
-impl Deref for Tutorial {
+impl Deref for Site {
     type Target = Apps;
 
     fn deref(&self) -> &Apps {
@@ -161,13 +161,13 @@ impl Deref for Tutorial {
     }
 }
 
-impl Tutorial {
+impl Site {
     /// Starts it with these keys in the block of the sink. Marathon is not polled, so only its events report changes.
-    pub fn start(keys: &str) -> Result<Tutorial> {
+    pub fn start(keys: &str) -> Result<Site> {
         let apps = Apps::start((ROUTER, 8080).into(), NODES.map(Agent::at).into())?;
         let url = apps.marathon.url();
         let source = format!("source \"marathon\" \"main\" {{ urls = [{url:?}] resync = \"1h\" }}");
-        Ok(Tutorial { edge: Edge::start(keys, &source)?, apps })
+        Ok(Site { edge: Edge::start(keys, &source)?, apps })
     }
 
     /// Posts the app `nginx2`, and waits until its clients reach it.

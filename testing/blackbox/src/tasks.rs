@@ -31,7 +31,7 @@ impl Apps {
         Ok(Apps { marathon: Marathon::live(at, 1, &cluster)?, cluster })
     }
 
-    /// Posts a definition as the tutorials do.
+    /// Posts a definition as a user does.
     pub fn post(&self, definition: &str) -> Result<Value> {
         let args =
             ["-Ss", "-X", "POST", "-H", "Content-Type: application/json", "--data", definition];

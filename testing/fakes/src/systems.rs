@@ -1,4 +1,4 @@
-//! Each system that a source reads, behind one interface: for the contract test of all sources, and for benchmarks.
+//! Each system that a source reads, behind one interface, for the contract test of all sources.
 //!
 //! A system sends only the events that the original sends; `docs/protocols/sources.md` has the references.
 

@@ -14,6 +14,7 @@ mod modules;
 mod portability;
 mod protocols;
 mod purity;
+mod test_names;
 mod tiers;
 mod walk;
 mod workflows;
@@ -77,6 +78,7 @@ fn all_rules(checkout: &Checkout) -> Vec<Diagnostic> {
         links::links_are_valid,
         links::decisions_in_the_index,
         walk::walks_name_definitions,
+        test_names::tests_begin_with_a_word,
         tiers::each_test_has_a_tier,
         workflows::workflows_skip_no_test,
         protocols::rows_have_a_test,

@@ -43,7 +43,7 @@ fn assigned<const N: usize>(view: &crate::View, names: [&str; N]) -> [Option<u8>
 }
 
 #[test]
-fn v4_a_name_keeps_its_address_without_instances_until_the_hold_has_ended() {
+fn a_name_keeps_its_address_without_instances_until_the_hold_has_ended() {
     let mut rig = rig();
     rig.does(put("z", 1, "z:80"));
     rig.does(put("a", 2, "a:80"));

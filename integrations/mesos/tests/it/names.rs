@@ -107,7 +107,7 @@ fn answers(responder: &mut Responder, name: &str, rtype: &str) -> BTreeSet<Line>
     records.map(line).collect()
 }
 
-/// D3, D5; Q7, Q9, Q10 and Q11 as in Mesos-DNS.
+/// Q7, Q9 and Q10 as in Mesos-DNS. These numbers are the values of `compat`; see `docs/protocols/mesos-dns.md`.
 #[test]
 fn with_all_quirks_the_zone_is_that_of_mesos_dns() {
     let settings = &cluster::read("expected-records.json")["settings"];
@@ -117,7 +117,7 @@ fn with_all_quirks_the_zone_is_that_of_mesos_dns() {
     }
 }
 
-/// D3, D5; Q7, Q9, Q10 and Q11 by default.
+/// Q7, Q9 and Q10 by default.
 #[test]
 fn by_default_the_zone_has_only_names_and_addresses_that_work() {
     let settings = &cluster::read("expected-records-ours.json")["settings"];
@@ -134,7 +134,7 @@ fn response(world: &World, packet: &[u8]) -> Vec<u8> {
     }
 }
 
-/// D1, D2. The flags are QR, AA, RD and RA.
+/// The examples are those of DC/OS's documentation. The flags are QR, AA, RD and RA.
 #[test]
 fn the_first_examples_have_the_size_that_mesos_dns_returns() {
     let world = world(MesosDns::default());

@@ -30,7 +30,7 @@ fn rutter(server: &Server, command: &str, words: &[&str]) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn c1_c2_dns_and_the_api_return_the_same_instances() -> Result<()> {
+fn dns_and_the_api_return_the_same_instances() -> Result<()> {
     let server = with_cloud_map(Launch::dev(), "").start()?;
     let clients = Clients::of(endpoint(&server)?);
     require(&["dig"]);
@@ -59,7 +59,7 @@ fn c1_c2_dns_and_the_api_return_the_same_instances() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn c3_c4_services_have_addresses_or_ports_or_both() -> Result<()> {
+fn services_have_addresses_or_ports_or_both() -> Result<()> {
     require(&["dig"]);
     // A development agent needs no block.
     let server = Launch::dev().start()?;
@@ -100,7 +100,7 @@ fn c3_c4_services_have_addresses_or_ports_or_both() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn c13_c14_a_private_zone_exists_only_in_its_vpc_and_a_public_one_everywhere() -> Result<()> {
+fn a_private_zone_exists_only_in_its_vpc_and_a_public_one_everywhere() -> Result<()> {
     require(&["dig"]);
     let server = with_cloud_map(Launch::dev(), r#"vpcs { "vpc-1" = ["127.0.1.0/24"] }"#).start()?;
     let mut map = CloudMap::of(&server)?;
@@ -126,7 +126,7 @@ fn c13_c14_a_private_zone_exists_only_in_its_vpc_and_a_public_one_everywhere() -
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn c20_an_alias_has_the_addresses_of_its_load_balancer() -> Result<()> {
+fn an_alias_has_the_addresses_of_its_load_balancer() -> Result<()> {
     require(&["dig"]);
     // Another server stands for AWS's name servers, which have the load balancer.
     let outside = Launch::dev().start()?;

@@ -46,7 +46,7 @@ fn client(host: &Host, words: &[&str]) -> Result<String> {
     printed(command)
 }
 
-/// The line that the tutorial's client prints, and the element's response.
+/// The line that the example's client prints, and the element's response.
 fn lines(element: &str, port: u16, address: &str, resolved: &str, output: &str) -> String {
     format!(
         "Application distributed_app with element {element} on port {port} found on node host1 ({address}). \

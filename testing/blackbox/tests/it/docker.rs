@@ -1,7 +1,7 @@
-//! Containers on Debian's Docker daemon: the image, Docker checks, the source, `-docker`, and the tutorial.
+//! Containers on Debian's Docker daemon: the image, Docker checks, the source, `-docker`, and `examples/cluster`.
 
 mod checks;
 mod image;
 mod secured;
 mod source;
-mod tutorial;
+mod three_hosts;

@@ -64,7 +64,7 @@ impl Site {
         self.write("etc/init.d/haproxy", &script)
     }
 
-    /// Makes the init script start HAProxy, or replace it by the tutorial's command.
+    /// Makes the init script start HAProxy, or replace it with `-sf`.
     fn with_haproxy(&self) -> Result<()> {
         let haproxy = find("haproxy").context("HAProxy")?;
         let haproxy = haproxy.display();

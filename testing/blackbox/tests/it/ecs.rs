@@ -119,7 +119,7 @@ fn more_calls(ecs: &Ecs, operation: &str, count: usize) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t2_c21_each_network_mode_has_its_address_and_its_port() -> Result<()> {
+fn each_network_mode_has_its_address_and_its_port() -> Result<()> {
     let ecs = web(1)?;
     {
         let mut account = ecs.account();
@@ -192,7 +192,7 @@ fn t2_c21_each_network_mode_has_its_address_and_its_port() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t3_a_task_is_served_from_when_it_runs_until_ecs_decides_to_stop_it() -> Result<()> {
+fn a_task_is_served_from_when_it_runs_until_ecs_decides_to_stop_it() -> Result<()> {
     let ecs = web(3)?;
     ecs.account().change("t3", "lastStatus", "PENDING");
     let server = start(&ecs, "")?;
@@ -206,7 +206,7 @@ fn t3_a_task_is_served_from_when_it_runs_until_ecs_decides_to_stop_it() -> Resul
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t4_c18_unhealthy_tasks_are_served_only_if_all_are_unhealthy() -> Result<()> {
+fn unhealthy_tasks_are_served_only_if_all_are_unhealthy() -> Result<()> {
     let ecs = web(3)?;
     let server = start(&ecs, "")?;
     web_has(&server, &[1, 2, 3])?;

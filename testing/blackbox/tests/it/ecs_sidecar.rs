@@ -106,7 +106,7 @@ fn has(api: &mut CloudMap, expected: &[&str]) -> Result<()> {
 }
 
 #[test]
-fn t9_a_task_in_a_vpc_is_registered_with_its_health_until_sigterm() -> Result<()> {
+fn a_task_in_a_vpc_is_registered_with_its_health_until_sigterm() -> Result<()> {
     let (server, mut api, id) = with_service(&with_cloud_map(Launch::dev(), ""))?;
     let metadata = Metadata::start("awsvpc", json!([{ "ContainerPort": 80 }]))?;
     let mut sidecar =
@@ -148,7 +148,7 @@ fn a_task_registers_over_https_with_only_the_variables_of_an_access_key() -> Res
 }
 
 #[test]
-fn t9_a_task_on_a_bridge_has_the_address_and_port_of_its_host() -> Result<()> {
+fn a_task_on_a_bridge_has_the_address_and_port_of_its_host() -> Result<()> {
     let (server, mut api, id) = with_service(&with_cloud_map(Launch::dev(), ""))?;
     let metadata = Metadata::start("bridge", json!([{ "ContainerPort": 80 }]))?;
     let launch = metadata.sidecar(&server, &id)?;
@@ -175,7 +175,7 @@ fn t9_a_task_on_a_bridge_has_the_address_and_port_of_its_host() -> Result<()> {
 }
 
 #[test]
-fn t9_a_wrong_service_or_key_ends_the_command_and_the_right_key_is_accepted() -> Result<()> {
+fn a_wrong_service_or_key_ends_the_command_and_the_right_key_is_accepted() -> Result<()> {
     let durable = Launch::durable();
     let (open, _, _) = with_service(&with_cloud_map(durable.clone(), ""))?;
     let metadata = Metadata::start("awsvpc", json!([{ "ContainerPort": 80 }]))?;

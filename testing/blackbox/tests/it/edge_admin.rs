@@ -1,7 +1,7 @@
 //! Port 9090, which operators and tools know from Marathon-LB.
 
 use anyhow::{Result, ensure};
-use blackbox::edge::{CONFIG, Edge, NODES, ROUTER, TOOLS, Tutorial, end};
+use blackbox::edge::{CONFIG, Edge, NODES, ROUTER, Site, TOOLS, end};
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::printed;
 use blackbox::traffic::FOLLOWED;
@@ -51,11 +51,11 @@ const AGENTS: &[(&str, &str)] = &[
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e9_port_9090_serves_the_paths_of_marathon_lb() -> Result<()> {
+fn port_9090_serves_the_paths_of_marathon_lb() -> Result<()> {
     on_own_machine(&[TOOLS, &["curl"]].concat(), || {
-        let tutorial = Tutorial::start(r#"admin_bind = "*:9090""#)?;
-        tutorial.nginx2()?;
-        tutorial.edge.is_current()?;
+        let site = Site::start(r#"admin_bind = "*:9090""#)?;
+        site.nginx2()?;
+        site.edge.is_current()?;
         let far = NODES[0].to_string();
         let check = |from: &str, path: &str, status: u16, part: &str| {
             let got = get(from, path)?;
@@ -66,7 +66,7 @@ fn e9_port_9090_serves_the_paths_of_marathon_lb() -> Result<()> {
             check("127.0.0.1", path, 200, part)?;
             check(&far, path, 200, part)?;
         }
-        let reloads = tutorial.edge.haproxy.reloads()?;
+        let reloads = site.edge.haproxy.reloads()?;
         for (path, part) in AGENTS {
             check("127.0.0.1", path, 200, part)?;
             check(&far, path, 403, "")?;
@@ -79,15 +79,15 @@ fn e9_port_9090_serves_the_paths_of_marathon_lb() -> Result<()> {
             Ok(())
         })?;
         let pids = get("127.0.0.1", "/_haproxy_getpids")?.0;
-        let master = tutorial.edge.haproxy.pid()?.to_string();
+        let master = site.edge.haproxy.pid()?.to_string();
         ensure!(pids.split_whitespace().any(|pid| pid == master), "{pids:?} without {master}");
         until("a reload after the signal", FOLLOWED, || {
-            let now = tutorial.edge.haproxy.reloads()?;
+            let now = site.edge.haproxy.reloads()?;
             ensure!(now > reloads, "{now}");
             Ok(())
         })?;
 
-        let Edge { agent, haproxy, .. } = tutorial.edge;
+        let Edge { agent, haproxy, .. } = site.edge;
         agent.kill()?;
         for (path, part) in OWN {
             check(&far, path, 200, part)?;

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::edge::{
-    CONFIG, Edge, NGINX2, NODES, ROUTER, TOOLS, TRUSTS_ALL, Tutorial, refuses, serves,
+    CONFIG, Edge, NGINX2, NODES, ROUTER, Site, TOOLS, TRUSTS_ALL, refuses, serves,
 };
 use blackbox::nginx::nginx;
 use blackbox::own_machine::on_own_machine;
@@ -15,12 +15,12 @@ use blackbox::wrk::Wrk;
 use serde_json::json;
 
 /// Waits until the running tasks of an app are HAProxy's servers of this backend.
-fn has_all(tutorial: &Tutorial, app: &str, backend: &str) -> Result<()> {
+fn has_all(site: &Site, app: &str, backend: &str) -> Result<()> {
     until(&format!("the servers of {backend}"), FOLLOWED, || {
-        let tasks = endpoints(&tutorial.cluster.running(app));
+        let tasks = endpoints(&site.cluster.running(app));
         let expected: Vec<String> = tasks.iter().map(ToString::to_string).collect();
         ensure!(!tasks.is_empty(), "no task runs");
-        let servers = tutorial.edge.haproxy.servers(backend)?;
+        let servers = site.edge.haproxy.servers(backend)?;
         ensure!(servers == expected, "{servers:?} instead of {expected:?}");
         Ok(())
     })
@@ -43,45 +43,45 @@ fn sections(backend: &str) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e3_only_structure_needs_a_reload_and_each_reload_has_a_reason() -> Result<()> {
+fn only_structure_needs_a_reload_and_each_reload_has_a_reason() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let tutorial = Tutorial::start("")?;
-        let haproxy = &tutorial.edge.haproxy;
-        tutorial.nginx2()?;
-        tutorial.nginx("sticky", 10001, &json!({ "HAPROXY_0_STICKY": "true" }))?;
-        has_all(&tutorial, "/sticky", "sticky_10001")?;
+        let site = Site::start("")?;
+        let haproxy = &site.edge.haproxy;
+        site.nginx2()?;
+        site.nginx("sticky", 10001, &json!({ "HAPROXY_0_STICKY": "true" }))?;
+        has_all(&site, "/sticky", "sticky_10001")?;
         let mut reloads = haproxy.reloads()?;
 
         // Members come, go and move.
         for instances in [3, 1, 2] {
-            tutorial.put("nginx2", &json!({ "instances": instances }))?;
-            tutorial.new_tasks("/nginx2", instances, &[])?;
-            has_all(&tutorial, "/nginx2", "nginx2_10000")?;
+            site.put("nginx2", &json!({ "instances": instances }))?;
+            site.new_tasks("/nginx2", instances, &[])?;
+            has_all(&site, "/nginx2", "nginx2_10000")?;
         }
-        tutorial.moves("/nginx2")?;
-        has_all(&tutorial, "/nginx2", "nginx2_10000")?;
-        tutorial.edge.is_current()?;
-        ensure!(haproxy.reloads()? == reloads, "{:#}", tutorial.edge.status()?);
+        site.moves("/nginx2")?;
+        has_all(&site, "/nginx2", "nginx2_10000")?;
+        site.edge.is_current()?;
+        ensure!(haproxy.reloads()? == reloads, "{:#}", site.edge.status()?);
 
         // HAProxy cannot add a server with a cookie, but it can remove one.
         let reason = |expected: &str| {
-            let status = tutorial.edge.status()?;
+            let status = site.edge.status()?;
             let reason = status["last_reload"].as_str().context("no reason")?;
             ensure!(reason.contains(expected), "{status:#}");
             Ok(())
         };
-        tutorial.put("sticky", &json!({ "instances": 2 }))?;
-        tutorial.new_tasks("/sticky", 2, &[])?;
-        has_all(&tutorial, "/sticky", "sticky_10001")?;
+        site.put("sticky", &json!({ "instances": 2 }))?;
+        site.new_tasks("/sticky", 2, &[])?;
+        has_all(&site, "/sticky", "sticky_10001")?;
         reloads += 1;
         // The agent records the reload after HAProxy has its servers.
-        tutorial.edge.is_current()?;
-        ensure!(haproxy.reloads()? == reloads, "{:#}", tutorial.edge.status()?);
+        site.edge.is_current()?;
+        ensure!(haproxy.reloads()? == reloads, "{:#}", site.edge.status()?);
         reason("sticky_10001")?;
-        tutorial.put("sticky", &json!({ "instances": 1 }))?;
-        tutorial.new_tasks("/sticky", 1, &[])?;
-        has_all(&tutorial, "/sticky", "sticky_10001")?;
-        ensure!(haproxy.reloads()? == reloads, "{:#}", tutorial.edge.status()?);
+        site.put("sticky", &json!({ "instances": 1 }))?;
+        site.new_tasks("/sticky", 1, &[])?;
+        has_all(&site, "/sticky", "sticky_10001")?;
+        ensure!(haproxy.reloads()? == reloads, "{:#}", site.edge.status()?);
 
         // A label changes the text of its own app only.
         let other = until("one server with a cookie in the file", FOLLOWED, || {
@@ -91,25 +91,25 @@ fn e3_only_structure_needs_a_reload_and_each_reload_has_a_reason() -> Result<()>
             Ok(own)
         })?;
         let labels = json!({ "HAPROXY_GROUP": "external", "HAPROXY_0_BALANCE": "leastconn" });
-        tutorial.put("nginx2", &json!({ "labels": labels }))?;
+        site.put("nginx2", &json!({ "labels": labels }))?;
         until("the label's effect", FOLLOWED, || {
             let own = sections("nginx2_10000")?;
             ensure!(own.contains("balance leastconn"), "{own}");
             reason("nginx2_10000")
         })?;
-        has_all(&tutorial, "/nginx2", "nginx2_10000")?;
+        has_all(&site, "/nginx2", "nginx2_10000")?;
         ensure!(sections("sticky_10001")? == other);
 
         // The port of an app without tasks is closed, and opened again without a reload.
-        tutorial.edge.is_current()?;
+        site.edge.is_current()?;
         let reloads = haproxy.reloads()?;
-        tutorial.put("nginx2", &json!({ "instances": 0 }))?;
+        site.put("nginx2", &json!({ "instances": 0 }))?;
         refuses(NGINX2)?;
 
-        tutorial.put("nginx2", &json!({ "instances": 1 }))?;
-        let tasks = tutorial.new_tasks("/nginx2", 1, &[])?;
+        site.put("nginx2", &json!({ "instances": 1 }))?;
+        let tasks = site.new_tasks("/nginx2", 1, &[])?;
         serves(NGINX2, &tasks[0].id)?;
-        ensure!(haproxy.reloads()? == reloads, "{:#}", tutorial.edge.status()?);
+        ensure!(haproxy.reloads()? == reloads, "{:#}", site.edge.status()?);
         Ok(())
     })
 }
@@ -126,7 +126,7 @@ fn publish_at_port(edge: &Edge, id: &str, at: SocketAddr, port: u16) -> Result<(
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e4_no_request_fails_while_endpoints_change_and_haproxy_reloads() -> Result<()> {
+fn no_request_fails_while_endpoints_change_and_haproxy_reloads() -> Result<()> {
     on_own_machine(TOOLS, || {
         let endpoints: Vec<SocketAddr> = (1..=6).map(|n| (NODES[0], 31000 + n).into()).collect();
         let _nginx = nginx(&endpoints)?;
@@ -159,12 +159,12 @@ fn e4_no_request_fails_while_endpoints_change_and_haproxy_reloads() -> Result<()
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e5_an_app_with_a_bad_label_is_reported_and_harms_no_other() -> Result<()> {
+fn an_app_with_a_bad_label_is_reported_and_harms_no_other() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let tutorial = Tutorial::start(TRUSTS_ALL)?;
-        tutorial.nginx2()?;
+        let site = Site::start(TRUSTS_ALL)?;
+        site.nginx2()?;
         let host = json!({ "HAPROXY_0_VHOST": "shop.example.test" });
-        tutorial.nginx("shop", 10001, &host)?;
+        site.nginx("shop", 10001, &host)?;
         serves((ROUTER, 10001).into(), "shop.")?;
         // A port of another process, which does not belong to HAProxy.
         let _other = std::net::TcpListener::bind("0.0.0.0:10009")?;
@@ -190,22 +190,22 @@ fn e5_an_app_with_a_bad_label_is_reported_and_harms_no_other() -> Result<()> {
             ),
         ];
         for (number, (id, labels, _)) in (11..).zip(&bad) {
-            tutorial.nginx(id, 10000 + number, labels)?;
-            tutorial.new_tasks(&format!("/{id}"), 1, &[])?;
+            site.nginx(id, 10000 + number, labels)?;
+            site.new_tasks(&format!("/{id}"), 1, &[])?;
         }
         for (id, _, reason) in &bad {
-            tutorial.edge.wait_for_diagnostic(&[id, reason])?;
+            site.edge.wait_for_diagnostic(&[id, reason])?;
         }
         // The others are updated as before: by moves, and by a reload.
-        let moved = tutorial.moves("/nginx2")?;
+        let moved = site.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
-        tutorial.nginx("good", 10002, &json!({}))?;
+        site.nginx("good", 10002, &json!({}))?;
         serves((ROUTER, 10002).into(), "good.")?;
         let text = std::fs::read_to_string(CONFIG)?;
         ensure!(!text.contains("server evil"), "{text}");
         // A repaired label is used at once.
         let repaired = json!({ "HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "10003" });
-        tutorial.put("port", &json!({ "labels": repaired }))?;
+        site.put("port", &json!({ "labels": repaired }))?;
         serves((ROUTER, 10003).into(), "port.")
     })
 }

@@ -12,7 +12,7 @@ const TOOLS: &[&str] = &[
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h4_two_nginx_move_between_ports_and_no_request_fails() -> Result<()> {
+fn two_nginx_move_between_ports_and_no_request_fails() -> Result<()> {
     let play = Play::start("examples/edge/play", TOOLS, |launch| launch)?;
     let output = play.finish(PLAY)?;
     let moves = output.lines().filter(|line| line.starts_with("the ports were "));

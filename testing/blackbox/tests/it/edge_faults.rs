@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use blackbox::edge::{CONFIG, NGINX2, ROUTER, TOOLS, TRUSTS_ALL, Tutorial, end, serves};
+use blackbox::edge::{CONFIG, NGINX2, ROUTER, Site, TOOLS, TRUSTS_ALL, end, serves};
 use blackbox::own_machine::on_own_machine;
 use blackbox::rng::Rng;
 use blackbox::tasks::endpoints;
@@ -35,41 +35,41 @@ fn file_with(tasks: &[Running]) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e7_without_marathon_the_last_configuration_stays() -> Result<()> {
+fn without_marathon_the_last_configuration_stays() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let mut tutorial = Tutorial::start("")?;
-        let tasks = tutorial.nginx2()?;
-        tutorial.edge.is_current()?;
+        let mut site = Site::start("")?;
+        let tasks = site.nginx2()?;
+        site.edge.is_current()?;
         let before = file_with(&tasks)?;
         let clients = Wrk::start(NGINX2, 4, &[])?;
         for fault in [Fault::Status(503), Fault::Cut { after: 100 }, Fault::Status(404)] {
-            tutorial.marathon.http.fault("/v2", fault.clone());
-            tutorial.marathon.events().cut_inside(b"event: none\r\n\r\n");
-            let reads = tutorial.marathon.http.requests("/v2/info");
-            tutorial.edge = tutorial.edge.restart()?;
+            site.marathon.http.fault("/v2", fault.clone());
+            site.marathon.events().cut_inside(b"event: none\r\n\r\n");
+            let reads = site.marathon.http.requests("/v2/info");
+            site.edge = site.edge.restart()?;
             until("a read that fails", FOLLOWED, || {
-                ensure!(tutorial.marathon.http.requests("/v2/info") > reads);
+                ensure!(site.marathon.http.requests("/v2/info") > reads);
                 Ok(())
             })?;
             serves(NGINX2, &tasks[0].id)?;
             ensure!(std::fs::read_to_string(CONFIG)? == before, "after {fault:?}");
         }
         clients.lost_nothing()?;
-        tutorial.marathon.http.heal();
-        let moved = tutorial.moves("/nginx2")?;
+        site.marathon.http.heal();
+        let moved = site.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)
     })
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e8_after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()> {
+fn after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let mut tutorial = Tutorial::start("")?;
-        tutorial.nginx2()?;
-        tutorial.nginx("moving", 10001, &json!({}))?;
+        let mut site = Site::start("")?;
+        site.nginx2()?;
+        site.nginx("moving", 10001, &json!({}))?;
         serves((ROUTER, 10001).into(), "moving.")?;
-        let pid = tutorial.edge.haproxy.pid()?;
+        let pid = site.edge.haproxy.pid()?;
         let clients = Wrk::start(NGINX2, 4, &["Connection: close"])?;
         let mut random = Rng::new(8);
         for round in 0..8_u16 {
@@ -77,21 +77,21 @@ fn e8_after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()
             let id = format!("other-{round}");
             let port = 10100 + round;
             match round % 2 {
-                0 => tutorial.nginx(&id, port, &json!({}))?,
-                _ => drop(tutorial.moves("/moving")?),
+                0 => site.nginx(&id, port, &json!({}))?,
+                _ => drop(site.moves("/moving")?),
             }
             let_pass(Duration::from_millis(random.below(500)));
             // A running agent may replace a map between HAProxy's reads of the file and of the map.
-            tutorial.edge.agent.kill()?;
+            site.edge.agent.kill()?;
             is_valid()?;
-            tutorial.edge.agent = tutorial.edge.launch.start()?;
-            ensure!(tutorial.edge.haproxy.pid()? == pid, "the same HAProxy runs");
+            site.edge.agent = site.edge.launch.start()?;
+            ensure!(site.edge.haproxy.pid()? == pid, "the same HAProxy runs");
         }
         for round in [0, 2, 4, 6] {
             serves((ROUTER, 10100 + round).into(), &format!("other-{round}."))?;
         }
-        tutorial.edge.is_current()?;
-        let moved = tutorial.moves("/nginx2")?;
+        site.edge.is_current()?;
+        let moved = site.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
         clients.lost_nothing()?;
         // The file follows the servers a moment later.
@@ -107,55 +107,55 @@ fn e8_after_a_kill_at_any_time_the_file_is_valid_and_haproxy_runs() -> Result<()
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e10_a_haproxy_that_was_killed_is_started_again() -> Result<()> {
+fn a_haproxy_that_was_killed_is_started_again() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let tutorial = Tutorial::start("")?;
-        tutorial.nginx2()?;
-        tutorial.edge.is_current()?;
-        let killed = tutorial.edge.haproxy.pid()?;
-        tutorial.edge.haproxy.end()?;
-        let moved = tutorial.moves("/nginx2")?;
+        let site = Site::start("")?;
+        site.nginx2()?;
+        site.edge.is_current()?;
+        let killed = site.edge.haproxy.pid()?;
+        site.edge.haproxy.end()?;
+        let moved = site.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
-        ensure!(tutorial.edge.haproxy.pid()? != killed);
-        tutorial.edge.is_current()
+        ensure!(site.edge.haproxy.pid()? != killed);
+        site.edge.is_current()
     })
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e10_a_haproxy_that_hangs_is_reported_and_updated_afterwards() -> Result<()> {
+fn a_haproxy_that_hangs_is_reported_and_updated_afterwards() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let tutorial = Tutorial::start("")?;
-        tutorial.nginx2()?;
-        tutorial.edge.is_current()?;
-        let master = tutorial.edge.haproxy.pid()?;
-        let worker = tutorial.edge.haproxy.worker()?;
+        let site = Site::start("")?;
+        site.nginx2()?;
+        site.edge.is_current()?;
+        let master = site.edge.haproxy.pid()?;
+        let worker = site.edge.haproxy.worker()?;
         [master, worker].into_iter().try_for_each(|pid| kill(pid, Signal::SIGSTOP))?;
-        let moved = tutorial.moves("/nginx2")?;
-        tutorial.edge.wait_for_diagnostic(&["HAProxy"])?;
+        let moved = site.moves("/nginx2")?;
+        site.edge.wait_for_diagnostic(&["HAProxy"])?;
         [worker, master].into_iter().try_for_each(|pid| kill(pid, Signal::SIGCONT))?;
         serves(NGINX2, &moved[0].id)?;
-        tutorial.edge.is_current()
+        site.edge.is_current()
     })
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e10_a_new_program_is_used_from_the_next_reload_on() -> Result<()> {
+fn a_new_program_is_used_from_the_next_reload_on() -> Result<()> {
     on_own_machine(TOOLS, || {
         let program = "/run/haproxy-program";
         let installed = blackbox::tools::find("haproxy").unwrap_or_default();
         std::fs::copy(&installed, program)?;
-        let tutorial = Tutorial::start(&format!("program = {program:?}"))?;
-        tutorial.nginx2()?;
+        let site = Site::start(&format!("program = {program:?}"))?;
+        site.nginx2()?;
         // As a package manager replaces it.
         std::fs::copy(&installed, "/run/haproxy-new")?;
         std::fs::rename("/run/haproxy-new", program)?;
         let clients = Wrk::start(NGINX2, 4, &["Connection: close"])?;
-        tutorial.nginx("other", 10001, &json!({}))?;
+        site.nginx("other", 10001, &json!({}))?;
         serves((ROUTER, 10001).into(), "other.")?;
         clients.lost_nothing()?;
-        let used = std::fs::read_link(format!("/proc/{}/exe", tutorial.edge.haproxy.worker()?))?;
+        let used = std::fs::read_link(format!("/proc/{}/exe", site.edge.haproxy.worker()?))?;
         ensure!(used == std::path::Path::new(program), "{used:?} without `(deleted)`");
         Ok(())
     })
@@ -163,28 +163,28 @@ fn e10_a_new_program_is_used_from_the_next_reload_on() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e10_without_its_runtime_socket_haproxy_is_reloaded() -> Result<()> {
+fn without_its_runtime_socket_haproxy_is_reloaded() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let tutorial = Tutorial::start("")?;
-        tutorial.nginx2()?;
-        tutorial.edge.is_current()?;
-        std::fs::remove_file(tutorial.edge.haproxy.directory.join("haproxy.sock"))?;
-        let moved = tutorial.moves("/nginx2")?;
+        let site = Site::start("")?;
+        site.nginx2()?;
+        site.edge.is_current()?;
+        std::fs::remove_file(site.edge.haproxy.directory.join("haproxy.sock"))?;
+        let moved = site.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
-        tutorial.edge.is_current()
+        site.edge.is_current()
     })
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e10_a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<()> {
+fn a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<()> {
     on_own_machine(&[TOOLS, &["curl"]].concat(), || {
-        let tutorial = Tutorial::start(TRUSTS_ALL)?;
-        tutorial.nginx2()?;
+        let site = Site::start(TRUSTS_ALL)?;
+        site.nginx2()?;
         let missing = json!({ "HAPROXY_0_SSL_CERT": "/etc/ssl/missing.pem" });
-        tutorial.nginx("secure", 10001, &missing)?;
-        tutorial.edge.wait_for_diagnostic(&["/etc/ssl/missing.pem"])?;
-        let moved = tutorial.moves("/nginx2")?;
+        site.nginx("secure", 10001, &missing)?;
+        site.edge.wait_for_diagnostic(&["/etc/ssl/missing.pem"])?;
+        let moved = site.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
         std::fs::copy("/etc/ssl/cert.pem", "/etc/ssl/missing.pem")?;
         let url = format!("https://{ROUTER}:10001/");
@@ -195,7 +195,7 @@ fn e10_a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<(
         })?;
         // An expired or deleted file does not matter to a certificate that is in use.
         std::fs::remove_file("/etc/ssl/missing.pem")?;
-        tutorial.nginx("other", 10002, &json!({}))?;
+        site.nginx("other", 10002, &json!({}))?;
         serves((ROUTER, 10002).into(), "other.")?;
         run(&["curl", "--silent", "--fail", "--insecure", "--max-time", "5", &url]).map(drop)
     })
@@ -203,19 +203,19 @@ fn e10_a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<(
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e10_in_a_read_only_directory_only_reloads_have_to_wait() -> Result<()> {
+fn in_a_read_only_directory_only_reloads_have_to_wait() -> Result<()> {
     on_own_machine(TOOLS, || {
-        let tutorial = Tutorial::start("")?;
-        tutorial.nginx2()?;
-        tutorial.edge.is_current()?;
+        let site = Site::start("")?;
+        site.nginx2()?;
+        site.edge.is_current()?;
         run(&["mount", "-o", "remount,ro", "/etc/haproxy"])?;
-        let moved = tutorial.moves("/nginx2")?;
+        let moved = site.moves("/nginx2")?;
         serves(NGINX2, &moved[0].id)?;
-        tutorial.nginx("other", 10001, &json!({}))?;
-        tutorial.edge.wait_for_diagnostic(&["/etc/haproxy", "ead-only"])?;
+        site.nginx("other", 10001, &json!({}))?;
+        site.edge.wait_for_diagnostic(&["/etc/haproxy", "ead-only"])?;
         serves(NGINX2, &moved[0].id)?;
         run(&["mount", "-o", "remount,rw", "/etc/haproxy"])?;
         serves((ROUTER, 10001).into(), "other.")?;
-        tutorial.edge.is_current()
+        site.edge.is_current()
     })
 }

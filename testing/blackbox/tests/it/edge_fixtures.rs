@@ -37,7 +37,7 @@ fn differences(case: &str) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn e1_the_fixtures_have_the_expected_meaning_for_haproxy() -> Result<()> {
+fn the_fixtures_have_the_expected_meaning_for_haproxy() -> Result<()> {
     on_own_machine(&[TOOLS, &["python3"]].concat(), || {
         let folder = std::fs::read_dir(fixtures::path("haproxy"))?;
         let cases = folder.map(|entry| Ok(entry?.path())).collect::<Result<Vec<PathBuf>>>()?;

@@ -61,7 +61,7 @@ fn bodies_arrive_whole_in_chunks_or_go_wrong_on_command() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn m7_tasks_and_their_ports_are_read_as_json_and_as_text() -> Result<()> {
+fn tasks_and_their_ports_are_read_as_json_and_as_text() -> Result<()> {
     require(&["curl"]);
     let marathon = Marathon::recorded(7)?;
     let (json, _) = curl(marathon.http.addr, "/v2/tasks", &["-H", "Accept: application/json"])?;
@@ -76,7 +76,7 @@ fn m7_tasks_and_their_ports_are_read_as_json_and_as_text() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn m6_each_task_has_its_own_port_in_its_environment() -> Result<()> {
+fn each_task_has_its_own_port_in_its_environment() -> Result<()> {
     let tools = ["curl", "python3", "setpriv"];
     require(&tools);
     let (cluster, marathon) = live(1)?;

@@ -186,7 +186,6 @@ fn a_log_file_that_cannot_be_written_prevents_the_start() -> Result<()> {
     Ok(())
 }
 
-/// Row K3 of the tutorial's claims.
 #[test]
 fn named_consul_it_logs_the_messages_that_scripts_wait_for() -> Result<()> {
     let launch = Launch::bare(&[]);

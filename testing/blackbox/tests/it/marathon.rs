@@ -1,6 +1,6 @@
 //! A live Marathon and Mesos whose tasks are real processes: Consul's API and all DNS names return their addresses.
 //!
-//! The definitions are those of `examples/mesos`, posted with `curl` as in the tutorials.
+//! The definitions are those of `examples/mesos`, posted with `curl`.
 
 use std::net::SocketAddr;
 use std::ops::Deref;
@@ -81,7 +81,7 @@ fn page(at: SocketAddr) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn m1_the_tutorials_definitions_run_and_move() -> Result<()> {
+fn the_definitions_of_the_example_run_and_move() -> Result<()> {
     require(TOOLS);
     let live = Live::start(3, From::Both)?;
     let nginx1 = live.example("nginx1.json")?;
@@ -105,7 +105,7 @@ fn m1_the_tutorials_definitions_run_and_move() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn m2_each_of_three_instances_is_found_at_its_own_address() -> Result<()> {
+fn each_of_three_instances_is_found_at_its_own_address() -> Result<()> {
     require(TOOLS);
     let live = Live::start(2, From::Both)?;
     live.example("nginx1.json")?;
@@ -123,7 +123,7 @@ fn m2_each_of_three_instances_is_found_at_its_own_address() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn m3_a_new_deployment_has_new_addresses_everywhere() -> Result<()> {
+fn a_new_deployment_has_new_addresses_everywhere() -> Result<()> {
     require(TOOLS);
     let live = Live::start(2, From::Both)?;
     live.example("nginx1.json")?;
@@ -158,13 +158,13 @@ fn moves_with_events(from: From) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn m4_marathons_events_bring_the_address_and_a_cut_stream_misses_nothing() -> Result<()> {
+fn marathons_events_bring_the_address_and_a_cut_stream_misses_nothing() -> Result<()> {
     moves_with_events(From::Marathon)
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn m4_the_masters_events_bring_the_address_and_a_cut_stream_misses_nothing() -> Result<()> {
+fn the_masters_events_bring_the_address_and_a_cut_stream_misses_nothing() -> Result<()> {
     moves_with_events(From::Mesos)
 }
 
@@ -192,7 +192,7 @@ fn a_silent_stream_is_opened_again_and_misses_nothing() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn m9_when_an_agent_is_lost_its_tasks_appear_elsewhere() -> Result<()> {
+fn when_an_agent_is_lost_its_tasks_appear_elsewhere() -> Result<()> {
     require(TOOLS);
     let live = Live::start(3, From::Both)?;
     live.example("redis.json")?;
@@ -215,7 +215,7 @@ fn m9_when_an_agent_is_lost_its_tasks_appear_elsewhere() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn d6_a_task_that_fails_is_found_on_the_agent_where_it_restarts() -> Result<()> {
+fn a_task_that_fails_is_found_on_the_agent_where_it_restarts() -> Result<()> {
     require(TOOLS);
     let live = Live::start(2, From::Both)?;
     live.example("redis-tutorial.json")?;

@@ -108,9 +108,9 @@ fn dig(server: &Server, words: &str) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn d1_d2_the_tutorials_answers_match_in_flags_counts_ttl_and_size() -> Result<()> {
+fn answers_match_those_of_dcos_in_flags_counts_ttl_and_size() -> Result<()> {
     require(&["dig"]);
-    // The tutorial's resolver offers recursion, and so does an agent that has a recursor.
+    // The resolver of DC/OS offers recursion, and so does an agent that has a recursor.
     let foreign = Launch::dev().args(&["-domain", "example"]).start()?;
     let marathon = Marathon::recorded(1)?;
     let mesos = Mesos::recorded(2)?;
@@ -174,7 +174,7 @@ fn recorded_names() -> Vec<(String, String, Vec<String>)> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn d3_every_task_has_the_names_that_its_framework_and_agent_give() -> Result<()> {
+fn every_task_has_the_names_that_its_framework_and_agent_give() -> Result<()> {
     require(&["dig"]);
     let recorded = Recorded::start(3)?;
     for (name, kind, expected) in recorded_names() {
@@ -237,7 +237,7 @@ fn recorded_events_lead_to_the_recorded_names_wherever_they_are_cut() -> Result<
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn d4_foreign_names_go_to_the_resolver_of_their_zone_or_else_to_the_recursors() -> Result<()> {
+fn foreign_names_go_to_the_resolver_of_their_zone_or_else_to_the_recursors() -> Result<()> {
     require(&["dig"]);
     let [one, other] =
         ["one.example", "example"].map(|domain| Launch::dev().args(&["-domain", domain]).start());
@@ -261,7 +261,7 @@ fn d4_foreign_names_go_to_the_resolver_of_their_zone_or_else_to_the_recursors() 
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn d5_tasks_of_each_framework_have_an_address_and_a_port() -> Result<()> {
+fn tasks_of_each_framework_have_an_address_and_a_port() -> Result<()> {
     require(&["dig"]);
     let recorded = Recorded::start(5)?;
     let server = &recorded.server;
@@ -280,7 +280,7 @@ fn d5_tasks_of_each_framework_have_an_address_and_a_port() -> Result<()> {
 }
 
 #[test]
-fn m8_a_task_that_both_list_is_one_instance_and_others_come_from_mesos_alone() -> Result<()> {
+fn a_task_that_both_list_is_one_instance_and_others_come_from_mesos_alone() -> Result<()> {
     let recorded = Recorded::start(8)?;
     let ids = |service: &str| -> Result<Vec<String>> {
         let rows = recorded.server.client().get_json(&format!("/v1/health/service/{service}"))?;
@@ -298,7 +298,7 @@ fn m8_a_task_that_both_list_is_one_instance_and_others_come_from_mesos_alone() -
 }
 
 #[test]
-fn m5_service_ports_that_two_apps_claim_are_reported_with_the_later_one() -> Result<()> {
+fn service_ports_that_two_apps_claim_are_reported_with_the_later_one() -> Result<()> {
     let recorded = Recorded::edited(50, |marathon, _| {
         marathon.edit(|apps| {
             let redis = apps.iter_mut().find(|app| app["id"] == "/redis").expect("it is recorded");

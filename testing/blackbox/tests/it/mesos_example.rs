@@ -1,4 +1,4 @@
-//! `examples/mesos/play` runs the commands of the tutorials in network namespaces.
+//! `examples/mesos/play` runs the commands of its README in network namespaces.
 
 use anyhow::{Context, Result, ensure};
 use blackbox::example::{PLAY, Play, outputs_of};
@@ -24,7 +24,7 @@ fn printed(output: &str, line: &str) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v3_the_tutorials_lines_work_as_printed_and_reach_redis_from_both_machines() -> Result<()> {
+fn the_lines_of_dcos_work_as_printed_and_reach_redis_from_both_machines() -> Result<()> {
     let play = play()?;
     let output = play.finish(PLAY)?;
     let dug = printed(&output, "dig redis-tutorial.marathon.mesos")?;

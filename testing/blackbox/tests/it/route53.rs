@@ -67,7 +67,7 @@ fn keys(listed: &Value) -> Vec<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn z1_c11_a_private_namespace_is_a_private_zone_with_the_records_that_dig_gets() -> Result<()> {
+fn a_private_namespace_is_a_private_zone_with_the_records_that_dig_gets() -> Result<()> {
     let scene = Scene::start("PrivateDns", "tutorial", 2)?;
     let listed = scene.route53("list-hosted-zones")?;
     let zone = json!({
@@ -114,7 +114,7 @@ fn z1_c11_a_private_namespace_is_a_private_zone_with_the_records_that_dig_gets()
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn z2_c11_c15_a_public_namespace_is_a_public_zone_with_name_servers_to_delegate_to() -> Result<()> {
+fn a_public_namespace_is_a_public_zone_with_name_servers_to_delegate_to() -> Result<()> {
     let name = "Phoenix-Test-Public-Service-Discovery.com";
     let scene = Scene::start("PublicDns", name, 2)?;
     let domain = name.to_lowercase();
@@ -138,7 +138,7 @@ fn z2_c11_c15_a_public_namespace_is_a_public_zone_with_name_servers_to_delegate_
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn z3_c12_a_zone_is_changed_only_through_cloud_map() -> Result<()> {
+fn a_zone_is_changed_only_through_cloud_map() -> Result<()> {
     let scene = Scene::start("PrivateDns", "tutorial", 1)?;
     let before = scene.plain("")?;
     ensure!(before.contains("<ResourceRecordSetCount>3<"), "{before}");
@@ -167,7 +167,7 @@ fn z3_c12_a_zone_is_changed_only_through_cloud_map() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn z4_pages_have_each_record_once() -> Result<()> {
+fn pages_have_each_record_once() -> Result<()> {
     let scene = Scene::start("PrivateDns", "tutorial", 348)?;
     let mut expected: Vec<String> =
         (1..=348).map(|n| format!("web.tutorial. A task-{n}")).collect();
@@ -187,7 +187,7 @@ fn z4_pages_have_each_record_once() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn z5_c5_records_come_and_go_with_instances_and_the_zone_with_its_namespace() -> Result<()> {
+fn records_come_and_go_with_instances_and_the_zone_with_its_namespace() -> Result<()> {
     let mut scene = Scene::start("PrivateDns", "tutorial", 1)?;
     let instance = |id: &str| json!({ "ServiceId": scene.service, "InstanceId": id });
     let mut second = instance("task-2");
@@ -223,7 +223,7 @@ fn z5_c5_records_come_and_go_with_instances_and_the_zone_with_its_namespace() ->
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn z6_markup_in_tags_and_comments_is_returned_unchanged() -> Result<()> {
+fn markup_in_tags_and_comments_is_returned_unchanged() -> Result<()> {
     let mut scene = Scene::start("PrivateDns", "tutorial", 0)?;
     let attributes = json!({ "AWS_INSTANCE_IPV4": "10.0.0.1" });
     let input =

@@ -130,7 +130,7 @@ fn endpoints<const N: usize>(server: &Server) -> Result<[Endpoint; N]> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v1_equal_endpoints_get_equal_shares_and_a_slow_one_gets_few() -> Result<()> {
+fn equal_endpoints_get_equal_shares_and_a_slow_one_gets_few() -> Result<()> {
     on_own_machine(TOOLS, || {
         // With so many closed connections in TIME_WAIT, the kernel searches long for each free port.
         std::fs::write("/proc/sys/net/ipv4/tcp_max_tw_buckets", "1000")?;
@@ -158,7 +158,7 @@ fn v1_equal_endpoints_get_equal_shares_and_a_slow_one_gets_few() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v2_an_agent_serves_on_without_any_server_also_after_its_restart() -> Result<()> {
+fn an_agent_serves_on_without_any_server_also_after_its_restart() -> Result<()> {
     on_own_machine(TOOLS, || {
         for keys in [r#"datapath = "kernel" on_exit = "remove""#, r#"range = "127.0.0.0/8""#] {
             let server = Launch::dev().start()?;
@@ -185,7 +185,7 @@ fn v2_an_agent_serves_on_without_any_server_also_after_its_restart() -> Result<(
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v4_the_address_stays_while_all_endpoints_are_gone_and_over_a_restart() -> Result<()> {
+fn the_address_stays_while_all_endpoints_are_gone_and_over_a_restart() -> Result<()> {
     on_own_machine(TOOLS, || {
         // A program of this machine with the same port must not get the connections.
         let _local = TcpListener::bind("0.0.0.0:80")?;
@@ -208,8 +208,8 @@ fn v4_the_address_stays_while_all_endpoints_are_gone_and_over_a_restart() -> Res
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v5_when_one_of_three_is_gone_the_others_keep_their_connections_and_get_the_new_ones()
--> Result<()> {
+fn when_one_of_three_is_gone_the_others_keep_their_connections_and_get_the_new_ones() -> Result<()>
+{
     on_own_machine(TOOLS, || {
         for datapath in ["kernel", "user"] {
             let server = on_path(datapath).start()?;

@@ -257,7 +257,7 @@ mod tests {
 
     const NOW: &str = "2019-06-25T17:42:06.123Z";
 
-    /// The tutorial's definition, with fields from before Marathon 1.5.
+    /// The definition of the fixtures' nginx1, with fields from before Marathon 1.5.
     fn nginx1() -> Value {
         json!({
             "id": "nginx1", "instances": 1, "cpus": 0.2, "mem": 20,
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn the_tutorials_definition_is_completed_as_marathon_does() {
+    fn a_definition_with_old_fields_is_completed_as_marathon_does() {
         let mut recorded = crate::fixtures::json("marathon/apps.json");
         let apps = recorded["apps"].as_array_mut().unwrap();
         let mut expected = apps.iter().find(|app| app["id"] == "/nginx1").unwrap().clone();

@@ -129,7 +129,7 @@ fn the_apps_of_old_versions_are_read() {
     assert_eq!(set.diagnostics(), []);
 }
 
-/// Row M8: both sources know the same of a task.
+/// Both sources know the same of a task.
 #[test]
 fn a_task_has_the_facts_that_mesos_has_of_it() {
     let state: Value = serde_json::from_slice(&fixture("mesos/state.json")).unwrap();
@@ -174,7 +174,7 @@ fn a_task_has_the_facts_that_mesos_has_of_it() {
     assert_eq!(compared, 10);
 }
 
-/// Row M7: the ports of running tasks are those that `/v2/tasks` returns as text.
+/// The ports of running tasks are those that `/v2/tasks` returns as text.
 #[test]
 fn running_tasks_have_the_ports_of_the_text_form() {
     let set = known(&fixture("marathon/apps.json")).set();
@@ -356,7 +356,7 @@ fn a_host_name_that_cannot_be_resolved_is_reported_with_its_app() {
     );
 }
 
-/// Row M5: a service port that two apps define is reported with the later one.
+/// A service port that two apps define is reported with the later one.
 #[test]
 fn a_service_port_of_two_apps_is_reported_without_an_owner() {
     let app = |id: &str, version: &str| {

@@ -51,7 +51,7 @@ fn shares(balancer: &mut Balancer, delays_ms: &[u32], clients: usize, count: usi
 }
 
 #[test]
-fn v1_a_slow_target_gets_few_connections_until_it_recovers() {
+fn a_slow_target_gets_few_connections_until_it_recovers() {
     for clients in [1, 8, 64] {
         let mut balancer = balancer(&options(), &[1, 1], 0);
         let slow = shares(&mut balancer, &[1, 101], clients, 2_000)[1];
@@ -62,7 +62,7 @@ fn v1_a_slow_target_gets_few_connections_until_it_recovers() {
 }
 
 #[test]
-fn v1_shares_follow_the_weights_in_spite_of_noise() {
+fn shares_follow_the_weights_in_spite_of_noise() {
     let lists: [&[u16]; 5] = [&[1, 1], &[1; 3], &[100; 10], &[10, 20, 70], &[100, 5]];
     for (weights, clients) in lists.into_iter().flat_map(|list| [(list, 1), (list, 16)]) {
         let delays = vec![1; weights.len()];

@@ -23,7 +23,7 @@ fn strict() -> Result<(Server, Clients)> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn c9_c10_the_command_prints_the_operation_of_the_tutorial() -> Result<()> {
+fn the_command_prints_an_operation_with_the_keys_and_ids_of_aws() -> Result<()> {
     let (_server, clients) = strict()?;
     let created = clients.aws("servicediscovery create-public-dns-namespace --name Phoenix-Test-Public-Service-Discovery.com")?;
     let id = text(&created["OperationId"])?;
@@ -52,7 +52,7 @@ fn c9_c10_the_command_prints_the_operation_of_the_tutorial() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn c7_the_command_creates_a_service_with_one_kind_of_health_check() -> Result<()> {
+fn the_command_creates_a_service_with_one_kind_of_health_check() -> Result<()> {
     let (server, mut api) = start("")?;
     let clients = Clients::of(endpoint(&server)?);
     let create = format!(

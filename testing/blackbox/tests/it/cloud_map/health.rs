@@ -21,7 +21,7 @@ pub(super) fn becomes(api: &mut CloudMap, service: &str, expected: Value) -> Res
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn c6_an_unhealthy_instance_is_marked_and_withheld() -> Result<()> {
+fn an_unhealthy_instance_is_marked_and_withheld() -> Result<()> {
     let (server, mut api) = start("")?;
     let namespace = api.namespace("PrivateDns", "tutorial")?;
     let web = api.service(&namespace, "web", both(records(&["A"]), custom()))?;
@@ -65,7 +65,7 @@ fn a_custom_status_takes_effect_after_its_delay() -> Result<()> {
 }
 
 #[test]
-fn c8_a_health_check_is_refused_in_a_private_namespace_and_run_in_a_public_one() -> Result<()> {
+fn a_health_check_is_refused_in_a_private_namespace_and_run_in_a_public_one() -> Result<()> {
     let (server, mut api) = start("health_check_interval_ms = 1000")?;
     let private = api.namespace("PrivateDns", "tutorial")?;
     let public = api.namespace("PublicDns", "a.example")?;

@@ -207,7 +207,7 @@ fn a_namespace_needs_a_domain_that_is_free_and_a_place_within_the_quota() -> Res
 }
 
 #[test]
-fn c16_a_second_private_namespace_of_a_name_in_a_vpc_fails() -> Result<()> {
+fn a_second_private_namespace_of_a_name_in_a_vpc_fails() -> Result<()> {
     let (_server, mut api) = start("")?;
     api.namespace("PrivateDns", "tutorial")?;
     let failed =

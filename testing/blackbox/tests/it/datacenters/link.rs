@@ -88,7 +88,7 @@ fn cut_and_heal(nodes: &[Node]) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn k13_two_datacenters_go_on_while_their_link_is_cut_and_heals() -> Result<()> {
+fn two_datacenters_go_on_while_their_link_is_cut_and_heals() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(5, |cluster| {
             for node in &mut cluster.nodes[..AGENT] {

@@ -15,8 +15,8 @@ pub fn name_server(docker: &Docker) -> Result<String> {
     ))
 }
 
-/// The first command of the tutorial.
-fn k1(docker: &Docker) -> Result<()> {
+/// Runs a single server with the flags that Consul's users know.
+fn runs_a_single_server(docker: &Docker) -> Result<()> {
     docker.sh(
         "docker run -d --name one -p 8500:8500 -p 53:53/udp -h node1 rutter -server -bootstrap",
     )?;
@@ -119,12 +119,12 @@ fn compose(docker: &Docker) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn k1_the_image_runs_as_printed_with_settings_and_by_compose() -> Result<()> {
+fn the_image_runs_as_printed_with_settings_and_by_compose() -> Result<()> {
     require_docker();
     on_own_machine(&[TOOLS, &["dnsmasq"]].concat(), || {
         let docker = Docker::start("")?;
         docker.build_image()?;
-        k1(&docker)?;
+        runs_a_single_server(&docker)?;
         settings(&docker)?;
         secured(&docker)?;
         // Only now, because the first command publishes port 53 at all addresses.

@@ -1,4 +1,4 @@
-//! `haproxy-marathon-bridge`, as the tutorial uses it.
+//! `haproxy-marathon-bridge`, as its users run it.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -24,7 +24,7 @@ fn printed_for(servers: &[String]) -> Result<String> {
 }
 
 #[test]
-fn h9_both_scripts_turn_the_running_tasks_into_haproxys_file() -> Result<()> {
+fn both_scripts_turn_the_running_tasks_into_haproxys_file() -> Result<()> {
     let mut listed = web(31000);
     listed["env"] = json!({ "HAPROXY_0_VHOST": "web.example" });
     let site = Site::new(&[listed])?;
@@ -38,7 +38,7 @@ fn h9_both_scripts_turn_the_running_tasks_into_haproxys_file() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h10_the_printed_file_is_valid_and_haproxy_serves_it() -> Result<()> {
+fn the_printed_file_is_valid_and_haproxy_serves_it() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let _nginx2 = Backend::start_at("nginx2", "192.168.59.2:31270".parse()?)?;
         let local = SocketAddr::from(([127, 0, 0, 1], 0));
@@ -62,7 +62,7 @@ fn h10_the_printed_file_is_valid_and_haproxy_serves_it() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h11_the_tutorials_reload_of_the_bridges_file_keeps_connections() -> Result<()> {
+fn a_reload_of_the_bridges_file_keeps_connections() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let old = TcpListener::bind("127.0.0.1:0")?;
         let new = Backend::start("new")?;
@@ -98,7 +98,7 @@ fn receives(mut connection: &TcpStream, expected: u8) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h12_between_two_runs_of_the_bridge_haproxy_leaves_out_a_dead_task() -> Result<()> {
+fn between_two_runs_of_the_bridge_haproxy_leaves_out_a_dead_task() -> Result<()> {
     on_own_machine(&["haproxy", "curl"], || {
         let mut tasks = [Backend::start("one")?, Backend::start("two")?];
         let site = Site::new(&[app("/web", 10000, json!({}), &[tasks[0].addr, tasks[1].addr])])?;
@@ -126,7 +126,7 @@ fn h12_between_two_runs_of_the_bridge_haproxy_leaves_out_a_dead_task() -> Result
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h13_the_installed_cron_job_reloads_only_after_a_change() -> Result<()> {
+fn the_installed_cron_job_reloads_only_after_a_change() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let one = Backend::start("one")?;
         let two = Backend::start("two")?;
@@ -161,7 +161,7 @@ fn h13_the_installed_cron_job_reloads_only_after_a_change() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h13_only_root_can_install_the_bridge() -> Result<()> {
+fn only_root_can_install_the_bridge() -> Result<()> {
     let mut install = Launch::bare(&[NAME, "install_haproxy_system"]);
     if nix::unistd::geteuid().is_root() {
         require(&["setpriv"]);

@@ -21,7 +21,7 @@ fn admin(path: &str) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h15_marathon_lb_gives_all_fixtures_their_meaning() -> Result<()> {
+fn marathon_lb_gives_all_fixtures_their_meaning() -> Result<()> {
     on_own_machine(&["haproxy", "python3"], || {
         let mut cases = 0;
         for entry in std::fs::read_dir(fixtures::path("haproxy"))? {

@@ -1,4 +1,4 @@
-//! `servicerouter.py`, as the tutorial uses it.
+//! `servicerouter.py`, as its users run it.
 
 use std::os::unix::fs::MetadataExt;
 use std::sync::{Arc, Mutex};
@@ -25,7 +25,7 @@ fn by_environment(mut app: Value) -> Value {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h14_one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
+fn one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let one = Backend::start("one")?;
         let two = Backend::start("two")?;
@@ -55,7 +55,7 @@ fn h14_one_run_writes_and_reloads_only_after_a_change() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h14_a_listening_router_subscribes_and_follows_each_callback() -> Result<()> {
+fn a_listening_router_subscribes_and_follows_each_callback() -> Result<()> {
     on_own_machine(&["haproxy"], || {
         let one = Backend::start("one")?;
         let two = Backend::start("two")?;
@@ -93,7 +93,7 @@ fn h14_a_listening_router_subscribes_and_follows_each_callback() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h15_servicerouter_has_sticky_sessions_redirects_tls_and_hosts() -> Result<()> {
+fn servicerouter_has_sticky_sessions_redirects_tls_and_hosts() -> Result<()> {
     on_own_machine(&["haproxy", "curl"], || {
         let task = Backend::start("shop")?;
         let settings = json!({
@@ -132,7 +132,7 @@ fn h15_servicerouter_has_sticky_sessions_redirects_tls_and_hosts() -> Result<()>
 }
 
 #[test]
-fn h15_templates_have_servicerouters_names_and_placeholders() -> Result<()> {
+fn templates_have_servicerouters_names_and_placeholders() -> Result<()> {
     let settings = json!({
         "HAPROXY_0_REDIRECT_TO_HTTPS": "true", "HAPROXY_0_SSL_CERT": "/a.pem", "HAPROXY_0_MODE": "http",
         "HAPROXY_0_BIND_ADDR": "10.0.0.42",

@@ -42,7 +42,7 @@ pub const SECRET: [&str; 2] = ["--header", "X-Rutter-Secret: open"];
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t7_old_and_repeated_events_change_nothing() -> Result<()> {
+fn old_and_repeated_events_change_nothing() -> Result<()> {
     let ecs = web(3)?;
     let old = ecs.account().change("t1", "lastStatus", "PENDING");
     ecs.account().change("t1", "lastStatus", "RUNNING");
@@ -64,7 +64,7 @@ fn t7_old_and_repeated_events_change_nothing() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t7_a_poll_repairs_lost_events() -> Result<()> {
+fn a_poll_repairs_lost_events() -> Result<()> {
     let ecs = web(2)?;
     let server = start(&ecs, &format!(r#"push_interval = "200ms" {}"#, queue(&ecs)))?;
     web_has(&server, &[1, 2])?;
@@ -78,7 +78,7 @@ fn t7_a_poll_repairs_lost_events() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t3_an_event_takes_a_task_out_of_use_before_it_has_stopped() -> Result<()> {
+fn an_event_takes_a_task_out_of_use_before_it_has_stopped() -> Result<()> {
     let ecs = web(2)?;
     let server = with_secret(&ecs, NO_POLLS)?;
     web_has(&server, &[1, 2])?;

@@ -8,7 +8,7 @@ use super::*;
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t6_a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
+fn a_poll_that_is_not_complete_removes_nothing() -> Result<()> {
     let ecs = web(7)?;
     ecs.account().page = Some(3);
     let server = start(&ecs, "")?;
@@ -55,7 +55,7 @@ fn a_cluster_that_cannot_be_read_holds_up_no_other() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t13_tasks_that_a_list_has_lost_are_looked_up() -> Result<()> {
+fn tasks_that_a_list_has_lost_are_looked_up() -> Result<()> {
     let ecs = web(25)?;
     let server = start(&ecs, r#"interval = "1s" services_interval = "1h""#)?;
     reports(&server, "InCatalog", 25)?;
@@ -71,7 +71,7 @@ fn t13_tasks_that_a_list_has_lost_are_looked_up() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t13_one_server_polls_and_another_takes_over_without_a_change() -> Result<()> {
+fn one_server_polls_and_another_takes_over_without_a_change() -> Result<()> {
     // Each server has a fake of its own with the same tasks, which shows who polls.
     let fakes = [web(3)?, web(3)?, web(3)?];
     let mut servers: Vec<Server> = Vec::new();

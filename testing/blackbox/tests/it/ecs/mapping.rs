@@ -21,7 +21,7 @@ fn balance(ecs: &Ecs) {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<()> {
+fn instances_move_when_the_registry_of_their_service_changes() -> Result<()> {
     // So many that the loss guard would hold them if they counted as lost.
     let ecs = web(12)?;
     let records =
@@ -68,7 +68,7 @@ fn t8_c19_instances_move_when_the_registry_of_their_service_changes() -> Result<
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t10_c18_a_task_that_its_load_balancer_does_not_use_is_not_served() -> Result<()> {
+fn a_task_that_its_load_balancer_does_not_use_is_not_served() -> Result<()> {
     let ecs = web(3)?;
     balance(&ecs);
     let target = |address: &str, port, state| (address.to_owned(), port, state);
@@ -95,7 +95,7 @@ fn t10_c18_a_task_that_its_load_balancer_does_not_use_is_not_served() -> Result<
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t11_the_load_balancer_is_served_instead_of_the_tasks_behind_it() -> Result<()> {
+fn the_load_balancer_is_served_instead_of_the_tasks_behind_it() -> Result<()> {
     let ecs = web(2)?;
     balance(&ecs);
     ecs.account().service("plain", "awsvpc");

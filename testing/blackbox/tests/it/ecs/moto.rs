@@ -33,7 +33,7 @@ fn address(task: &Value) -> Result<String> {
     )
 }
 
-/// Creates the cluster and the service of the tutorial. Returns the options with which its tasks are run.
+/// Creates the cluster and the service of `examples/ecs`. Returns the options with which its tasks are run.
 fn create_service(ecs: &Clients) -> Result<String> {
     let subnet = text(&ecs.aws("ec2 describe-subnets --query Subnets[0].SubnetId")?)?;
     let group = text(&ecs.aws("ec2 describe-security-groups --query SecurityGroups[0].GroupId")?)?;
@@ -55,7 +55,7 @@ fn create_service(ecs: &Clients) -> Result<String> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
+fn the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
     let packages = installed("aws");
     let (_moto, at) = moto(&packages)?;
     let ecs = Clients::of(at);
@@ -116,7 +116,7 @@ fn t1_c17_the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn the_tutorial_of_the_example_works_as_it_is_printed() -> Result<()> {
+fn the_example_of_ecs_works_as_it_is_printed() -> Result<()> {
     let packages = installed("aws");
     let tools = ["curl", "dig", "haproxy", "ip", "python3", "setpriv", "unshare"];
     let path = format!("{}:{}", packages.join("bin").display(), std::env::var("PATH")?);

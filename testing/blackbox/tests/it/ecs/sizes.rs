@@ -21,7 +21,7 @@ fn count(poll: &[String], operations: &[&str]) -> usize {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t5_many_services_and_tasks_are_read_in_full_pages() -> Result<()> {
+fn many_services_and_tasks_are_read_in_full_pages() -> Result<()> {
     let ecs = Ecs::start(5)?;
     ecs.account().fill(250, 1200);
     let server = start(&ecs, r#"interval = "1h" services_interval = "1h""#)?;
@@ -47,7 +47,7 @@ fn t5_many_services_and_tasks_are_read_in_full_pages() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: the AWS SDK"]
-fn t12_a_poll_of_5000_tasks_has_100_calls_and_writes_nothing_if_nothing_changed() -> Result<()> {
+fn a_poll_of_5000_tasks_has_100_calls_and_writes_nothing_if_nothing_changed() -> Result<()> {
     let ecs = Ecs::start(12)?;
     ecs.account().fill(100, 5000);
     let keys =

@@ -22,7 +22,7 @@ fn start_as_consul(node: &mut Node, flags: &[&str]) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn k3_k4_a_second_bootstrap_server_is_refused_and_loses_nothing() -> Result<()> {
+fn a_second_bootstrap_server_is_refused_and_loses_nothing() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(2, |cluster| {
             for node in &mut cluster.nodes {
@@ -60,7 +60,7 @@ fn k3_k4_a_second_bootstrap_server_is_refused_and_loses_nothing() -> Result<()> 
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn k5_k6_only_the_first_server_needs_the_expected_number() -> Result<()> {
+fn only_the_first_server_needs_the_expected_number() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
             start_as_consul(&mut cluster.nodes[0], &["-bootstrap-expect=3"])?;
@@ -89,7 +89,7 @@ fn k5_k6_only_the_first_server_needs_the_expected_number() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn k7_containers_behind_dnat_form_a_cluster_and_survive_the_leader() -> Result<()> {
+fn containers_behind_dnat_form_a_cluster_and_survive_the_leader() -> Result<()> {
     on_own_machine(TOOLS, || {
         Cluster::with_hosts(3, |cluster| {
             for node in &mut cluster.nodes {

@@ -86,7 +86,7 @@ fn templates_of_consul_template_give_its_texts() -> Result<()> {
 }
 
 #[test]
-fn h8_templates_of_nixy_and_bamboo_give_their_texts() -> Result<()> {
+fn templates_of_nixy_and_bamboo_give_their_texts() -> Result<()> {
     let launch = with_marathon(Launch::dev(), None)?;
     let server = launch.start()?;
     has_apps(&server)?;
@@ -141,7 +141,7 @@ impl Drop for Stopping {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h8_nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
+fn nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
     require(&["nginx", "curl"]);
     let _turn = TASK_PORTS.lock();
     let at = {
@@ -203,7 +203,7 @@ fn h8_nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn h8_haproxy_serves_a_template_of_bamboo_with_the_acls_of_its_api() -> Result<()> {
+fn haproxy_serves_a_template_of_bamboo_with_the_acls_of_its_api() -> Result<()> {
     require(&["haproxy", "nginx", "curl"]);
     let _turn = TASK_PORTS.lock();
     let ip = own_loopback();

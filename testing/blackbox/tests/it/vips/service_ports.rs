@@ -42,7 +42,7 @@ fn serves(port: u64, task: &str) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v6_v7_a_service_port_leads_to_the_app_wherever_it_moves() -> Result<()> {
+fn a_service_port_leads_to_the_app_wherever_it_moves() -> Result<()> {
     on_own_machine(NGINX, || {
         let (apps, server) = start()?;
         let port = post(&apps, "nginx2", 10_000)?;
@@ -62,7 +62,7 @@ fn v6_v7_a_service_port_leads_to_the_app_wherever_it_moves() -> Result<()> {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn v8_an_assigned_port_works_and_a_taken_one_is_a_diagnostic_for_the_later_app() -> Result<()> {
+fn an_assigned_port_works_and_a_taken_one_is_a_diagnostic_for_the_later_app() -> Result<()> {
     on_own_machine(NGINX, || {
         let (apps, server) = start()?;
         let port = post(&apps, "first", 0)?;

@@ -1,4 +1,4 @@
-//! `examples/cluster/play` prints what the tutorial prints. It runs once, and each claim is a function.
+//! `examples/cluster/play` prints what its README says. It runs once, and each claim is a function.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ impl Played {
     }
 
     /// The published ports carry a cluster.
-    fn k2(&self) -> Result<()> {
+    fn forms_a_cluster(&self) -> Result<()> {
         let peers = self.after("host1$ docker exec host1_agent consul operator raft list-peers")?;
         for address in ["10.0.77.22", "10.0.77.16", "10.0.77.17"] {
             ensure!(peers.contains(&format!("{address}:8300")), "{peers}");
@@ -37,7 +37,7 @@ impl Played {
     }
 
     /// A container finds a service by its bare name, and other names too.
-    fn k8(&self) -> Result<()> {
+    fn resolves_bare_names(&self) -> Result<()> {
         let getent = "host3$ docker exec host3_distributed getent hosts";
         let found = self.after(&format!("{getent} distributed_app"))?;
         for (_, address) in HOSTS {
@@ -54,7 +54,7 @@ impl Played {
     }
 
     /// Each host resolves the three servers. The only additional record is that of EDNS, which today's dig uses.
-    fn k9(&self) -> Result<()> {
+    fn resolves_the_servers(&self) -> Result<()> {
         for host in ["host1", "host2", "host3"] {
             let dug = self.after(&format!("{host}$ dig @172.17.0.1 consul.service.consul"))?;
             ensure!(dug.contains("flags: qr aa rd ra; QUERY: 1, ANSWER: 3, AUTHORITY: 0"), "{dug}");
@@ -70,7 +70,7 @@ impl Played {
     }
 
     /// Two elements on each of two hosts register.
-    fn k10(&self) -> Result<()> {
+    fn registers_all_elements(&self) -> Result<()> {
         let found = self.after("host3$ docker exec host3_agent consul services find")?;
         let mut expected = Vec::new();
         for (host, address) in HOSTS {
@@ -87,7 +87,7 @@ impl Played {
     }
 
     /// The client prints two sentences for each element.
-    fn k11(&self) -> Result<()> {
+    fn finds_all_elements(&self) -> Result<()> {
         let log = self.after("host3$ docker logs --tail 8")?;
         let log = log.replace("10.0.77.16 and 10.0.77.22", "10.0.77.22 and 10.0.77.16");
         let lines = HOSTS.into_iter().flat_map(|(host, address)| {
@@ -105,7 +105,7 @@ impl Played {
     }
 
     /// Two hosts go on without the third, and the client notices.
-    fn k12(&self) -> Result<()> {
+    fn survives_a_host(&self) -> Result<()> {
         let is_left = |(host, _): &(&str, &str)| !self.0.contains(&format!("\n{host} is killed\n"));
         let [(_, address)] = HOSTS.into_iter().filter(is_left).collect::<Vec<_>>()[..] else {
             anyhow::bail!("not exactly one host was killed");
@@ -121,14 +121,22 @@ impl Played {
 
 #[test]
 #[ignore = "full tier: other programs"]
-fn k2_k8_k9_k10_k11_k12_the_tutorial_runs_on_three_docker_hosts() -> Result<()> {
+fn the_example_runs_on_three_docker_hosts() -> Result<()> {
     require_docker();
     let tools = [TOOLS, &["dnsmasq", "ip", "setpriv", "unshare", "uwsgi_python3"]].concat();
     let play = Play::start("examples/cluster/play", &tools, |launch| {
         launch.env("RUTTER_CLIENTS", clients(""))
     })?;
     let played = Played(play.finish(PLAY)?);
-    for claim in [Played::k2, Played::k8, Played::k9, Played::k10, Played::k11, Played::k12] {
+    let claims = [
+        Played::forms_a_cluster,
+        Played::resolves_bare_names,
+        Played::resolves_the_servers,
+        Played::registers_all_elements,
+        Played::finds_all_elements,
+        Played::survives_a_host,
+    ];
+    for claim in claims {
         claim(&played).with_context(|| played.0.clone())?;
     }
     Ok(())

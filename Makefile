@@ -4,7 +4,7 @@
 # The directories of cargo from rustup and of Go from go.dev, which are not in `PATH` directly after the installation.
 export PATH := $(PATH):$(HOME)/.cargo/bin:/usr/local/go/bin
 
-.PHONY: dev program test test-full test-scheduled test-haproxy check fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo xtask tools
+.PHONY: dev program test test-full test-scheduled test-haproxy check lints advisories fix docs fuzz fuzzer budgets growth bench soak dist package release release-amd64 release-arm64 image ci scheduled cargo xtask tools
 
 TARGET = $(shell PATH="$(PATH)" cargo metadata --format-version=1 --no-deps | sed 's/.*"target_directory":"\([^"]*\)".*/\1/')
 XTASK = "$(TARGET)/debug/xtask"
@@ -24,7 +24,7 @@ test: xtask
 test-full: xtask
 	@$(XTASK) test --full $(CRATE) $(TEST)
 
-# Both tiers with all variations, at full size and with new seeds. `SEED=N` repeats the run that printed this seed.
+# Both tiers and the tests of xtask/scheduled.txt, at full size and with new seeds. `SEED=N` repeats the run that printed this seed.
 test-scheduled: xtask
 	@$(XTASK) test --scheduled $(if $(SEED),--seed $(SEED)) $(CRATE)
 
@@ -33,8 +33,16 @@ test-haproxy: xtask
 	@$(XTASK) haproxy $(if $(SEED),--seed $(SEED))
 
 # `check` and `fix` install their linters: shellcheck as a Debian package, the others into `target`.
-check fix bench soak dist: xtask
+# `make check PART=sources` runs only one of the parts `sources`, `clippy` and `installed`.
+check: xtask
+	@$(XTASK) check $(PART)
+
+fix advisories bench soak dist: xtask
 	@$(XTASK) $@
+
+# Fails if the build of the full tier had warnings, which cargo remembers. In `.ci/run` clippy is the compiler of that build.
+lints: cargo
+	@CARGO_BUILD_WARNINGS=deny cargo build --workspace --all-targets --keep-going --config=.config/full-tier.toml
 
 # Builds the manual as a book and checks its links; installs mdBook and lychee into `target`.
 docs: xtask
@@ -92,7 +100,7 @@ ci:
 
 # The checks that need builds of their own or take minutes, and that a workflow therefore runs once a day. Run them yourself after a change
 # to a hot path, a parser or the replication.
-scheduled: budgets growth fuzz test-scheduled test-haproxy
+scheduled: budgets growth fuzz test-scheduled test-haproxy advisories
 
 # Selecting the workspace lets this program share its libraries with `make dev`. `cargo xtask` selects only its own package,
 # and therefore builds these libraries again with fewer features.

@@ -20,7 +20,7 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        target: [budgets, growth, fuzz]
+        target: [budgets, growth, fuzz, advisories]
     runs-on: ubuntu-24.04
     steps:
       - uses: actions/checkout@v5
@@ -35,7 +35,7 @@ jobs:
           name: findings
           path: target/fuzz
 
-  # Both tiers with all variations and new seeds, in the same container as the job `full` of test.yml.
+  # Both tiers and the tests of xtask/scheduled.txt with new seeds, in the same container as the job `full` of test.yml.
   tests:
     runs-on: ubuntu-24.04
     container:

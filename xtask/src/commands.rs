@@ -1,43 +1,58 @@
 //! The short commands, each a list of steps.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::Result;
+use clap::ValueEnum;
 
-use crate::shell::{cargo, output, run, target_directory};
+use crate::shell::{cargo, run, target_directory};
 use crate::{dependencies, linters, suite, tidy};
 
 const CLIPPY: [&str; 3] = ["clippy", "--workspace", "--all-targets"];
 
-/// Runs all checks, the fastest first.
-pub fn check() -> Result<()> {
+/// A part of the checks. Continuous integration runs the parts at different times.
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub enum Check {
+    /// Format, tidy, libraries, and the linters of other languages
+    Sources,
+    /// Clippy, also on the tests
+    Clippy,
+    /// The compiler and rustdoc, with the features of `cargo install`
+    Installed,
+}
+
+/// Runs one part of the checks, or all of them with the fastest first.
+pub fn check(part: Option<Check>) -> Result<()> {
+    match part {
+        Some(Check::Sources) => check_sources(),
+        Some(Check::Clippy) => run(cargo(&CLIPPY).args(["--", "-D", "warnings"])),
+        Some(Check::Installed) => check_as_installed(),
+        None => Check::value_variants().iter().try_for_each(|part| check(Some(*part))),
+    }
+}
+
+fn check_sources() -> Result<()> {
     run(&mut cargo(&["fmt", "--all", "--", "--check"]))?;
     tidy::check_all()?;
     dependencies::one_build()?;
     dependencies::deny()?;
-    linters::check(false)?;
-    run(cargo(&CLIPPY).args(["--", "-D", "warnings"]))?;
-    rustdoc("--lib")?;
-    rustdoc("--bins")
+    linters::check(false)
 }
 
-/// Checks the doc comments of these targets. It reuses what clippy has compiled, and so should run after it.
-fn rustdoc(targets: &str) -> Result<()> {
-    // With `--examples` the dependencies have the features of the tests, as for clippy.
-    let mut doc = cargo(&["doc", "--workspace", "--examples", "--no-deps"]);
-    doc.arg("--document-private-items").arg(targets);
+/// Checks the code and the doc comments of the program with the features that `cargo install` gives to the libraries.
+///
+/// Every other build selects `one-build`, and so accepts code that needs a feature which our manifests do not name.
+fn check_as_installed() -> Result<()> {
+    // It shares few libraries with those builds. In a directory of its own, it does not make them wait for cargo's lock.
+    let directory = target_directory()?.join("as-installed");
+
+    let mut check = cargo(&["check", "--locked", "--package=rutter"]);
+    run(check.arg("--target-dir").arg(&directory))?;
+
+    let mut doc = cargo(&["doc", "--package=rutter*", "--no-deps", "--document-private-items"]);
     doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
-
-    // `cargo clippy -- -D warnings` sets these two variables. Without them, cargo would check all our crates again.
-    let sysroot = output(Command::new("rustc").arg("--print=sysroot"))?;
-    let driver = Path::new(sysroot.trim()).join("bin/clippy-driver");
-    if driver.is_file() {
-        doc.env("RUSTC_WORKSPACE_WRAPPER", driver);
-        doc.env("CLIPPY_ARGS", "-D__CLIPPY_HACKERY__warnings__CLIPPY_HACKERY__");
-    }
-
-    run(&mut doc)
+    run(doc.arg("--target-dir").arg(&directory))
 }
 
 /// Fixes what programs can fix; tidy's diagnostics have to be fixed by hand.

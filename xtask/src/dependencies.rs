@@ -3,39 +3,34 @@
 use std::collections::BTreeSet;
 use std::process::Command;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, Package};
 use crate::shell::{self, cargo, run};
 use crate::tools::DENY;
 
 /// The crate that gives each library its features.
 pub const ONE_BUILD: &str = "one-build";
 
-/// The seconds in which the database of advisories must be fetched.
-const FETCH_TIMEOUT: &str = "120";
+const DENY_CHECK: [&str; 3] = ["--locked", "--workspace", "check"];
 
-/// Checks licences, sources and second versions, and the advisories if their database can be fetched.
+/// Checks licences, sources and second versions.
 pub fn deny() -> Result<()> {
     let Some(program) = DENY.install()? else {
         eprintln!("warning: deny.toml is not checked");
         return Ok(());
     };
-    let check = |what: &[&str]| {
-        run(Command::new(&program).args(["--locked", "--workspace", "check"]).args(what))
-    };
-    check(&["bans", "licenses", "sources"])?;
-    let fetched =
-        Command::new("timeout").arg(FETCH_TIMEOUT).arg(&program).args(["fetch", "db"]).output()?;
-    if fetched.status.success() {
-        return check(&["advisories"]);
-    }
-    let why = String::from_utf8_lossy(&fetched.stderr);
-    eprintln!(
-        "warning: advisories are not checked, their database cannot be fetched: {}",
-        why.trim()
-    );
-    Ok(())
+
+    run(Command::new(program).args(DENY_CHECK).args(["bans", "licenses", "sources"]))
+}
+
+/// Fetches the database of security advisories, and fails if one concerns a library of ours.
+///
+/// An advisory can appear on any day, so this is a scheduled check and does not fail an unrelated change.
+pub fn advisories() -> Result<()> {
+    let program = DENY.install()?.context("cargo-deny is not installed")?;
+
+    run(Command::new(program).args(DENY_CHECK).arg("advisories"))
 }
 
 /// Each library must have the same features in `make dev`, in the tests of each crate, and in the whole workspace.
@@ -60,12 +55,30 @@ pub fn one_build() -> Result<()> {
             "--edges=no-dev",
         ],
     )?;
-    for package in Metadata::load()?.packages {
-        if package.targets.iter().any(|target| target.test) {
+    compare(ONE_BUILD, &["--package", ONE_BUILD])?;
+
+    // `cargo tree` is too slow to ask it about each crate. A crate that names only libraries of `one-build` has their features.
+    let packages = Metadata::load()?.packages;
+    let one_build = packages.iter().find(|package| package.name == ONE_BUILD);
+    let shared = direct_libraries(one_build.with_context(|| format!("{ONE_BUILD} is missing"))?);
+
+    for package in &packages {
+        let has_tests = package.targets.iter().any(|target| target.test);
+        let has_one_build = package.dependencies.iter().any(|it| it.name == ONE_BUILD);
+        let is_covered = has_one_build && direct_libraries(package).is_subset(&shared);
+
+        if has_tests && !is_covered {
             compare(&format!("the tests of {}", package.name), &["--package", &package.name])?;
         }
     }
     Ok(())
+}
+
+/// The names of the libraries in the manifest of a crate.
+fn direct_libraries(package: &Package) -> BTreeSet<&str> {
+    let foreign = package.dependencies.iter().filter(|dependency| dependency.path.is_none());
+
+    foreign.map(|dependency| dependency.name.as_str()).collect()
 }
 
 /// The libraries of a build, each with its version and features.

@@ -30,21 +30,25 @@ const SETS: &[Set] = &[
     Set { name: "python", pins: &["requirements.txt"], install: pip },
     Set { name: "consul2", pins: &["requirements.txt"], install: pip },
     Set { name: "aws", pins: &["requirements.txt"], install: pip },
-    Set { name: "grpc", pins: &["requirements.txt"], install: pip },
-    Set { name: "patroni", pins: &["requirements.txt"], install: pip },
     Set { name: "node", pins: &["package.json", "package-lock.json"], install: npm },
     Set { name: "browser", pins: &["package.json", "package-lock.json"], install: npm },
-    Set { name: "stack", pins: &["packages.txt"], install: conda },
     Set { name: "kubernetes", pins: &["packages.txt"], install: conda },
     Set { name: "helm", pins: &["packages.txt"], install: conda },
+    Set { name: "docker", pins: &["packages.txt"], install: debian },
+    Set { name: "resolved", pins: &["packages.txt"], install: debian },
+];
+
+/// The sets that only the tests of `xtask/scheduled.txt` need.
+const SCHEDULED_SETS: &[Set] = &[
+    Set { name: "stack", pins: &["packages.txt"], install: conda },
     Set { name: "java", pins: &["pom.xml"], install: maven },
+    Set { name: "grpc", pins: &["requirements.txt"], install: pip },
     Set { name: "grpc-java", pins: &["pom.xml"], install: maven },
     Set { name: "openapi-python", pins: &["requirements.txt"], install: pip },
     Set { name: "openapi-go", pins: &["pom.xml"], install: maven },
-    Set { name: "docker", pins: &["packages.txt"], install: debian },
+    Set { name: "patroni", pins: &["requirements.txt"], install: pip },
     Set { name: "podman", pins: &["packages.txt"], install: debian },
     Set { name: "zookeeper", pins: &["packages.txt"], install: debian },
-    Set { name: "resolved", pins: &["packages.txt"], install: debian },
 ];
 
 /// The sets that only benchmarks and `soak clients` need.
@@ -52,6 +56,26 @@ const BENCH_SETS: &[Set] = &[Set { name: "prometheus", pins: &["packages.txt"], 
 
 /// Only `soak clients` needs this set.
 const RABBITMQ: Set = Set { name: "rabbitmq", pins: &["packages.txt"], install: debian };
+
+/// For which tests to install.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Extent {
+    /// The tests that run for each change.
+    FullTier,
+    /// The tests of the scheduled run too.
+    Everything,
+}
+
+impl Extent {
+    fn sets(self) -> impl Iterator<Item = &'static Set> {
+        let further = match self {
+            Extent::FullTier => &[],
+            Extent::Everything => SCHEDULED_SETS,
+        };
+
+        SETS.iter().chain(further)
+    }
+}
 
 /// Unpacks the Debian packages of `packages.txt`, whose installation would change the machine.
 fn debian(to: &Path) -> Command {
@@ -96,9 +120,9 @@ fn maven(to: &Path) -> Command {
 
 /// Lists what is missing, prompts unless `CI` is set, and installs it. What cannot be installed is a warning, and its tests
 /// are skipped; if all downloads are required, it is an error.
-pub fn install() -> Result<()> {
+pub fn install(extent: Extent) -> Result<()> {
     let root = shell::target_directory()?.join(CLIENTS);
-    let missing = missing(&root)?;
+    let missing = missing(extent, &root)?;
     if missing.is_empty() {
         return Ok(());
     }
@@ -110,7 +134,7 @@ pub fn install() -> Result<()> {
         ensure!(agrees(std::io::stdin().lock()), "nothing was installed; answer y, or set CI=1");
     }
     shell::run(Command::new(".ci/need").args(PROGRAMS.split_whitespace()))?;
-    for set in SETS {
+    for set in extent.sets() {
         packages::install(set, Path::new(PINNED_IN), &root, shell::requires_what_is_fetched())?;
     }
     NEXTEST.install().map(drop)
@@ -125,18 +149,18 @@ pub fn install_rabbitmq() -> Result<()> {
 /// Installs a set from conda-forge, if it is missing, and returns the directory of its programs.
 pub fn programs(name: &str) -> Result<std::path::PathBuf> {
     let root = shell::target_directory()?.join(CLIENTS);
-    let set =
-        SETS.iter().chain(BENCH_SETS).find(|set| set.name == name).expect("it is in the list");
+    let mut sets = Extent::Everything.sets().chain(BENCH_SETS);
+    let set = sets.find(|set| set.name == name).expect("it is in the list");
     packages::install(set, Path::new(PINNED_IN), &root, true)?;
     Ok(root.join(name).join("programs/bin"))
 }
 
 /// A line for each kind of which something is missing.
-fn missing(clients: &Path) -> Result<String> {
+fn missing(extent: Extent, clients: &Path) -> Result<String> {
     let programs = PROGRAMS.split_whitespace().filter_map(|pair| pair.split_once('='));
     let programs = programs.filter(|(program, _)| shell::find(program).is_none());
     let sets =
-        SETS.iter().filter(|set| !packages::is_installed(set, Path::new(PINNED_IN), clients));
+        extent.sets().filter(|set| !packages::is_installed(set, Path::new(PINNED_IN), clients));
     let kinds: [(&str, Vec<&str>); 3] = [
         (
             "as root, Debian packages, which may start daemons",

@@ -30,6 +30,8 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 
+use crate::full_tier::Extent;
+
 #[derive(Parser)]
 #[command(name = "cargo xtask", about = "the project's own commands")]
 struct Cli {
@@ -40,7 +42,12 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Run all checks: format, tidy, libraries, linters, clippy and rustdoc; warnings are errors; writes nothing
-    Check,
+    Check {
+        /// Only this part
+        part: Option<commands::Check>,
+    },
+    /// Look for security advisories about our libraries; downloads their database
+    Advisories,
     /// Run the same checks and fix what can be fixed
     Fix,
     /// Check the project's own rules only: edges, lengths of files, purity, headers, links
@@ -131,14 +138,15 @@ fn main() -> ExitCode {
 fn run(command: Command) -> Result<()> {
     shell::enter_the_workspace()?;
     match command {
-        Command::Check => commands::check(),
+        Command::Check { part } => commands::check(part),
+        Command::Advisories => dependencies::advisories(),
         Command::Fix => commands::fix(),
         Command::Tidy => tidy::check_all(),
         Command::Lint => linters::check(false),
         Command::Docs => docs::build(),
         Command::Test(suite) => suite.run(&[]),
         Command::Haproxy(newest) => newest.run(),
-        Command::Install => full_tier::install(),
+        Command::Install => full_tier::install(Extent::FullTier),
         Command::Golden { update, suite } => {
             suite.run(update.then_some(("UPDATE_GOLDEN", "1")).as_slice())
         }

@@ -8,6 +8,7 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result};
 
+use crate::full_tier::Extent;
 use crate::shell::{self, cargo, run, target_directory};
 
 /// The commit of the last release.
@@ -163,7 +164,7 @@ impl Soak {
     }
 
     fn clients(&self) -> Result<()> {
-        crate::full_tier::install()?;
+        crate::full_tier::install(Extent::Everything)?;
         crate::full_tier::install_rabbitmq()?;
         crate::full_tier::programs("prometheus")?;
         run(&mut self.black_box("stack::soak::")?)?;
@@ -234,7 +235,7 @@ fn bad_days(arguments: &[String]) -> Result<()> {
         return run(&mut generator);
     }
 
-    crate::full_tier::install()?;
+    crate::full_tier::install(Extent::FullTier)?;
 
     // With a debug build, a processor could carry only one cluster instead of three.
     if !has("--binary") {

@@ -2,7 +2,7 @@
 //!
 //! The tests of the full tier are those with `#[ignore = "full tier: …"]`, so no test is in both. They are run by
 //! cargo-nextest where it is installed, and otherwise by `cargo test`. The scheduled run has both tiers, with more seeds and
-//! with the variations that the full tier leaves out. Decision 0036.
+//! with the tests of `xtask/scheduled.txt`. Decision 0036.
 
 mod failures;
 mod haproxy;
@@ -15,6 +15,7 @@ use std::process::Command;
 
 use anyhow::Result;
 
+use crate::full_tier::Extent;
 use crate::shell::{self, cargo};
 use crate::tools::NEXTEST;
 use crate::{full_tier, tiers};
@@ -47,7 +48,7 @@ pub struct Suite {
     /// The full tier instead of the quick one; prompts before it installs what that needs
     #[arg(long, default_value_if("scheduled", "true", "true"))]
     full: bool,
-    /// Both tiers with all variations, at full size and with new seeds
+    /// Both tiers and the tests of `xtask/scheduled.txt`, at full size and with new seeds
     #[arg(long)]
     scheduled: bool,
     /// Repeat the scheduled run that printed this seed
@@ -59,7 +60,7 @@ impl Suite {
     /// Runs the tests with these variables in their environment, and prints the total as the last line.
     pub fn run(&self, variables: &[(&str, &str)]) -> Result<()> {
         if self.full {
-            full_tier::install()?;
+            full_tier::install(self.extent())?;
         }
 
         let seed = self.seed.unwrap_or_else(new_seed).to_string();
@@ -131,6 +132,14 @@ impl Suite {
         arguments
     }
 
+    /// Whether the tests of `xtask/scheduled.txt` are included. A test that the user has named always runs.
+    fn extent(&self) -> Extent {
+        match self.scheduled || !self.names.is_empty() {
+            true => Extent::Everything,
+            false => Extent::FullTier,
+        }
+    }
+
     /// The arguments by which libtest and nextest choose among the tests that were built.
     fn filters(&self) -> Vec<&str> {
         let mut filters: Vec<_> = self.names.iter().map(String::as_str).collect();
@@ -139,9 +148,8 @@ impl Suite {
             filters.push("--include-ignored");
         } else if self.full {
             filters.push("--ignored");
-            // A test that the user has named runs even if it is a variation.
-            if self.names.is_empty() {
-                filters.extend(tiers::variations().flat_map(|name| ["--skip", name]));
+            if self.extent() == Extent::FullTier {
+                filters.extend(tiers::scheduled_only().flat_map(|name| ["--skip", name]));
             }
         }
         filters
@@ -192,7 +200,7 @@ mod tests {
     }
 
     #[test]
-    fn variations_run_when_they_are_scheduled_or_named() {
+    fn the_listed_tests_run_when_they_are_scheduled_or_named() {
         assert!(suite("test").filters().is_empty());
         assert!(suite("test --full").filters().starts_with(&["--ignored", "--skip"]));
         assert_eq!(suite("test --full blackbox stories").filters(), ["stories", "--ignored"]);

@@ -19,7 +19,7 @@ pub const FULL_TIER_ONLY: &[Member] = &[
 ];
 
 /// Parts of the names of the tests that only the scheduled run includes.
-pub fn variations() -> impl Iterator<Item = &'static str> {
-    let lines = include_str!("../variations.txt").lines().map(str::trim);
+pub fn scheduled_only() -> impl Iterator<Item = &'static str> {
+    let lines = include_str!("../scheduled.txt").lines().map(str::trim);
     lines.filter(|line| !line.is_empty() && !line.starts_with('#'))
 }

@@ -46,7 +46,7 @@ impl NewestHaproxy {
             return Ok(());
         }
 
-        full_tier::install()?;
+        full_tier::install(full_tier::Extent::Everything)?;
         let oldest = shell::find("haproxy").context("HAProxy is not installed")?;
         let directory = fetch()?;
         let newest = directory.join("haproxy");

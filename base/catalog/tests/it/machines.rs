@@ -2,11 +2,11 @@
 
 use crate::bytes::{load, save};
 use crate::golden::check_golden;
-use crate::restores::restore_in_format;
+use crate::restores::restore;
 use catalog::acl::machines::{self, Machine, Mint, missing_records};
 use catalog::acl::{Amendment, Change, InvitationChange, digest};
 use catalog::format::{decode_entry, encode_entry};
-use catalog::{Command, Entry, Restore, View, apply};
+use catalog::{Command, Entry, View, apply};
 use model::acl::{
     Admission, Contact, EndCause, Grant, Invitation, InvitationId, InvitedRole, Kind, Object,
     Right, Secret, Token, TokenPurpose,
@@ -210,7 +210,7 @@ fn a_restore_undoes_no_removal() {
         let backup = cluster.view.clone();
 
         cluster.amend(cluster.machine().remove(Some(id), cluster.now()).unwrap());
-        cluster.view = restore_in_format(&cluster.view, &backup, Restore::KEEPS_LAPTOPS);
+        cluster.view = restore(&cluster.view, &backup);
 
         assert_eq!(
             [Kind::Token, Kind::Policy, Kind::Enrolment].map(|it| cluster.count(it)),

@@ -36,10 +36,8 @@ fn put(key: &str) -> Entry {
 
 /// The entries that restore these bytes, in three chunks. They are not compressed, so no library decides their bytes.
 fn steps(id: u128, snapshot: &[u8]) -> Vec<Entry> {
-    steps_in_format(id, snapshot, format_of(snapshot))
-}
+    let format = format_of(snapshot);
 
-fn steps_in_format(id: u128, snapshot: &[u8], format: u32) -> Vec<Entry> {
     let mut stored = DeflateEncoder::new(Vec::new(), Compression::none());
     stored.write_all(snapshot).expect("memory takes every byte");
     let stored = stored.finish().expect("memory takes every byte");
@@ -69,13 +67,6 @@ fn run(view: &View, entries: impl IntoIterator<Item = Entry>) -> (View, Outcome)
 
 pub fn restore(view: &View, backup: &View) -> View {
     let (restored, outcome) = run(view, steps(1, &save(&backup.for_backup())));
-    assert_matches!(outcome, Outcome::Done(_));
-    restored
-}
-
-/// Restores a backup with entries of a higher format than its own, as a cluster of newer servers does.
-pub fn restore_in_format(view: &View, backup: &View, format: u32) -> View {
-    let (restored, outcome) = run(view, steps_in_format(1, &save(&backup.for_backup()), format));
     assert_matches!(outcome, Outcome::Done(_));
     restored
 }
@@ -199,11 +190,12 @@ fn golden_entries_and_snapshots_are_read() {
 fn in_format_1(snapshot: &[u8]) -> Vec<u8> {
     let head = table(snapshot, 1);
     let other_frames = &snapshot[12 + 9 + head.len()..];
-    let head = head.strip_suffix(&[7 << 3, 21, 10 << 3, 1]).expect("it ends with these fields");
+    let fields = head[1..].strip_suffix(&[7 << 3, 21, 10 << 3, 1]).expect("they come last");
+    let head = [&[u8::try_from(fields.len()).unwrap()], fields].concat();
 
     let length = u32::try_from(head.len()).unwrap().to_le_bytes();
     let start = [&snapshot[..8], &1_u32.to_le_bytes(), &[1], &length, &[0; 4]].concat();
-    edited([&start, head, other_frames].concat(), |_, _| {})
+    edited([&start, &head, other_frames].concat(), |_, _| {})
 }
 
 /// A catalog whose authority has roots with these names, the active one last.

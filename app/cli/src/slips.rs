@@ -302,7 +302,11 @@ fn flag_taken_as_data(line: &Line<'_>) -> Option<String> {
         return None;
     }
 
-    // Clap refuses an unknown flag only if no argument may begin with a dash.
+    // Clap itself refuses an unknown flag unless an argument may begin with a dash.
+    if !line.command.get_positionals().any(clap::Arg::is_allow_hyphen_values_set) {
+        return None;
+    }
+
     if let Some(Flag { name, .. }) = line.flags.iter().find(|flag| !has_flag(line, &flag.name)) {
         return Some(format!(
             "the unknown flag -{name} is taken as an argument; if you mean that, put -- before it"

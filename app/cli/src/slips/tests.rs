@@ -82,6 +82,7 @@ fn what_is_written_on_purpose_is_no_slip() {
     let tree = tree("rutter");
 
     for typed in [
+        "-version",
         "maint -enable",
         "maint -enable -service=web -reason=",
         "maint -enable -reason=-disable",

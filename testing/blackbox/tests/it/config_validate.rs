@@ -81,7 +81,7 @@ fn all_errors_are_reported_at_once() -> Result<()> {
     ensure!(
         lines
             == [
-                "Config validation failed: ./a.hcl:1: invalid config key datacentre; did you mean datacenter?",
+                "Error: Config validation failed: ./a.hcl:1: invalid config key datacentre; did you mean datacenter?",
                 "./b.json:2: invalid config key service.prot; did you mean port?",
                 "data_dir cannot be empty",
                 "./a.hcl:2: log_level \"loud\" is none of trace, debug, info, warn, err",

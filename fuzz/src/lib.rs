@@ -28,7 +28,7 @@
 //! | `entry` | a log entry | valid bytes are decoded, encoded and decoded to the same value |
 //! | `snapshot` | frames of a snapshot | the same for a whole state |
 //!
-//! Decision 0009.
+//! Decision 0048.
 
 mod ecs;
 mod files;

@@ -2,7 +2,7 @@
 //!
 //! No node remembers a run: the next step follows from what the members report (`plan`), so any run continues another.
 //!
-//! Decision 0030.
+//! Decision 0069.
 
 mod member;
 mod new_node;

@@ -9,7 +9,7 @@
 //! | warnings before a certificate ends, and metrics | `ends` |
 //! | the texts of findings | `findings` |
 //!
-//! Decision 0030.
+//! Decision 0037.
 
 mod compose;
 mod ends;

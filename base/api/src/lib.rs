@@ -1,7 +1,7 @@
 //! The bodies of requests and responses below `/v1/rutter/`, which the agent and the command line share.
 //!
 //! The OpenAPI schemas and the web UI's types are generated from these types, so the doc comments are written for users
-//! of the API. After a change, run `cargo xtask golden --update api`, and then `cargo xtask fix`. Decision 0066.
+//! of the API. After a change, run `cargo xtask golden --update api`, and then `cargo xtask fix`. Decision 0060.
 //!
 //! A command may talk to an agent of the previous release or of a newer one, so responses keep these rules:
 //!

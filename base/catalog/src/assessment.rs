@@ -5,7 +5,7 @@
 //! 3. The [`Policy`] of a protocol or sink turns these reasons into a [`Treatment`].
 //!
 //! The loss guard and weights are not part of this, because they decide whether an instance exists and which share it
-//! gets. Decision 0065.
+//! gets. Decision 0034.
 
 mod node_checks;
 pub mod policy;

@@ -1,7 +1,7 @@
 //! How the program behind an instance has ended.
 //!
 //! `rutter run` adds a critical check, the *report*, to its instance just before it deregisters it. The fact of that check
-//! is the ending. The history keeps the check, so the cause outlives the instance and has its permissions. Decision 0074.
+//! is the ending. The history keeps the check, so the cause outlives the instance and has its permissions. Decision 0072.
 
 pub use model::{Ending, EndingKind};
 

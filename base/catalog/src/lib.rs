@@ -15,10 +15,10 @@
 //! `tables/history`, and `timeline` lists their changes. `cloud_map` has the changes and
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
 //! `query` finds and executes a prepared query, for DNS and HTTP alike. `ending` reads how a program has ended, and
-//! `min_healthy` how many healthy instances a service needs (decision 0074). `departures` decides which failed machines
+//! `min_healthy` how many healthy instances a service needs (decision 0056). `departures` decides which failed machines
 //! need no attention. `fact_texts` has the texts that show the fact of a check (decision 0087).
 //!
-//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0065, 0088.
+//! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0088.
 
 pub mod acl;
 pub mod ageing;

@@ -1,7 +1,7 @@
 //! How many healthy instances a service needs.
 //!
 //! An instance states that in its metadata, which every way of registering can carry. The leader copies the newest statement
-//! into a row of its own, so that it outlives the instances. Readers use only these rows. Decision 0074.
+//! into a row of its own, so that it outlives the instances. Readers use only these rows. Decision 0056.
 
 use crate::keys::{InstanceKey, NodeKey};
 use crate::state::State;

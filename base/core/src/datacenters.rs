@@ -22,7 +22,7 @@ pub struct CatalogAccess {
     pub leases: Arc<dyn Leases>,
 }
 
-/// Another datacenter. This node holds those of its rows that are requested, as a client agent does (decision 0031).
+/// Another datacenter. This node holds those of its rows that are requested, as a client agent does (decision 0076).
 pub struct RemoteDatacenter {
     /// Its name, in lower case.
     pub name: String,

@@ -1,6 +1,6 @@
 //! Executes a prepared query in other datacenters, for DNS and HTTP alike.
 //!
-//! A datacenter that cannot be asked may have instances, so it never counts as empty. Decision 0078.
+//! A datacenter that cannot be asked may have instances, so it never counts as empty. Decision 0076.
 
 use crate::{CatalogReader, Consistency, Following, evaluate_async};
 use catalog::query::Resolved;

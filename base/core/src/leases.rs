@@ -1,6 +1,6 @@
 //! Decides which node does a job that must be done once for the whole cluster: reading a source, or writing for a sink.
 //!
-//! The job is handed to the lease, which starts and stops it. So no source or sink can forget to stop (decision 0049).
+//! The job is handed to the lease, which starts and stops it. So no source or sink can forget to stop (decision 0038).
 
 use crate::{BoxFuture, Credential, Finding, ReadError, Writer};
 use model::{Index, NodeName, Owner};

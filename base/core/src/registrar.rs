@@ -122,7 +122,7 @@ pub trait Registrar: Send + Sync {
         Box::pin(std::future::ready(None))
     }
 
-    /// On a server: an instance without an agent that has registered at another server (decision 0057). The methods above
+    /// On a server: an instance without an agent that has registered at another server (decision 0000). The methods above
     /// accept its ids too, so a caller needs it only to check permissions.
     fn guest<'s>(&'s self, _id: GuestId<'s>) -> BoxFuture<'s, Option<Instance>> {
         Box::pin(std::future::ready(None))

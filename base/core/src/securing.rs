@@ -1,4 +1,4 @@
-//! Gives a running cluster TLS, a gossip key and ACLs, in steps that all members take (decision 0030).
+//! Gives a running cluster TLS, a gossip key and ACLs, in steps that all members take (decision 0069).
 
 use crate::{BoxFuture, Credential};
 use catalog::View;

@@ -153,7 +153,7 @@ impl Instance {
         *self == alike
     }
 
-    /// Whether it runs on another machine than its node, which is only the server that lists it (decision 0057).
+    /// Whether it runs on another machine than its node, which is only the server that lists it (decision 0000).
     #[inline]
     pub fn is_agentless(&self) -> bool {
         self.tagged_addresses.iter().flatten().any(|(tag, _)| tag.as_str() == AGENTLESS)

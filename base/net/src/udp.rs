@@ -10,7 +10,7 @@
 //! | [`Batch::exchange`], [`Batch::reply`] | a packet and the buffer for its response |
 //! | [`Socket::send`] | sends all responses of the batch |
 //!
-//! Decisions 0003 and 0007.
+//! Decision 0003.
 
 mod batch;
 mod bind;

@@ -10,7 +10,7 @@
 //! | either, with [`Task::may_finish`] | as above | is expected |
 //!
 //! Cancelling a task is always expected. No task is restarted, because a panic may have left its state half changed.
-//! Decision 0064.
+//! Decision 0050.
 
 mod process;
 mod task;

@@ -3,7 +3,7 @@
 //! A key is an ACL token with one templated policy for each namespace, so the command needs only the API for tokens.
 //! `endpoint` finds out how clients reach the servers, and `variables` prints that.
 //!
-//! Decision 0095.
+//! Decision 0020.
 
 mod endpoint;
 mod variables;

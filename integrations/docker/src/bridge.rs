@@ -1,6 +1,6 @@
 //! The block `containers`: what the agent offers to containers at the address of Docker's default bridge.
 //!
-//! Containers of every network reach that address, because it belongs to their host. Decision 0094.
+//! Containers of every network reach that address, because it belongs to their host. Decision 0023.
 
 use crate::self_registration::Translator;
 use crate::token_file;

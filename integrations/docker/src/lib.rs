@@ -13,7 +13,7 @@
 //! | `token_file` | keeps the token that they mount |
 //! | `self_registration` | translates the addresses that they register |
 //!
-//! Decisions 0023 and 0094.
+//! Decision 0023.
 
 mod attributes;
 mod bridge;

@@ -1,7 +1,7 @@
 //! The block `external_checks`: the leader runs the HTTP and TCP checks that clients have written into the catalog.
 //!
 //! It replaces consul-esm. Whoever may register a check can make a server connect to its target, so the block must name
-//! the networks in which that is allowed. `runner` has the loop. Decision 0057.
+//! the networks in which that is allowed. `runner` has the loop. Decision 0000.
 
 mod runner;
 

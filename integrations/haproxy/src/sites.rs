@@ -1,4 +1,4 @@
-//! The certificates and ACME challenges that the servers deliver, and the redirects to HTTPS (decision 0100).
+//! The certificates and ACME challenges that the servers deliver, and the redirects to HTTPS (decision 0098).
 //!
 //! | part | module | pure |
 //! |---|---|---|

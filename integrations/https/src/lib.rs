@@ -2,7 +2,7 @@
 //!
 //! Everything that an order needs is in the catalog, and each step is stored before the next begins. So any server can
 //! continue it, and no crash repeats a request that counts towards the CA's limits. `cluster/sites` takes the results to
-//! the load balancers. Decisions 0098 and 0099.
+//! the load balancers. Decision 0098.
 //!
 //! | to find | look in |
 //! |---|---|

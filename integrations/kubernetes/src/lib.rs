@@ -8,7 +8,7 @@
 //! | `sink` | `sink "kubernetes"` |
 //! | `join` | finds other nodes among Pods |
 //!
-//! What talks to the API server needs the cargo feature `kubernetes`. Decisions 0044 and 0054.
+//! What talks to the API server needs the cargo feature `kubernetes`. Decision 0054.
 
 #![cfg_attr(
     not(feature = "kubernetes"),

@@ -9,7 +9,7 @@
 //! `client` and `balanced` serve the commands that replace Marathon-LB, which have no catalog. They judge tasks by
 //! `known`, too.
 //!
-//! Decision 0067.
+//! Decision 0088.
 
 pub mod api;
 pub mod app;

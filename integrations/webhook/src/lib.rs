@@ -11,7 +11,7 @@
 //! | `sender` | sends the differences between tracker and record, on the node that has the lease |
 //! | `receiver` | makes the HTTP requests |
 //!
-//! Decision 0074.
+//! Decision 0050.
 
 mod alarm;
 mod census;

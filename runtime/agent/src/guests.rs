@@ -1,7 +1,7 @@
 //! On a server: instances without an agent of their own, which reach any of the servers through one address.
 //!
 //! Such a guest stays an ordinary registration of one server's agent, its host. The catalog has a copy, by which the other
-//! servers act for it (decision 0057):
+//! servers act for it (decision 0000):
 //!
 //! | at another server | what happens |
 //! |---|---|

@@ -1,7 +1,7 @@
 //! The credentials that `rutter init` and `rutter join` save for a user, so that commands need no flag or variable.
 //!
 //! An address is not an identity: any program can listen on 127.0.0.1:8500. So a saved token travels only over a TLS
-//! connection whose certificate the cluster's own CA has issued (decision 0075).
+//! connection whose certificate the cluster's own CA has issued (decision 0092).
 //!
 //! `store` reads and writes the file, `homes` finds it, `dialer` opens the connections, and `roots` judges a certificate.
 //! On a laptop, `dialer/refresh` keeps the file current by the rules in `addresses`, and `command` prints the notes.

@@ -14,7 +14,7 @@
 //! | the copy of the primary's ACLs | `replication` |
 //! | the roots and tokens of datacenters that were invited | `trust` |
 //!
-//! Decisions 0031 and 0078.
+//! Decision 0076.
 
 mod awaited;
 mod forgotten;

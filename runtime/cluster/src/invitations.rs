@@ -10,7 +10,7 @@
 //! | who may found a further datacenter, and what it gets | `datacenters` |
 //! | when invitations, records and the tokens of lost nodes are removed | `leader/cleanup` |
 //!
-//! The messages are in `protocol/invitations`. The catalog counts the uses. Decision 0068.
+//! The messages are in `protocol/invitations`. The catalog counts the uses. Decision 0089.
 
 mod datacenters;
 mod error;

@@ -15,7 +15,7 @@
 //! | what operators are shown | `reports` |
 //! | the messages | `protocol/leases` |
 //!
-//! Decision 0049.
+//! Decision 0038.
 
 pub(crate) mod board;
 mod candidate;

@@ -2,7 +2,7 @@
 //!
 //! A node with proxies announces that in a gossip tag, and is asked directly. So nothing is counted or sent while nobody
 //! waits, and the caller needs no token for the other agent. Decision 0056. Templates that list instances, and subscribers,
-//! count as proxies here (`followers`, decision 0104).
+//! count as proxies here (`followers`).
 
 mod followers;
 mod local;

@@ -22,7 +22,7 @@
 //! | `responder` | what each thread needs to answer: table, settings, scratch memory |
 //! | `serve`, `tcp`, `slow`, `server` | sockets, threads and tasks |
 //!
-//! Decisions 0003, 0007, 0013, 0051 and 0093.
+//! Decisions 0003 and 0093.
 
 mod config;
 mod options;

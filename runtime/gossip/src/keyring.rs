@@ -3,7 +3,7 @@
 //! Each change has a version that is higher than that of any member. A node that has missed changes takes over the keys
 //! of a node with a higher version, if the two still have a key in common (`shell/keys`).
 //!
-//! Decision 0027.
+//! Decision 0037.
 
 use crate::member::Member;
 use crate::options::Key;

@@ -8,10 +8,10 @@
 //! `protocol/sim` runs thousands of nodes in one thread. `shell` drives it on a thread of its own, `publisher` keeps the
 //! list of members, `seal` encrypts, and `wire` has the format of messages. `protocol/events` spreads user events, and
 //! `vivaldi` computes the coordinate that `cluster/coordinates` writes. `keyring` has the keys, which `shell/keys` changes
-//! on all members (decision 0027). `attendance` is what the user knows about liveness from its own connections.
+//! on all members (decision 0037). `attendance` is what the user knows about liveness from its own connections.
 //! `outdated` refuses the nodes of releases before 0.3.
 //!
-//! Decisions 0002, 0027, 0030, 0037, 0077.
+//! Decisions 0037 and 0077.
 
 mod attendance;
 mod counts;

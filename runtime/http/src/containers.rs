@@ -1,4 +1,4 @@
-//! A port for this machine's containers (decision 0094).
+//! A port for this machine's containers (decision 0023).
 //!
 //! Containers run other people's programs, so they share none of the rights that the machine gives to requests without a
 //! token. They also describe themselves by addresses that mean something else outside, such as `localhost`.

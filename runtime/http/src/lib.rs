@@ -10,7 +10,7 @@
 //! fairly, `read` evaluates reads and blocking queries, `cache` stores rendered responses and rows, and `streaming` renders a
 //! long list while it is sent.
 //!
-//! Decisions 0005, 0011, 0012, 0020, 0032.
+//! Decisions 0005, 0012, 0020, 0032, 0051.
 
 pub mod access;
 pub mod admission;

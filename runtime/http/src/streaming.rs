@@ -1,4 +1,4 @@
-//! Long lists, which consist of chunks of rows that the cache shares by content (decisions 0011 and 0051).
+//! Long lists, which consist of chunks of rows that the cache shares by content (decision 0051).
 //!
 //! | size of the text | what happens |
 //! |---|---|

@@ -1,4 +1,4 @@
-//! Who owns the TCP ports of this machine. Both proxies ask before they open a port (decision 0073).
+//! Who owns the TCP ports of this machine. Both proxies ask before they open a port (decision 0096).
 //!
 //! `owners` decides, `local` finds the instances on this machine, and `routes` the routes of ports; all are pure. This file
 //! gives them the catalog, the clock and the machine's addresses, and keeps the ports of local instances across a restart.

@@ -8,7 +8,7 @@
 //! is the job that runs on the node that has a source's lease. `upstream` has what sources that query
 //! HTTP servers share.
 //!
-//! Decisions 0000, 0017, 0018, 0021, 0023, 0039, 0061.
+//! Decisions 0000, 0015, 0021, 0023, 0041, 0088.
 
 mod alias;
 mod counters;

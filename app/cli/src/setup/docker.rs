@@ -1,4 +1,4 @@
-//! The steps of `-docker`, which connects the machine's containers to its agent (decision 0094).
+//! The steps of `-docker`, which connects the machine's containers to its agent (decision 0023).
 //!
 //! `docker-host.hcl` is written once, and then belongs to its user. All else follows from its block `containers`.
 

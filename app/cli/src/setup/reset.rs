@@ -1,4 +1,4 @@
-//! `rutter reset`, the inverse of `init` and `join` (decision 0091).
+//! `rutter reset`, the inverse of `init` and `join` (decision 0069).
 //!
 //! It keeps no record of its own. Each step looks for what is left of the node, and comes before the step that removes
 //! what it needs, so a repeated command continues an interrupted one. Only the first step can be refused.

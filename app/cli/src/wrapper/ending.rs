@@ -1,6 +1,6 @@
 //! Tells the cluster how the program has ended.
 //!
-//! The report is a critical check, so the same write also takes the instance out of use. Decision 0074.
+//! The report is a critical check, so the same write also takes the instance out of use. Decision 0072.
 
 use super::program::Exit;
 use super::trouble::within;

@@ -1,7 +1,7 @@
 //! Sends the query of a watch with its token.
 //!
 //! The HTTP API answers a list that a token may not read with an empty one, which a handler would take for an outage. So
-//! such a read is denied here, as that of a sink is. Decision 0083.
+//! such a read is denied here, as that of a sink is. Decision 0092.
 
 use catalog::acl::machines::how_to_grant;
 use catalog::{Interest, Token};

@@ -3,7 +3,7 @@
 //! Other tokens are judged by their rules for services. Those cannot tell namespaces apart, because a service's name in
 //! the catalog need not contain its namespace.
 //!
-//! Decision 0095.
+//! Decision 0020.
 
 use super::{Access, Authorizer};
 use crate::cloud_map::{Change, Directory, Tagged};

@@ -2,7 +2,7 @@
 //!
 //! Consul's HTTP API answers most reads that a token may not make with an empty list. A sink must not take that list for
 //! the truth, so it asks here first. The rules alone decide, never the rows: the verdict then reveals nothing about hidden
-//! rows, and is the same on a client agent, which does not have them. Decision 0083.
+//! rows, and is the same on a client agent, which does not have them. Decision 0092.
 
 use super::{Access, Lack, Resource};
 use crate::{Authorizer, Interest, View};

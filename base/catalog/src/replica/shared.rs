@@ -6,7 +6,7 @@
 //! - Permissions make no difference among the agents that may read all of these rows.
 //!
 //! So the rows are collected without regard to permissions, and [`SharedChanges::admit`] tests each row for each agent, with
-//! the rule that filters all other changes. An agent that fails the test gets changes of its own. Decision 0081.
+//! the rule that filters all other changes. An agent that fails the test gets changes of its own. Decision 0043.
 
 use super::readable::Readable;
 use super::{Changes, Omitted, Visibility};

@@ -1,7 +1,7 @@
 //! Guests: instances on other machines that have registered with the agent of a server, which is their host.
 //!
 //! The host stores and checks a guest like any of its instances. This table has a copy of the registration, so that
-//! the other servers can pass heartbeats to the host, and can take its place. Decision 0057.
+//! the other servers can pass heartbeats to the host, and can take its place. Decision 0000.
 
 use super::rows::{Needed, Rows, Visible, replace, stored_in};
 use crate::keys::{InstanceKey, NodeKey};

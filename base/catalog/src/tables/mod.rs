@@ -1,7 +1,7 @@
 //! The tables of the state, one file each, with the methods of [`crate::state::Tx`] that write them.
 //!
 //! `each_table` is the only list of the tables with rows. Rollback, history, snapshots, restores, metrics and what
-//! client agents receive follow from it and from what each table declares in [`Rows`]. Decision 0014.
+//! client agents receive follow from it and from what each table declares in [`Rows`]. Decision 0004.
 
 /// Calls a macro with the list of all tables.
 ///

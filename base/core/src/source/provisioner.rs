@@ -1,4 +1,4 @@
-//! The hook for a source whose services must exist in the catalog before they can have instances (decision 0061).
+//! The hook for a source whose services must exist in the catalog before they can have instances (decision 0041).
 
 use super::{Finding, Item, JoinedService};
 use catalog::{Command, IfCached, View};

@@ -1,4 +1,4 @@
-//! Invitations, and what they grant. They contain no secret (decision 0068).
+//! Invitations, and what they grant. They contain no secret (decision 0089).
 
 use super::SecretDigest;
 use crate::route::Group;

@@ -2,7 +2,7 @@
 //!
 //! The server has the history and the whole catalog. The agent has its sinks, its registrations and the settings of its
 //! DNS, and applies them to the rows of the one name. If even those rows are many, the verdicts of the server stand.
-//! Decision 0102.
+//! Decision 0032.
 
 use super::options::{Options, Protocol};
 use super::quoting::{path_segment, url_word};

@@ -1,4 +1,4 @@
-//! What the configuration needs for delivered certificates, ACME challenges and redirects to HTTPS (decision 0100).
+//! What the configuration needs for delivered certificates, ACME challenges and redirects to HTTPS (decision 0098).
 //!
 //! It names only files, whose contents change while HAProxy runs. So no host, token or certificate needs a reload.
 

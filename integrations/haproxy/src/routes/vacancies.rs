@@ -1,5 +1,5 @@
 //! Keeps the routes of an app that has lost its last task, so that neither the loss nor the return needs a reload
-//! (decision 0086).
+//! (decision 0097).
 //!
 //! A vacant route has no rights: it is added after all ports and hosts are given, and only where it is in nobody's way.
 //! The running HAProxy refuses connections to its port, and passes its hosts on as if it did not exist.

@@ -1,4 +1,4 @@
-//! Publishes the hosts and ports that only some tasks of an app declare (decision 0085).
+//! Publishes the hosts and ports that only some tasks of an app declare (decision 0040).
 //!
 //! Each further set of labels becomes an app of its own, with the id `web.labels-HASH`. So it is refused, remembered and
 //! kept without tasks like any other app, and a mistake in it never touches what the other tasks declare. It gets only

@@ -1,7 +1,7 @@
 //! The keys for how HAProxy passes requests on, and whom it trusts.
 //!
 //! The keys' defaults are the safe values. The commands that replace other programs have no keys, and behave as
-//! Marathon-LB does (decision 0084).
+//! Marathon-LB does (decision 0040).
 
 use super::Surroundings;
 use gocompat::settings::{Key, Settings};

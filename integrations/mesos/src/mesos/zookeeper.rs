@@ -1,6 +1,6 @@
 //! Finds the masters through ZooKeeper: a session that only reads, and a watch on the masters' directory.
 //!
-//! A session is never resumed: whatever changed in between is read again. Decision 0018 has the reasons for a client of
+//! A session is never resumed: whatever changed in between is read again. Decision 0088 has the reasons for a client of
 //! our own.
 
 pub mod contenders;

@@ -1,4 +1,4 @@
-//! Until when TTL checks got reports that were not stored, because they changed nothing (decision 0101).
+//! Until when TTL checks got reports that were not stored, because they changed nothing (decision 0022).
 //!
 //! A stored report is valid for as long as the agent ran without storing its expiry. After a crash, the next process must
 //! know until when that was, or it would serve programs that ended with their machine long ago. The modification time of

@@ -11,7 +11,7 @@
 //! | what operators are shown; the findings that agents send | `findings`; `reported` |
 //! | the other end | `client/` |
 //!
-//! Decisions 0022, 0028, 0043 and 0081.
+//! Decisions 0022, 0028 and 0043.
 
 mod dispatch;
 mod encoded;

@@ -1,4 +1,4 @@
-//! Keeps the recovery secret the same on all servers of a datacenter, and replaces it. Decision 0090.
+//! Keeps the recovery secret the same on all servers of a datacenter, and replaces it. Decision 0026.
 //!
 //! The secret is not in the log, because a backup would then contain it. Servers compare their versions instead, and the
 //! server with the newer secret sends it. Like a root's key, the secret is never part of a response: it goes only to an

@@ -1,6 +1,6 @@
 //! The changes that an agent has applied since it last saved all of its rows. `saved` writes and reads the file.
 //!
-//! With them, an agent writes in proportion to what changes, and not to what it holds (decision 0101). Each record has a
+//! With them, an agent writes in proportion to what changes, and not to what it holds (decision 0022). Each record has a
 //! length, a checksum and an [`Entry`]. The checksum continues that of the saved rows, so a journal that belongs to other
 //! rows reads as empty.
 

@@ -1,7 +1,7 @@
 //! Saves the rows that an agent holds, so that it serves them after a restart, also without a server.
 //!
 //! Each change is appended to a journal. All rows are saved again only when the journal has outgrown them, or cannot
-//! describe a change. `files` reads and writes both. Decision 0101.
+//! describe a change. `files` reads and writes both. Decision 0022.
 
 mod disk;
 mod files;

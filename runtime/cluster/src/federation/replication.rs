@@ -1,7 +1,7 @@
 //! Copies the policies, roles and global tokens of the primary datacenter into this one's log, while this server leads.
 //!
 //! Local tokens, auth methods and the tokens of their logins belong to each datacenter. While the primary is away, the
-//! copies stay as they are. They also stay while a rebuilt primary waits for its restore (decision 0078).
+//! copies stay as they are. They also stay while a rebuilt primary waits for its restore (decision 0076).
 
 use super::Datacenters;
 use algorithms::sync::lock;

@@ -11,7 +11,7 @@
 //! A TTL of 0 is not enough for resolvers, because Unbound uses such a record for the rest of the second.
 //!
 //! A target outside our zones is resolved by recursors, if there are any. The hot path only notes its name, and the slow path
-//! makes the response again when it is resolved. Decision 0052.
+//! makes the response again when it is resolved. Decision 0071.
 
 mod chain;
 

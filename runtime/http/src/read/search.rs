@@ -1,7 +1,7 @@
 //! Reads that a client agent always has its server answer, because they search the history or the whole catalog.
 //!
 //! Without a server, the agent answers from what it has cached. With a server that does not accept the request, it fetches
-//! the rows as for any other read. Decision 0102.
+//! the rows as for any other read. Decision 0032.
 
 use super::{ReadInput, ReadOutput, ReadRequest};
 use crate::access::forward::Rewrite;

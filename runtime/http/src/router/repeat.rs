@@ -1,4 +1,4 @@
-//! The short path of a repeated read: look up the finished response, confirm it, and send it again (decision 0080).
+//! The short path of a repeated read: look up the finished response, confirm it, and send it again (decision 0051).
 //!
 //! Only the ordinary path makes responses. This one skips the steps that depend on nothing but the request, and keeps the rate
 //! limits, the metrics, the log and the audit file.

@@ -1,4 +1,4 @@
-//! The names of all datacenters, and the rows of another one. Its ACLs decide (decision 0031).
+//! The names of all datacenters, and the rows of another one. Its ACLs decide (decision 0076).
 
 use super::{LIMIT, Outside, RETRY, Slot, limited};
 use catalog::{Interest, Token, View};

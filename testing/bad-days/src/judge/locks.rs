@@ -7,7 +7,7 @@ use super::reach::{self, Situation};
 use super::{CALM_BOUND, Finding, Rule, TROUBLED_BOUND};
 use crate::chronicle::{Chronicle, Listing, Lock, Observer, SESSION_TTL, Span, Tenure, Way};
 
-/// `kv.md`: a session expires after twice its TTL. A new leader starts that time again (decision 0049).
+/// `kv.md`: a session expires after twice its TTL. A new leader starts that time again (decision 0038).
 const EXPIRY_BOUND: Duration = SESSION_TTL.saturating_mul(2).saturating_add(CALM_BOUND);
 
 /// A holder renews for some seconds, and a renewal whose response was lost counts too.

@@ -1,4 +1,4 @@
-//! Notices that the machine has lost its advertised address, to which clients would still be sent (decision 0091).
+//! Notices that the machine has lost its advertised address, to which clients would still be sent (decision 0070).
 //!
 //! The node then restarts in place with the address that has replaced it. Without one, a critical check of the node
 //! withdraws its instances until the address returns.

@@ -1,7 +1,7 @@
 //! Collects and encodes a change once for all agents that it concerns in the same way.
 //!
 //! A *frame* holds the changes of some interests between two views. Frames ignore permissions, so the catalog tests each
-//! agent against the rows of a frame before the agent gets it. Decision 0081.
+//! agent against the rows of a frame before the agent gets it. Decision 0043.
 
 use crate::agents::encoded::{EncodedChanges, EncodingCache};
 use crate::agents::feed::Step;

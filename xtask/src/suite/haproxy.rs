@@ -95,7 +95,7 @@ fn version_of(program: &Path) -> Result<String> {
     Ok(output.lines().next().unwrap_or_default().to_owned())
 }
 
-/// Both tiers of one package, with all variations.
+/// Both tiers of one package, with the tests that are otherwise only scheduled.
 fn scheduled(package: &str, names: &[&str]) -> Suite {
     Suite {
         krate: Some(package.to_owned()),

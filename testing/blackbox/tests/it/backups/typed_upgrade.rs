@@ -36,7 +36,8 @@ fn three_servers_and_an_agent_keep_drains_minimums_silences_and_crashes() -> Res
             cluster.settled()?;
 
             // With such a route, 0.3 writes its snapshots in format 21 too, so that their bytes can be compared.
-            cluster.nodes[0].cli().output(&["route", "set", ":5432", "db", "-port=sql"])?;
+            let ran = cluster.nodes[0].cli().run(&["route", "set", ":5432", "db", "-port=sql"])?;
+            ensure!(ran.code == 0, "{ran:?}");
 
             let mut services = Services::default();
             services.add(cluster, AGENT, &older)?;

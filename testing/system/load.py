@@ -67,7 +67,6 @@ class Client(threading.Thread):
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--allow-closed-ports", action="store_true")
     parser.add_argument("command", nargs=argparse.REMAINDER)
     arguments = parser.parse_args()
 
@@ -82,11 +81,7 @@ def main() -> None:
         client.await_answers()
         print(f"    {' '.join(arguments.command)}: {client.name} {dict(client.outcomes)}")
 
-    allowed = {"found"}
-    if arguments.allow_closed_ports:
-        # A datagram that waits in a socket is lost when the socket is closed.
-        allowed |= {"closed", repr(TimeoutError("timed out"))}
-    if any(set(client.outcomes) - allowed for client in clients):
+    if any(set(client.outcomes) - {"found"} for client in clients):
         sys.exit("a client has noticed")
 
 

@@ -12,10 +12,7 @@ use crate::full_tier::Extent;
 use crate::shell::{self, cargo, run, target_directory};
 
 /// The commit of the last release.
-const RELEASED: &str = "e4f95ea3";
-
-/// The commit of the last release of 0.1. The steps on a booted system upgrade its package, which cannot hand over sockets.
-const RELEASED_0_1: &str = "fae0e246";
+const RELEASED: &str = "f3350a2f";
 
 /// What is run, and how long.
 #[derive(clap::Args)]
@@ -139,7 +136,7 @@ impl Soak {
     }
 
     fn system(&self) -> Result<()> {
-        let commit = self.from.as_deref().unwrap_or(RELEASED_0_1);
+        let commit = self.from.as_deref().unwrap_or(RELEASED);
         let releases = match &self.debian {
             Some(release) => vec![release.as_str()],
             // A guest that stays would be in the way of the next.

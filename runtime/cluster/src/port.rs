@@ -23,7 +23,6 @@ const PAUSE: Duration = Duration::from_millis(100);
 pub(crate) struct Port(Mutex<State>);
 
 #[derive(Default)]
-#[expect(clippy::large_enum_variant, reason = "a server has only one")]
 enum State {
     /// There is no port, or it was shut down.
     #[default]

@@ -21,7 +21,7 @@ pub(super) fn screen(summary: &Summary) -> String {
     let status = &summary.status;
 
     let mut paragraphs = vec![local_time::sentence(&facts(status, summary.resolver.as_ref()))];
-    paragraphs.extend(status.members.as_ref().map(|members| member_table(members)));
+    paragraphs.extend(status.members.as_ref().map(member_table));
     paragraphs.extend(summary.details.as_ref().map(Details::text));
     paragraphs.push(unseen(summary));
     if status.silenced > 0 {

@@ -78,9 +78,9 @@ struct TtlRecord {
     output: String,
     #[prost(uint64, tag = "4")]
     expires_ms: u64,
-    /// Absent in the records of 0.3.
-    #[prost(bool, optional, tag = "5")]
-    has_expired: Option<bool>,
+    /// Version 0.3 never sets it.
+    #[prost(bool, tag = "5")]
+    has_expired: bool,
 }
 
 /// Encodes operations.
@@ -113,7 +113,7 @@ impl From<&Operation> for Record {
                 status: state.status.as_str().to_owned(),
                 output: state.output.to_string(),
                 expires_ms: state.expires.0,
-                has_expired: Some(state.has_expired),
+                has_expired: state.has_expired,
             }),
         };
         let token = match operation {
@@ -163,7 +163,7 @@ fn operation(kind: Kind, token: Option<Secret>) -> Option<Operation> {
 
 fn ttl_state(record: TtlRecord) -> TtlState {
     let status = Status::parse(&record.status);
-    let has_expired = record.has_expired.unwrap_or_else(|| shows_expiry(&status, &record.output));
+    let has_expired = record.has_expired || shows_expiry(&status, &record.output);
 
     TtlState {
         id: CheckId::new(record.id),
@@ -224,13 +224,10 @@ mod tests {
     }
 
     #[test]
-    fn only_a_record_of_0_3_has_its_expiry_in_the_output() {
-        for (stated, output, expected) in [
-            (None, "TTL expired", true),
-            (None, "disk full", false),
-            (Some(false), "TTL expired", false),
-            (Some(true), "", true),
-        ] {
+    fn an_expiry_is_stated_or_is_in_the_output_of_a_record_of_0_3() {
+        for (stated, output, expected) in
+            [(false, "TTL expired", true), (false, "disk full", false), (true, "", true)]
+        {
             let record = TtlRecord {
                 status: "critical".to_owned(),
                 output: output.to_owned(),

@@ -1,5 +1,7 @@
 //! Tests complete servers of the catalog, in memory and on disk.
 
+#![allow(clippy::unwrap_used, reason = "clippy does not count the helpers here as tests")]
+
 mod rooms;
 mod several;
 

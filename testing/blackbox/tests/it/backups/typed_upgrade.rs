@@ -139,7 +139,7 @@ fn imitations_are_no_facts(cluster: &Cluster) -> Result<()> {
     let name = name_of_a_crash(&cluster.nodes[AGENT])?;
     let mut http = cluster.nodes[AGENT].http();
 
-    http.register_service(&json!({ "Name": "own", "Check": { "Name": name, "TTL": "1h" } }))?;
+    http.register_service(json!({ "Name": "own", "Check": { "Name": name, "TTL": "1h" } }))?;
     let checks = http.get_json("/v1/health/checks/own")?;
     ensure!(checks[0]["Name"] == name, "{checks}");
 
@@ -156,7 +156,7 @@ fn name_of_a_crash(node: &Node) -> Result<Value> {
     let mut http = node.http();
     let report = json!({ "ID": "report", "Name": "any", "ServiceID": "sample", "TTL": "1h" });
 
-    http.register_service(&json!({ "Name": "sample" }))?;
+    http.register_service(json!({ "Name": "sample" }))?;
     http.put_ok("/v1/agent/check/register?ending=crashed", report.to_string())?;
     Ok(http.get_json("/v1/agent/checks")?["report"]["Name"].take())
 }

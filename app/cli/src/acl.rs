@@ -24,14 +24,8 @@ use serde_json::json;
 use token::NewTokenOutput;
 
 /// Manages access control.
-#[derive(Args)]
-pub struct Acl {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Acl {
     /// Manage the methods by which programs log in
     #[command(subcommand)]
     AuthMethod(auth_method::Command),
@@ -59,22 +53,22 @@ enum Command {
 impl Acl {
     /// Runs the subcommand.
     pub async fn run(self, dialect: Dialect) -> Outcome {
-        match self.command {
-            Command::AuthMethod(command) => command.run().await,
-            Command::BindingRule(command) => command.run().await,
-            Command::Bootstrap(command) => command.run().await,
-            Command::Policy(command) => command.run(dialect).await,
-            Command::Role(command) => command.run().await,
-            Command::SetAgentToken(command) => command.run().await,
-            Command::TemplatedPolicy(command) => command.run().await,
-            Command::Token(command) => command.run().await,
+        match self {
+            Acl::AuthMethod(command) => command.run().await,
+            Acl::BindingRule(command) => command.run().await,
+            Acl::Bootstrap(command) => command.run().await,
+            Acl::Policy(command) => command.run(dialect).await,
+            Acl::Role(command) => command.run().await,
+            Acl::SetAgentToken(command) => command.run().await,
+            Acl::TemplatedPolicy(command) => command.run().await,
+            Acl::Token(command) => command.run().await,
         }
     }
 }
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter acl bootstrap\n  $ rutter acl bootstrap secret.txt")]
-struct Bootstrap {
+pub struct Bootstrap {
     #[command(flatten)]
     output: NewTokenOutput,
     /// A file with the UUID to use as the token's secret, or - for stdin; default: a random one
@@ -102,7 +96,7 @@ impl Bootstrap {
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter acl set-agent-token agent @agent.token\n  \
                         $ rutter acl set-agent-token default - < default.token")]
-struct SetAgentToken {
+pub struct SetAgentToken {
     #[command(flatten)]
     client: ClientFlags,
     /// The type (default, agent, recovery, replication, config_file_service_registration or dns), and the secret as

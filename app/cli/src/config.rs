@@ -12,14 +12,8 @@ use gocompat::json::Json;
 use hyper::Method;
 
 /// Manages config entries.
-#[derive(Args)]
-pub struct Config {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Config {
     /// Delete a config entry
     Delete(Delete),
     /// List the names of the config entries of a kind
@@ -33,11 +27,11 @@ enum Command {
 impl Config {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::Delete(command) => command.run().await,
-            Command::List(command) => command.run().await,
-            Command::Read(command) => command.run().await,
-            Command::Write(command) => command.run().await,
+        match self {
+            Config::Delete(command) => command.run().await,
+            Config::List(command) => command.run().await,
+            Config::Read(command) => command.run().await,
+            Config::Write(command) => command.run().await,
         }
     }
 }
@@ -63,7 +57,7 @@ impl Condition {
 #[command(
     after_help = "Examples:\n  $ rutter config write web.hcl\n  $ rutter config write -cas -modify-index=17 - < web.json"
 )]
-struct Write {
+pub struct Write {
     #[command(flatten)]
     condition: Condition,
     #[command(flatten)]
@@ -98,7 +92,7 @@ impl Write {
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter config read -kind=service-defaults -name=web")]
-struct Read {
+pub struct Read {
     /// The kind of the entry
     #[arg(long, value_name = "KIND")]
     kind: Option<String>,
@@ -126,7 +120,7 @@ impl Read {
 #[command(
     after_help = "Examples:\n  $ rutter config list -kind=service-defaults -filter='Protocol == http'"
 )]
-struct List {
+pub struct List {
     /// The kind of the entries
     #[arg(long, value_name = "KIND")]
     kind: Option<String>,
@@ -165,7 +159,7 @@ impl List {
 #[command(
     after_help = "Examples:\n  $ rutter config delete -kind=service-defaults -name=web\n  $ rutter config delete -filename=web.hcl"
 )]
-struct Delete {
+pub struct Delete {
     /// The kind of the entry
     #[arg(long, value_name = "KIND")]
     kind: Option<String>,

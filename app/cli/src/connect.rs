@@ -12,21 +12,15 @@ const PATH: &str = "/v1/connect/ca/configuration";
 const FORCE: &str = "ForceWithoutCrossSigning";
 
 /// Manages the certificate authority.
-#[derive(Args)]
-pub struct Connect {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Connect {
     /// Inspect and change the certificate authority of the cluster
     #[command(subcommand)]
     Ca(CaCommand),
 }
 
 #[derive(Subcommand)]
-enum CaCommand {
+pub enum CaCommand {
     /// Print the configuration as JSON
     #[command(after_help = "Examples:\n  $ rutter connect ca get-config")]
     GetConfig(ConnectionFlags),
@@ -45,7 +39,7 @@ enum CaCommand {
 }
 
 #[derive(Args)]
-struct Change {
+pub struct Change {
     /// Do not let the old root sign the new one; clients then reject new certificates until they have the new root
     #[arg(long)]
     force_without_cross_signing: bool,
@@ -56,7 +50,7 @@ struct Change {
 impl Connect {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        let Command::Ca(command) = self.command;
+        let Connect::Ca(command) = self;
         match command {
             CaCommand::GetConfig(connection) => {
                 let client = connection.client()?;

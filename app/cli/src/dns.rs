@@ -23,18 +23,9 @@ use std::net::Ipv4Addr;
 use verify::OtherNames;
 
 /// Connects this machine's resolver to the agent.
-#[derive(Args)]
-#[command(
-    arg_required_else_help = true,
-    after_help = "Examples:\n  $ rutter dns install\n  $ rutter dns uninstall"
-)]
-pub struct Dns {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+#[command(after_help = "Examples:\n  $ rutter dns install\n  $ rutter dns uninstall")]
+pub enum Dns {
     /// Make the agent's zones resolve for all programs and containers
     Install(Box<Install>),
     /// Undo `dns install`
@@ -49,7 +40,7 @@ enum Command {
                   after you add a zone.",
     after_help = "Examples:\n  $ rutter dns install -dry-run\n  $ rutter dns install -check=git.example.com"
 )]
-struct Install {
+pub struct Install {
     #[command(flatten)]
     options: Options,
     /// Undo this command, as `uninstall` does
@@ -83,7 +74,7 @@ struct Options {
     long_about = "Removes everything that `dns install` has added. It needs root, but no agent.",
     after_help = "Examples:\n  $ rutter dns uninstall"
 )]
-struct Uninstall {
+pub struct Uninstall {
     /// List the files and change nothing; needs no root
     #[arg(long)]
     dry_run: bool,
@@ -92,14 +83,12 @@ struct Uninstall {
 impl Dns {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        let uninstall = match self.command {
-            Command::Install(command) if command.undo => {
-                Uninstall { dry_run: command.options.dry_run }
-            }
-            Command::Install(command) => {
+        let uninstall = match self {
+            Dns::Install(command) if command.undo => Uninstall { dry_run: command.options.dry_run },
+            Dns::Install(command) => {
                 return command.options.run(&command.client.client()?).await;
             }
-            Command::Uninstall(command) => command,
+            Dns::Uninstall(command) => command,
         };
 
         uninstall.run().map_err(|error| format!("cannot uninstall DNS: {error:#}").into())

@@ -15,14 +15,8 @@ const ALL: &str = "/v1/connect/intentions";
 const EXACT: &str = "/v1/connect/intentions/exact";
 
 /// Reads and changes intentions.
-#[derive(Args)]
-pub struct Intention {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Intention {
     /// Say whether a connection is allowed; the exit status is 1 if not, and 2 after an error
     #[command(after_help = "Examples:\n  $ rutter intention check web db")]
     Check(Formatted<Names>),
@@ -53,7 +47,7 @@ enum Command {
 
 /// The flags of a subcommand that prints intentions.
 #[derive(Args)]
-struct Formatted<Flags: Args> {
+pub struct Formatted<Flags: Args> {
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: output::Format,
@@ -62,7 +56,7 @@ struct Formatted<Flags: Args> {
 }
 
 #[derive(Args)]
-struct Names {
+pub struct Names {
     #[command(flatten)]
     connection: ConnectionFlags,
     /// Source and destination, which may begin with `default/`; `get` and `delete` also take an ID
@@ -71,7 +65,7 @@ struct Names {
 }
 
 #[derive(Args)]
-struct Create {
+pub struct Create {
     /// Allow the connections, which is the default
     #[arg(long, conflicts_with = "deny")]
     allow: bool,
@@ -92,7 +86,7 @@ struct Create {
 }
 
 #[derive(Args)]
-struct Match {
+pub struct Match {
     /// The service is the source
     #[arg(long, conflicts_with = "destination")]
     source: bool,
@@ -111,8 +105,8 @@ struct Match {
 impl Intention {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::Check(Formatted { format, flags: names }) => {
+        match self {
+            Intention::Check(Formatted { format, flags: names }) => {
                 let is_allowed = names
                     .is_allowed()
                     .await
@@ -122,11 +116,11 @@ impl Intention {
                     .print(&serde_json::json!({ "Allowed": is_allowed }), || verdict.to_owned())?;
                 if is_allowed { Ok(()) } else { Err(CommandFailure::silent(1)) }
             }
-            Command::Create(command) => command.run().await,
-            Command::Delete(names) => names.delete().await,
-            Command::Get(command) => command.flags.get(command.format).await,
-            Command::List(command) => list(&command.flags, command.format).await,
-            Command::Match(command) => command.run().await,
+            Intention::Create(command) => command.run().await,
+            Intention::Delete(names) => names.delete().await,
+            Intention::Get(command) => command.flags.get(command.format).await,
+            Intention::List(command) => list(&command.flags, command.format).await,
+            Intention::Match(command) => command.run().await,
         }
     }
 }

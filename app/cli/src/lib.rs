@@ -108,18 +108,22 @@ struct Arguments {
 #[derive(Subcommand)]
 enum Command {
     /// Manage access control: tokens, policies, roles and logins
+    #[command(subcommand)]
     Acl(Box<acl::Acl>),
     /// Run an agent, which serves HTTP and DNS
     Agent(Box<agent::AgentFlags>),
     /// Show who gave each field of a service, node or key its value
     Blame(history::Blame),
     /// List the datacenters, nodes and services of the catalog
+    #[command(subcommand)]
     Catalog(catalog::Catalog),
     /// Print a shell completion script
     Completion(completion::Completion),
     /// Store, read and delete config entries
+    #[command(subcommand)]
     Config(config::Config),
     /// Inspect and change the certificate authority of the cluster
+    #[command(subcommand)]
     Connect(connect::Connect),
     /// Wait until DNS and all sinks have applied the catalog
     Converge(converge::Converge),
@@ -130,6 +134,7 @@ enum Command {
     /// Show how the catalog differs from an earlier state
     Diff(history::Diff),
     /// Make services resolve by name for all programs on this machine
+    #[command(subcommand)]
     Dns(dns::Dns),
     /// Find registrations and clocks that are wrong
     Doctor(doctor::Doctor),
@@ -144,12 +149,14 @@ enum Command {
     /// List what changed, when and by whom
     History(history::History),
     /// Take over the data or the configuration of another program
+    #[command(subcommand)]
     Import(import::Import),
     /// Print statistics of the agent
     Info(info::Info),
     /// Create a secured cluster, with this machine as its first server
     Init(Box<setup::Init>),
     /// Read and change which services may connect to which
+    #[command(subcommand)]
     Intention(intention::Intention),
     /// Invite a machine to a secured cluster
     Invite(invite::Invite),
@@ -161,6 +168,7 @@ enum Command {
     /// List and replace the keys for gossip encryption on all members
     Keyring(keyring::Keyring),
     /// Read and write the key-value store
+    #[command(subcommand)]
     Kv(kv::Kv),
     /// Make the agent leave the cluster and exit
     Leave(leave::Leave),
@@ -183,6 +191,7 @@ enum Command {
     #[command(subcommand)]
     Nodes(nodes::Nodes),
     /// Inspect and change the servers of the cluster
+    #[command(subcommand)]
     Operator(operator::Operator),
     /// Make the agent reload its configuration
     Reload(reload::Reload),
@@ -198,16 +207,19 @@ enum Command {
     /// Run a program, and keep it registered meanwhile
     Run(Box<wrapper::Run>),
     /// List or find services, or register or deregister them with the local agent
+    #[command(subcommand)]
     Services(services::Services),
     /// List the sinks that update other programs from the catalog, with their errors
     Sinks(sinks::Sinks),
     /// Save, inspect and restore backups of the catalog
+    #[command(subcommand)]
     Snapshot(snapshot::Snapshot),
     /// List the sources that import services into the catalog, with their errors
     Sources(sources::Sources),
     /// Show the state of the cluster, and what needs attention
     Status(cluster_status::Status),
     /// Create a certificate authority and certificates as files
+    #[command(subcommand)]
     Tls(tls::Tls),
     /// Check configuration files without starting an agent
     Validate(validate::ValidateFlags),

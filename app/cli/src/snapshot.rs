@@ -25,14 +25,8 @@ const STANDARD_STREAM: &str = "-";
 const TIMEOUT: Duration = Duration::from_secs(3600);
 
 /// Saves, inspects and restores backups of the catalog.
-#[derive(Args)]
-pub struct Snapshot {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Snapshot {
     /// Verify a snapshot file and show what it contains
     Inspect(Inspect),
     /// List the snapshot files in a directory
@@ -51,7 +45,7 @@ enum Command {
     after_help = "Examples:\n  $ rutter snapshot save backup.snap\n  $ rutter snapshot save -stale backup.snap\n  \
                   $ rutter snapshot save - | ssh vault 'cat > backup.snap'"
 )]
-struct Save {
+pub struct Save {
     /// File to write, or - for stdout; an existing one is replaced
     file: PathBuf,
     /// Add these to the file's name, separated by commas: version, dc, node, status
@@ -71,7 +65,7 @@ struct Save {
                   is lost, except changes of access control, and what agents and sources register again.",
     after_help = "Examples:\n  $ rutter snapshot restore backup.snap\n  $ rutter snapshot restore -force -secret-file=recovery.secret production.snap"
 )]
-struct Restore {
+pub struct Restore {
     /// File to read, or - for stdin
     file: PathBuf,
     /// Restore also a snapshot of another cluster, or one that loses the protection of ACLs
@@ -89,7 +83,7 @@ struct Restore {
 #[command(
     after_help = "Examples:\n  $ rutter snapshot inspect backup.snap\n  $ rutter snapshot inspect -format=json backup.snap"
 )]
-struct Inspect {
+pub struct Inspect {
     /// File to read, or - for stdin
     file: PathBuf,
     /// File with the secret, to show the contents of an encrypted snapshot
@@ -103,7 +97,7 @@ struct Inspect {
 /// Lists the snapshot files in a directory, for the container image, which has no `ls`.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter snapshot list /backups")]
-struct List {
+pub struct List {
     /// Directory whose files end in .snap
     directory: PathBuf,
     /// Output format
@@ -114,11 +108,11 @@ struct List {
 impl Snapshot {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::Inspect(command) => command.run(),
-            Command::List(command) => command.run(),
-            Command::Restore(command) => command.run().await,
-            Command::Save(command) => command.run().await,
+        match self {
+            Snapshot::Inspect(command) => command.run(),
+            Snapshot::List(command) => command.run(),
+            Snapshot::Restore(command) => command.run().await,
+            Snapshot::Save(command) => command.run().await,
         }
     }
 }

@@ -21,14 +21,8 @@ const SERVER_WARNING: &str = "\
     that are not server nodes. Store them as securely as CA keys.";
 
 /// Creates an authority and certificates.
-#[derive(Args)]
-pub struct Tls {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Tls {
     /// Create a certificate authority for the agents
     #[command(subcommand)]
     Ca(CaCommand),
@@ -38,13 +32,13 @@ enum Command {
 }
 
 #[derive(Subcommand)]
-enum CaCommand {
+pub enum CaCommand {
     /// Write the certificate and the key of a new certificate authority (CA)
     Create(CreateAuthority),
 }
 
 #[derive(Subcommand)]
-enum CertCommand {
+pub enum CertCommand {
     /// Write a new certificate and its key
     Create(CreateCertificate),
 }
@@ -52,9 +46,9 @@ enum CertCommand {
 impl Tls {
     /// Runs the subcommand.
     pub fn run(self) -> Outcome {
-        match self.command {
-            Command::Ca(CaCommand::Create(command)) => command.run(),
-            Command::Cert(CertCommand::Create(command)) => command.run(),
+        match self {
+            Tls::Ca(CaCommand::Create(command)) => command.run(),
+            Tls::Cert(CertCommand::Create(command)) => command.run(),
         }
     }
 }
@@ -63,7 +57,7 @@ impl Tls {
 #[command(
     after_help = "Examples:\n  $ rutter tls ca create\n  $ rutter tls ca create -name-constraint"
 )]
-struct CreateAuthority {
+pub struct CreateAuthority {
     /// For how many days the CA is valid
     #[arg(long, default_value_t = 1825)]
     days: u32,
@@ -113,7 +107,7 @@ impl CreateAuthority {
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter tls cert create -server -dc dc1\n  \
                         $ rutter tls cert create -client -additional-ipaddress 10.0.0.7")]
-struct CreateCertificate {
+pub struct CreateCertificate {
     /// Create the certificate of a server
     #[arg(long)]
     server: bool,

@@ -5,17 +5,11 @@ mod nodes;
 mod services;
 
 use super::failure::Outcome;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 
 /// Lists the datacenters, nodes and services of the catalog.
-#[derive(Args)]
-pub struct Catalog {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Catalog {
     /// List the datacenters
     Datacenters(datacenters::ListDatacenters),
     /// List the nodes of a datacenter
@@ -27,10 +21,10 @@ enum Command {
 impl Catalog {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::Datacenters(command) => command.run().await,
-            Command::Nodes(command) => command.run().await,
-            Command::Services(command) => command.run().await,
+        match self {
+            Catalog::Datacenters(command) => command.run().await,
+            Catalog::Nodes(command) => command.run().await,
+            Catalog::Services(command) => command.run().await,
         }
     }
 }

@@ -15,19 +15,13 @@ pub use pair::Pair;
 use super::dialect::Dialect;
 use super::failure::Outcome;
 use super::output;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use std::fs::File;
 use std::io::Read;
 
 /// Reads and writes the key-value store.
-#[derive(Args)]
-pub struct Kv {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Kv {
     /// Delete a key, or all keys with a prefix
     Delete(delete::Delete),
     /// Print all keys with a prefix as JSON
@@ -46,13 +40,13 @@ enum Command {
 impl Kv {
     /// Runs the subcommand.
     pub async fn run(self, dialect: Dialect) -> Outcome {
-        match self.command {
-            Command::Delete(command) => command.run(dialect).await,
-            Command::Export(command) => command.run(dialect).await,
-            Command::Get(command) => command.run().await,
-            Command::Import(command) => command.run().await,
-            Command::List(command) => command.list().await,
-            Command::Put(command) => command.run(dialect).await,
+        match self {
+            Kv::Delete(command) => command.run(dialect).await,
+            Kv::Export(command) => command.run(dialect).await,
+            Kv::Get(command) => command.run().await,
+            Kv::Import(command) => command.run().await,
+            Kv::List(command) => command.list().await,
+            Kv::Put(command) => command.run(dialect).await,
         }
     }
 }

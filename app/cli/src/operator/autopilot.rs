@@ -13,14 +13,8 @@ use serde_json::Value;
 const CONFIGURATION: &str = "/v1/operator/autopilot/configuration";
 
 /// Inspects and changes how the leader manages the servers.
-#[derive(Args)]
-pub struct Autopilot {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Autopilot {
     /// Print the configuration of autopilot
     GetConfig(GetConfig),
     /// Change the configuration of autopilot for the whole cluster
@@ -32,7 +26,7 @@ enum Command {
 /// Prints the configuration of autopilot.
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter operator autopilot get-config")]
-struct GetConfig {
+pub struct GetConfig {
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -44,7 +38,7 @@ struct GetConfig {
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter operator autopilot set-config -min-quorum=5\n  \
                         $ rutter operator autopilot set-config -cleanup-dead-servers=false")]
-struct SetConfig {
+pub struct SetConfig {
     /// Whether the leader removes servers that have failed
     #[arg(long, value_name = "BOOL", value_parser = go_bool)]
     cleanup_dead_servers: Option<bool>,
@@ -77,7 +71,7 @@ struct SetConfig {
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter operator autopilot state\n  \
                         $ rutter operator autopilot state -format=json")]
-struct State {
+pub struct State {
     /// Output format
     #[arg(long, value_enum, default_value_t)]
     format: Format,
@@ -92,10 +86,10 @@ fn duration(text: &str) -> Result<String, String> {
 impl Autopilot {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::GetConfig(command) => command.run().await,
-            Command::SetConfig(command) => command.run().await,
-            Command::State(command) => command.run().await,
+        match self {
+            Autopilot::GetConfig(command) => command.run().await,
+            Autopilot::SetConfig(command) => command.run().await,
+            Autopilot::State(command) => command.run().await,
         }
     }
 }

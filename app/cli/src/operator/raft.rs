@@ -10,14 +10,8 @@ use http::Method;
 use serde_json::Value;
 
 /// Inspects and changes the servers of the replicated log.
-#[derive(Args)]
-pub struct Raft {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Raft {
     /// List the Raft peers
     ListPeers(ListPeers),
     /// Recover from the last server after the quorum is lost
@@ -75,11 +69,11 @@ pub struct TransferLeader {
 impl Raft {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::ListPeers(command) => command.run().await,
-            Command::Recover(command) => command.run(),
-            Command::RemovePeer(command) => command.run().await,
-            Command::TransferLeader(command) => command.run().await,
+        match self {
+            Raft::ListPeers(command) => command.run().await,
+            Raft::Recover(command) => command.run(),
+            Raft::RemovePeer(command) => command.run().await,
+            Raft::TransferLeader(command) => command.run().await,
         }
     }
 }

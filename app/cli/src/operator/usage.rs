@@ -11,21 +11,15 @@ use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// Counts what is registered.
-#[derive(Args)]
-pub struct Usage {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Usage {
     /// Count services and their instances
     #[command(after_help = "Examples:\n  $ rutter operator usage instances")]
     Instances(Instances),
 }
 
 #[derive(Args)]
-struct Instances {
+pub struct Instances {
     /// Show only the instances of applications, which Consul calls billable
     #[arg(long)]
     billable: bool,
@@ -45,7 +39,7 @@ struct Instances {
 impl Usage {
     /// Prints the tables.
     pub async fn run(self) -> Outcome {
-        let Command::Instances(flags) = self.command;
+        let Usage::Instances(flags) = self;
         if flags.billable && flags.connect {
             return Err("Cannot specify both -billable and -connect flags".into());
         }

@@ -11,18 +11,12 @@ pub mod register;
 pub mod warnings;
 
 use super::failure::Outcome;
-use clap::{Args, Subcommand};
+use clap::Subcommand;
 use client::{Client, KnownCause, Query, status};
 
 /// Lists services, or registers or deregisters them with the local agent.
-#[derive(Args)]
-pub struct Services {
-    #[command(subcommand)]
-    command: Command,
-}
-
 #[derive(Subcommand)]
-enum Command {
+pub enum Services {
     /// Deregister services from the local agent
     Deregister(Box<deregister::Deregister>),
     /// Print the addresses of the healthy instances of a service
@@ -40,13 +34,13 @@ enum Command {
 impl Services {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::Deregister(command) => command.run().await,
-            Command::Find(command) => command.run().await,
-            Command::List(command) => command.run().await,
-            Command::MinHealthy(command) => command.run().await,
-            Command::Port(command) => command.run().await,
-            Command::Register(command) => command.run().await,
+        match self {
+            Services::Deregister(command) => command.run().await,
+            Services::Find(command) => command.run().await,
+            Services::List(command) => command.run().await,
+            Services::MinHealthy(command) => command.run().await,
+            Services::Port(command) => command.run().await,
+            Services::Register(command) => command.run().await,
         }
     }
 }

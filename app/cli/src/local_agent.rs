@@ -3,6 +3,7 @@
 //! An agent is known by its lock on the data directory: a PID file may be stale, and an address is not an identity.
 //! Source: `proc_locks(5)`, `proc_pid_status(5)`.
 
+use crate::progress::holds_within;
 use anyhow::{Context, bail, ensure};
 use client::{Client, Query};
 use nix::errno::Errno;
@@ -17,7 +18,7 @@ use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The file in the data directory that a running agent keeps locked.
 const LOCK: &str = "lock";
@@ -26,8 +27,6 @@ const NODE_ID: &str = "node-id";
 
 /// How long an agent may take to end gracefully, or the next program to claim the data directory.
 const TIMEOUT: Duration = Duration::from_secs(30);
-
-const POLL_INTERVAL: Duration = Duration::from_millis(25);
 
 /// A lock that a process holds on a whole file.
 #[derive(Debug, PartialEq, Eq)]
@@ -55,11 +54,11 @@ pub fn restart(data: &Path) -> anyhow::Result<()> {
 
     // A restart in place keeps the process ID, but ends all other threads.
     ensure!(
-        is_soon(|| threads(agent).is_disjoint(&earlier_threads)),
+        holds_within(TIMEOUT, || threads(agent).is_disjoint(&earlier_threads)),
         "the agent has not restarted, and keeps running; its log has the cause after `not restarted`"
     );
     ensure!(
-        is_soon(|| find(data).is_some()),
+        holds_within(TIMEOUT, || find(data).is_some()),
         "the agent has stopped, but has not started again; its log has the cause"
     );
     Ok(())
@@ -84,7 +83,7 @@ pub fn stop(data: &Path) -> anyhow::Result<Option<File>> {
     }
 
     ensure!(
-        is_soon(|| lock.try_lock().is_ok()),
+        holds_within(TIMEOUT, || lock.try_lock().is_ok()),
         "an agent still runs with the data in {}",
         data.display()
     );
@@ -178,19 +177,6 @@ fn send_restart_signal(agent: Pid) -> anyhow::Result<()> {
         String::from_utf8_lossy(&result.stderr).trim()
     );
     Ok(())
-}
-
-/// Whether a condition holds within [`TIMEOUT`].
-fn is_soon(condition: impl Fn() -> bool) -> bool {
-    let deadline = Instant::now() + TIMEOUT;
-
-    while !condition() {
-        if Instant::now() >= deadline {
-            return false;
-        }
-        std::thread::sleep(POLL_INTERVAL);
-    }
-    true
 }
 
 #[cfg(test)]

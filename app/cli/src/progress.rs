@@ -130,6 +130,20 @@ pub async fn poll<T>(
     }
 }
 
+/// Whether a condition of this machine comes to hold within `limit`. Blocks meanwhile.
+pub fn holds_within(limit: Duration, condition: impl Fn() -> bool) -> bool {
+    const INTERVAL: Duration = Duration::from_millis(25);
+
+    let began = Instant::now();
+    while !condition() {
+        if began.elapsed() >= limit {
+            return false;
+        }
+        std::thread::sleep(INTERVAL);
+    }
+    true
+}
+
 /// Prints each warning on a line of its own.
 pub fn warn(warnings: &[String]) {
     for warning in warnings {

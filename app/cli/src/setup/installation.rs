@@ -11,6 +11,7 @@ use super::place::{NewDirectories, Place, is_in_use};
 use super::state::{Origin, Owed, State};
 use super::systemd;
 use super::{docker, launch, proxy, saved_token};
+use crate::progress::holds_within;
 use crate::{entrypoint, output};
 use anyhow::{Context, ensure};
 use config::{Config, Inputs, Loaded, Raw};
@@ -21,7 +22,7 @@ use std::ffi::OsString;
 use std::fs::{self, File};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// The file with the secret by which the servers recognise a machine that asks again.
 pub const MACHINE_SECRET: &str = "node-secret";
@@ -81,7 +82,7 @@ impl Installation {
 
         let lock = File::open(place.records())?;
         ensure!(
-            is_soon(|| lock.try_lock().is_ok()),
+            holds_within(LOCK_TIMEOUT, || lock.try_lock().is_ok()),
             "another `rutter init` or `rutter join` is setting up this node; wait until it has finished"
         );
 
@@ -254,7 +255,7 @@ impl Installation {
     /// Fails if an agent uses the data directory.
     pub fn check_stopped(&self) -> anyhow::Result<()> {
         ensure!(
-            is_soon(|| !is_in_use(&self.data)),
+            holds_within(LOCK_TIMEOUT, || !is_in_use(&self.data)),
             "an agent is running with the data in {}; nothing changed. Stop it, and rerun the command",
             self.data.display()
         );
@@ -495,19 +496,6 @@ impl Installation {
         }
         Ok(())
     }
-}
-
-/// Whether a condition holds within [`LOCK_TIMEOUT`].
-fn is_soon(condition: impl Fn() -> bool) -> bool {
-    let deadline = Instant::now() + LOCK_TIMEOUT;
-
-    while !condition() {
-        if Instant::now() >= deadline {
-            return false;
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    true
 }
 
 /// The first of `NAME.1`, `NAME.2` and so on that does not exist in a directory.

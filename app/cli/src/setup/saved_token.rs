@@ -61,11 +61,16 @@ pub async fn replace_dead(state: &State, config: &Config, agent: SocketAddr) -> 
     Ok(())
 }
 
-/// A client of this node. The variables of the user's shell may name another agent or token.
+/// A client of this node with a token.
 pub fn client_with(agent: SocketAddr, token: &str) -> anyhow::Result<Client> {
+    client_at(&agent.to_string(), Some(token.to_owned()))
+}
+
+/// A client that ignores the variables of the user's shell, which may name another agent or token.
+pub fn client_at(address: &str, token: Option<String>) -> anyhow::Result<Client> {
     let client = Client::new(client::Settings {
-        transport: client::Transport::parse(&agent.to_string(), false)?,
-        token: Some(token.to_owned()),
+        transport: client::Transport::parse(address, false)?,
+        token,
         explain_token: None,
         auth: None,
         namespace: None,

@@ -7,6 +7,7 @@ use super::node::Node;
 use super::saved;
 use crate::output::{self, items};
 use crate::setup::place::is_in_use;
+use crate::setup::saved_token::client_at;
 use anyhow::{Context, anyhow, bail};
 use client::{Client, ClientError, Query};
 use http::Method;
@@ -183,22 +184,13 @@ fn read() -> Query {
     Query::new().with_timeout(READ_TIMEOUT)
 }
 
-/// A client that ignores the variables of the user's shell, which may name another agent.
+/// A client of the node's own agent, without a token.
 fn anonymous_client(node: &Node) -> anyhow::Result<Client> {
     let saved = || saved::of_node(node).into_iter().find_map(|credentials| credentials.agent);
     let address = node.api().map(|address| address.to_string()).or_else(saved);
     let address = address.context("the agent has no fixed HTTP port")?;
 
-    let client = Client::new(client::Settings {
-        transport: client::Transport::parse(&address, false)?,
-        token: None,
-        explain_token: None,
-        auth: None,
-        namespace: None,
-        partition: None,
-        tls: client::Tls::default(),
-    })?;
-    Ok(client.without_notice())
+    client_at(&address, None)
 }
 
 /// Finds a token that the agent accepts, and makes sure that the agent at this port is the node's.

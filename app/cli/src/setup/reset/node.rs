@@ -4,7 +4,7 @@ use crate::output;
 use crate::setup::configuration::{
     DEFAULTS, DOCKER_HOST, FLAGS, FRAGMENTS, LOAD_BALANCER, MEMBERSHIP,
 };
-use crate::setup::launch::later_paths;
+use crate::setup::launch::{later_paths, local_api};
 use crate::setup::place::Place;
 use crate::setup::state::State;
 use crate::setup::{load_balancer, proxy};
@@ -78,10 +78,7 @@ impl Node {
 
     /// Where this machine reaches the agent's HTTP port, if the configuration says so.
     pub fn api(&self) -> Option<SocketAddr> {
-        let config = &self.loaded.as_ref()?.config;
-        let port = config.ports.http.filter(|port| *port != 0)?;
-
-        server::reachable(&Vec::from_iter(config.http.iter().map(|ip| SocketAddr::new(*ip, port))))
+        local_api(&self.loaded.as_ref()?.config)
     }
 
     pub fn dns_port(&self) -> Option<u16> {

@@ -6,9 +6,7 @@
 use super::session::Session;
 use super::{pause, wait_time};
 use crate::kv::Pair;
-use bytes::Bytes;
 use client::{ClientError, path};
-use http::Method;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -60,7 +58,7 @@ impl<'s> Mutex<'s> {
                     continue;
                 }
             }
-            if self.try_acquire().await? {
+            if self.write("acquire").await? {
                 return Ok(true);
             }
             // Another client was faster, or the lock delay after a failed holder has not passed.
@@ -76,13 +74,13 @@ impl<'s> Mutex<'s> {
         }
     }
 
-    async fn try_acquire(&self) -> Result<bool, String> {
+    /// Writes the key with the parameter `acquire` or `release`, and returns whether that has succeeded.
+    async fn write(&self, verb: &'static str) -> Result<bool, String> {
         let Session { client, id, query, .. } = self.session;
-        let query = query.clone().with("acquire", id).with("flags", LOCK_FLAGS);
-        let acquired = client.put(&self.path(), &query, "").await;
-        acquired
-            .map(|response| response.is_true())
-            .map_err(|error| format!("failed to acquire lock: {error}"))
+        let query = query.clone().with(verb, id).with("flags", LOCK_FLAGS);
+
+        let written = client.put(&self.path(), &query, "").await;
+        Ok(written.map_err(|error| format!("failed to {verb} lock: {error}"))?.is_true())
     }
 
     /// Waits for a change after `index` and returns the new index; `None` if the lock is lost.
@@ -94,12 +92,7 @@ impl<'s> Mutex<'s> {
 
     /// Releases the lock. Returns whether it was still held.
     pub async fn release(&self) -> Result<bool, String> {
-        let Session { client, id, query, .. } = self.session;
-        let query = query.clone().with("release", id).with("flags", LOCK_FLAGS);
-        let released = client.put(&self.path(), &query, "").await;
-        released
-            .map(|response| response.is_true())
-            .map_err(|error| format!("failed to release lock: {error}"))
+        self.write("release").await
     }
 
     /// Deletes the key unless the lock is held. Returns whether it was deleted.
@@ -113,10 +106,7 @@ impl<'s> Mutex<'s> {
         if !pair.session.is_empty() {
             return Ok(false);
         }
-        let Session { client, query, .. } = self.session;
-        let query = query.clone().with("cas", pair.modify_index);
-        let removed = client.request(Method::DELETE, &self.path(), &query, Bytes::new()).await;
-        let removed = removed.map_err(|error| format!("failed to remove lock entry: {error}"))?;
-        Ok(removed.is_true())
+        let removed = self.session.delete_unchanged(&self.path(), pair.modify_index).await;
+        removed.map_err(|error| format!("failed to remove lock entry: {error}"))
     }
 }

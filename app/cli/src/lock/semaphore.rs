@@ -169,13 +169,9 @@ impl<'s> Semaphore<'s> {
         if !stored.holders.holders.is_empty() {
             return Ok(false);
         }
-        let Session { client, query, .. } = self.session;
-        let query = query.clone().with("cas", stored.modified);
         let path = path("/v1/kv/", &self.lock_key());
-        let removed = client.request(Method::DELETE, &path, &query, Bytes::new()).await;
-        let removed =
-            removed.map_err(|error| format!("failed to remove semaphore entry: {error}"))?;
-        Ok(removed.is_true())
+        let removed = self.session.delete_unchanged(&path, stored.modified).await;
+        removed.map_err(|error| format!("failed to remove semaphore entry: {error}"))
     }
 }
 

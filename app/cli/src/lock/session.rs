@@ -80,6 +80,12 @@ impl<'c> Session<'c> {
         }
     }
 
+    /// Deletes the key at `path`, unless it has changed since the index `modified`. Returns whether it was deleted.
+    pub async fn delete_unchanged(&self, path: &str, modified: u64) -> Result<bool, ClientError> {
+        let query = self.query.clone().with("cas", modified);
+        Ok(self.client.request(Method::DELETE, path, &query, Bytes::new()).await?.is_true())
+    }
+
     /// Destroys the session. If that fails, it expires after its TTL.
     pub async fn destroy(&self) {
         let path = path("/v1/session/destroy/", &self.id);

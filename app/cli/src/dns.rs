@@ -11,6 +11,8 @@ mod setup;
 pub mod status;
 mod verify;
 
+pub use setup::is_plain_name;
+
 use crate::failure::Outcome;
 use crate::flags::ClientFlags;
 use crate::output;

@@ -55,14 +55,9 @@ impl Rtt {
         let network = if self.wan { "WAN" } else { "LAN" };
         let estimate =
             serde_json::json!({ "Nodes": [first, second], "Milliseconds": ms, "Network": network });
-        if self.format == output::Format::Json {
-            return output::print_json(&estimate, "    ");
-        }
-
-        output::print(&format!(
-            "Estimated {first} <-> {second} rtt: {ms:.3} ms (using {network} coordinates)"
-        ));
-        Ok(())
+        self.format.print(&estimate, || {
+            format!("Estimated {first} <-> {second} rtt: {ms:.3} ms (using {network} coordinates)")
+        })
     }
 
     async fn own_name(&self, client: &Client) -> Result<String, String> {

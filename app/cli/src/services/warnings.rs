@@ -1,5 +1,6 @@
 //! Warnings about registrations that the agent accepts, as Consul's does, but that will get no traffic or replace another.
 
+use crate::dns::is_plain_name;
 use crate::output::{escaped, items, text};
 use api::{DrainRule, DrainedInstance, Serving};
 use client::{Client, Query, path};
@@ -82,12 +83,7 @@ fn is_host_name(address: &str) -> bool {
     let last_label = name.rsplit('.').next().unwrap_or_default();
     let is_mistyped_ip = last_label.bytes().all(|byte| byte.is_ascii_digit());
 
-    name.len() <= 253 && name.split('.').all(is_label) && !is_mistyped_ip
-}
-
-fn is_label(label: &str) -> bool {
-    (1..=63).contains(&label.len())
-        && label.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte))
+    name.len() <= 253 && is_plain_name(name) && !is_mistyped_ip
 }
 
 /// The warning about a definition that is about to replace another instance with its id. There is none if the agent cannot tell.

@@ -7,9 +7,8 @@ use super::mesh::{ServiceInstances, mesh_instances};
 use super::types::{NodeService, NodeShape, ServiceNode};
 use super::{near, params};
 use bytes::Bytes;
-use catalog::why::Terms;
 use catalog::{NodeKey, Offer, ServiceKey, ServiceTags, Watch};
-use model::{Folded, Index, Instance, Node, NodeId, NodeName, Row, ServiceName, Text, TextMap};
+use model::{Folded, Index, Instance, Node, NodeId, NodeName, Row, ServiceName, Text};
 use rutter_http::answer::{Answer, append, json};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -133,25 +132,32 @@ pub fn matching_nodes(
     Ok(Some(matching.map(|row| row.name.fold()).collect()))
 }
 
-/// The conditions for instances in a query.
-pub struct InstanceFilter {
-    terms: Terms,
-    meta: TextMap,
-}
+/// The instances that match the query and that the caller may read, and whether ACLs hid others.
+///
+/// `passing` excludes unhealthy instances, and `keeps` applies `?filter` to an instance.
+pub fn select_instances(
+    input: &ReadInput,
+    mut offers: Vec<Offer<'_>>,
+    passing: bool,
+    search: Option<&Search<'_>>,
+    keeps: impl Fn(&Search<'_>, &Offer<'_>) -> Result<bool, Problem>,
+) -> Result<(Vec<Located>, bool), Stop> {
+    let terms = params::terms(passing, params::tags(&input.call.query));
+    let meta = params::node_meta(&input.call.query);
+    offers.retain(|offer| {
+        params::has_meta(offer.node.meta.as_ref(), &meta)
+            && terms.admit(input.view, input.tenant(), offer.instance).is_some()
+    });
 
-impl InstanceFilter {
-    /// The conditions in the query; `passing` excludes unhealthy instances.
-    pub fn of(input: &ReadInput, passing: bool) -> InstanceFilter {
-        let query = &input.call.query;
-        let terms = params::terms(passing, params::tags(query));
-        InstanceFilter { terms, meta: params::node_meta(query) }
-    }
+    // Whether ACLs hid an instance is decided before `?filter` is applied, so that a filter cannot probe hidden instances.
+    let mut readable = Vec::from_iter(offers.iter().filter(|offer| may_read(input, offer)));
+    let filtered = readable.len() < offers.len();
 
-    /// Whether an instance meets the conditions.
-    pub fn matches(&self, input: &ReadInput, offer: &Offer<'_>) -> bool {
-        params::has_meta(offer.node.meta.as_ref(), &self.meta)
-            && self.terms.admit(input.view, input.tenant(), offer.instance).is_some()
-    }
+    filter::retain(&mut readable, search, |search, offer| keeps(search, offer))?;
+    near::sort_instances(input, &mut readable)?;
+
+    let rows = readable.iter().map(|offer| (Arc::clone(offer.node), Arc::clone(offer.instance)));
+    Ok((rows.collect(), filtered))
 }
 
 /// An instance with its node.
@@ -188,22 +194,16 @@ fn instances(
     found: ServiceInstances,
 ) -> Result<ReadOutput, Stop> {
     let ServiceInstances { offers, watches, index } = found;
-    let requested = InstanceFilter::of(input, false);
-    let matching: Vec<_> =
-        offers.into_iter().filter(|offer| requested.matches(input, offer)).collect();
-    let mut readable: Vec<_> = matching.iter().filter(|offer| may_read(input, offer)).collect();
-    let filtered = readable.len() < matching.len();
-    filter::retain(&mut readable, search, |search, offer| {
+    let (rows, filtered) = select_instances(input, offers, false, search, |search, offer| {
         let node = NodeShape(offer.node, datacenter(input));
         search.keeps(&InstanceOnNode { node, instance: InstanceRow::new(offer.instance) })
     })?;
-    near::sort_instances(input, &mut readable)?;
-    let rows = readable.into_iter().map(|of| (Arc::clone(of.node), Arc::clone(of.instance)));
+
     let datacenter = datacenter(input).to_owned();
     let render = move |(node, instance): &Located, out: &mut Vec<u8>| {
         append(out, &ServiceNode { node, instance, datacenter: &datacenter });
     };
-    let body = streaming::body(input.call, Rows::list(rows.collect(), render));
+    let body = streaming::body(input.call, Rows::list(rows, render));
     Ok(ReadOutput { filtered, body, index, watches })
 }
 

@@ -2,7 +2,7 @@
 //!
 //! Source: Consul, "Health HTTP API".
 
-use super::catalog::{InstanceFilter, Located, datacenter, empty_list, matching_nodes, may_read};
+use super::catalog::{Located, datacenter, empty_list, matching_nodes, select_instances};
 use super::filter::{self, CheckRow, ChecksOf, InstanceRow, InstanceWithChecks, Search};
 use super::mesh::{ServiceInstances, mesh_instances};
 use super::types::{CheckShape, NodeService, NodeShape};
@@ -56,28 +56,16 @@ fn instances(
     found: ServiceInstances,
 ) -> Result<ReadOutput, Stop> {
     let ServiceInstances { offers, watches, index } = found;
-    let selection = InstanceFilter::of(input, passing);
     let tenant = input.tenant();
 
-    let matching: Vec<_> =
-        offers.into_iter().filter(|offer| selection.matches(input, offer)).collect();
-    let mut readable: Vec<_> = matching.iter().filter(|offer| may_read(input, offer)).collect();
-    // The response says whether ACLs hid an instance. That is decided before `?filter` is applied, so that a filter
-    // cannot probe the hidden instances.
-    let filtered = readable.len() < matching.len();
-
-    filter::retain(&mut readable, search, |search, offer| {
+    let (rows, filtered) = select_instances(input, offers, passing, search, |search, offer| {
         let checks = ChecksOf { view: input.view, tenant, instance: offer.instance };
         let node = NodeShape(offer.node, datacenter(input));
         let instance = InstanceRow::new(offer.instance);
         search.keeps(&InstanceWithChecks { node, instance, checks })
     })?;
 
-    near::sort_instances(input, &mut readable)?;
-    let rows =
-        readable.into_iter().map(|offer| (Arc::clone(offer.node), Arc::clone(offer.instance)));
-    let body = rendered(input, rows.collect());
-    Ok(ReadOutput { filtered, body, index, watches })
+    Ok(ReadOutput { filtered, body: rendered(input, rows), index, watches })
 }
 
 /// Renders the instances with their nodes and checks. Each row comes from the cache, if it is there.

@@ -49,16 +49,6 @@ pub struct Report {
     pub expires: u64,
 }
 
-/// Parses a file of `services`. The registration has no checks, because those have files of their own.
-pub fn service(bytes: &[u8]) -> Result<Parsed<Registration>, InputError> {
-    read_service(bytes).map_err(InputError::from)
-}
-
-/// Parses a file of `checks`.
-pub fn check(bytes: &[u8]) -> Result<Parsed<StoredCheck>, InputError> {
-    read_check(bytes).map_err(InputError::from)
-}
-
 /// Parses a file of `checks/state`.
 pub fn report(bytes: &[u8]) -> Result<Parsed<Report>, InputError> {
     let value =
@@ -66,7 +56,8 @@ pub fn report(bytes: &[u8]) -> Result<Parsed<Report>, InputError> {
     Ok(Parsed { value, unknown_fields: Vec::new() })
 }
 
-fn read_service(bytes: &[u8]) -> Result<Parsed<Registration>, Problem> {
+/// Parses a file of `services`. The registration has no checks, because those have files of their own.
+pub fn service(bytes: &[u8]) -> Result<Parsed<Registration>, InputError> {
     let file = parse(bytes)?;
     let given = object(&file, "Service")?;
     let read = |members: &Members| node_service(&FieldPath::alias(), members, &[]);
@@ -74,7 +65,7 @@ fn read_service(bytes: &[u8]) -> Result<Parsed<Registration>, Problem> {
 
     let (instance, _) = read(&known)?;
     if instance.id.is_empty() || instance.service.is_empty() {
-        return Err(Problem::invalid("the service has no id or no name"));
+        return Err(Problem::invalid("the service has no id or no name").into());
     }
 
     let registration = Registration { instance, checks: Vec::new(), token: token(&file) };
@@ -82,12 +73,13 @@ fn read_service(bytes: &[u8]) -> Result<Parsed<Registration>, Problem> {
     Ok(Parsed { value: registration, unknown_fields })
 }
 
-fn read_check(bytes: &[u8]) -> Result<Parsed<StoredCheck>, Problem> {
+/// Parses a file of `checks`.
+pub fn check(bytes: &[u8]) -> Result<Parsed<StoredCheck>, InputError> {
     let file = parse(bytes)?;
     let row = member(&file, "Check");
     let id = text(row, "CheckID");
     if id.is_empty() {
-        return Err(Problem::invalid("the check has no id"));
+        return Err(Problem::invalid("the check has no id").into());
     }
 
     let mut check = Check { status: Status::Critical, ..Check::default() };

@@ -8,6 +8,7 @@ use gocompat::{duration, quote};
 use model::{Nanos, Text, TextMap};
 use rutter_http::problem::Problem;
 use std::borrow::Cow;
+use std::str::FromStr;
 
 /// The path of a value in the request, with Go's names.
 #[derive(Debug, Clone)]
@@ -147,37 +148,30 @@ impl FieldPath {
 
     /// An integer.
     pub fn number(&self, name: &str, value: &Json, out: &mut i64) -> Done {
-        match value {
-            Json::Number(text) => {
-                *out = text.parse().map_err(|_| self.wrong(name, value, "int"))?;
-            }
-            Json::Null => {}
-            other => return Err(self.wrong(name, other, "int")),
-        }
-        Ok(())
+        self.numeric(name, value, "int", out)
     }
 
     /// An integer that is not negative.
     pub fn unsigned(&self, name: &str, value: &Json, out: &mut u64) -> Done {
-        match value {
-            Json::Number(text) => {
-                *out = text.parse().map_err(|_| self.wrong(name, value, "uint64"))?;
-            }
-            Json::Null => {}
-            other => return Err(self.wrong(name, other, "uint64")),
-        }
-        Ok(())
+        self.numeric(name, value, "uint64", out)
     }
 
     /// Any number.
     pub fn real(&self, name: &str, value: &Json, out: &mut f64) -> Done {
+        self.numeric(name, value, "float64", out)?;
+
+        // Rust rounds a number that is too large to infinity, and Go refuses it.
+        if out.is_finite() { Ok(()) } else { Err(self.wrong(name, value, "float64")) }
+    }
+
+    /// A number whose type in Go is `expected`.
+    fn numeric<T: FromStr>(&self, name: &str, value: &Json, expected: &str, out: &mut T) -> Done {
         match value {
             Json::Number(text) => {
-                let number = text.parse().ok().filter(|number: &f64| number.is_finite());
-                *out = number.ok_or_else(|| self.wrong(name, value, "float64"))?;
+                *out = text.parse().map_err(|_| self.wrong(name, value, expected))?
             }
             Json::Null => {}
-            other => return Err(self.wrong(name, other, "float64")),
+            other => return Err(self.wrong(name, other, expected)),
         }
         Ok(())
     }

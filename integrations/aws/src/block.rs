@@ -208,9 +208,9 @@ mod tests {
     }
 
     #[test]
-    fn the_defaults_are_those_of_the_api() {
+    fn an_empty_block_has_the_defaults() {
         let default = read("").expect("no key is required");
-        assert_eq!((&default.api, default.port), (&crate::Settings::default(), Some(8550)));
+        assert_eq!(default.port, Some(8550));
         assert_eq!(default, CloudMap::default());
     }
 

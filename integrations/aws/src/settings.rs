@@ -86,26 +86,7 @@ impl fmt::Debug for AccessKey {
 
 impl Default for Settings {
     fn default() -> Settings {
-        Settings {
-            account: "123456789012".to_owned(),
-            region: "us-east-1".to_owned(),
-            signatures: Signatures::Lenient,
-            access_keys: BTreeMap::new(),
-            aws_compat: false,
-            has_modelled_statuses: false,
-            operation_delay_ms: 0,
-            custom_health_delay_ms: 0,
-            allow_private_targets: true,
-            quotas: Quotas::default(),
-            discover_rate: 0,
-            revision_rate: 0,
-            ec2_instances: BTreeMap::new(),
-            consul_name: "{service}".to_owned(),
-            consul_namespace: String::new(),
-            consul_services: Vec::new(),
-            reserved_domains: Vec::new(),
-            name_servers: NameServers::default(),
-        }
+        crate::block::CloudMap::default().api
     }
 }
 

@@ -165,12 +165,16 @@ pub struct Deployment {
 }
 
 /// An entry of `serviceRegistries`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
 pub struct Registry {
     /// The ARN of a service of Cloud Map.
+    #[serde(rename = "registryArn")]
     pub arn: Text,
+    #[serde(deserialize_with = "port")]
     pub port: u16,
     pub container_name: Text,
+    #[serde(deserialize_with = "port")]
     pub container_port: u16,
 }
 

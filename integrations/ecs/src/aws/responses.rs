@@ -172,7 +172,8 @@ impl PortMapping {
 pub struct Service {
     service_name: Text,
     status: Text,
-    service_registries: Vec<ServiceRegistry>,
+    /// A list, although ECS allows only one registry.
+    service_registries: Vec<documents::Registry>,
     load_balancers: Vec<LoadBalancer>,
     deployments: Vec<Deployment>,
     task_sets: Vec<TaskSet>,
@@ -191,19 +192,8 @@ struct Deployment {
 struct TaskSet {
     id: Text,
     external_id: Text,
-    service_registries: Vec<ServiceRegistry>,
+    service_registries: Vec<documents::Registry>,
     load_balancers: Vec<LoadBalancer>,
-}
-
-#[derive(Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct ServiceRegistry {
-    registry_arn: Text,
-    #[serde(deserialize_with = "port")]
-    port: u16,
-    container_name: Text,
-    #[serde(deserialize_with = "port")]
-    container_port: u16,
 }
 
 #[derive(Default, Deserialize)]
@@ -256,7 +246,7 @@ impl From<Service> for documents::Service {
             id: task_set.id,
             external_id: task_set.external_id,
             is_superseded: false,
-            registry: registry(task_set.service_registries),
+            registry: task_set.service_registries.into_iter().next(),
             balancers: balancers(task_set.load_balancers),
             connect: None,
         });
@@ -264,23 +254,11 @@ impl From<Service> for documents::Service {
         documents::Service {
             name: service.service_name,
             is_active: !matches!(service.status.as_str(), "DRAINING" | "INACTIVE"),
-            registry: registry(service.service_registries),
+            registry: service.service_registries.into_iter().next(),
             balancers: balancers(service.load_balancers),
             deployments: deployments.chain(task_sets).collect(),
         }
     }
-}
-
-/// The member is a list, but ECS allows only one registry.
-fn registry(registries: Vec<ServiceRegistry>) -> Option<documents::Registry> {
-    let registry = registries.into_iter().next()?;
-
-    Some(documents::Registry {
-        arn: registry.registry_arn,
-        port: registry.port,
-        container_name: registry.container_name,
-        container_port: registry.container_port,
-    })
 }
 
 fn balancers(load_balancers: Vec<LoadBalancer>) -> Vec<documents::Balancer> {

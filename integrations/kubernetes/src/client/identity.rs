@@ -43,6 +43,7 @@ mod tests {
     const ISSUER: &str = include_str!("../../../../testing/fixtures/tls/authority.pem");
 
     #[test]
+    #[ignore = "full tier: the client of Kubernetes"]
     fn the_library_gets_a_chain_with_its_line_breaks() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, [LEAF.trim(), ISSUER.trim()].concat()).unwrap();

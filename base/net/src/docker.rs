@@ -5,6 +5,7 @@
 use crate::client::{ClientError, Limits, Request, Response, connection};
 use crate::dial;
 use crate::secret::UrlText;
+use crate::tls::Connection;
 use http::HeaderValue;
 use http::header::CONTENT_TYPE;
 use std::fmt;
@@ -134,7 +135,7 @@ impl Daemon {
         Err(DockerError::Status { status: response.status.as_u16(), body })
     }
 
-    async fn connect(&self) -> Result<Box<dyn connection::Stream>, String> {
+    async fn connect(&self) -> Result<Connection, String> {
         match self {
             Daemon::Unix(path) => match UnixStream::connect(path).await {
                 Ok(stream) => Ok(Box::new(stream)),
@@ -147,9 +148,8 @@ impl Daemon {
                 }
             },
             Daemon::Tcp(host, port) => {
-                let found =
-                    dial::lookup("tcp", host, *port).await.map_err(|error| error.to_string())?;
-                Ok(Box::new(dial::first_of(&found, None).await.map_err(|error| error.to_string())?))
+                let opened = connection::open_tcp(host, *port, None).await;
+                Ok(Box::new(opened.map_err(|error| error.to_string())?))
             }
         }
     }

@@ -16,7 +16,8 @@ pub use certificates::{Certificates, Identity, NodeCertificate};
 pub use https::{HttpsError, open_https};
 pub(crate) use port::drain;
 pub use port::{
-    Connection, Expected, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, OutgoingTls, Presented, Role, Tls,
+    Connection, Duplex, Expected, HANDSHAKE, HANDSHAKE_LIMIT, HTTP_2, OutgoingTls, Presented, Role,
+    Tls,
 };
 pub use refusal::Refusal;
 pub use settings::{BetweenNodes, OwnCertificate, Prepared, Settings, has_suite};

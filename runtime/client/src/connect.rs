@@ -18,7 +18,7 @@ const KEEPALIVE: Duration = Duration::from_secs(15);
 const KEEPALIVE_PROBES: u32 = 3;
 
 /// A TCP, TLS or Unix connection.
-pub type Stream = Box<dyn connection::Stream>;
+pub type Stream = net::tls::Connection;
 
 /// Why a request got no response.
 #[derive(Debug, thiserror::Error)]

@@ -1,7 +1,8 @@
 //! One request over a new connection, and the steps that the clients of commands and of checks share with it.
 
 use super::{Body, Client, ClientError, Proxy, Request, Response};
-use crate::{dial, tls};
+use crate::dial;
+use crate::tls::{self, Connection, Duplex};
 use http::header::{CONNECTION, HOST, HeaderValue, PROXY_AUTHORIZATION, USER_AGENT};
 use http_body_util::Full;
 use hyper::client::conn::http1;
@@ -9,15 +10,9 @@ use hyper_util::rt::TokioIo;
 use std::error::Error;
 use std::io;
 use std::sync::Arc;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::time::{Instant, timeout, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 use url::{Host, Position, Url};
-
-/// A connection of any kind.
-pub trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
-
-impl<T: AsyncRead + AsyncWrite + Unpin + Send> Stream for T {}
 
 /// Sends a request and returns the response without its body, whatever its status.
 pub async fn exchange(
@@ -41,7 +36,7 @@ pub async fn exchange(
 
 /// The same over a connection that is open already.
 pub async fn exchange_over(
-    stream: Box<dyn Stream>,
+    stream: Connection,
     request: &Request,
     deadline: Option<Instant>,
 ) -> Result<Response, ClientError> {
@@ -50,7 +45,7 @@ pub async fn exchange_over(
 
 /// Sends a request to its server, or to a proxy that forwards it.
 async fn send(
-    stream: Box<dyn Stream>,
+    stream: Connection,
     forwarder: Option<&Proxy>,
     request: &Request,
     deadline: Option<Instant>,
@@ -106,7 +101,7 @@ pub(super) async fn open(
     open_tcp(&host, port, Some(deadline)).await.map_err(|error| error.to_string())
 }
 
-async fn connect(client: &Client, url: &Url, deadline: Instant) -> Result<Box<dyn Stream>, String> {
+async fn connect(client: &Client, url: &Url, deadline: Instant) -> Result<Connection, String> {
     let stream = open(client.proxy.as_ref(), url, deadline).await?;
 
     match url.scheme() {
@@ -159,7 +154,7 @@ pub type Task = AbortOnDropHandle<hyper::Result<()>>;
 
 /// Begins HTTP/1, with the names of headers as Go writes them or in lower case.
 pub async fn handshake(
-    stream: impl Stream + 'static,
+    stream: impl Duplex + 'static,
     as_go: bool,
 ) -> hyper::Result<(http1::SendRequest<Full<bytes::Bytes>>, Task)> {
     let opened = http1::Builder::new().title_case_headers(as_go).handshake(TokioIo::new(stream));

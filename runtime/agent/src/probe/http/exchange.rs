@@ -13,7 +13,8 @@ use hyper::client::conn::http2;
 use hyper::ext::ReasonPhrase;
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use model::CheckDefinition;
-use net::client::connection::{Stream, Task, cause, handshake};
+use net::client::connection::{Task, cause, handshake};
+use net::tls::Duplex;
 use std::io;
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
@@ -64,7 +65,7 @@ pub async fn send(
     over_http1(stream, request).await
 }
 
-async fn over_http1(stream: impl Stream + 'static, request: &Request) -> Result<Response, String> {
+async fn over_http1(stream: impl Duplex + 'static, request: &Request) -> Result<Response, String> {
     let opened = handshake(Normalized::new(stream), true);
     let (mut sender, connection) = opened.await.map_err(|error| explain(&error))?;
     let mut message = message(request, &request.url[Position::BeforePath..Position::AfterQuery])?;
@@ -79,7 +80,7 @@ async fn over_http1(stream: impl Stream + 'static, request: &Request) -> Result<
     Ok(Response { head, body, _connection: connection })
 }
 
-async fn over_http2(stream: impl Stream + 'static, request: &Request) -> Result<Response, String> {
+async fn over_http2(stream: impl Duplex + 'static, request: &Request) -> Result<Response, String> {
     let opened = http2::handshake(TokioExecutor::new(), TokioIo::new(stream));
     let (mut sender, connection) = opened.await.map_err(|error| explain(&error))?;
     let connection = AbortOnDropHandle::new(tokio::spawn(connection));

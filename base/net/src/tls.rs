@@ -6,11 +6,11 @@
 mod certificates;
 mod ended;
 mod https;
-mod listed;
 mod port;
 mod refusal;
 mod rejections;
 mod settings;
+mod verifier;
 
 pub use certificates::{Certificates, Identity, NodeCertificate};
 pub use https::{HttpsError, open_https};
@@ -23,24 +23,21 @@ pub use refusal::Refusal;
 pub use settings::{BetweenNodes, OwnCertificate, Prepared, Settings, has_suite};
 
 use crate::dial::call_text;
-use listed::Listed;
 use pki::pem;
 use rustls::client::WantsClientCert;
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, aws_lc_rs, verify_tls12_signature, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
-use rustls::{
-    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, Error, RootCertStore,
-    SignatureScheme,
-};
+use rustls::crypto::aws_lc_rs;
+use rustls::pki_types::ServerName;
+use rustls::{CertificateError, ClientConfig, ConfigBuilder, Error, RootCertStore};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
+use verifier::Verifier;
 
 /// Which server certificates a client accepts.
+#[derive(Debug)]
 pub enum Trust {
     /// Certificates for the server's name that one of these authorities has issued, or that are its own.
     Authorities(RootCertStore),
@@ -103,21 +100,11 @@ pub fn public_key(text: &str) -> Option<Vec<u8>> {
 
 /// Begins a client's configuration.
 pub fn client(trust: Trust) -> ConfigBuilder<ClientConfig, WantsClientCert> {
-    let provider = Arc::new(aws_lc_rs::default_provider());
-    let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
+    ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
         .with_safe_default_protocol_versions()
-        .expect("the provider speaks TLS 1.2 and 1.3");
-    match trust {
-        // Without any authority, this verifier rejects all certificates, and `Listed` cannot be made.
-        Trust::Authorities(none) if none.is_empty() => builder.with_root_certificates(none),
-        Trust::Authorities(authorities) => {
-            let listed = Listed::new(authorities, provider).expect("there are authorities");
-            builder.dangerous().with_custom_certificate_verifier(Arc::new(listed))
-        }
-        Trust::Anybody => builder
-            .dangerous()
-            .with_custom_certificate_verifier(Arc::new(AnyCertificate { provider })),
-    }
+        .expect("the provider speaks TLS 1.2 and 1.3")
+        .dangerous()
+        .with_custom_certificate_verifier(Arc::new(Verifier::new(trust)))
 }
 
 /// Performs a TLS handshake with the server `name`.
@@ -163,46 +150,6 @@ fn certificate(why: &CertificateError, name: &str) -> String {
         }
         Why::NotValidForName => format!("x509: certificate is not valid for {name}"),
         other => format!("x509: {other}"),
-    }
-}
-
-#[derive(Debug)]
-struct AnyCertificate {
-    provider: Arc<CryptoProvider>,
-}
-
-impl ServerCertVerifier for AnyCertificate {
-    fn verify_server_cert(
-        &self,
-        _end_entity: &CertificateDer<'_>,
-        _intermediates: &[CertificateDer<'_>],
-        _server_name: &ServerName<'_>,
-        _ocsp_response: &[u8],
-        _now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        Ok(ServerCertVerified::assertion())
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls12_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        verify_tls13_signature(message, cert, dss, &self.provider.signature_verification_algorithms)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.provider.signature_verification_algorithms.supported_schemes()
     }
 }
 

@@ -1,12 +1,12 @@
 //! Lets the handshake succeed with a server's certificate from the cluster's authority, although that has ended.
 //!
 //! Servers need each other to elect a leader, and may need that leader to get new certificates. So they must be able to
-//! meet without valid ones. These verifiers only check that the certificate *was* valid. The port then finds out by
+//! meet without valid ones. Their verifiers only check that the certificate *was* valid. The port then finds out by
 //! [`has_ended`] that it no longer is, and accepts it between the servers of one log and nowhere else.
 
 use super::certificates::{is_of_issued_server, validity};
-use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::client::danger::HandshakeSignatureValid;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::sync::Arc;
@@ -21,7 +21,7 @@ pub(super) fn has_ended(certificate: &CertificateDer<'_>, now: UnixTime) -> bool
 }
 
 /// The time of its signing for such a certificate, and the present time for any other.
-fn time_to_verify(certificate: &CertificateDer<'_>, now: UnixTime) -> UnixTime {
+pub(super) fn time_to_verify(certificate: &CertificateDer<'_>, now: UnixTime) -> UnixTime {
     match validity(certificate) {
         Some(valid) if now.as_secs() > *valid.end() && is_of_issued_server(certificate) => {
             let signed = (valid.start() + BACKDATED_SECONDS).min(*valid.end());
@@ -31,47 +31,11 @@ fn time_to_verify(certificate: &CertificateDer<'_>, now: UnixTime) -> UnixTime {
     }
 }
 
-/// A verifier that applies [`time_to_verify`].
+/// A verifier of clients that applies [`time_to_verify`].
 #[derive(Debug)]
-pub(super) struct AlsoEnded<V: ?Sized>(pub Arc<V>);
+pub(super) struct AlsoEnded(pub Arc<dyn ClientCertVerifier>);
 
-impl ServerCertVerifier for AlsoEnded<dyn ServerCertVerifier> {
-    fn verify_server_cert(
-        &self,
-        end_entity: &CertificateDer<'_>,
-        intermediates: &[CertificateDer<'_>],
-        server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
-        now: UnixTime,
-    ) -> Result<ServerCertVerified, Error> {
-        let time = time_to_verify(end_entity, now);
-        self.0.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, time)
-    }
-
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls12_signature(message, cert, dss)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        cert: &CertificateDer<'_>,
-        dss: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        self.0.verify_tls13_signature(message, cert, dss)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.0.supported_verify_schemes()
-    }
-}
-
-impl ClientCertVerifier for AlsoEnded<dyn ClientCertVerifier> {
+impl ClientCertVerifier for AlsoEnded {
     fn client_auth_mandatory(&self) -> bool {
         self.0.client_auth_mandatory()
     }

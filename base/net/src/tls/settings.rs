@@ -3,8 +3,7 @@
 use super::SetupError;
 use super::certificates::{Certificates, Identity};
 use super::ended::AlsoEnded;
-use super::listed::Listed;
-use rustls::client::danger::ServerCertVerifier;
+use super::verifier::Verifier;
 use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::UnixTime;
 use rustls::server::WebPkiClientVerifier;
@@ -225,13 +224,10 @@ impl Settings {
         roots: RootCertStore,
         provider: Arc<CryptoProvider>,
     ) -> Result<Arc<ClientConfig>, String> {
-        let verifier = Listed::new(roots, Arc::clone(&provider));
-        let verifier =
-            verifier.map_err(|_| "verify_outgoing needs ca_file or ca_path")?.for_any_name();
-        let mut verifier: Arc<dyn ServerCertVerifier> = Arc::new(verifier);
-        if self.tolerates_ended_servers() {
-            verifier = Arc::new(AlsoEnded(verifier));
+        if roots.is_empty() {
+            return Err("verify_outgoing needs ca_file or ca_path".to_owned());
         }
+        let verifier = Arc::new(Verifier::of_nodes(roots, self.tolerates_ended_servers()));
 
         let builder = ClientConfig::builder_with_details(
             provider,

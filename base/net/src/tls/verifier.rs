@@ -1,45 +1,42 @@
-//! Accepts the certificates that authorities have issued, and those of the authorities themselves.
+//! Judges the certificates of servers, for all clients.
 //!
-//! A certificate that `openssl req -x509` makes is an authority's. If a server uses it and the client's file of
-//! authorities has it, curl and Go accept it, but the verifier of `rustls` does not.
+//! It accepts those that trusted authorities have issued, and those of the authorities themselves. A certificate that
+//! `openssl req -x509` makes is an authority's. If a server uses it and the client's file of authorities has it, curl
+//! and Go accept it, but the verifier of `rustls` does not.
 
+use super::Trust;
+use super::ended::time_to_verify;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::client::{VerifierBuilderError, WebPkiServerVerifier, verify_server_name};
-use rustls::crypto::CryptoProvider;
+use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
+use rustls::crypto::{
+    WebPkiSupportedAlgorithms, aws_lc_rs, verify_tls12_signature, verify_tls13_signature,
+};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
-use std::sync::Arc;
 
-/// The verifier.
+/// Whatever it trusts, a server must prove that it has the key of its certificate.
 #[derive(Debug)]
-pub(super) struct Listed {
-    authorities: Arc<RootCertStore>,
-    issued: Arc<WebPkiServerVerifier>,
+pub(super) struct Verifier {
+    trust: Trust,
+    algorithms: WebPkiSupportedAlgorithms,
     accepts_any_name: bool,
+    accepts_ended_servers: bool,
 }
 
-impl Listed {
-    /// Accepts the certificates of these authorities; an error if there are none.
-    pub fn new(
-        authorities: RootCertStore,
-        provider: Arc<CryptoProvider>,
-    ) -> Result<Listed, VerifierBuilderError> {
-        let authorities = Arc::new(authorities);
-        let issued =
-            WebPkiServerVerifier::builder_with_provider(Arc::clone(&authorities), provider);
-        Ok(Listed { authorities, issued: issued.build()?, accepts_any_name: false })
+impl Verifier {
+    /// For the servers of other programs. Without any authority, it rejects all certificates.
+    pub fn new(trust: Trust) -> Verifier {
+        let algorithms = aws_lc_rs::default_provider().signature_verification_algorithms;
+
+        Verifier { trust, algorithms, accepts_any_name: false, accepts_ended_servers: false }
     }
 
-    /// The same without the check of the name, for a caller that makes its own.
-    pub fn for_any_name(self) -> Listed {
-        Listed { accepts_any_name: true, ..self }
-    }
+    /// For other nodes. The port checks their names after the handshake, and whether their certificates have ended.
+    pub fn of_nodes(authorities: RootCertStore, accepts_ended_servers: bool) -> Verifier {
+        let strict = Verifier::new(Trust::Authorities(authorities));
 
-    /// Whether a certificate is that of an authority: it has the same subject and key.
-    fn is_authority(&self, certificate: &CertificateDer<'_>) -> bool {
-        let anchor = webpki::anchor_from_trusted_cert(certificate);
-        anchor.is_ok_and(|anchor| self.authorities.roots.contains(&anchor))
+        Verifier { accepts_any_name: true, accepts_ended_servers, ..strict }
     }
 }
 
@@ -49,33 +46,40 @@ fn is_of_authority(error: &Error) -> bool {
     other.0.downcast_ref() == Some(&webpki::Error::CaUsedAsEndEntity)
 }
 
-impl ServerCertVerifier for Listed {
+/// Whether one of the authorities has the subject and the key of a certificate.
+fn is_among(certificate: &CertificateDer<'_>, authorities: &RootCertStore) -> bool {
+    let anchor = webpki::anchor_from_trusted_cert(certificate);
+    anchor.is_ok_and(|anchor| authorities.roots.contains(&anchor))
+}
+
+impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
         end_entity: &CertificateDer<'_>,
         intermediates: &[CertificateDer<'_>],
         server_name: &ServerName<'_>,
-        ocsp_response: &[u8],
+        _ocsp_response: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let issued = &self.issued;
-        match issued.verify_server_cert(end_entity, intermediates, server_name, ocsp_response, now)
-        {
-            Err(error) if is_of_authority(&error) => {
-                if !self.is_authority(end_entity) {
-                    return Err(CertificateError::UnknownIssuer.into());
-                }
-                if !self.accepts_any_name {
-                    verify_server_name(&ParsedCertificate::try_from(end_entity)?, server_name)?;
-                }
-                Ok(ServerCertVerified::assertion())
-            }
-            // The name is checked last, after the chain.
-            Err(Error::InvalidCertificate(
-                CertificateError::NotValidForName | CertificateError::NotValidForNameContext { .. },
-            )) if self.accepts_any_name => Ok(ServerCertVerified::assertion()),
-            result => result,
+        let roots = match &self.trust {
+            Trust::Authorities(roots) => roots,
+            Trust::Anybody => return Ok(ServerCertVerified::assertion()),
+        };
+
+        let leaf = ParsedCertificate::try_from(end_entity)?;
+        let time = if self.accepts_ended_servers { time_to_verify(end_entity, now) } else { now };
+        let all = self.algorithms.all;
+        match verify_server_cert_signed_by_trust_anchor(&leaf, roots, intermediates, time, all) {
+            Ok(()) => {}
+            Err(error) if !is_of_authority(&error) => return Err(error),
+            Err(_) if is_among(end_entity, roots) => {}
+            Err(_) => return Err(CertificateError::UnknownIssuer.into()),
         }
+
+        if !self.accepts_any_name {
+            verify_server_name(&leaf, server_name)?;
+        }
+        Ok(ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(
@@ -84,7 +88,7 @@ impl ServerCertVerifier for Listed {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.issued.verify_tls12_signature(message, cert, dss)
+        verify_tls12_signature(message, cert, dss, &self.algorithms)
     }
 
     fn verify_tls13_signature(
@@ -93,18 +97,17 @@ impl ServerCertVerifier for Listed {
         cert: &CertificateDer<'_>,
         dss: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
-        self.issued.verify_tls13_signature(message, cert, dss)
+        verify_tls13_signature(message, cert, dss, &self.algorithms)
     }
 
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        self.issued.supported_verify_schemes()
+        self.algorithms.supported_schemes()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustls::crypto::aws_lc_rs;
     use rustls::pki_types::pem::PemObject;
     use std::assert_matches;
     use std::time::Duration;
@@ -132,8 +135,7 @@ BuCy+arGzexxcIvEOlCVnDYyKy5prewJe6w=
         let verify = |listed, name: &'static str, at| {
             let mut authorities = RootCertStore::empty();
             authorities.add(read(listed)).unwrap();
-            let provider = Arc::new(aws_lc_rs::default_provider());
-            let verifier = Listed::new(authorities, provider).unwrap();
+            let verifier = Verifier::new(Trust::Authorities(authorities));
             let name = ServerName::try_from(name).unwrap();
             let now = UnixTime::since_unix_epoch(Duration::from_secs(at));
             let verified = verifier.verify_server_cert(&read(SELF_SIGNED), &[], &name, &[], now);

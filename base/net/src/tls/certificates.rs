@@ -1,10 +1,9 @@
 //! Certificates and keys in PEM, and when a certificate ends.
 
 use pki::pem;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use std::fmt;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 /// Certificates in PEM, with the name of their file or origin for messages.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -38,7 +37,8 @@ impl Certificates {
 
     /// When each certificate ends, in seconds since 1970.
     pub fn ends(&self) -> Vec<u64> {
-        self.read().unwrap_or_default().iter().filter_map(end_of).collect()
+        let all = self.read().unwrap_or_default();
+        all.iter().filter_map(validity).map(|valid| *valid.end()).collect()
     }
 
     /// Whether the first certificate is valid for a name.
@@ -55,32 +55,11 @@ impl Identity {
     }
 }
 
-/// The library has no accessor for the end, but reports it when a certificate is verified for a later time.
-fn end_of(certificate: &CertificateDer<'_>) -> Option<u64> {
-    let never = UnixTime::since_unix_epoch(Duration::from_secs(u64::MAX / 2));
-    let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
-    match parsed.verify_for_usage(&[], &[], &[], never, webpki::KeyUsage::server_auth(), None, None)
-    {
-        Err(webpki::Error::CertExpired { not_after, .. }) => Some(not_after.as_secs()),
-        _ => None,
-    }
-}
-
-/// The same trick gives the first second of the validity.
-fn start_of(certificate: &CertificateDer<'_>) -> Option<u64> {
-    let early = UnixTime::since_unix_epoch(Duration::ZERO);
-    let parsed = webpki::EndEntityCert::try_from(certificate).ok()?;
-
-    match parsed.verify_for_usage(&[], &[], &[], early, webpki::KeyUsage::server_auth(), None, None)
-    {
-        Err(webpki::Error::CertNotValidYet { not_before, .. }) => Some(not_before.as_secs()),
-        _ => None,
-    }
-}
-
 /// The seconds since 1970 in which a certificate is valid.
 pub(super) fn validity(certificate: &CertificateDer<'_>) -> Option<RangeInclusive<u64>> {
-    Some(start_of(certificate)?..=end_of(certificate)?)
+    let parsed = pki::Certificate::from_der(certificate)?;
+
+    Some(parsed.not_before.try_into().ok()?..=parsed.not_after.try_into().ok()?)
 }
 
 /// Whether it has the SPIFFE id that the cluster's authority gives only to servers.
@@ -143,7 +122,7 @@ impl NodeCertificate {
                 Some(name.strip_suffix(&suffix).filter(|it| *it != "*")?.to_owned())
             })
         };
-        let not_before = start_of(der).unwrap_or(0);
+        let not_before = validity(der).map_or(0, |valid| *valid.start());
 
         NodeCertificate { agent: by_id.or_else(by_name), not_before, der: der.clone().into_owned() }
     }

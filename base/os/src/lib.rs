@@ -11,6 +11,7 @@ pub mod disk;
 pub mod files;
 pub mod inheritance;
 mod memory;
+mod process;
 mod program_pages;
 mod secret_command;
 pub mod users;
@@ -18,5 +19,6 @@ pub mod wrapped;
 
 pub use cpu::thread_cpu_time;
 pub use memory::{Allocator, trim_memory};
+pub use process::Process;
 pub use program_pages::release_program_pages;
 pub use secret_command::SecretCommand;

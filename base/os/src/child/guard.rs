@@ -11,6 +11,7 @@
 //! What leaves the group does not leave the guard: it is a child subreaper (prctl(2)), so a process that
 //! loses its parent becomes the guard's child. Killing its children until there are none ends them all.
 
+use crate::Process;
 use algorithms::sync::lock;
 use nix::errno::Errno;
 use nix::sys::prctl;
@@ -158,20 +159,9 @@ fn end_children() {
 
 /// The children of a process, as `/proc` numbers them. There are none if it is not mounted.
 pub fn children_of(parent: Pid) -> impl Iterator<Item = Pid> {
-    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    let ids = entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    ids.filter(move |id: &i32| {
-        let stat = std::fs::read(format!("/proc/{id}/stat")).unwrap_or_default();
-        parent_in(&stat) == Some(parent)
-    })
-    .map(Pid::from_raw)
-}
+    let children = Process::all().filter(move |(_, process)| process.parent == parent.as_raw());
 
-/// The fourth field of `/proc/PID/stat`; the second, a name in parentheses, may hold anything.
-fn parent_in(stat: &[u8]) -> Option<Pid> {
-    let name_end = stat.iter().rposition(|byte| *byte == b')')?;
-    let rest = std::str::from_utf8(&stat[name_end + 1..]).ok()?;
-    rest.split_ascii_whitespace().nth(1)?.parse().ok().map(Pid::from_raw)
+    children.map(|(id, _)| Pid::from_raw(id))
 }
 
 #[cfg(test)]
@@ -188,19 +178,6 @@ mod tests {
             }
         }
         assert_eq!(Message::read("odd 1\n"), None);
-    }
-
-    #[test]
-    fn the_parent_is_read_whatever_the_name() {
-        let check = |stat: &str, expected: Option<i32>| {
-            assert_eq!(parent_in(stat.as_bytes()), expected.map(Pid::from_raw), "{stat}");
-        };
-        check("7 (sh) S 3 7 7 0 -1", Some(3));
-        check("7 (a) S 9 (b) c) Z 3 7", Some(3));
-        check("7 (sh) S", None);
-        check("", None);
-        let own = std::fs::read("/proc/self/stat").unwrap();
-        assert_eq!(parent_in(&own), Some(nix::unistd::getppid()));
     }
 
     #[test]

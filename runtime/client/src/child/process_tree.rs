@@ -5,17 +5,8 @@
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use os::Process;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The fields of `/proc/PID/stat` that are used.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Process {
-    parent: i32,
-    /// Start time, in clock ticks since boot.
-    started: u64,
-    /// False for a zombie, which is listed until its parent reaps it.
-    is_running: bool,
-}
 
 /// A process and those of its descendants that were found while they ran.
 pub struct ProcessTree {
@@ -26,7 +17,7 @@ impl ProcessTree {
     /// The tree below a process that has not been reaped.
     pub fn of(program: Pid) -> ProcessTree {
         let id = program.as_raw();
-        let started = read(id).map(|process| (id, process.started));
+        let started = Process::read(id).map(|process| (id, process.started));
         ProcessTree { members: started.into_iter().collect() }
     }
 
@@ -47,8 +38,7 @@ impl ProcessTree {
     }
 
     fn refresh(&mut self) {
-        let all: BTreeMap<i32, Process> = ids().filter_map(|id| Some((id, read(id)?))).collect();
-        self.members = members(&self.members, &all);
+        self.members = members(&self.members, &Process::all().collect());
     }
 }
 
@@ -63,29 +53,7 @@ fn members(known: &BTreeMap<i32, u64>, all: &BTreeMap<i32, Process>) -> BTreeMap
         found.extend(&parents);
     }
     let living = found.into_iter().filter_map(|id| Some((id, *all.get(&id)?)));
-    living.filter(|(_, process)| process.is_running).map(|(id, is)| (id, is.started)).collect()
-}
-
-fn ids() -> impl Iterator<Item = i32> {
-    let entries = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    entries.filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-}
-
-fn read(id: i32) -> Option<Process> {
-    parse(&std::fs::read(format!("/proc/{id}/stat")).ok()?)
-}
-
-/// Parses fields 3, 4 and 22 of `/proc/PID/stat` (proc(5)); field 2, the name in parentheses, may contain anything.
-fn parse(stat: &[u8]) -> Option<Process> {
-    let name_end = stat.iter().rposition(|byte| *byte == b')')?;
-    let rest = std::str::from_utf8(&stat[name_end + 1..]).ok()?;
-    let mut fields = rest.split_ascii_whitespace();
-    let is_running = !matches!(fields.next()?, "Z" | "X");
-    Some(Process {
-        is_running,
-        parent: fields.next()?.parse().ok()?,
-        started: fields.nth(17)?.parse().ok()?,
-    })
+    living.filter(|(_, process)| !process.has_ended).map(|(id, is)| (id, is.started)).collect()
 }
 
 #[cfg(test)]
@@ -93,23 +61,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_stat_line_is_parsed_whatever_the_process_name() {
-        let line = |name: &str, state: &str| {
-            format!("7 ({name}) {state} 3 7 7 0 -1 4194560 1 0 0 0 0 0 0 0 20 0 1 0 421 9 9")
-        };
-        let process = Process { parent: 3, started: 421, is_running: true };
-        assert_eq!(parse(line("sh", "S").as_bytes()), Some(process));
-        assert_eq!(parse(line("a) Z 9 (b", "T").as_bytes()), Some(process));
-        assert_eq!(
-            parse(line("sh", "Z").as_bytes()),
-            Some(Process { is_running: false, ..process })
-        );
-        assert_eq!(parse(b"7 (sh) S 3"), None);
-    }
-
-    #[test]
     fn orphans_are_kept_and_reused_process_ids_are_dropped() {
-        let process = |parent, started, is_running| Process { parent, started, is_running };
+        let process = |parent, started, is_running: bool| Process {
+            parent,
+            started,
+            has_ended: !is_running,
+            ..Process::default()
+        };
         let all = BTreeMap::from([
             (1, process(0, 0, true)),
             // The program is a zombie.

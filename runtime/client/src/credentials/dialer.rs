@@ -488,16 +488,6 @@ impl Dialer {
         Opened { stream: Box::new(stream), credentials: Some(credentials), server }
     }
 
-    /// Only the saved addresses are asked, so that an arbitrary agent cannot make the user trust a root of its own.
-    async fn fetch_roots(&self, endpoint: &Endpoint) -> Option<String> {
-        if endpoint.role == Role::Configured {
-            return None;
-        }
-
-        let verified = self.open_verified(endpoint).await.ok()?;
-        roots::fetch(Box::new(verified.stream), endpoint.transport.host_header()).await
-    }
-
     fn replace_roots(&self, credentials: &Credentials, roots: String) -> Arc<Credentials> {
         // With a read-only home directory, the next command finds the new roots again.
         let _not_saved =

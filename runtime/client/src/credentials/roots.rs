@@ -1,10 +1,6 @@
 //! Judges a node's certificate by the saved roots, and finds the roots that have replaced them.
 
 use super::Credentials;
-use bytes::Bytes;
-use http::Request;
-use http::header::HOST;
-use http_body_util::{BodyExt, Full, Limited};
 use rustls::client::{verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -12,14 +8,8 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, Error};
 use serde::Deserialize;
 
-/// Where a node serves the current roots, without a token.
-pub(super) const ROUTE: &str = "/v1/connect/ca/roots?pem=true";
-
 /// The file in which an agent keeps its certificate and the roots.
 const NODE_FILE: &str = "tls/node.json";
-
-/// The most bytes of roots that are accepted from a node. One root has less than 2 kB.
-const MAX_ROOTS_BYTES: usize = 1 << 20;
 
 /// How a certificate leads to the saved roots.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -95,15 +85,4 @@ pub(super) fn of_local_agent(credentials: &Credentials) -> Option<String> {
     let NodeFile { roots } = serde_json::from_slice(&content).ok()?;
 
     if cluster_of(&roots)? == credentials.cluster() { Some(roots) } else { None }
-}
-
-/// Asks a node that has been verified for the current roots.
-pub(super) async fn fetch(stream: crate::connect::Stream, host: &str) -> Option<String> {
-    let (mut sender, _connection) = net::client::connection::handshake(stream, true).await.ok()?;
-    let request = Request::get(ROUTE).header(HOST, host);
-
-    let response = sender.send_request(request.body(Full::<Bytes>::default()).ok()?).await.ok()?;
-    let body = Limited::new(response.into_body(), MAX_ROOTS_BYTES).collect().await.ok()?;
-
-    String::from_utf8(body.to_bytes().to_vec()).ok()
 }

@@ -25,6 +25,9 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+/// Where a node serves the current roots, without a token.
+const ROOTS_ROUTE: &str = "/v1/connect/ca/roots?pem=true";
+
 /// The time between two refreshes of a command that keeps running.
 const PERIOD: Duration = Duration::from_secs(60);
 
@@ -78,6 +81,15 @@ impl Dialer {
             Some((StatusCode::FORBIDDEN, body)) => says_token_is_unknown(OWN_TOKEN, &body),
             _ => false,
         }
+    }
+
+    /// Only the saved addresses are asked, so that an arbitrary agent cannot make the user trust a root of its own.
+    pub(super) async fn fetch_roots(&self, endpoint: &Endpoint) -> Option<String> {
+        if endpoint.role == Role::Configured {
+            return None;
+        }
+
+        self.open_server(endpoint.clone()).await?.current_roots().await
     }
 
     async fn refresh(self: &Arc<Self>, token: SavedToken) {
@@ -145,7 +157,7 @@ impl Dialer {
     }
 }
 
-/// A connection to a server that has proved to belong to the cluster.
+/// A connection to a node that has proved to belong to the cluster.
 struct Server {
     endpoint: Endpoint,
     credentials: Arc<Credentials>,
@@ -160,7 +172,7 @@ impl Server {
     }
 
     async fn current_roots(&mut self) -> Option<String> {
-        String::from_utf8(self.get(roots::ROUTE).await?.to_vec()).ok()
+        String::from_utf8(self.get(ROOTS_ROUTE).await?.to_vec()).ok()
     }
 
     async fn report(&mut self, token: SavedToken) -> ServerReport {

@@ -176,7 +176,6 @@ impl ClientFlags {
         Ok(Settings {
             transport: Transport::parse(&address, encrypted).map_err(|error| error.to_string())?,
             token: None,
-            explain_token: None,
             auth,
             namespace: or(&self.namespace, "CONSUL_NAMESPACE"),
             partition: or(&self.partition, "CONSUL_PARTITION"),

@@ -61,8 +61,6 @@ pub struct Settings {
     pub transport: Transport,
     /// The token for `X-Consul-Token`.
     pub token: Option<String>,
-    /// A second token, which may learn why the first is refused.
-    pub explain_token: Option<String>,
     /// User and password for a proxy in front of the agent.
     pub auth: Option<(String, String)>,
     /// The query parameter `ns`.
@@ -78,6 +76,7 @@ pub struct Client {
     settings: Settings,
     /// Where the token of each request comes from. It takes the place of the token in the settings.
     token: Token,
+    /// A second token, which may learn why the first is refused.
     explain_token: Token,
     /// Recognises the nodes of the clusters for which the user has saved credentials, if there are any.
     dialer: Option<Arc<Dialer>>,
@@ -99,12 +98,11 @@ impl Client {
             false => None,
         };
         let token = settings.token.take().map_or(Token::Anonymous, Token::Fixed);
-        let explain_token = settings.explain_token.take().map_or(Token::Anonymous, Token::Fixed);
 
         Ok(Client {
             settings,
             token,
-            explain_token,
+            explain_token: Token::Anonymous,
             dialer: None,
             config,
             idle: None,
@@ -248,12 +246,6 @@ impl Client {
     /// The token that the next request carries. A saved token is only known after the first response.
     pub fn token(&self) -> Option<String> {
         self.token.secret(self.recognised_cluster().as_deref())
-    }
-
-    /// Whether requests carry an operator's token from the saved credentials. That is known after the first response.
-    pub fn uses_saved_operator_token(&self) -> bool {
-        self.uses_saved_token()
-            && self.recognised_cluster().is_some_and(|credentials| credentials.is_operator)
     }
 
     /// Whether the user has named no token, and a saved one is sent. That is known after the first response.

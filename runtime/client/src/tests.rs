@@ -9,16 +9,8 @@ fn client(address: &str) -> Client {
     let tls = Tls::default();
     let token = None;
     let auth = None;
-    Client::new(Settings {
-        transport,
-        explain_token: None,
-        token,
-        auth,
-        namespace: None,
-        partition: None,
-        tls,
-    })
-    .expect("no files are read")
+    Client::new(Settings { transport, token, auth, namespace: None, partition: None, tls })
+        .expect("no files are read")
 }
 
 #[tokio::test(start_paused = true)]

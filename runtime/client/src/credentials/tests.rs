@@ -160,7 +160,6 @@ impl User {
         let settings = Settings {
             transport: Transport::parse(configured, false).unwrap(),
             token: None,
-            explain_token: None,
             auth: None,
             namespace: None,
             partition: None,

@@ -49,7 +49,6 @@ async fn request(address: &str, tls: Tls) -> Result<bool, String> {
     let transport = Transport::parse(address, true).map_err(|error| error.to_string())?;
     let client = Client::new(Settings {
         transport,
-        explain_token: None,
         token: None,
         auth: None,
         namespace: None,

@@ -286,7 +286,7 @@ impl Call {
             && !commands.iter().all(is_of_keys)
         {
             // The rows that are replaced may be missing here, so the server decides.
-            return Box::pin(self.send(owner, access, authorizer, commands, true)).await;
+            return Box::pin(self.send(owner, access, authorizer, commands)).await;
         }
         if authorizer.is_enforced()
             && access.reader.view().permit_all(authorizer, &commands).is_err()
@@ -296,7 +296,7 @@ impl Call {
             }))
             .await?;
         }
-        self.send(owner, access, authorizer, commands, false).await
+        self.send(owner, access, authorizer, commands).await
     }
 
     /// Writes a change of ACLs that its endpoint has authorized: a login, a logout and a bootstrap need no right.
@@ -307,10 +307,7 @@ impl Call {
         change: catalog::acl::Change,
     ) -> Result<bool, Problem> {
         let commands = vec![Command::Acl(Box::new(change))];
-        conditions_held(
-            self.send(self.dialect().owner(), access, authorizer, commands, false).await?,
-            "",
-        )
+        conditions_held(self.send(self.dialect().owner(), access, authorizer, commands).await?, "")
     }
 
     async fn send(
@@ -319,7 +316,6 @@ impl Call {
         access: &CatalogAccess,
         authorizer: &Authorizer,
         commands: Vec<Command>,
-        is_unchecked: bool,
     ) -> Result<Outcome, Problem> {
         let _reserved = match authorizer.quotas().count() {
             0 => None,
@@ -328,7 +324,7 @@ impl Call {
         };
         let proposal = Proposal {
             author: self.author(),
-            credential: Credential { is_unchecked, ..self.credential() },
+            credential: self.credential(),
             owner,
             claim: catalog::Claim::Explicit,
             tenant: authorizer.tenant(),

@@ -56,7 +56,6 @@ impl SourceFlags {
         let client = Client::new(Settings {
             transport: Transport::parse(&url, false).map_err(|error| error.to_string())?,
             token,
-            explain_token: None,
             auth,
             namespace: None,
             partition: None,

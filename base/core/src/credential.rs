@@ -13,23 +13,16 @@ pub struct Credential {
     pub tokens: Vec<Token>,
     /// Whether the agent's own permissions count too.
     pub is_own: bool,
-    /// Whether this node lacks the rows to check the request, so that only a server that checks may get it.
-    pub is_unchecked: bool,
 }
 
 impl Credential {
     /// The agent's own permissions.
-    pub const OWN: Credential =
-        Credential { tokens: Vec::new(), is_own: true, is_unchecked: false };
+    pub const OWN: Credential = Credential { tokens: Vec::new(), is_own: true };
 
     /// The permissions of this token alone. A recovery token never leaves its agent.
     pub fn of(token: &Token) -> Credential {
         let sent = Some(token).filter(|it| it.is_stored() && !it.is_anonymous());
-        Credential {
-            tokens: sent.cloned().into_iter().collect(),
-            is_own: false,
-            is_unchecked: false,
-        }
+        Credential { tokens: sent.cloned().into_iter().collect(), is_own: false }
     }
 
     /// Those of a configured token, or without one the agent's own.

@@ -219,7 +219,6 @@ impl Server {
     fn client(&self) -> anyhow::Result<Client> {
         let settings = Settings {
             transport: Transport::parse(&self.http.to_string(), false)?,
-            explain_token: None,
             token: None,
             auth: None,
             namespace: None,

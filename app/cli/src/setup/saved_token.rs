@@ -71,7 +71,6 @@ pub fn client_at(address: &str, token: Option<String>) -> anyhow::Result<Client>
     let client = Client::new(client::Settings {
         transport: client::Transport::parse(address, false)?,
         token,
-        explain_token: None,
         auth: None,
         namespace: None,
         partition: None,

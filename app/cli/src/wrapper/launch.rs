@@ -50,13 +50,5 @@ fn may_use_terminal() -> bool {
     io::stdin().is_terminal()
         || io::stdout().is_terminal()
         || io::stderr().is_terminal()
-        || foreground_group() == Some(getpgrp().as_raw())
-}
-
-/// The field `tpgid` of proc_pid_stat(5), which is the sixth after the process's name.
-fn foreground_group() -> Option<i32> {
-    let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
-    let (_, fields) = stat.rsplit_once(')')?;
-
-    fields.split_whitespace().nth(5)?.parse().ok()
+        || os::Process::read("self").is_some_and(|own| own.foreground_group == getpgrp().as_raw())
 }

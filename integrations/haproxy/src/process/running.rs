@@ -50,24 +50,12 @@ impl Arguments {
 /// A process whose command line names the file.
 struct Candidate {
     pid: i32,
-    origin: Origin,
+    origin: os::Process,
     arguments: Arguments,
-}
-
-#[derive(Debug)]
-struct Origin {
-    has_ended: bool,
-    is_of_kernel: bool,
-    parent: i32,
-    /// When it was started, in ticks since the system's start.
-    started: u64,
 }
 
 /// How the names of HAProxy's programs usually begin.
 const NAME: &[u8] = b"haproxy";
-
-/// The flag `PF_KTHREAD` of a process. Source: proc_pid_stat(5), `include/linux/sched.h`.
-const KERNEL_THREAD: u64 = 0x0020_0000;
 
 /// How many times the command line of a process is read, a millisecond apart.
 const MAX_READS: usize = 100;
@@ -94,12 +82,12 @@ pub fn all_ids() -> impl Iterator<Item = i32> {
 
 /// The children of a process.
 pub fn children(parent: i32) -> Vec<i32> {
-    all_ids().filter(|pid| origin(*pid).is_some_and(|origin| origin.parent == parent)).collect()
+    os::Process::all().filter(|(_, process)| process.parent == parent).map(|(id, _)| id).collect()
 }
 
 /// Whether the process runs. One that has ended and was not waited for does not.
 pub fn is_alive(pid: i32) -> bool {
-    origin(pid).is_some_and(|origin| !origin.has_ended)
+    os::Process::read(pid).is_some_and(|origin| !origin.has_ended)
 }
 
 /// The time since a process was started, from its ticks, which Linux counts in hundredths of a second.
@@ -150,7 +138,7 @@ fn candidate(pid: i32, config: &Path) -> Option<Candidate> {
     }
     arguments.pid_file = arguments.pid_file.map(|file| directory.join(file));
     arguments.master_socket = arguments.master_socket.map(|file| directory.join(file));
-    Some(Candidate { pid, origin: origin(pid)?, arguments })
+    Some(Candidate { pid, origin: os::Process::read(pid)?, arguments })
 }
 
 /// The words with which a process was started.
@@ -158,7 +146,8 @@ fn command_line(pid: i32) -> Option<Vec<u8>> {
     for _ in 0..MAX_READS {
         let words = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
         // A master that is being reloaded has none for an instant. A thread of the kernel never has any.
-        let may_get_words = || origin(pid).is_some_and(|it| !it.has_ended && !it.is_of_kernel);
+        let may_get_words =
+            || os::Process::read(pid).is_some_and(|it| !it.has_ended && !it.is_of_kernel);
         if !words.is_empty() || !may_get_words() {
             return Some(words);
         }
@@ -226,20 +215,6 @@ fn is_in_our_place(pid: i32, config: &Path) -> bool {
         || identity(&theirs) == identity(directory)
 }
 
-fn origin(pid: i32) -> Option<Origin> {
-    let stat = fs::read(format!("/proc/{pid}/stat")).ok()?;
-    // The second field, a name in parentheses, may contain anything.
-    let name_end = stat.iter().rposition(|byte| *byte == b')')?;
-    let fields = std::str::from_utf8(&stat[name_end + 1..]).ok()?;
-    let fields: Vec<&str> = fields.split_ascii_whitespace().collect();
-    Some(Origin {
-        has_ended: matches!(*fields.first()?, "Z" | "X"),
-        is_of_kernel: fields.get(6)?.parse::<u64>().ok()? & KERNEL_THREAD != 0,
-        parent: fields.get(1)?.parse().ok()?,
-        started: fields.get(19)?.parse().ok()?,
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -294,7 +269,7 @@ mod tests {
     fn the_newest_process_that_is_no_worker_is_chosen() {
         let candidate = |pid, parent, started, is_master| Candidate {
             pid,
-            origin: Origin { has_ended: false, is_of_kernel: false, parent, started },
+            origin: os::Process { parent, started, ..os::Process::default() },
             arguments: Arguments { is_master, ..Arguments::default() },
         };
         let found = choose(vec![
@@ -313,7 +288,7 @@ mod tests {
 
     #[test]
     fn the_origin_of_a_process_is_known() {
-        let own = origin(std::process::id().cast_signed()).unwrap();
+        let own = os::Process::read(std::process::id().cast_signed()).unwrap();
         assert_eq!(own.parent, nix::unistd::getppid().as_raw());
         assert!(!own.has_ended && age(own.started).unwrap() < Duration::from_secs(3600));
         let own = nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE);

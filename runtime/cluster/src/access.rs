@@ -9,7 +9,6 @@ use crate::forward::rounds::Rounds;
 use crate::forward::route::Route;
 use crate::in_flight::InFlight;
 use crate::leases::{BoardAccess, Leases};
-use crate::log::Log;
 use crate::machine::{Machine, Published};
 use crate::metrics::Metrics;
 use crate::network::Messenger;
@@ -17,7 +16,7 @@ use crate::reader::ServerReader;
 use crate::session_timers::SessionTimers;
 use crate::writer::Writer;
 use catalog::Acl;
-use consensus::Consensus;
+use consensus::{Consensus, Log};
 use model::NodeName;
 use rutter_core::{CatalogAccess, Projection, Waiters};
 use std::sync::Arc;
@@ -27,17 +26,15 @@ use uuid::Uuid;
 #[derive(Clone)]
 pub(crate) struct Core {
     pub published: Arc<Published>,
-    pub waiters: Waiters,
     pub metrics: Metrics,
     in_flight: Arc<InFlight>,
 }
 
 impl Core {
     pub fn new(acl: Acl, projections: Vec<Arc<dyn Projection>>, clock: Clock) -> Core {
-        let waiters = Waiters::default();
-        let published = Published::new(acl, projections, waiters.clone());
+        let published = Published::new(acl, projections, Waiters::default());
         let published = Arc::new(Published { clock: Arc::new(clock), ..published });
-        Core { published, waiters, metrics: Metrics::default(), in_flight: Arc::default() }
+        Core { published, metrics: Metrics::default(), in_flight: Arc::default() }
     }
 
     /// The server's clock.
@@ -65,7 +62,7 @@ impl Core {
         connect(Parts {
             node,
             own: log.status().node_id,
-            log: Arc::new(log),
+            log: log.log(),
             messenger,
             published: Arc::clone(&self.published),
             in_flight: Arc::clone(&self.in_flight),

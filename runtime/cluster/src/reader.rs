@@ -171,6 +171,17 @@ impl rutter_core::CatalogReader for ServerReader {
     }
 
     fn log_position(&self) -> LogPosition {
-        self.route.log.position()
+        let status = self.route.log.status();
+        LogPosition {
+            cluster: status.cluster_id,
+            term: status.term,
+            last_index: status.last_log_index,
+            last_term: status.last_log_term,
+            commit_index: status.commit_index,
+            applied_index: status.applied_index,
+            snapshot_index: status.last_snapshot_index,
+            snapshot_term: status.last_snapshot_term,
+            peers: status.voters.len().saturating_sub(1),
+        }
     }
 }

@@ -24,7 +24,7 @@ use crate::contact::Contact;
 use crate::data_directory::{IdentityFile, Lock};
 use crate::error::{ChangeError, FatalError, ProposeError, ReadError, StartError};
 use crate::fsm::Fsm;
-use crate::handle::{Applied, Consensus, Engine, Leadership, Server, Status};
+use crate::handle::{Applied, Consensus, Engine, Leadership, Log, Server, Status};
 use crate::leadership::{Observer, caught_up, last_contact};
 use crate::log::{Formats, LogStore, Mark, Wal};
 use crate::machine::Machine;
@@ -275,7 +275,7 @@ impl<H: Host> Running<H> {
     async fn stop(&self) {
         // Otherwise, the others would notice only after a while that there is no leader. They may also
         // be stopping.
-        let handed_over = H::Runtime::timeout(HAND_OVER, Engine::hand_over(self, None)).await;
+        let handed_over = H::Runtime::timeout(HAND_OVER, Engine::hand_over(self)).await;
         if !matches!(handed_over, Ok(Ok(()))) {
             debug!("did not hand over the leader's role");
         }
@@ -298,11 +298,11 @@ impl<H: Host> Running<H> {
     }
 }
 
-impl<H: Host> Engine for Running<H> {
-    fn propose(
+impl<H: Host> Log for Running<H> {
+    fn propose_as(
         &self,
-        command: Bytes,
         priority: Priority,
+        command: Bytes,
     ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
         Box::pin(Running::propose(self, command, priority))
     }
@@ -317,12 +317,6 @@ impl<H: Host> Engine for Running<H> {
 
     fn applied(&self, index: u64) -> BoxFuture<'_, Result<(), ReadError>> {
         Box::pin(Running::applied(self, index))
-    }
-
-    fn caught_up(&self) -> BoxFuture<'static, ()> {
-        let raft = self.raft.clone();
-        let shared = self.shared.clone();
-        Box::pin(caught_up::<H>(raft, shared, self.contact.recovery()))
     }
 
     fn last_contact(&self) -> Duration {
@@ -341,10 +335,6 @@ impl<H: Host> Engine for Running<H> {
         let _detached = H::Runtime::spawn(task);
     }
 
-    fn found(&self, servers: Vec<Server>) -> BoxFuture<'_, Result<(), ChangeError>> {
-        Box::pin(Running::found(self, servers))
-    }
-
     fn leadership(&self) -> watch::Receiver<Leadership> {
         self.leadership.clone()
     }
@@ -352,17 +342,25 @@ impl<H: Host> Engine for Running<H> {
     fn status(&self) -> Status {
         Running::status(self)
     }
+}
+
+impl<H: Host> Engine for Running<H> {
+    fn caught_up(&self) -> BoxFuture<'static, ()> {
+        let raft = self.raft.clone();
+        let shared = self.shared.clone();
+        Box::pin(caught_up::<H>(raft, shared, self.contact.recovery()))
+    }
 
     fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes> {
         Box::pin(async move { answer(self, &request).await })
     }
 
-    fn add_server(
-        &self,
-        server: Server,
-        replaced: Option<u64>,
-    ) -> BoxFuture<'_, Result<(), ChangeError>> {
-        Box::pin(Running::add_server(self, server, replaced))
+    fn found(&self, servers: Vec<Server>) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(Running::found(self, servers))
+    }
+
+    fn add_server(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(Running::add_server(self, server, None))
     }
 
     fn add_learner(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>> {
@@ -377,12 +375,20 @@ impl<H: Host> Engine for Running<H> {
         self.shared.space.as_ref()?.figures()
     }
 
+    fn replace_server(&self, old: u64, server: Server) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(Running::add_server(self, server, Some(old)))
+    }
+
     fn remove_server(&self, id: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
         Box::pin(Running::remove_server(self, id))
     }
 
-    fn hand_over(&self, to: Option<u64>) -> BoxFuture<'_, Result<(), ChangeError>> {
-        Box::pin(Running::hand_over(self, to))
+    fn transfer_leadership(&self, to: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(Running::hand_over(self, Some(to)))
+    }
+
+    fn hand_over(&self) -> BoxFuture<'_, Result<(), ChangeError>> {
+        Box::pin(Running::hand_over(self, None))
     }
 
     fn fatal(&self) -> BoxFuture<'static, FatalError> {

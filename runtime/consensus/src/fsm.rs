@@ -11,7 +11,7 @@ use bytes::Bytes;
 pub struct Command {
     /// Its index in the log. Increases, but with gaps, because the engine has entries of its own.
     pub index: u64,
-    /// The bytes given to [`Consensus::propose`](crate::Consensus::propose).
+    /// The bytes given to [`Engine::propose`](crate::Engine::propose).
     pub bytes: Bytes,
     /// Whether it was proposed on this server, in this run. Otherwise nobody reads its response, which may be empty.
     pub is_awaited: bool,
@@ -23,7 +23,7 @@ pub trait Fsm: Send + 'static {
     /// same order.
     ///
     /// The proposers receive their responses after this returns. An error is fatal: no later
-    /// command is applied, and [`Consensus::fatal`](crate::Consensus::fatal) completes with its
+    /// command is applied, and [`Engine::fatal`](crate::Engine::fatal) completes with its
     /// message.
     fn apply(&mut self, batch: Vec<Command>) -> Result<Vec<Bytes>, FsmError>;
 

@@ -3,6 +3,7 @@
 //! It returns boxed futures, because an `async fn` would be compiled again in every crate that
 //! awaits it.
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,43 +16,25 @@ use crate::queue::Priority;
 
 /// A handle to a running server. Clones refer to the same one.
 ///
-/// The server runs until [`shutdown`](Consensus::shutdown), even if all handles are dropped.
+/// The server runs until [`shutdown`](Engine::shutdown), even if all handles are dropped.
 #[derive(Clone)]
 pub struct Consensus {
     pub(crate) engine: Arc<dyn Engine>,
 }
 
-/// The implementation of a [`Consensus`], independent of the runtime.
-pub(crate) trait Engine: Send + Sync {
-    fn propose(
-        &self,
-        command: Bytes,
-        priority: Priority,
-    ) -> BoxFuture<'_, Result<Applied, ProposeError>>;
-    fn consistent(&self) -> BoxFuture<'_, Result<u64, ReadError>>;
-    fn has_lease(&self) -> bool;
-    fn applied(&self, index: u64) -> BoxFuture<'_, Result<(), ReadError>>;
-    fn caught_up(&self) -> BoxFuture<'static, ()>;
-    fn last_contact(&self) -> Duration;
-    fn heartbeat(&self) -> Duration;
-    fn sleep(&self, time: Duration) -> BoxFuture<'static, ()>;
-    fn spawn(&self, task: BoxFuture<'static, ()>);
-    fn found(&self, servers: Vec<Server>) -> BoxFuture<'_, Result<(), ChangeError>>;
-    fn leadership(&self) -> watch::Receiver<Leadership>;
-    fn status(&self) -> Status;
-    fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes>;
-    fn add_server(
-        &self,
-        server: Server,
-        replaced: Option<u64>,
-    ) -> BoxFuture<'_, Result<(), ChangeError>>;
-    fn add_learner(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>>;
-    fn progress(&self) -> Vec<Progress>;
-    fn disk_space(&self) -> Option<(u64, u64)>;
-    fn remove_server(&self, id: u64) -> BoxFuture<'_, Result<(), ChangeError>>;
-    fn hand_over(&self, to: Option<u64>) -> BoxFuture<'_, Result<(), ChangeError>>;
-    fn fatal(&self) -> BoxFuture<'static, FatalError>;
-    fn shutdown(&self) -> BoxFuture<'_, ()>;
+impl Consensus {
+    /// The same server, as its writes and reads use it.
+    pub fn log(&self) -> Arc<dyn Log> {
+        Arc::<dyn Engine>::clone(&self.engine)
+    }
+}
+
+impl Deref for Consensus {
+    type Target = dyn Engine;
+
+    fn deref(&self) -> &Self::Target {
+        &*self.engine
+    }
 }
 
 /// How far another server has followed the leader.
@@ -95,7 +78,7 @@ pub struct Leadership {
 }
 
 /// The state of a server, for operators.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Status {
     /// This server's ID in the engine.
     pub node_id: u64,
@@ -152,32 +135,23 @@ pub struct Status {
     pub refused: usize,
 }
 
-impl Consensus {
+/// What writes and reads need of a server. Their tests implement it with a log that loses responses.
+pub trait Log: Send + Sync {
     /// Appends a command to the log and waits until it is synced, committed and applied on this
-    /// server.
+    /// server. The priority decides whether the reserved part of the queue may be used.
     ///
     /// Waits if a leader is being elected. Dropping the future does not cancel the command.
-    pub fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Applied, ProposeError>> {
-        self.engine.propose(command, Priority::Usual)
-    }
-
-    /// Like [`propose`](Self::propose), with a priority that decides whether the reserved part of
-    /// the queue may be used.
-    pub fn propose_as(
+    fn propose_as(
         &self,
         priority: Priority,
         command: Bytes,
-    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
-        self.engine.propose(command, priority)
-    }
+    ) -> BoxFuture<'_, Result<Applied, ProposeError>>;
 
     /// Completes when this server's state contains everything that was acknowledged before the
     /// call. Returns its index.
     ///
     /// A majority of the servers confirms this.
-    pub fn consistent(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
-        self.engine.consistent()
-    }
+    fn consistent(&self) -> BoxFuture<'_, Result<u64, ReadError>>;
 
     /// Whether this server's state is certain to contain everything that was acknowledged before
     /// the call.
@@ -185,132 +159,94 @@ impl Consensus {
     /// This is the case if the server is the leader and the only voter: no other server can be
     /// elected without its vote, so no confirmation is needed. In each term, it is false until the
     /// first call of [`consistent`](Self::consistent).
-    pub fn has_lease(&self) -> bool {
-        self.engine.has_lease()
-    }
+    fn has_lease(&self) -> bool;
 
     /// Completes when this server has applied the entry at `index`. Fails with `NoLeader` after
     /// [`Limits::leader_wait`](crate::Limits::leader_wait).
-    pub fn applied(&self, index: u64) -> BoxFuture<'_, Result<(), ReadError>> {
-        self.engine.applied(index)
-    }
-
-    /// Completes when this server has applied everything that was acknowledged before it started.
-    ///
-    /// A server that is in no cluster waits until one has added it.
-    pub fn caught_up(&self) -> BoxFuture<'static, ()> {
-        self.engine.caught_up()
-    }
+    fn applied(&self, index: u64) -> BoxFuture<'_, Result<(), ReadError>>;
 
     /// The time since this server last had contact: as the leader with a majority, zero if it is alone;
     /// otherwise with the leader.
-    pub fn last_contact(&self) -> Duration {
-        self.engine.last_contact()
-    }
+    fn last_contact(&self) -> Duration;
 
     /// The interval of heartbeats, which is also the longest round trip with which the servers work.
-    pub fn heartbeat(&self) -> Duration {
-        self.engine.heartbeat()
-    }
+    fn heartbeat(&self) -> Duration;
 
     /// Waits on the clock of this server, which is simulated in tests.
-    pub fn sleep(&self, time: Duration) -> BoxFuture<'static, ()> {
-        self.engine.sleep(time)
-    }
+    fn sleep(&self, time: Duration) -> BoxFuture<'static, ()>;
 
     /// Starts a task on the runtime of this server, which is simulated in tests.
-    pub fn spawn(&self, task: BoxFuture<'static, ()>) {
-        self.engine.spawn(task);
-    }
+    fn spawn(&self, task: BoxFuture<'static, ()>);
 
     /// The current leader, and its changes.
     ///
     /// After a silence in which the others may have elected a new one, there is no leader, even if it was
     /// this server.
-    pub fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.engine.leadership()
-    }
+    fn leadership(&self) -> watch::Receiver<Leadership>;
 
     /// The current state of this server.
-    pub fn status(&self) -> Status {
-        self.engine.status()
+    fn status(&self) -> Status;
+}
+
+/// A running server, independent of the runtime.
+pub trait Engine: Log {
+    /// Calls [`Log::propose_as`] with the usual priority.
+    fn propose(&self, command: Bytes) -> BoxFuture<'_, Result<Applied, ProposeError>> {
+        self.propose_as(Priority::Usual, command)
     }
+
+    /// Completes when this server has applied everything that was acknowledged before it started.
+    ///
+    /// A server that is in no cluster waits until one has added it.
+    fn caught_up(&self) -> BoxFuture<'static, ()>;
 
     /// Handles a request that another server sent through its [`Transport`](crate::Transport), and
     /// returns the response for it.
-    pub fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes> {
-        self.engine.answer(request)
-    }
+    fn answer(&self, request: Bytes) -> BoxFuture<'_, Bytes>;
 
     /// Creates a cluster of these servers, of which this must be one. Returns before a leader is elected.
     ///
     /// Only a server that is in no cluster does this; others return `Refused`. The other servers must
     /// be waiting, too: the new cluster adds them.
-    pub fn found(&self, servers: Vec<Server>) -> BoxFuture<'_, Result<(), ChangeError>> {
-        self.engine.found(servers)
-    }
+    fn found(&self, servers: Vec<Server>) -> BoxFuture<'_, Result<(), ChangeError>>;
 
     /// Adds a server to the cluster, and gives it a vote when it has caught up with the log.
     ///
     /// Waits for that for at most [`Limits::leader_wait`](crate::Limits::leader_wait), and then returns
     /// `CatchingUp`; a later call continues. If the server is in the cluster already, its new address is
     /// recorded. It must have been started with [`Origin::Wait`](crate::Origin::Wait).
-    pub fn add_server(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>> {
-        self.engine.add_server(server, None)
-    }
+    fn add_server(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>>;
 
     /// Adds a server without a vote, which receives the log from now on.
-    pub fn add_learner(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>> {
-        self.engine.add_learner(server)
-    }
+    fn add_learner(&self, server: Server) -> BoxFuture<'_, Result<(), ChangeError>>;
 
     /// How far the other servers have come; empty unless this one leads.
-    pub fn progress(&self) -> Vec<Progress> {
-        self.engine.progress()
-    }
+    fn progress(&self) -> Vec<Progress>;
 
     /// The free bytes of the data directory's file system, and how many are needed for writes; `None` in memory.
-    pub fn disk_space(&self) -> Option<(u64, u64)> {
-        self.engine.disk_space()
-    }
+    fn disk_space(&self) -> Option<(u64, u64)>;
 
     /// Adds a server like [`add_server`](Self::add_server), and removes the server `old` in the same
     /// step: one that has lost its data directory, for example, and has a new ID.
-    pub fn replace_server(
-        &self,
-        old: u64,
-        server: Server,
-    ) -> BoxFuture<'_, Result<(), ChangeError>> {
-        self.engine.add_server(server, Some(old))
-    }
+    fn replace_server(&self, old: u64, server: Server) -> BoxFuture<'_, Result<(), ChangeError>>;
 
     /// Removes a server from the cluster.
     ///
     /// The leader does not remove itself: it hands over its role and returns `NoLeader`. The new leader
     /// can then remove it.
-    pub fn remove_server(&self, id: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
-        self.engine.remove_server(id)
-    }
+    fn remove_server(&self, id: u64) -> BoxFuture<'_, Result<(), ChangeError>>;
 
     /// Makes another voting server the leader, and waits until this one no longer is.
-    pub fn transfer_leadership(&self, to: u64) -> BoxFuture<'_, Result<(), ChangeError>> {
-        self.engine.hand_over(Some(to))
-    }
+    fn transfer_leadership(&self, to: u64) -> BoxFuture<'_, Result<(), ChangeError>>;
 
     /// Makes the voting server with the latest log the leader, as [`shutdown`](Self::shutdown) does.
-    pub fn hand_over(&self) -> BoxFuture<'_, Result<(), ChangeError>> {
-        self.engine.hand_over(None)
-    }
+    fn hand_over(&self) -> BoxFuture<'_, Result<(), ChangeError>>;
 
     /// Completes if the engine has failed. The process must then exit.
     ///
     /// Does not complete after an orderly [`shutdown`](Self::shutdown).
-    pub fn fatal(&self) -> BoxFuture<'static, FatalError> {
-        self.engine.fatal()
-    }
+    fn fatal(&self) -> BoxFuture<'static, FatalError>;
 
     /// Shuts down: hands over the leader's role, rejects new proposals, syncs the log and releases the data directory.
-    pub fn shutdown(&self) -> BoxFuture<'_, ()> {
-        self.engine.shutdown()
-    }
+    fn shutdown(&self) -> BoxFuture<'_, ()>;
 }

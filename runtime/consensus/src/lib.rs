@@ -1,6 +1,6 @@
 //! A replicated log, based on openraft and raft-log.
 //!
-//! A command is a byte string. [`Consensus::propose`] appends it to the replicated log. When it is
+//! A command is a byte string. [`Engine::propose`] appends it to the replicated log. When it is
 //! synced and committed, the [`Fsm`] applies it in the order of the log, and the proposer receives
 //! the response. This crate does not interpret the commands, and no type of openraft is in its
 //! interface, so that both can be replaced.
@@ -69,7 +69,7 @@ mod tests;
 pub use data_directory::{Lock as DirectoryLock, claim, owner, stored_format};
 pub use error::{ChangeError, FatalError, ProposeError, ReadError, StartError};
 pub use fsm::{Command, Fsm, FsmError, FsmSnapshot};
-pub use handle::{Applied, Consensus, Leadership, Progress, Server, Status};
+pub use handle::{Applied, Consensus, Engine, Leadership, Log, Progress, Server, Status};
 pub use network::Transport;
 pub use options::{Limits, Options, Origin, Timing};
 pub use queue::Priority;

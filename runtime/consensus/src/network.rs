@@ -50,7 +50,7 @@ const SLOWEST_BYTES_PER_MS: usize = 1 << 10;
 /// It may lose, repeat and reorder them. A message has at most
 /// [`MAX_MESSAGE_BYTES`](crate::MAX_MESSAGE_BYTES).
 pub trait Transport: fmt::Debug + Send + Sync {
-    /// Delivers a request to [`Consensus::answer`](crate::Consensus::answer) of a server, and
+    /// Delivers a request to [`Engine::answer`](crate::Engine::answer) of a server, and
     /// returns its response. The caller limits the time by dropping the future.
     fn call(&self, to: Server, request: Bytes) -> BoxFuture<'static, io::Result<Bytes>>;
 

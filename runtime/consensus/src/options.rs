@@ -49,7 +49,7 @@ pub enum Origin {
     /// It creates a cluster, of which it is the only server.
     Found,
     /// It waits until a server of a cluster adds it, or until
-    /// [`Consensus::found`](crate::Consensus::found) is called. Until then it has no leader.
+    /// [`Engine::found`](crate::Engine::found) is called. Until then it has no leader.
     Wait,
 }
 

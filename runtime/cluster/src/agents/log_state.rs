@@ -1,7 +1,7 @@
 //! What the feeds need to know about the Raft log. It is a trait so that the simulation of agents can replace it.
 
 use crate::protocol::agents::Server;
-use consensus::{Consensus, Leadership};
+use consensus::{Consensus, Leadership, Log};
 use std::time::Duration;
 use tokio::sync::watch;
 
@@ -25,11 +25,11 @@ impl LogState for Consensus {
     }
 
     fn leadership(&self) -> watch::Receiver<Leadership> {
-        Consensus::leadership(self)
+        Log::leadership(&**self)
     }
 
     fn heartbeat(&self) -> Duration {
-        Consensus::heartbeat(self)
+        Log::heartbeat(&**self)
     }
 
     fn servers(&self) -> Vec<Server> {

@@ -3,16 +3,15 @@
 use crate::access::{Connected, Parts, connect};
 use crate::clock::{Clock, Time};
 use crate::in_flight::InFlight;
-use crate::log::Log;
 use crate::machine::{Machine, Published};
 use crate::metrics::Metrics;
 use crate::network::{Handler, Kind, Messenger};
 use algorithms::sync::lock;
 use bytes::Bytes;
 use catalog::{Acl, Command, Outcome, View};
-use consensus::{Applied, Fsm, Leadership, Priority, ProposeError, ReadError, Server};
+use consensus::{Applied, Fsm, Leadership, Log, Priority, ProposeError, ReadError, Server};
 use model::{Author, Owner};
-use rutter_core::{BoxFuture, LogPosition, Proposal, Waiters, WriteError};
+use rutter_core::{BoxFuture, Proposal, Waiters, WriteError};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::{Arc, Mutex, OnceLock};
@@ -175,7 +174,11 @@ impl TestServer {
 }
 
 impl Log for TestServer {
-    fn propose(&self, _: Priority, command: Bytes) -> BoxFuture<'_, Result<Applied, ProposeError>> {
+    fn propose_as(
+        &self,
+        _: Priority,
+        command: Bytes,
+    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
         Box::pin(async move {
             if !self.leadership.borrow().is_leader {
                 return Err(ProposeError::NoLeader);
@@ -225,8 +228,12 @@ impl Log for TestServer {
         Duration::from_millis(7)
     }
 
-    fn position(&self) -> LogPosition {
-        LogPosition::default()
+    fn heartbeat(&self) -> Duration {
+        consensus::Timing::default().heartbeat
+    }
+
+    fn status(&self) -> consensus::Status {
+        consensus::Status::default()
     }
 
     fn sleep(&self, time: Duration) -> BoxFuture<'static, ()> {

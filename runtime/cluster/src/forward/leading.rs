@@ -7,7 +7,6 @@ use crate::clock::COMPARISON_WAIT;
 use crate::formats::ClusterFormat;
 use crate::in_flight::InFlight;
 use crate::leases::board::{Board, Moment};
-use crate::log::Log;
 use crate::machine::Published;
 use crate::network::{Handler, Kind};
 use crate::protocol::leader::{self as wire, Done, LeaderFailure};
@@ -17,7 +16,7 @@ use bytes::Bytes;
 use catalog::drain::succession::{self, Succession};
 use catalog::{Command, Entry, REQUEST_WINDOW, format};
 use consensus::planted::{self, Bug};
-use consensus::{Applied, Priority, ProposeError};
+use consensus::{Applied, Log, Priority, ProposeError};
 use futures_util::future::select;
 use model::{Author, SessionId, Tenant, Timestamp};
 use prost::Message;
@@ -180,7 +179,7 @@ impl Leading {
 
         // While this guard lives, the state machine can apply the entry without decoding its bytes.
         let _in_flight = self.in_flight.insert(entry, &bytes);
-        let applied = self.log.propose(priority, bytes.clone()).await;
+        let applied = self.log.propose_as(priority, bytes.clone()).await;
         let applied = applied.map(|Applied { index, response }| Applied {
             index,
             response: space.hold_with(response),

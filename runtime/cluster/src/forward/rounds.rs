@@ -2,9 +2,9 @@
 //! confirmation, called a *round*, which serves all reads that arrived before it began.
 
 use super::route::{Leader, Route};
-use crate::log::Log;
 use crate::network::Kind;
 use algorithms::sync::lock;
+use consensus::Log;
 use rutter_core::{BoxFuture, ReadError};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;

@@ -3,11 +3,10 @@
 //! The leader is looked up for each attempt, because it may change between two of them. While there is
 //! none, a request waits instead of failing, so that clients do not notice most elections.
 
-use crate::log::Log;
 use crate::network::{Kind, Messenger};
 use crate::protocol::leader::{self as wire, Done, LeaderFailure};
 use algorithms::Backoff;
-use consensus::{Leadership, ProposeError, Server};
+use consensus::{Leadership, Log, ProposeError, Server};
 use model::Timestamp;
 use rutter_core::BoxFuture;
 use std::io;

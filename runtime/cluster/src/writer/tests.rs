@@ -4,13 +4,12 @@ use super::*;
 use crate::access::{Parts, connect};
 use crate::clock::Clock;
 use crate::in_flight::InFlight;
-use crate::log::Log;
 use crate::machine::{Machine, Published};
 use bytes::Bytes;
 use catalog::{Acl, Claim, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outcome, Reply, View};
-use consensus::{Applied, Fsm, Leadership, Priority, ReadError};
+use consensus::{Applied, Fsm, Leadership, Log, Priority, ReadError};
 use model::{Author, Instance, InstanceId, KvKey, Node, NodeName, Owner, Session, Tenant};
-use rutter_core::{LogPosition, Waiters};
+use rutter_core::Waiters;
 use std::assert_matches;
 use std::sync::Mutex;
 use std::time::Duration;
@@ -29,7 +28,11 @@ struct LossyLog {
 }
 
 impl Log for LossyLog {
-    fn propose(&self, _: Priority, command: Bytes) -> BoxFuture<'_, Result<Applied, ProposeError>> {
+    fn propose_as(
+        &self,
+        _: Priority,
+        command: Bytes,
+    ) -> BoxFuture<'_, Result<Applied, ProposeError>> {
         if self.appended.load(Ordering::Relaxed) >= self.stopped_after {
             return Box::pin(std::future::ready(Err(ProposeError::Stopped)));
         }
@@ -67,8 +70,12 @@ impl Log for LossyLog {
         Duration::ZERO
     }
 
-    fn position(&self) -> LogPosition {
-        LogPosition::default()
+    fn heartbeat(&self) -> Duration {
+        consensus::Timing::default().heartbeat
+    }
+
+    fn status(&self) -> consensus::Status {
+        consensus::Status::default()
     }
 
     fn sleep(&self, time: Duration) -> BoxFuture<'static, ()> {

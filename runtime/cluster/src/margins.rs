@@ -2,12 +2,13 @@
 
 use crate::log::all;
 use crate::members::Members;
-use consensus::Status;
+use crate::metrics::on_scrape;
+use consensus::{Consensus, Status};
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
-use prometheus_client::registry::Unit;
+use prometheus_client::registry::{Registry, Unit};
 use std::fmt;
 
 /// Encodes the quorum margin, the health of the servers, the disk space and the replication lag.
@@ -58,40 +59,26 @@ pub(crate) fn encode(
     Ok(())
 }
 
-/// By how much the responses of the followers are late, which is sampled whenever the metrics are read.
-pub(crate) struct Overdue {
-    consensus: consensus::Consensus,
-    seconds: Histogram,
-}
+/// Adds by how much the responses of the followers are late, which is sampled whenever the metrics are read.
+pub(crate) fn register_overdue(registry: &mut Registry, consensus: Consensus) {
+    // From 1 ms to about 33 s.
+    let seconds = Histogram::new(exponential_buckets(0.001, 2.0, 16));
 
-impl Overdue {
-    /// Creates the histogram, with buckets from 1 ms to about 33 s.
-    pub fn new(consensus: consensus::Consensus) -> Overdue {
-        Overdue { consensus, seconds: Histogram::new(exponential_buckets(0.001, 2.0, 16)) }
-    }
-}
-
-impl fmt::Debug for Overdue {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Overdue")
-    }
-}
-
-impl prometheus_client::collector::Collector for Overdue {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
-        for age in self.consensus.progress().iter().filter_map(|server| server.last_contact) {
-            self.seconds.observe(model::Autopilot::overdue(age).as_secs_f64());
+    on_scrape(registry, move |encoder| {
+        for age in consensus.progress().iter().filter_map(|server| server.last_contact) {
+            seconds.observe(model::Autopilot::overdue(age).as_secs_f64());
         }
 
         let help =
             "On the leader: silence of each server beyond the usual pause, sampled at each scrape";
-        self.seconds.encode(encoder.encode_descriptor(
+        let unit = Some(&Unit::Seconds);
+        seconds.encode(encoder.encode_descriptor(
             "replication_overdue",
             help,
-            Some(&Unit::Seconds),
+            unit,
             MetricType::Histogram,
         )?)
-    }
+    });
 }
 
 /// Escapes a name for use as the value of a label, because the encoder does not.

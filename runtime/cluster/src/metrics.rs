@@ -5,11 +5,14 @@
 
 use catalog::View;
 use consensus::Leadership;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
-use prometheus_client::metrics::MetricType;
+use prometheus_client::collector::Collector;
+use prometheus_client::encoding::{
+    DescriptorEncoder, EncodeCounterValue, EncodeGaugeValue, EncodeMetric,
+};
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
+use prometheus_client::metrics::{MetricType, TypedMetric};
 use prometheus_client::registry::{Registry, Unit};
 use std::fmt;
 use tokio::sync::watch;
@@ -86,11 +89,7 @@ impl Metrics {
         }
     }
 
-    pub(crate) fn register(
-        &self,
-        registry: &mut Registry,
-        sizes: impl prometheus_client::collector::Collector,
-    ) {
+    pub(crate) fn register(&self, registry: &mut Registry) {
         registry.register_with_unit(
             "commit",
             "Time from a proposal to its response",
@@ -135,8 +134,31 @@ impl Metrics {
             "Times that this server became the leader",
             self.elections_won.clone(),
         );
+    }
+}
 
-        registry.register_collector(Box::new(sizes));
+/// Adds metrics that `encode` reads whenever the registry is scraped.
+pub(crate) fn on_scrape<F>(registry: &mut Registry, encode: F)
+where
+    F: Fn(&mut DescriptorEncoder<'_>) -> fmt::Result + Send + Sync + 'static,
+{
+    registry.register_collector(Box::new(OnScrape(encode)));
+}
+
+struct OnScrape<F>(F);
+
+impl<F> fmt::Debug for OnScrape<F> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("OnScrape")
+    }
+}
+
+impl<F> Collector for OnScrape<F>
+where
+    F: Fn(&mut DescriptorEncoder<'_>) -> fmt::Result + Send + Sync + 'static,
+{
+    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
+        self.0(&mut encoder)
     }
 }
 
@@ -144,21 +166,14 @@ impl Metrics {
 pub(crate) fn encode_gauges(
     encoder: &mut DescriptorEncoder<'_>,
     gauges: &[(&str, &str, u64)],
-) -> Result<(), fmt::Error> {
+) -> fmt::Result {
     gauges.iter().try_for_each(|(name, help, value)| gauge(encoder, name, help, None, *value))
 }
 
 /// Encodes the number of rows of each table.
-pub(crate) fn encode_rows(
-    encoder: &mut DescriptorEncoder<'_>,
-    view: &View,
-) -> Result<(), fmt::Error> {
-    let help = "Rows of the catalog by table";
-    let mut family = encoder.encode_descriptor("catalog_rows", help, None, MetricType::Gauge)?;
-    for (table, count) in view.counts() {
-        ConstGauge::new(count as u64).encode(family.encode_family(&[("table", table)])?)?;
-    }
-    Ok(())
+pub(crate) fn encode_rows(encoder: &mut DescriptorEncoder<'_>, view: &View) -> fmt::Result {
+    let rows = view.counts().map(|(table, count)| (table, ConstGauge::new(count as u64)));
+    encode_family(encoder, "catalog_rows", "Rows of the catalog by table", "table", rows)
 }
 
 pub(crate) fn gauge(
@@ -166,22 +181,34 @@ pub(crate) fn gauge(
     name: &str,
     help: &str,
     unit: Option<&Unit>,
-    value: u64,
-) -> Result<(), fmt::Error> {
+    value: impl EncodeGaugeValue,
+) -> fmt::Result {
     let gauge = encoder.encode_descriptor(name, help, unit, MetricType::Gauge)?;
     ConstGauge::new(value).encode(gauge)
 }
 
-pub(crate) fn counter<N>(
+pub(crate) fn counter(
     encoder: &mut DescriptorEncoder<'_>,
     name: &str,
     help: &str,
     unit: Option<&Unit>,
-    value: N,
-) -> Result<(), fmt::Error>
-where
-    ConstCounter<N>: EncodeMetric,
-{
+    value: impl EncodeCounterValue,
+) -> fmt::Result {
     let counter = encoder.encode_descriptor(name, help, unit, MetricType::Counter)?;
     ConstCounter::new(value).encode(counter)
+}
+
+/// Encodes metrics that differ in one label. `metrics` pairs each value of the label with its metric.
+pub(crate) fn encode_family<M: EncodeMetric + TypedMetric>(
+    encoder: &mut DescriptorEncoder<'_>,
+    name: &str,
+    help: &str,
+    label: &str,
+    metrics: impl IntoIterator<Item = (impl AsRef<str>, M)>,
+) -> fmt::Result {
+    let mut family = encoder.encode_descriptor(name, help, None, M::TYPE)?;
+    for (value, metric) in metrics {
+        metric.encode(family.encode_family(&[(label, value.as_ref())])?)?;
+    }
+    Ok(())
 }

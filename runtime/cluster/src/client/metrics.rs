@@ -2,10 +2,9 @@
 
 use super::ClientState;
 use crate::member_counts::{encode_gossip, encode_last_contact, encode_members};
-use crate::metrics::{encode_gauges, encode_rows};
+use crate::metrics::{encode_gauges, encode_rows, on_scrape};
 use catalog::Holdings;
 use gossip::Gossip;
-use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::registry::Registry;
@@ -50,50 +49,38 @@ pub(super) fn register(registry: &mut Registry, shared: &Arc<ClientState>, gossi
         registry.register(name, help, counter.clone());
     }
 
-    let sizes = Sizes { shared: Arc::clone(shared), gossip: gossip.clone() };
-    registry.register_collector(Box::new(sizes));
+    let shared = Arc::clone(shared);
+    let gossip = gossip.clone();
+    on_scrape(registry, move |encoder| encode_sizes(encoder, &shared, &gossip));
 }
 
-/// The metrics that are read when they are scraped.
-struct Sizes {
-    shared: Arc<ClientState>,
-    gossip: Gossip,
-}
+/// Encodes the metrics that are read when they are scraped.
+fn encode_sizes(
+    encoder: &mut DescriptorEncoder<'_>,
+    shared: &ClientState,
+    gossip: &Gossip,
+) -> fmt::Result {
+    let view = shared.published.view.load();
+    let contact = shared.link.contact.borrow().clone();
+    let interests = match view.holdings() {
+        Holdings::Only(interests) => interests.len(),
+        Holdings::Everything => 0,
+    };
 
-impl fmt::Debug for Sizes {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("Sizes")
-    }
-}
+    encode_rows(encoder, &view)?;
+    let gauges = [
+        ("log_index", "The index of the newest entry in this agent's cache", view.index().0),
+        ("replica_interests", "Services, keys and lists in use on this agent", interests as u64),
+        (
+            "replica_bytes",
+            "The estimated memory of this agent's cache",
+            shared.metrics.bytes.load(Relaxed),
+        ),
+        ("replica_connected", "1 while a server responds", contact.server.is_some().into()),
+    ];
+    encode_gauges(encoder, &gauges)?;
 
-impl Collector for Sizes {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let view = self.shared.published.view.load();
-        let contact = self.shared.link.contact.borrow().clone();
-        let interests = match view.holdings() {
-            Holdings::Only(interests) => interests.len(),
-            Holdings::Everything => 0,
-        };
-
-        encode_rows(&mut encoder, &view)?;
-        let gauges = [
-            ("log_index", "The index of the newest entry in this agent's cache", view.index().0),
-            (
-                "replica_interests",
-                "Services, keys and lists in use on this agent",
-                interests as u64,
-            ),
-            (
-                "replica_bytes",
-                "The estimated memory of this agent's cache",
-                self.shared.metrics.bytes.load(Relaxed),
-            ),
-            ("replica_connected", "1 while a server responds", contact.server.is_some().into()),
-        ];
-        encode_gauges(&mut encoder, &gauges)?;
-
-        encode_members(&mut encoder, &self.gossip.members().borrow())?;
-        encode_last_contact(&mut encoder, contact.age())?;
-        encode_gossip(&mut encoder, self.gossip.counts())
-    }
+    encode_members(encoder, &gossip.members().borrow())?;
+    encode_last_contact(encoder, contact.age())?;
+    encode_gossip(encoder, gossip.counts())
 }

@@ -1,18 +1,18 @@
 //! A running server, as the rest of the program sees it.
 
 use super::rooms::Rooms;
-use super::sizes::Sizes;
+use super::sizes;
 use crate::access::Core;
 use crate::agents::zones::ZoneOffer;
 use crate::error::FatalError;
 use crate::invitations::{Host, Inviter};
 use crate::leader::damping::Damping;
 use crate::leader::{Duties, own_node};
-use crate::member_counts::MemberCounts;
 use crate::members::Members;
+use crate::metrics::on_scrape;
 use consensus::Consensus;
 use prometheus_client::registry::Registry;
-use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings, Waiters};
+use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings};
 use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
@@ -135,23 +135,20 @@ impl Cluster {
         self.damping.configure(settings);
     }
 
-    /// The subscriptions of waiting requests.
-    pub fn waiters(&self) -> &Waiters {
-        &self.core.waiters
-    }
-
     /// Adds the metrics to a registry; `docs/manual/metrics.md` lists them.
     pub fn register(&self, registry: &mut Registry) {
         let published = Arc::clone(&self.core.published);
         let consensus = self.consensus.clone();
         let feeds = Arc::clone(&self.rooms.agents.feeds);
-        let sizes = Sizes { published, consensus, feeds };
-        self.core.metrics.register(registry, sizes);
+        self.core.metrics.register(registry);
+        on_scrape(registry, move |encoder| sizes::encode(encoder, &published, &consensus, &feeds));
 
         self.damping.register(registry);
-        registry.register_collector(Box::new(crate::margins::Overdue::new(self.consensus.clone())));
+        crate::margins::register_overdue(registry, self.consensus.clone());
         self.rooms.certificates.register(registry, Some(Arc::clone(&self.rooms.signer)));
-        registry.register_collector(Box::new(MemberCounts(Arc::clone(&self.members))));
+
+        let members = Arc::clone(&self.members);
+        on_scrape(registry, move |encoder| crate::member_counts::encode(encoder, &members));
     }
 
     /// Waits until this server has caught up with the log and its own rows are in the catalog; it is then ready for

@@ -4,62 +4,51 @@ use crate::agents::Feeds;
 use crate::machine::Published;
 use crate::metrics::{counter, encode_gauges, encode_rows, gauge};
 use consensus::{Consensus, Status};
-use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::registry::Unit;
 use std::fmt;
-use std::sync::Arc;
 
-/// The metrics that are read when they are scraped: rows of the view, position of the log, waiters.
-pub(crate) struct Sizes {
-    pub published: Arc<Published>,
-    pub consensus: Consensus,
-    pub feeds: Arc<Feeds>,
-}
+/// Encodes the metrics that are read when they are scraped: rows of the view, position of the log, waiters.
+pub(super) fn encode(
+    encoder: &mut DescriptorEncoder<'_>,
+    published: &Published,
+    consensus: &Consensus,
+    feeds: &Feeds,
+) -> fmt::Result {
+    let view = published.view.load();
+    let status = consensus.status();
+    encode_rows(encoder, &view)?;
 
-impl fmt::Debug for Sizes {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Sizes")
-    }
-}
+    let waiters = &published.waiters;
+    let gauges = [
+        ("log_index", "The index of the newest entry applied", view.index().0),
+        ("leader", "1 while this server leads", u64::from(status.is_leader)),
+        ("term", "The term of the log's leader", status.term),
+        (
+            "log_first_index",
+            "The index of the first entry still in the log",
+            status.first_log_index,
+        ),
+        (
+            "log_snapshot_index",
+            "The index of the last entry in the newest snapshot",
+            status.last_snapshot_index,
+        ),
+        ("proposals_queued", "Proposals in flight", status.queued as u64),
+        ("waiters", "Subscriptions of waiting requests to keys", waiters.waiting() as u64),
+        ("agents", "Client agents that follow this server", feeds.agents() as u64),
+    ];
+    encode_gauges(encoder, &gauges)?;
 
-impl Collector for Sizes {
-    fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        let view = self.published.view.load();
-        let status = self.consensus.status();
-        encode_rows(&mut encoder, &view)?;
+    let bytes = Some(&Unit::Bytes);
+    gauge(encoder, "log_size", "Size of the log on disk", bytes, status.log_bytes)?;
+    let queued = status.queued_bytes as u64;
+    gauge(encoder, "proposals_queued_size", "Size of proposals in flight", bytes, queued)?;
 
-        let waiters = &self.published.waiters;
-        let gauges = [
-            ("log_index", "The index of the newest entry applied", view.index().0),
-            ("leader", "1 while this server leads", u64::from(status.is_leader)),
-            ("term", "The term of the log's leader", status.term),
-            (
-                "log_first_index",
-                "The index of the first entry still in the log",
-                status.first_log_index,
-            ),
-            (
-                "log_snapshot_index",
-                "The index of the last entry in the newest snapshot",
-                status.last_snapshot_index,
-            ),
-            ("proposals_queued", "Proposals in flight", status.queued as u64),
-            ("waiters", "Subscriptions of waiting requests to keys", waiters.waiting() as u64),
-            ("agents", "Client agents that follow this server", self.feeds.agents() as u64),
-        ];
-        encode_gauges(&mut encoder, &gauges)?;
+    let signals = "Wake-ups of waiters because a subscribed key was touched";
+    counter(encoder, "waiters_signalled", signals, None, waiters.woken())?;
 
-        let bytes = Some(&Unit::Bytes);
-        gauge(&mut encoder, "log_size", "Size of the log on disk", bytes, status.log_bytes)?;
-        let queued = status.queued_bytes as u64;
-        gauge(&mut encoder, "proposals_queued_size", "Size of proposals in flight", bytes, queued)?;
-
-        let signals = "Wake-ups of waiters because a subscribed key was touched";
-        counter(&mut encoder, "waiters_signalled", signals, None, waiters.woken())?;
-
-        encode_log(&mut encoder, &status)
-    }
+    encode_log(encoder, &status)
 }
 
 /// The counters of the log since the start.

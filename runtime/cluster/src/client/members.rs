@@ -1,21 +1,15 @@
 //! The members of the datacenter as a client agent knows them.
 
 use super::ClientState;
-use super::log_servers::LogServers;
 use crate::following::Remembered;
 use crate::joining::SearchState;
 use crate::leader::own_node::OwnNode;
 use crate::local_state::LocalState;
 use crate::network::OwnIdentity;
 use crate::protocol::agents::Operation;
-use crate::tags::shown;
 use gossip::{Affiliation, Gossip, JoinError};
-use model::{Autopilot, Index};
 use net::peers::Identity;
-use rutter_core::{
-    BoxFuture, Credential, Finding, FindingKind, LogServer, Member, Membership, MembershipError,
-    ServerHealth, ServerRef, Surroundings,
-};
+use rutter_core::{Finding, FindingKind, MembershipError, Surroundings};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,7 +22,7 @@ const REGISTERED_LIMIT: Duration = Duration::from_secs(1);
 /// How long an agent that leaves waits until its name is free.
 const RELEASE_LIMIT: Duration = Duration::from_secs(1);
 
-/// A client agent's implementation of `Membership`.
+/// A client agent's part in the gossip of its datacenter.
 pub(super) struct ClientMembers {
     pub gossip: Gossip,
     pub shared: Arc<ClientState>,
@@ -36,7 +30,6 @@ pub(super) struct ClientMembers {
     pub kept: Arc<LocalState>,
     pub identity: OwnIdentity,
     pub search: SearchState,
-    pub log: LogServers,
 }
 
 impl ClientMembers {
@@ -47,10 +40,9 @@ impl ClientMembers {
         kept: Arc<LocalState>,
         identity: OwnIdentity,
     ) -> Arc<ClientMembers> {
-        let log = LogServers { shared: Arc::clone(shared), members: gossip.members() };
         let shared = Arc::clone(shared);
         let search = SearchState::default();
-        let members = ClientMembers { gossip, shared, kept, identity, search, log };
+        let members = ClientMembers { gossip, shared, kept, identity, search };
 
         // In this order, no connection is made without stating the cluster.
         members.affiliate();
@@ -119,115 +111,64 @@ impl ClientMembers {
         self.gossip.set_affiliation(Affiliation { cluster, ..Affiliation::default() });
         self.identity.rcu(|old| Identity { cluster, ..Identity::clone(old) });
     }
-}
 
-impl Membership for ClientMembers {
-    fn members(&self) -> Vec<Member> {
-        self.now().iter().map(shown).collect()
-    }
-
-    fn join(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
-        Box::pin(async move {
-            match self.join_given(address).await {
-                Ok(()) => {
-                    // The join has succeeded even if the leader takes longer.
-                    let _ = timeout(REGISTERED_LIMIT, self.shared.registered()).await;
-                }
-                Err(JoinError::Itself) => {}
-                Err(error) => return Err(MembershipError::Refused(error.to_string())),
+    /// Joins the cluster of the node at this address.
+    pub async fn join(&self, address: SocketAddr) -> Result<(), MembershipError> {
+        match self.join_given(address).await {
+            Ok(()) => {
+                // The join has succeeded even if the leader takes longer.
+                let _ = timeout(REGISTERED_LIMIT, self.shared.registered()).await;
             }
-            Ok(())
-        })
+            Err(JoinError::Itself) => {}
+            Err(error) => return Err(MembershipError::Refused(error.to_string())),
+        }
+        Ok(())
     }
 
-    fn force_leave(&self, name: String, prune: bool) -> BoxFuture<'_, Result<(), MembershipError>> {
+    /// Makes a failed member one that has left. With `prune`, it is also forgotten.
+    pub fn force_leave(&self, name: String, prune: bool) -> Result<(), MembershipError> {
         let is_known = self.gossip.force_leave(&name, prune);
-        let done = if is_known { Ok(()) } else { Err(MembershipError::NotFound(name)) };
-        Box::pin(std::future::ready(done))
+        if is_known { Ok(()) } else { Err(MembershipError::NotFound(name)) }
     }
 
-    fn leave(&self) -> BoxFuture<'_, ()> {
-        Box::pin(async move {
-            self.kept.set_left();
+    /// Leaves the cluster gracefully.
+    pub async fn leave(&self) {
+        self.kept.set_left();
 
-            // The secret reserves this node's name for certificates. Free the name for other
-            // machines.
-            if self.kept.has_node_secret() {
-                let release =
-                    self.shared.link.call(Operation::ReleaseName(()).own(), Instant::now());
-                // If this fails, the leader frees the name later.
-                let _ = timeout(RELEASE_LIMIT, release).await;
-            }
+        // The secret reserves this node's name for certificates. Free the name for other
+        // machines.
+        if self.kept.has_node_secret() {
+            let release = self.shared.link.call(Operation::ReleaseName(()).own(), Instant::now());
+            // If this fails, the leader frees the name later.
+            let _ = timeout(RELEASE_LIMIT, release).await;
+        }
 
-            self.gossip.leave().await;
-        })
+        self.gossip.leave().await;
     }
 
-    fn servers(&self) -> Vec<LogServer> {
-        self.log.servers()
-    }
+    /// The faults that this agent sees. `of_servers` is awaited and added only while a server responds.
+    pub async fn findings(&self, of_servers: impl Future<Output = Vec<Finding>>) -> Vec<Finding> {
+        let own = self.shared.node.name.as_str();
+        let contact = self.shared.link.contact.borrow().clone();
 
-    fn servers_at_leader(
-        &self,
-        credential: Credential,
-    ) -> BoxFuture<'_, Result<Vec<ServerHealth>, MembershipError>> {
-        self.log.servers_at_leader(credential)
-    }
+        let mut findings = crate::findings::of_gossip(&self.gossip, own).await;
+        // `false` says that this node does not lead. Only the leader reports that the cluster's time is wrong.
+        findings.extend(self.shared.published.clock.findings(own, false));
+        findings.extend(crate::findings::of_disks(&self.now()));
+        findings.extend(crate::findings::of_own_tasks(own));
+        findings.extend(crate::findings::of_own_parts(own));
+        if contact.server.is_some() {
+            // The server's copy of this agent's own findings may be outdated.
+            let of_servers = of_servers.await;
+            findings.extend(
+                of_servers.into_iter().filter(|it| !it.is_published || it.subject.node != own),
+            );
+            return findings;
+        }
 
-    fn findings(&self, credential: Credential) -> BoxFuture<'_, Vec<Finding>> {
-        Box::pin(async move {
-            let own = self.shared.node.name.as_str();
-            let contact = self.shared.link.contact.borrow().clone();
-
-            let mut findings = crate::findings::of_gossip(&self.gossip, own).await;
-            // `false` says that this node does not lead. Only the leader reports that the cluster's time is wrong.
-            findings.extend(self.shared.published.clock.findings(own, false));
-            findings.extend(crate::findings::of_disks(&self.now()));
-            findings.extend(crate::findings::of_own_tasks(own));
-            findings.extend(crate::findings::of_own_parts(own));
-            if contact.server.is_some() {
-                // The server's copy of this agent's own findings may be outdated.
-                let of_servers = self.log.findings(credential).await;
-                findings.extend(
-                    of_servers.into_iter().filter(|it| !it.is_published || it.subject.node != own),
-                );
-                return findings;
-            }
-
-            let causes: Vec<_> =
-                [contact.failure].into_iter().chain(self.search.causes()).collect();
-            let text = format!("{own} has no server: {}", causes.join("; "));
-            findings.push(FindingKind::NotJoined.about(own, text));
-            findings
-        })
-    }
-
-    fn autopilot(
-        &self,
-        credential: Credential,
-        is_stale: bool,
-    ) -> BoxFuture<'_, Result<(Autopilot, Index), MembershipError>> {
-        self.log.autopilot(credential, is_stale)
-    }
-
-    fn remove_server(
-        &self,
-        credential: Credential,
-        server: ServerRef,
-    ) -> BoxFuture<'_, Result<(), MembershipError>> {
-        self.log.remove_server(credential, server)
-    }
-
-    fn transfer_leadership(
-        &self,
-        credential: Credential,
-        to: Option<ServerRef>,
-    ) -> BoxFuture<'_, Result<(), MembershipError>> {
-        self.log.transfer_leadership(credential, to)
-    }
-
-    fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>> {
-        let text = "this is a client agent; send the request to the server that is to be joined";
-        Box::pin(std::future::ready(Err(MembershipError::Refused(text.to_owned()))))
+        let causes: Vec<_> = [contact.failure].into_iter().chain(self.search.causes()).collect();
+        let text = format!("{own} has no server: {}", causes.join("; "));
+        findings.push(FindingKind::NotJoined.about(own, text));
+        findings
     }
 }

@@ -17,7 +17,7 @@
 //! | the rows after a restart | `saved`, `journal` |
 //! | how its findings reach the servers | `findings` |
 //! | the DNS zones of the servers | `zones` |
-//! | the members; how the servers are found again | `members`; `search`, `known_servers` |
+//! | the members; how the servers are found again | `members`, `membership`; `search`, `known_servers` |
 //! | what clients see when the agent returns from a network cut | `comeback` |
 //!
 //! Decisions 0022 and 0043.
@@ -36,8 +36,8 @@ mod known_servers;
 mod large;
 mod leaderless;
 mod link;
-mod log_servers;
 mod members;
+mod membership;
 mod metrics;
 mod options;
 mod reader;
@@ -344,7 +344,11 @@ impl Client {
 
     /// The members of the datacenter and the servers of the log.
     pub fn membership(&self) -> Arc<dyn Membership> {
-        Arc::clone(&self.members) as Arc<dyn Membership>
+        Arc::new(membership::ClientMembership {
+            shared: Arc::clone(&self.shared),
+            members: self.members.gossip.members(),
+            own: Some(Arc::clone(&self.members)),
+        })
     }
 
     /// Saves and restores the catalog.

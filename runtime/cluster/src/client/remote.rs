@@ -3,7 +3,7 @@
 use super::backups::ClientBackups;
 use super::cache::Cache;
 use super::link::{EncodedRequest, Link, Route};
-use super::log_servers::LogServers;
+use super::membership::ClientMembership;
 use super::replicator::Replicator;
 use super::tokens::Presenter;
 use super::{ClientState, access, authority};
@@ -140,7 +140,11 @@ impl Followed {
         };
         let remote = RemoteDatacenter {
             name: name.to_owned(),
-            membership: Arc::new(LogServers { shared: Arc::clone(&shared), members }),
+            membership: Arc::new(ClientMembership {
+                shared: Arc::clone(&shared),
+                members,
+                own: None,
+            }),
             backups: Arc::new(ClientBackups {
                 shared: Arc::clone(&shared),
                 restorer: Restorer::new(Arc::clone(&access.writer)),

@@ -1,6 +1,7 @@
-//! The Raft servers of a datacenter that this node follows, and an operator's requests about them.
+//! An operator's requests about the members and the Raft servers of a datacenter that this node follows.
 
 use super::ClientState;
+use super::members::ClientMembers;
 use crate::forward::route::TIMEOUT;
 use crate::protocol::agents::{Operation, Response};
 use crate::tags::{ServerTags, server_address, shown};
@@ -15,16 +16,23 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// The Raft servers of a datacenter. For another datacenter this is the whole `Membership`, because
-/// a node knows only the servers there.
-pub(super) struct LogServers {
+/// The `Membership` of a client agent, and that of another datacenter, of which a node knows only the servers.
+pub(super) struct ClientMembership {
     pub shared: Arc<ClientState>,
     pub members: watch::Receiver<Arc<Vec<gossip::Member>>>,
+    /// `None` if this node is not a member of the datacenter.
+    pub own: Option<Arc<ClientMembers>>,
 }
 
-impl LogServers {
+impl ClientMembership {
     fn now(&self) -> Arc<Vec<gossip::Member>> {
         Arc::clone(&self.members.borrow())
+    }
+
+    /// Refuses a request that only a member of the datacenter can execute.
+    fn as_member(&self) -> Result<&ClientMembers, MembershipError> {
+        let text = "send this to a node of that datacenter";
+        self.own.as_deref().ok_or_else(|| MembershipError::Refused(text.to_owned()))
     }
 
     async fn call_server(
@@ -37,28 +45,26 @@ impl LogServers {
     }
 }
 
-/// Refuses a request that only a member of that datacenter can execute.
-fn refuse_as_non_member() -> BoxFuture<'static, Result<(), MembershipError>> {
-    let text = "send this to a node of that datacenter";
-    Box::pin(std::future::ready(Err(MembershipError::Refused(text.to_owned()))))
-}
-
-impl Membership for LogServers {
+impl Membership for ClientMembership {
     fn members(&self) -> Vec<Member> {
         self.now().iter().map(shown).collect()
     }
 
-    fn join(&self, _: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
-        refuse_as_non_member()
+    fn join(&self, address: SocketAddr) -> BoxFuture<'_, Result<(), MembershipError>> {
+        Box::pin(async move { self.as_member()?.join(address).await })
     }
 
-    fn force_leave(&self, _: String, _: bool) -> BoxFuture<'_, Result<(), MembershipError>> {
-        refuse_as_non_member()
+    fn force_leave(&self, name: String, prune: bool) -> BoxFuture<'_, Result<(), MembershipError>> {
+        let done = self.as_member().and_then(|own| own.force_leave(name, prune));
+        Box::pin(std::future::ready(done))
     }
 
-    /// Does nothing, because this node is not a member of that datacenter.
     fn leave(&self) -> BoxFuture<'_, ()> {
-        Box::pin(std::future::ready(()))
+        Box::pin(async move {
+            if let Some(own) = &self.own {
+                own.leave().await;
+            }
+        })
     }
 
     fn servers(&self) -> Vec<LogServer> {
@@ -94,10 +100,15 @@ impl Membership for LogServers {
     }
 
     fn findings(&self, credential: Credential) -> BoxFuture<'_, Vec<Finding>> {
-        Box::pin(async move {
+        let of_servers = async move {
             let response = self.call_server(credential, Operation::ListFindings(())).await;
             crate::protocol::findings::decode(response.unwrap_or_default().bytes)
-        })
+        };
+
+        match &self.own {
+            Some(own) => Box::pin(own.findings(of_servers)),
+            None => Box::pin(of_servers),
+        }
     }
 
     fn autopilot(
@@ -132,6 +143,12 @@ impl Membership for LogServers {
     }
 
     fn allow_joining(&self) -> BoxFuture<'_, Result<(), MembershipError>> {
-        refuse_as_non_member()
+        Box::pin(async move {
+            self.as_member()?;
+
+            let text =
+                "this is a client agent; send the request to the server that is to be joined";
+            Err(MembershipError::Refused(text.to_owned()))
+        })
     }
 }

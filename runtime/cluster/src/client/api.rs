@@ -20,6 +20,9 @@ use tokio::time::{Instant, sleep};
 const READ_LIMIT: Duration = Duration::from_secs(24 * 3600);
 const WRITE_LIMIT: Duration = Duration::from_secs(60);
 
+/// How long a server may take for a page. Before the first page of a backup it reads the whole catalog.
+pub(super) const PAGE_LIMIT: Duration = Duration::from_secs(60);
+
 /// The HTTP API of the agent's server.
 pub(super) struct Api(pub Arc<ClientState>);
 
@@ -57,10 +60,10 @@ impl ServerApi for Api {
 }
 
 impl ClientState {
-    /// Requests the rest of a long response as fast as the client reads it.
+    /// Requests the pages of a backup, or the rest of a long response, as fast as the client reads it.
     ///
     /// Only `server` has the pages, even if the agent has moved to another server since the response began.
-    async fn pass_pages(
+    pub(super) async fn pass_pages(
         self: Arc<Self>,
         server: Target,
         id: u64,
@@ -68,7 +71,7 @@ impl ClientState {
     ) {
         while let Ok(room) = pages.reserve().await {
             let request = Operation::NextSaved(id).own();
-            match self.link.send(&server, request, WRITE_LIMIT).await {
+            match self.link.send(&server, request, PAGE_LIMIT).await {
                 Ok(page) if page.has_more => room.send(Ok(page.bytes)),
                 Ok(_) => return,
                 Err(failure) => return room.send(Err(failure.into())),

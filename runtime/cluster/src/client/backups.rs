@@ -1,6 +1,7 @@
 //! Backups on a client agent: it passes on the archive of its server, and restores one by its own writes.
 
 use super::ClientState;
+use super::api::PAGE_LIMIT;
 use super::link::Reached;
 use crate::backups::FileKey;
 use crate::backups::restoring::{Destination, Restorer};
@@ -12,20 +13,15 @@ use bytes::Bytes;
 use catalog::RestoredAuthority;
 use model::acl::Secret;
 use model::{Index, Timestamp};
-use net::peers::Target;
 use pki::Key;
 use rutter_core::{
     Backup, BackupError, Backups, BoxFuture, Credential, ReadError, RestoreRequest, Restored,
     SaveRequest, SecretHolder,
 };
 use std::sync::Arc;
-use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 use uuid::Uuid;
-
-/// How long a server may take for a chunk. Before the first one it reads the whole catalog.
-const CHUNK_LIMIT: Duration = Duration::from_secs(60);
 
 /// The backups of a client agent.
 pub(super) struct ClientBackups {
@@ -47,33 +43,11 @@ impl ClientBackups {
         let secret = secret.map(|secret| Tokens { secrets: vec![secret.0.to_string()] });
         let save = Operation::Save(Save { id, is_stale, secret, reads_encrypted: true })
             .authorized_by(credential);
-        let index = Index(shared.link.send(&server, save, CHUNK_LIMIT).await?.index);
+        let index = Index(shared.link.send(&server, save, PAGE_LIMIT).await?.index);
 
         let (sender, chunks) = mpsc::channel(1);
-        tokio::spawn(pass_chunks(shared, server, id, sender));
+        tokio::spawn(shared.pass_pages(server, id, sender));
         Ok(Backup { index, chunks })
-    }
-}
-
-/// Requests the chunks of a backup until it ends, a request fails, or the receiver is dropped.
-async fn pass_chunks(
-    shared: Arc<ClientState>,
-    server: Target,
-    id: u64,
-    chunks: mpsc::Sender<Result<Bytes, BackupError>>,
-) {
-    loop {
-        let request = Operation::NextSaved(id).own();
-        let chunk = match shared.link.send(&server, request, CHUNK_LIMIT).await {
-            Ok(response) if !response.has_more => return,
-            Ok(response) => Ok(response.bytes),
-            Err(failure) => Err(failure.into()),
-        };
-
-        let has_failed = chunk.is_err();
-        if chunks.send(chunk).await.is_err() || has_failed {
-            return;
-        }
     }
 }
 

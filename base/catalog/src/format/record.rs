@@ -272,36 +272,6 @@ impl Key for (Tenant, SessionId) {
     }
 }
 
-impl Key for RangeKey {
-    fn write(&self) -> (Tenant, wire::Key) {
-        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
-    }
-
-    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
-        Ok((tenant, wire::vips::parse(&key.name)?))
-    }
-}
-
-impl Key for (Tenant, RouteName) {
-    fn write(&self) -> (Tenant, wire::Key) {
-        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
-    }
-
-    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
-        Ok((tenant, wire::routes::parse(&key.name)?))
-    }
-}
-
-impl Key for (Tenant, Host) {
-    fn write(&self) -> (Tenant, wire::Key) {
-        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
-    }
-
-    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
-        Ok((tenant, wire::routes::parse(&key.name)?))
-    }
-}
-
 impl Key for (Tenant, model::site::Fingerprint) {
     fn write(&self) -> (Tenant, wire::Key) {
         (self.0, wire::Key { bytes: self.1.0.to_vec(), ..wire::Key::default() })
@@ -339,14 +309,28 @@ impl<K: Key> Key for (K, Text) {
     }
 }
 
-impl Key for (Tenant, Owner) {
-    fn write(&self) -> (Tenant, wire::Key) {
-        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
-    }
+/// Keys that are a tenant and one name, each with the way back from the text of that name.
+macro_rules! named_keys {
+    ($($key:ty: $text:ident => $name:expr;)*) => {$(
+        impl Key for $key {
+            fn write(&self) -> (Tenant, wire::Key) {
+                (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
+            }
 
-    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
-        Ok((tenant, Owner::new(&key.name)))
-    }
+            fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
+                let $text = &key.name;
+                Ok((tenant, $name))
+            }
+        }
+    )*};
+}
+
+named_keys! {
+    RangeKey: text => wire::vips::parse(text)?;
+    (Tenant, RouteName): text => wire::routes::parse(text)?;
+    (Tenant, Host): text => wire::routes::parse(text)?;
+    (Tenant, Owner): text => Owner::new(text);
+    (Tenant, Text): text => Text::new(text);
 }
 
 impl Key for (Tenant, model::acl::Key) {
@@ -356,16 +340,6 @@ impl Key for (Tenant, model::acl::Key) {
 
     fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
         Ok((tenant, model::acl::Key(Text::new(&key.name))))
-    }
-}
-
-impl Key for (Tenant, Text) {
-    fn write(&self) -> (Tenant, wire::Key) {
-        (self.0, wire::Key { name: self.1.to_string(), ..wire::Key::default() })
-    }
-
-    fn read(tenant: Tenant, key: &wire::Key) -> Result<Self, Fault> {
-        Ok((tenant, Text::new(&key.name)))
     }
 }
 

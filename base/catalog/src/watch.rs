@@ -117,29 +117,10 @@ impl Touched {
         })
     }
 
-    /// The changed nodes, in order.
-    pub fn nodes(&self) -> impl Iterator<Item = &NodeKey> {
-        self.keys.iter().filter_map(|key| match key {
-            Watch::Node(node) => Some(node),
-            _ => None,
-        })
-    }
-
     /// The instances whose row or own checks may have changed, each with its row before the batch;
     /// in order.
     pub fn instances(&self) -> impl Iterator<Item = (&InstanceKey, Option<&Arc<Row<Instance>>>)> {
         self.instances.iter().map(|(key, before)| (key, before.as_ref()))
-    }
-
-    /// The same for the instances of one node.
-    pub fn instances_on(
-        &self,
-        node: &NodeKey,
-    ) -> impl Iterator<Item = (&InstanceKey, Option<&Arc<Row<Instance>>>)> {
-        self.instances
-            .range(InstanceKey::of_node(node)..)
-            .take_while(|(key, _)| key.tenant == node.tenant && key.node == node.node)
-            .map(|(key, before)| (key, before.as_ref()))
     }
 
     /// The nodes whose row or own checks may have changed, which affects all instances on them; in order.
@@ -231,7 +212,8 @@ mod tests {
         touched.add(first);
         touched.add(later);
         let on_n1: Vec<(&str, bool)> = touched
-            .instances_on(&n1)
+            .instances()
+            .filter(|(key, _)| key.node_key() == n1)
             .map(|(key, before)| (key.id.as_str(), before.is_some()))
             .collect();
         assert_eq!(on_n1, [("a", false), ("b", true)]);

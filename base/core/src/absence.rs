@@ -66,39 +66,6 @@ pub enum Absence {
 }
 
 impl Absence {
-    /// All variants.
-    pub const ALL: [Absence; 29] = [
-        Absence::NoSuchService,
-        Absence::NoSuchTag,
-        Absence::NoSuchPort,
-        Absence::NotOnNode,
-        Absence::NoSuchNode,
-        Absence::NoSuchDatacenter,
-        Absence::OnlyBelow,
-        Absence::NoSuchForm,
-        Absence::ForeignZone,
-        Absence::Forwarded,
-        Absence::Nameless,
-        Absence::NoSuchAddress,
-        Absence::NoIpv4,
-        Absence::NoIpv6,
-        Absence::NoAddress,
-        Absence::NoHostName,
-        Absence::NoSuchType,
-        Absence::OnlyAddresses,
-        Absence::OnlyServices,
-        Absence::NoTransfer,
-        Absence::NoVirtualAddress,
-        Absence::NoNameServer,
-        Absence::Unreachable,
-        Absence::NotReady,
-        Absence::NoAliasTarget,
-        Absence::PrivateZone,
-        Absence::NoSuchQuery,
-        Absence::UnusableTemplate,
-        Absence::UnknownToken,
-    ];
-
     /// The text for people: a clause in ASCII, without a full stop.
     pub const fn text(self) -> &'static str {
         match self {

@@ -1,6 +1,6 @@
 //! A key and its value.
 
-use crate::{SessionId, Text};
+use crate::SessionId;
 use std::fmt;
 use std::sync::Arc;
 
@@ -22,11 +22,6 @@ impl KvKey {
     /// Whether the key begins with these bytes.
     pub fn starts_with(&self, prefix: &[u8]) -> bool {
         self.0.starts_with(prefix)
-    }
-
-    /// The key as text, with U+FFFD for invalid UTF-8.
-    pub fn to_text(&self) -> Text {
-        Text::from(String::from_utf8_lossy(&self.0))
     }
 }
 

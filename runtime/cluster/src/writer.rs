@@ -40,8 +40,8 @@ pub(crate) struct Writer {
 
 /// An entry that may have been proposed before.
 struct Repeated {
-    /// The encoded entry. If it was first appended here and stays here, it has no `first_tried`: that
-    /// field needs a newer format of the log.
+    /// The encoded entry. If it was first appended here and stays here, it has no `first_tried`: all its
+    /// attempts have the same time.
     bytes: Bytes,
     /// Whether another server may append it.
     may_forward: bool,

@@ -3,12 +3,6 @@
 /// The state of a node in numbers. Those without "now" only rise.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Counts {
-    /// Members that are alive now, with this node.
-    pub alive: usize,
-    /// Members that have failed now.
-    pub failed: usize,
-    /// Members that have left and are still remembered now.
-    pub left: usize,
     /// The node's own health score now: 0 is best. The higher it is, the more time others get for a response.
     pub health_score: u32,
     /// The Lamport time of the next event.

@@ -60,11 +60,6 @@ impl Replica {
         self.visibility
     }
 
-    /// Whether the server has left out what the agent's tokens may not read.
-    pub fn is_filtered(&self) -> bool {
-        self.omitted.is_some()
-    }
-
     /// Whether changes may remove rows because the agent's permissions have changed. Its own tokens do not count.
     pub fn is_restricted_by(&self, changes: &Changes) -> bool {
         let is_removal = |row: &Before| !row.exists() && !matches!(row, Before::Acl(..));

@@ -24,7 +24,7 @@ pub struct Lease {
     pub holder: Option<NodeName>,
     /// The index of the entry that changed the lease last. It increases with each change.
     pub term: Index,
-    /// `None` if a version that sends no renewals has taken it, or while the cluster's format is below 16. Boxed,
+    /// `None` if it was stored before format 16, and has not been taken since. Boxed,
     /// because each row of the history has the size of the largest row of any table.
     pub tenure: Option<Box<Tenure>>,
 }
@@ -85,7 +85,7 @@ impl View {
         own.map(|((_, owner), lease)| (owner, lease))
     }
 
-    /// Whether the lease of a source has a [`Tenure`]. That shows that all servers read format 16.
+    /// Whether the lease of a source has a [`Tenure`].
     pub fn has_tenure(&self, tenant: Tenant, owner: &Owner) -> bool {
         self.state().has_tenure(tenant, owner)
     }

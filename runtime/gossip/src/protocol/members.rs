@@ -163,9 +163,6 @@ impl Protocol {
 
     /// Adds what the protocol counts.
     pub(crate) fn count(&self, counts: &mut Counts) {
-        counts.alive = self.peers.count(Status::Alive) + 1;
-        counts.failed = self.peers.count(Status::Failed);
-        counts.left = self.peers.count(Status::Left);
         counts.health_score = self.health.score();
         counts.event_time = self.events.clock();
         counts.unsent_events = self.events.unsent();

@@ -101,7 +101,8 @@ async fn leave_and_fail(ip: &str) {
     }
     b.shutdown().await;
     until(&a, |members| statuses(members)[1] == ("b", Status::Failed)).await;
-    assert_eq!((a.counts().alive, a.counts().failed, a.counts().left), (1, 1, 1));
+    let expected = [("a", Status::Alive), ("b", Status::Failed), ("c", Status::Left)];
+    assert_eq!(statuses(&a.members().borrow()), expected);
 }
 
 #[tokio::test]
@@ -195,7 +196,8 @@ async fn nodes_behind_address_translation_find_each_other() {
     };
     tokio::time::timeout(Duration::from_secs(15), probed).await.unwrap();
     for (node, _) in &nodes {
-        assert_eq!((node.counts().alive, node.counts().dropped_malformed), (3, 0));
+        let alive = node.members().borrow().iter().filter(|it| it.status == Status::Alive).count();
+        assert_eq!((alive, node.counts().dropped_malformed), (3, 0));
     }
 }
 

@@ -106,7 +106,7 @@ impl Scheme for Spaces {
                 for (key, row) in view.kv_list(&all).map(|rows| rows.value).unwrap_or_default() {
                     let ip = std::str::from_utf8(&row.value).ok().and_then(|ip| ip.parse().ok());
                     if let Some(ip) = ip {
-                        rows.put(Folded::new(&key.to_text()), |_| Entry::address(ip));
+                        rows.put(Folded::new(&key.to_string()), |_| Entry::address(ip));
                     }
                 }
             }

@@ -22,8 +22,8 @@ pub(super) enum Distrust {
 
 /// The readable certificates of a text in PEM.
 pub(super) fn certificates(pem: &str) -> Vec<Certificate> {
-    let blocks = pem.split_inclusive("-----END CERTIFICATE-----").take(MAX_CERTIFICATES);
-    blocks.filter_map(|block| Certificate::from_pem(block.as_bytes()).ok()).collect()
+    let readable = pki::pem::each_certificate(pem.as_bytes()).take(MAX_CERTIFICATES).flatten();
+    readable.filter_map(|der| Certificate::from_der(&der)).collect()
 }
 
 /// Checks the chain that a server has presented in the TLS handshake. `now` is in seconds since 1970.

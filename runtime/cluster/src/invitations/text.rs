@@ -10,6 +10,7 @@
 //! settings to write.
 
 use bytes::{Buf, BufMut};
+use data_encoding::BASE32_NOPAD_NOCASE;
 use model::acl::{InvitationId, InvitedRole};
 use model::route::Group;
 use std::fmt;
@@ -18,7 +19,6 @@ use std::net::{IpAddr, SocketAddr};
 
 const MARK: &str = "rutterinvite";
 const VERSION: &str = "1_";
-const ALPHABET: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
 
 /// The flag of an invitation for load balancers.
 const LOAD_BALANCER: u8 = 1;
@@ -282,36 +282,15 @@ pub(super) fn wrap(fields: &[u8]) -> String {
     bytes.put_slice(fields);
     bytes.put_u32(crc32fast::hash(fields));
 
-    [MARK, VERSION, &to_base32(&bytes)].concat()
+    [MARK, VERSION, &BASE32_NOPAD_NOCASE.encode(&bytes).to_ascii_lowercase()].concat()
 }
 
-fn to_base32(bytes: &[u8]) -> String {
-    let mut text = String::new();
-
-    for group in bytes.chunks(5) {
-        let mut padded = [0; 8];
-        padded[..group.len()].copy_from_slice(group);
-
-        let mut bits = u64::from_be_bytes(padded);
-        for _ in 0..(group.len() * 8).div_ceil(5) {
-            text.push(ALPHABET[(bits >> 59) as usize].into());
-            bits <<= 5;
-        }
-    }
-    text
-}
-
+/// Decodes the whole bytes in a text that may be cut anywhere, so that a truncated invitation is not called damaged.
 fn from_base32(text: &str) -> Option<Vec<u8>> {
-    let mut bytes = Vec::new();
+    let zeros = "a".repeat(text.len().next_multiple_of(8) - text.len());
+    let mut bytes = BASE32_NOPAD_NOCASE.decode([text, &zeros].concat().as_bytes()).ok()?;
 
-    for group in text.as_bytes().chunks(8) {
-        let mut bits = 0;
-        for (nth, digit) in group.iter().enumerate() {
-            let value = ALPHABET.iter().position(|it| it == digit)? as u64;
-            bits |= value << (59 - 5 * nth);
-        }
-        bytes.extend(&bits.to_be_bytes()[..group.len() * 5 / 8]);
-    }
+    bytes.truncate(text.len() * 5 / 8);
     Some(bytes)
 }
 

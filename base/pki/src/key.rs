@@ -53,7 +53,7 @@ impl Key {
     /// The first key of a PEM text: PKCS #8, SEC 1 or PKCS #1.
     pub fn from_pem(text: &[u8]) -> Result<Key, Error> {
         let der = pem::private_key(text).map_err(|error| match error {
-            PemError::Damaged { .. } => Error::Damaged(error),
+            PemError::Damaged { .. } | PemError::OtherEncoding(_) => Error::Damaged(error),
             _ => Error::NotAKey,
         })?;
 

@@ -32,6 +32,11 @@ pub enum PemError {
     /// The key needs a passphrase.
     #[error("the private key is encrypted; decrypt it with `openssl pkey -in KEY -out NEW`")]
     EncryptedKey,
+    /// Files of different encodings were joined, or a file in UTF-16 lacks its byte order mark.
+    #[error(
+        "a {0} in it has an encoding that the file does not begin with; save each part as UTF-8"
+    )]
+    OtherEncoding(&'static str),
     /// A block lacks a line, or its content is not what its label says.
     #[error(
         "the {label} at line {line} is damaged or incomplete; copy it again, with its BEGIN and END lines"
@@ -87,13 +92,21 @@ pub(crate) struct Block {
     label: &'static str,
     line: usize,
     content: String,
-    /// Whether it has both its `BEGIN` and its `END` line.
-    is_whole: bool,
+    state: State,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    /// It has both its `BEGIN` and its `END` line.
+    Whole,
+    Partial,
+    /// It is in the bytes of the file, but not in their text.
+    OtherEncoding,
 }
 
 impl Block {
     pub fn der(&self) -> Result<Vec<u8>, PemError> {
-        if !self.is_whole {
+        if self.state != State::Whole {
             return Err(self.damaged());
         }
 
@@ -117,14 +130,20 @@ impl Block {
     }
 
     pub fn damaged(&self) -> PemError {
-        PemError::Damaged { label: self.label, line: self.line }
+        match self.state {
+            State::OtherEncoding => PemError::OtherEncoding(self.label),
+            State::Whole | State::Partial => {
+                PemError::Damaged { label: self.label, line: self.line }
+            }
+        }
     }
 }
 
 /// The blocks with one of these labels.
 fn blocks(file: &[u8], labels: &[&'static str]) -> Vec<Block> {
     // OpenSSL copies the attributes of a PKCS #12 file between the blocks, in any encoding.
-    let text = without_comments(&algorithms::text::decode_lossy(file));
+    let decoded = algorithms::text::decode_lossy(file);
+    let text = without_comments(&decoded);
 
     let mut blocks = Vec::<Block>::new();
     let mut is_open = false;
@@ -140,7 +159,7 @@ fn blocks(file: &[u8], labels: &[&'static str]) -> Vec<Block> {
             blocks.extend(begun);
         } else if let Some(rest) = piece.strip_prefix("END ") {
             match (open, fragment(rest, labels, line)) {
-                (Some(block), Some(end)) if block.label == end.label => block.is_whole = true,
+                (Some(block), Some(end)) if block.label == end.label => block.state = State::Whole,
                 (_, end_without_beginning) => blocks.extend(end_without_beginning),
             }
             is_open = false;
@@ -150,7 +169,27 @@ fn blocks(file: &[u8], labels: &[&'static str]) -> Vec<Block> {
 
         line += piece.matches('\n').count();
     }
+
+    if let Some(label) = label_in_other_encoding(file, &decoded, labels) {
+        blocks.push(Block { label, line, content: String::new(), state: State::OtherEncoding });
+    }
     blocks
+}
+
+/// The label of a block that decoding has made unrecognisable, as after `cat` of files in UTF-8 and UTF-16.
+fn label_in_other_encoding(
+    file: &[u8],
+    text: &str,
+    labels: &[&'static str],
+) -> Option<&'static str> {
+    // Apart from zero bytes, a label is the same in both encodings.
+    let nonzero = file.iter().filter(|byte| **byte != 0);
+    let bytes = String::from_iter(nonzero.map(|byte| char::from(*byte)));
+
+    labels.iter().copied().find(|label| {
+        let begin = format!("BEGIN {label}");
+        bytes.matches(&begin).count() > text.matches(&begin).count()
+    })
 }
 
 /// An empty block for the text after `BEGIN` or `END`; `None` if that has another label.
@@ -158,7 +197,7 @@ fn fragment(rest: &str, labels: &[&'static str], line: usize) -> Option<Block> {
     let given = rest.lines().next()?.trim();
     let label = labels.iter().find(|label| **label == given)?;
 
-    Some(Block { label, line, content: String::new(), is_whole: false })
+    Some(Block { label, line, content: String::new(), state: State::Partial })
 }
 
 /// Empties the lines that begin with `#`. People disable a CA of a bundle in that way, so it must not be read.

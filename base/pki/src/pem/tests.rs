@@ -89,3 +89,16 @@ fn a_key_that_is_missing_or_encrypted_is_named() {
     }
     assert_eq!(certificates(KEY.as_bytes()), Err(PemError::NoCertificate));
 }
+
+#[test]
+fn a_certificate_in_another_encoding_is_not_skipped() {
+    let utf16 = |text: &str| -> Vec<u8> {
+        format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect()
+    };
+
+    for file in
+        [[LEAF.as_bytes(), &utf16(ISSUER)].concat(), [&utf16(LEAF), ISSUER.as_bytes()].concat()]
+    {
+        assert_eq!(certificates(&file), Err(PemError::OtherEncoding("CERTIFICATE")));
+    }
+}

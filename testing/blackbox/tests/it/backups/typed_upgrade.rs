@@ -74,10 +74,9 @@ fn three_servers_and_an_agent_keep_drains_minimums_silences_and_crashes() -> Res
 /// This program refuses such a `max_format`, so only the real 0.3 can play that server.
 #[test]
 #[ignore = "full tier: other programs"]
-fn a_server_of_0_3_with_a_lower_max_format_is_given_the_lead() -> Result<()> {
+fn three_servers_give_the_lead_to_one_of_0_3_with_a_lower_max_format() -> Result<()> {
     let Some(older) = binary::older() else {
-        println!("skipped, because RUTTER_OLDER_BIN is not set");
-        return Ok(());
+        blackbox::tools::skip("RUTTER_OLDER_BIN is not set; `cargo xtask soak upgrade` sets it");
     };
 
     on_own_machine(TOOLS, || {

@@ -5,7 +5,6 @@ use super::machine::{self, read};
 use super::setup::Resolver;
 use crate::setup::systemd_version;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::fs;
 use std::net::{Ipv6Addr, SocketAddr};
 use std::path::{Path, PathBuf};
@@ -23,21 +22,37 @@ const DIRECTORIES: [&str; 5] =
     ["/lib/systemd", "/usr/lib/systemd", "/usr/local/lib/systemd", "/run/systemd", "/etc/systemd"];
 
 /// Why programs cannot resolve the zones through systemd-resolved. It is displayed as the steps that remove it.
-#[derive(Debug, PartialEq)]
+#[derive(Debug, PartialEq, thiserror::Error)]
 pub enum Obstacle {
+    #[error(
+        "Install and start systemd-resolved {MIN_VERSION} or later, and link /etc/resolv.conf to {STUB_FILE}."
+    )]
     Missing,
-    TooOld {
-        version: u32,
-    },
-    TooOldForIpv6 {
-        version: u32,
-    },
-    StubTurnedOff {
-        file: PathBuf,
-    },
+    #[error(
+        "Use dnsmasq, alone or with `dns=dnsmasq` in NetworkManager.conf. systemd-resolved {version} is too \
+         old: it cannot forward to a port before version {MIN_VERSION}."
+    )]
+    TooOld { version: u32 },
+    #[error(
+        "Put 127.0.0.1 first in the agent's `addresses.dns`, and restart the agent. systemd-resolved {version} \
+         cannot forward a zone to ::1."
+    )]
+    TooOldForIpv6 { version: u32 },
+    #[error("Turn on the stub listener of systemd-resolved, which DNSStubListener in {} turns off:\n      \
+         mkdir -p /etc/systemd/resolved.conf.d\n      \
+         printf '[Resolve]\\nDNSStubListener=yes\\n' > /etc/systemd/resolved.conf.d/zz-stub-listener.conf\n      \
+         systemctl restart systemd-resolved\n      \
+         ln -sf {STUB_FILE} /etc/resolv.conf", file.display())]
+    StubTurnedOff { file: PathBuf },
+    #[error("Start systemd-resolved, and link /etc/resolv.conf to {STUB_FILE}.")]
     Stopped,
     /// The stub listener is on, but has not got its port.
+    #[error(
+        "Free port 53 of 127.0.0.53, restart systemd-resolved, and link /etc/resolv.conf to {STUB_FILE}. \
+         systemd-resolved runs without its stub listener; `journalctl -u systemd-resolved` says why."
+    )]
     StubFailed,
+    #[error("Link /etc/resolv.conf to {STUB_FILE}; systemd-resolved runs already.")]
     NotLinked,
 }
 
@@ -101,45 +116,6 @@ fn configuration_files(directories: &[&Path]) -> Vec<PathBuf> {
 
     let mut main_files = directories.iter().map(|directory| directory.join("resolved.conf"));
     main_files.rfind(|file| file.exists()).into_iter().chain(drop_ins.into_values()).collect()
-}
-
-impl fmt::Display for Obstacle {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let link = format!("/etc/resolv.conf to {STUB_FILE}");
-
-        match self {
-            Obstacle::Missing => write!(
-                out,
-                "Install and start systemd-resolved {MIN_VERSION} or later, and link {link}."
-            ),
-            Obstacle::TooOld { version } => write!(
-                out,
-                "Use dnsmasq, alone or with `dns=dnsmasq` in NetworkManager.conf. systemd-resolved {version} is too \
-                 old: it cannot forward to a port before version {MIN_VERSION}."
-            ),
-            Obstacle::TooOldForIpv6 { version } => write!(
-                out,
-                "Put 127.0.0.1 first in the agent's `addresses.dns`, and restart the agent. systemd-resolved {version} \
-                 cannot forward a zone to ::1."
-            ),
-            Obstacle::StubTurnedOff { file } => write!(
-                out,
-                "Turn on the stub listener of systemd-resolved, which DNSStubListener in {} turns off:\n      \
-                 mkdir -p /etc/systemd/resolved.conf.d\n      \
-                 printf '[Resolve]\\nDNSStubListener=yes\\n' > /etc/systemd/resolved.conf.d/zz-stub-listener.conf\n      \
-                 systemctl restart systemd-resolved\n      \
-                 ln -sf {STUB_FILE} /etc/resolv.conf",
-                file.display()
-            ),
-            Obstacle::Stopped => write!(out, "Start systemd-resolved, and link {link}."),
-            Obstacle::StubFailed => write!(
-                out,
-                "Free port 53 of 127.0.0.53, restart systemd-resolved, and link {link}. systemd-resolved runs without \
-                 its stub listener; `journalctl -u systemd-resolved` says why."
-            ),
-            Obstacle::NotLinked => write!(out, "Link {link}; systemd-resolved runs already."),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -127,10 +127,9 @@ impl Diff {
 impl Blame {
     /// Prints the rows with their authors.
     pub async fn run(self) -> Outcome {
-        match self.common.show("blame", &self.common.query(None, self.at), text::blame).await? {
-            0 => Err(CommandFailure::silent(status::HAS_DIAGNOSTICS)),
-            _ => Ok(()),
-        }
+        let rows =
+            self.common.show("blame", &self.common.query(None, self.at), text::blame).await?;
+        status::outcome(rows == 0)
     }
 }
 

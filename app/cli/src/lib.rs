@@ -69,6 +69,7 @@ mod version;
 mod watch;
 mod weight;
 mod why;
+mod wording;
 mod wrapper;
 
 use clap::error::ErrorKind;
@@ -276,7 +277,7 @@ impl Command {
             Command::Flapping(command) => client::run(command.run()),
             Command::ForceLeave(command) => client::run(command.run()),
             Command::History(command) => client::run(command.run()),
-            Command::Import(command) => client::run(command.run()),
+            Command::Import(import::Import::Consul(command)) => client::run(command.run()),
             Command::Info(command) => client::run(command.run()),
             Command::Init(command) => command.run().map_err(Into::into),
             Command::Intention(command) => client::run(command.run()),

@@ -43,4 +43,5 @@ pub use init::Init;
 pub use join::join;
 pub use launch::finish_in_background;
 pub use reset::{Reset, command_for as reset_command_for};
+pub use saved_token::client_at;
 pub use systemd::compatibility::version as systemd_version;

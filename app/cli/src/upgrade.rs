@@ -4,8 +4,10 @@
 //! `config::upgrade` has the steps that follow from one machine's configuration.
 
 use crate::flags::ClientFlags;
+use crate::output::items;
 use crate::{local_agent, next_start};
 use api::{ClusterStatus, LabelList, LabelRow, Route, RouteAtProxies, RouteStates, ServicePort};
+use catalog::acl::TRANSITION_POLICY;
 use client::{Client, ClientError, Query};
 use config::Loaded;
 use config::upgrade::Record;
@@ -242,7 +244,7 @@ async fn of_auth_methods(client: &Client) -> Result<Vec<String>, ClientError> {
     let names = read_acls(client, "/v1/acl/auth-methods").await?;
 
     let mut steps = Vec::new();
-    for name in names.as_array().into_iter().flatten().filter_map(|it| it["Name"].as_str()) {
+    for name in items(&names).iter().filter_map(|it| it["Name"].as_str()) {
         let path = client::path("/v1/acl/auth-method/", name);
         let settings = &client.get_json(&path, &Query::new()).await?["Config"];
 
@@ -259,10 +261,8 @@ async fn of_auth_methods(client: &Client) -> Result<Vec<String>, ClientError> {
 
 /// The step for a cluster in which requests without a token have permissions.
 async fn of_anonymous_token(client: &Client) -> Result<Option<String>, ClientError> {
-    const TRANSITION_POLICY: &str = "before-acls";
-
     let token = read_acls(client, "/v1/acl/token/00000000-0000-0000-0000-000000000002").await?;
-    let policies = token["Policies"].as_array().map(Vec::as_slice).unwrap_or_default();
+    let policies = items(&token["Policies"]);
 
     if policies.iter().any(|policy| policy["Name"] == TRANSITION_POLICY) {
         return Ok(Some(format!(

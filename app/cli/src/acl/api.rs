@@ -44,7 +44,7 @@ pub enum Noun {
 
 impl Noun {
     /// Its name within a sentence.
-    fn word(self) -> &'static str {
+    pub fn word(self) -> &'static str {
         match self {
             Noun::Token => "token",
             Noun::Policy => "policy",

@@ -132,7 +132,7 @@ pub async fn to(
     names: &[String],
     prefixes: &[String],
 ) -> Result<Vec<Value>, String> {
-    let word = if noun == Noun::Role { "role" } else { "policy" };
+    let word = noun.word();
     let mut links: Vec<_> = names.iter().map(|name| json!({ "Name": name })).collect();
     for prefix in prefixes {
         let id = api.complete(noun, prefix).await;

@@ -3,6 +3,7 @@
 use super::Summary;
 use super::details::Details;
 use crate::dns::status::ResolverStatus;
+use crate::wording::part_of;
 use crate::{local_time, output};
 use api::{AclMode, ClusterStatus, HealthFinding, MemberSummary, ServiceSummary, StatusPart};
 
@@ -77,7 +78,7 @@ fn versions(members: &MemberSummary) -> String {
     let shown = members.versions.iter().take(MAX_VERSIONS);
     let shown = shown.map(|it| format!("{} ({})", version(it.version.as_deref()), it.count));
 
-    list(shown.collect(), members.versions.len())
+    part_of(&Vec::from_iter(shown), members.versions.len())
 }
 
 fn acls(status: &ClusterStatus) -> Option<String> {
@@ -208,7 +209,7 @@ fn attention(summary: &Summary) -> String {
     if !others.is_empty() {
         let kinds = others.chunk_by(|one, other| one.kind == other.kind);
         let named = kinds.clone().take(MAX_FINDINGS).map(|same| same[0].kind.clone());
-        let kinds = list(named.collect(), kinds.count());
+        let kinds = part_of(&Vec::from_iter(named), kinds.count());
         lines.push(format!("and {} more ({kinds}); see `rutter operator health`", others.len()));
     }
 
@@ -222,7 +223,7 @@ fn services_down(services: &ServiceSummary) -> Option<String> {
         return None;
     }
 
-    let cause = format!("Services that are down: {}", list(names, services.down));
+    let cause = format!("Services that are down: {}", part_of(&names, services.down));
     Some(item(&cause, "run `rutter why SERVICE` for the cause"))
 }
 
@@ -236,7 +237,7 @@ fn services_below_minimum(services: &ServiceSummary) -> Option<String> {
         return None;
     }
 
-    let names = list(names, services.below_minimum);
+    let names = part_of(&names, services.below_minimum);
     let cause = format!("Services with too few healthy instances: {names}");
     Some(item(&cause, "run `rutter why SERVICE` for the cause"))
 }
@@ -256,12 +257,4 @@ fn finding(finding: &HealthFinding, max_cause: usize) -> String {
 
 fn item(cause: &str, remedy: &str) -> String {
     format!("- {}.\n  Remedy: {remedy}.", cause.replace('\n', " "))
-}
-
-/// Joins the first items of a list that has `total` items.
-fn list(shown: Vec<String>, total: usize) -> String {
-    match total.saturating_sub(shown.len()) {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
 }

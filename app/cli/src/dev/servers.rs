@@ -5,10 +5,11 @@
 
 use super::DevFlags;
 use crate::output::eprint;
+use crate::setup::client_at;
 use algorithms::sync::lock;
 use anyhow::{Context, anyhow, bail, ensure};
+use client::Query;
 use client::signals;
-use client::{Client, Query, Settings, Tls, Transport};
 use os::child::{Guarded, Message, OURSELVES};
 use serde_json::{Value, json};
 use server::banner::say;
@@ -216,20 +217,8 @@ impl Server {
         })
     }
 
-    fn client(&self) -> anyhow::Result<Client> {
-        let settings = Settings {
-            transport: Transport::parse(&self.http.to_string(), false)?,
-            token: None,
-            auth: None,
-            namespace: None,
-            partition: None,
-            tls: Tls::default(),
-        };
-        Client::new(settings).map_err(|error| anyhow!(error))
-    }
-
     async fn get(&self, path: &str) -> anyhow::Result<Value> {
-        Ok(self.client()?.get_json(path, &Query::new()).await?)
+        Ok(client_at(&self.http.to_string(), None)?.get_json(path, &Query::new()).await?)
     }
 }
 
@@ -358,7 +347,7 @@ async fn register_sample(servers: &[Server]) -> anyhow::Result<()> {
                 "HTTP": format!("http://{address}/"), "Interval": "1s", "Timeout": "1s", "Status": "passing",
             },
         });
-        let client = server.client()?;
+        let client = client_at(&server.http.to_string(), None)?;
         let path = "/v1/agent/service/register";
         let registered = client.put(path, &Query::new(), body.to_string()).await;
         registered.with_context(|| format!("cannot register {}", sample::NAME))?;

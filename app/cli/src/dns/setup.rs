@@ -3,6 +3,7 @@
 //! All files are rutter's own, so removing them restores the machine exactly.
 
 use super::resolved::Obstacle;
+use crate::wording::abridged;
 use anyhow::{Context, Result, ensure};
 use api::DnsSummary;
 use serde::{Deserialize, Serialize};
@@ -347,10 +348,7 @@ pub fn omissions(summary: &DnsSummary) -> Vec<String> {
 
 /// Names zones in a message.
 pub fn list(zones: &[String]) -> String {
-    if zones.len() <= MAX_NAMED {
-        return zones.join(", ");
-    }
-    format!("{} and {} more", zones[..MAX_NAMED].join(", "), zones.len() - MAX_NAMED)
+    abridged(zones, MAX_NAMED)
 }
 
 #[cfg(test)]

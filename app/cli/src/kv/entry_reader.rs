@@ -77,8 +77,8 @@ impl EntryReader {
     pub fn next(&mut self) -> Result<Option<Vec<Entry>>, String> {
         let Some(decoder) = &mut self.decoder else { return self.list.end().map(|()| None) };
 
-        let mut chunk = Vec::new();
-        self.bytes_read += self.input.read(&mut chunk).map_err(|error| error.to_string())? as u64;
+        let chunk = self.input.read_chunk().map_err(|error| error.to_string())?;
+        self.bytes_read += chunk.len() as u64;
 
         let rest = if chunk.is_empty() { Rest::None } else { Rest::Follows };
         let text = decoder.feed(&chunk, rest).map_err(|error| error.to_string())?;
@@ -107,22 +107,22 @@ impl Input {
         }
     }
 
-    /// Appends the result of one read, at most one chunk.
-    fn read(&mut self, to: &mut Vec<u8>) -> io::Result<usize> {
+    /// The result of one read, at most one chunk.
+    fn read_chunk(&mut self) -> io::Result<Vec<u8>> {
         let from: &mut dyn Read = match self {
             Input::Argument(data) => data,
             Input::File(file, _) | Input::Stream(file) => file,
         };
-        let length = to.len();
-        to.resize(length + CHUNK, 0);
-        let read = loop {
-            match from.read(&mut to[length..]) {
+        let mut chunk = vec![0; CHUNK];
+        loop {
+            match from.read(&mut chunk) {
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-                read => break read,
+                read => {
+                    chunk.truncate(read?);
+                    return Ok(chunk);
+                }
             }
-        };
-        to.truncate(length + *read.as_ref().unwrap_or(&0));
-        read
+        }
     }
 }
 

@@ -6,7 +6,7 @@ use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::output::{self, items};
 use clap::Args;
-use client::{Client, ClientError, Query, Response, path};
+use client::{Client, Query, path};
 use serde_json::json;
 
 /// Prints the value of a key, or lists keys.
@@ -58,7 +58,8 @@ impl Get {
         if self.recurse {
             return self.print_pairs(&client, &key).await;
         }
-        let found = self.read(&client, &key).await;
+        let found = client.find(&path("/v1/kv/", &key), &self.connection.query()).await;
+        let found = found.and_then(|it| it.as_ref().map_or(Ok(Vec::new()), Pair::all));
         let found = found.map_err(|error| format!("cannot query the agent: {error}"))?;
         let Some(pair) = found.first() else {
             return Err(format!("No key exists at: {key}").into());
@@ -85,12 +86,6 @@ impl Get {
             None if self.recurse => output::print_json(&json!([]), "    "),
             None => Err(format!("No key exists at: {key}").into()),
         }
-    }
-
-    async fn read(&self, client: &Client, key: &str) -> Result<Vec<Pair>, ClientError> {
-        let found: Option<Response> =
-            client.find(&path("/v1/kv/", key), &self.connection.query()).await?;
-        found.map_or(Ok(Vec::new()), |response| Pair::all(&response))
     }
 
     async fn print_names(&self, client: &Client, prefix: &str) -> Outcome {

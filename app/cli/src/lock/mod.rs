@@ -83,7 +83,7 @@ pub struct Lock {
     shell: bool,
     /// Maximum time to wait for the lock, such as 10s; default: unlimited
     #[arg(long, value_name = "DURATION", alias = "try", default_value = "0", hide_default_value = true,
-          value_parser = duration)]
+          value_parser = gocompat::duration::parse)]
     timeout: i64,
     /// Print each step
     #[arg(long)]
@@ -98,10 +98,6 @@ pub struct Lock {
     /// The program with its arguments
     #[arg(value_name = "PROGRAM", trailing_var_arg = true)]
     program: Vec<String>,
-}
-
-fn duration(text: &str) -> Result<i64, String> {
-    gocompat::duration::parse(text).map_err(|error| error.to_string())
 }
 
 /// A lock with one holder or several.

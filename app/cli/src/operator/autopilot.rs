@@ -100,11 +100,7 @@ impl GetConfig {
         let found = client.get_json(CONFIGURATION, &self.connection.query()).await;
         let found =
             found.map_err(|error| format!("cannot query Autopilot configuration: {error}"))?;
-        if self.format == Format::Json {
-            return output::print_json(&found, "    ");
-        }
-
-        for name in [
+        let names = [
             "CleanupDeadServers",
             "LastContactThreshold",
             "MaxTrailingLogs",
@@ -113,13 +109,15 @@ impl GetConfig {
             "RedundancyZoneTag",
             "DisableUpgradeMigration",
             "UpgradeVersionTag",
-        ] {
+        ];
+        let lines = names.map(|name| {
             let value = cell(&found[name]);
             let value =
                 if name.ends_with("Tag") { gocompat::quote(&value).to_string() } else { value };
-            output::print(&format!("{name} = {value}"));
-        }
-        Ok(())
+            format!("{name} = {value}")
+        });
+
+        self.format.print(&found, || lines.join("\n"))
     }
 }
 

@@ -5,6 +5,7 @@
 use super::Colours;
 use crate::local_time::sentence;
 use crate::output::{escaped, escaped_json};
+use crate::wording::part_of;
 use api::{
     Edge, ExplainedInstance, Gone, NameKind, Origin, Protocol, ProtocolName, RemedyRequest, Trace,
     Verdict,
@@ -209,9 +210,7 @@ impl Explanation<'_> {
     fn elsewhere(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let Some(api::Elsewhere { nodes, count }) = &self.response.elsewhere else { return Ok(()) };
 
-        let more = count.saturating_sub(nodes.len());
-        let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        writeln!(f, "  it is on {}{more}", escaped(&nodes.join(", ")))
+        writeln!(f, "  it is on {}", escaped(&part_of(nodes, *count)))
     }
 
     fn protocol(&self, f: &mut Formatter<'_>, protocol: &Protocol) -> fmt::Result {
@@ -375,11 +374,8 @@ impl Explanation<'_> {
 
         for ending in &self.response.endings {
             let mut text = format!("{} on {} {}", ending.id, ending.node, ending.text);
-            if let Some(Ok(then)) =
-                ending.recorded.time.as_deref().map(str::parse::<jiff::Timestamp>)
-            {
-                text +=
-                    &format!(", {}", ago(self.now.as_second().saturating_sub(then.as_second())));
+            if let Some(age) = self.age(&ending.recorded) {
+                text += &format!(", {age}");
             }
 
             if ending.is_crash {
@@ -408,10 +404,7 @@ impl Explanation<'_> {
             return format!("at index {index}; details are no longer stored ({})", escaped(beyond));
         }
 
-        let mut trace = String::new();
-        if let Some(Ok(then)) = change.time.as_deref().map(str::parse::<jiff::Timestamp>) {
-            trace += &ago(self.now.as_second().saturating_sub(then.as_second()));
-        }
+        let mut trace = self.age(change).unwrap_or_default();
         if let Some(actor) = change.actor.as_deref().filter(|actor| !actor.is_empty()) {
             trace += &format!(" by {actor}");
         }
@@ -428,6 +421,12 @@ impl Explanation<'_> {
         }
 
         format!("{} (index {index})", escaped(&trace))
+    }
+
+    /// How long ago a change was made, if its time is known.
+    fn age(&self, change: &Trace) -> Option<String> {
+        let then: jiff::Timestamp = change.time.as_deref()?.parse().ok()?;
+        Some(ago(self.now.as_second().saturating_sub(then.as_second())))
     }
 }
 

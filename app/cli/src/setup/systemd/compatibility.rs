@@ -2,14 +2,13 @@
 //!
 //! A drop-in replaces those settings, so the unit itself is the same everywhere.
 
-use super::{install_file, reload_units, run};
+use super::{DROP_INS, install_file, reload_units, run};
 use crate::output;
 use anyhow::Context;
 use std::fs::{self, DirBuilder};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::Path;
 
-const DIRECTORY: &str = "/etc/systemd/system/rutter.service.d";
 const DROP_IN: &str = "/etc/systemd/system/rutter.service.d/00-old-systemd.conf";
 const DROP_IN_TEXT: &str = include_str!("../../../../../packaging/systemd/old-systemd.conf");
 
@@ -35,8 +34,8 @@ pub fn adapt() -> anyhow::Result<()> {
     }
 
     if fs::read_to_string(DROP_IN).ok().as_deref() != Some(DROP_IN_TEXT) {
-        let created = DirBuilder::new().recursive(true).mode(0o755).create(DIRECTORY);
-        created.with_context(|| format!("cannot create {DIRECTORY}"))?;
+        let created = DirBuilder::new().recursive(true).mode(0o755).create(DROP_INS);
+        created.with_context(|| format!("cannot create {DROP_INS}"))?;
         install_file(DROP_IN, DROP_IN_TEXT.as_bytes(), 0o644)?;
         reload_units()?;
     }
@@ -68,7 +67,7 @@ pub fn remove() -> anyhow::Result<()> {
 
     fs::remove_file(DROP_IN).with_context(|| format!("cannot remove {DROP_IN}"))?;
     // The directory stays if the user has drop-ins too.
-    let _ = fs::remove_dir(DIRECTORY);
+    let _ = fs::remove_dir(DROP_INS);
 
     output::print(&format!("Removed {DROP_IN}."));
     reload_units()

@@ -4,6 +4,7 @@ use super::failure::Outcome;
 use super::flags::ConnectionFlags;
 use super::local_time;
 use super::output::{Format, escaped};
+use super::requests::cannot;
 use super::status;
 use api::{ClusterStatus, HealthFinding, Severity, Skipped, StatusPart};
 use clap::Args;
@@ -36,8 +37,7 @@ impl Doctor {
         let client = self.connection.client()?;
         let found =
             client.get_typed::<api::Doctor>("/v1/rutter/doctor", &self.connection.query()).await;
-        let mut found =
-            found.map_err(|why| format!("cannot examine the catalog: {}", status::reason(why)))?;
+        let mut found = found.map_err(cannot("examine the catalog"))?;
 
         let has_findings = !found.body.skipped.contains(&Skipped::Findings)
             || self.add_findings_of_status(&client, &mut found).await;

@@ -1,9 +1,9 @@
 //! `rutter flapping`: lists the instances that are withheld because they flap, or releases some.
 
 use super::failure::Outcome;
-use super::flags::ClientFlags;
 use super::local_time;
 use super::output::{self, cell, escaped, items};
+use super::requests::{Common, send};
 use super::status;
 use api::FlappingRelease;
 use catalog::damping::CHECK_NAME;
@@ -24,20 +24,17 @@ pub struct Flapping {
     /// Serve these instances again
     #[arg(long, value_name = "SERVICE@NODE")]
     release: Option<String>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: output::Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl Flapping {
     /// Lists or releases.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         match &self.release {
-            Some(name) => release(&client, name, self.format).await,
-            None => list(&client, self.format).await,
+            Some(name) => release(&client, name, self.common.format).await,
+            None => list(&client, self.common.format).await,
         }
     }
 }
@@ -47,14 +44,12 @@ async fn list(client: &Client, format: output::Format) -> Outcome {
     let query = Query::new().with_some("filter", Some(filter.as_str()));
     let found =
         client.get_json("/v1/health/state/critical", &query).await.map_err(status::reason)?;
-    if format == output::Format::Json {
-        return output::print_json(&found, "    ");
-    }
+    format.print(&found, || table(items(&found)))
+}
 
-    let checks = items(&found);
+fn table(checks: &[Value]) -> String {
     if checks.is_empty() {
-        output::print("No instance is withheld because it flaps");
-        return Ok(());
+        return "No instance is withheld because it flaps".to_owned();
     }
     let row = |check: &Value| {
         let [service, id, node, state] =
@@ -63,15 +58,12 @@ async fn list(client: &Client, format: output::Format) -> Outcome {
     };
     let head = ["Service", "Instance", "Node", "State"].map(str::to_owned).to_vec();
     let rows: Vec<_> = [head].into_iter().chain(checks.iter().map(row)).collect();
-    output::print(&output::columns(&rows));
-    Ok(())
+    output::columns(&rows)
 }
 
 async fn release(client: &Client, name: &str, format: output::Format) -> Outcome {
     let path = path("/v1/rutter/flapping/", name);
-    let changed = client.request(Method::DELETE, &path, &Query::new(), "").await;
-    let changed =
-        changed.and_then(|response| response.typed::<FlappingRelease>()).map_err(status::reason)?;
+    let changed = send::<FlappingRelease>(client, Method::DELETE, &path, &Query::new(), "").await?;
     if format == output::Format::Json {
         return output::print_json(&changed.json, "    ");
     }

@@ -1,8 +1,9 @@
 //! `rutter invite`: creates, lists and revokes invitations. Only the invitation goes to standard output.
 
-use super::failure::{CommandFailure, Outcome};
+use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, Format};
+use super::output;
+use super::requests::{Common, cannot};
 use super::{local_time, status};
 use api::{CreatedInvitation, InvitationRequest, InvitationRole};
 use clap::{Args, Subcommand};
@@ -83,21 +84,15 @@ struct Create {
     /// What the invitation is for, as the list and the history show it
     #[arg(long, value_name = "TEXT")]
     description: Option<String>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter invite list")]
 struct List {
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 #[derive(Args)]
@@ -170,7 +165,7 @@ impl Create {
         };
 
         let body = serde_json::json!(request).to_string();
-        let response = self.client.client()?.request(Method::POST, PATH, &Query::new(), body).await;
+        let response = self.common.client()?.request(Method::POST, PATH, &Query::new(), body).await;
         let created: Typed<CreatedInvitation> = match response.and_then(|it| it.typed()) {
             Ok(created) => created,
             // The status is that of any invalid request, so the hint cannot be certain.
@@ -181,7 +176,7 @@ impl Create {
                 )
                 .into());
             }
-            Err(error) => return Err(failure("create the invitation", error)),
+            Err(error) => return Err(cannot("create the invitation")(error)),
         };
 
         let CreatedInvitation { text, proxy, invitation } = &created.body;
@@ -190,7 +185,7 @@ impl Create {
             granted += ",proxy";
         }
 
-        self.format.print(&created.json, || text.clone())?;
+        self.common.format.print(&created.json, || text.clone())?;
         output::eprint(&format!(
             "Created invitation {} (grants: {}; uses: {}; expires: {}).\nOn the new machine, run: rutter join INVITATION",
             invitation.id,
@@ -205,10 +200,10 @@ impl Create {
 impl List {
     async fn run(self) -> Outcome {
         let listed =
-            self.client.client()?.get_typed::<Vec<api::Invitation>>(PATH, &Query::new()).await;
-        let listed = listed.map_err(|error| failure("list the invitations", error))?;
+            self.common.client()?.get_typed::<Vec<api::Invitation>>(PATH, &Query::new()).await;
+        let listed = listed.map_err(cannot("list the invitations"))?;
 
-        self.format.print(&listed.json, || table(&listed.body))
+        self.common.format.print(&listed.json, || table(&listed.body))
     }
 }
 
@@ -224,18 +219,13 @@ impl Revoke {
 
         let path = path("/v1/rutter/invitations/", &id);
         let revoked = self.client.client()?.request(Method::DELETE, &path, &Query::new(), "").await;
-        revoked
-            .map_err(|error| format!("cannot revoke the invitation: {}", status::reason(error)))?;
+        revoked.map_err(cannot("revoke the invitation"))?;
 
         output::print(&format!(
             "Revoked invitation {id}. Machines that have already joined keep their access."
         ));
         Ok(())
     }
-}
-
-fn failure(action: &str, error: ClientError) -> CommandFailure {
-    format!("cannot {action}: {}", status::reason(error)).into()
 }
 
 fn table(invitations: &[api::Invitation]) -> String {

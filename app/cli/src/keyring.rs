@@ -3,8 +3,8 @@
 //! Source: Consul, `command/keyring`, whose output this is.
 
 use super::failure::Outcome;
-use super::flags::ClientFlags;
 use super::output::{self, cell, escaped, items};
+use super::requests::Common;
 use clap::Args;
 use client::{Client, ClientError, Query};
 use http::Method;
@@ -46,11 +46,8 @@ pub struct Keyring {
     /// With -list: leave out the section of the servers, WAN
     #[arg(long)]
     local_only: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: output::Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl Keyring {
@@ -78,17 +75,19 @@ impl Keyring {
         if self.local_only && !self.list {
             return Err("local-only can only be set for list requests".into());
         }
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let query = Query::new().with_timeout(TIMEOUT);
         let done = match changes.pop() {
             Some((method, key, announcement)) => {
                 output::print(&format!("==> {announcement}..."));
                 change(&client, method, key, &query).await
             }
-            None if self.format == output::Format::Json => match self.pools(&client, query).await {
-                Ok(pools) => return output::print_json(&pools, "    "),
-                Err(error) => Err(error),
-            },
+            None if self.common.format == output::Format::Json => {
+                match self.pools(&client, query).await {
+                    Ok(pools) => return output::print_json(&pools, "    "),
+                    Err(error) => Err(error),
+                }
+            }
             None => self.print_keys(&client, query).await,
         };
         Ok(done.map_err(|error| error.to_string())?)

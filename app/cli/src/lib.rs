@@ -51,6 +51,7 @@ mod nodes;
 mod operator;
 mod progress;
 mod reload;
+mod requests;
 mod restart;
 mod route;
 mod rtt;

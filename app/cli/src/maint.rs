@@ -1,9 +1,9 @@
 //! `rutter maint`.
 
 use super::failure::Outcome;
-use super::flags::ClientFlags;
 use super::instance_name;
 use super::output::{self, cell};
+use super::requests::Common;
 use clap::Args;
 use client::{Client, Query, path};
 use serde_json::Value;
@@ -36,11 +36,8 @@ pub struct Maint {
     /// Id of the service instance; default: the whole node
     #[arg(long, value_name = "ID", default_value = "", hide_default_value = true)]
     service: String,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: output::Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl Maint {
@@ -58,15 +55,15 @@ impl Maint {
 
         // A laptop may withhold an instance that it has registered, but a node is never its own.
         let client = if (self.enable || self.disable) && self.service.is_empty() {
-            self.client.client_of_own_agent()?
+            self.common.client.client_of_own_agent()?
         } else {
-            self.client.client()?
+            self.common.client()?
         };
         let identity = client.identity().await;
         let [node, _] = identity.map_err(|error| format!("cannot query the agent: {error}"))?;
         match self.enable || self.disable {
             true => self.change(&client).await,
-            false => list(&client, &node, self.format).await,
+            false => list(&client, &node, self.common.format).await,
         }
     }
 

@@ -1,8 +1,8 @@
 //! `rutter members`.
 
 use super::failure::{CommandFailure, Outcome};
-use super::flags::ClientFlags;
 use super::output::{self, Format, cell};
+use super::requests::Common;
 use clap::Args;
 use client::Query;
 use regex::Regex;
@@ -34,11 +34,8 @@ pub struct Members {
     /// List only members that match a filter expression
     #[arg(long, value_name = "EXPRESSION")]
     filter: Option<String>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl Members {
@@ -46,7 +43,7 @@ impl Members {
     pub async fn run(self) -> Outcome {
         let status = Regex::new(&self.status)
             .map_err(|error| format!("Failed to compile status regexp: {error}"))?;
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let query = match self.wan {
             true => Query::new().with("wan", "1"),
             false => Query::new().with("segment", &self.segment),
@@ -62,7 +59,7 @@ impl Members {
             return Err(CommandFailure::silent(2));
         }
         members.sort_by_key(|member| (tag(member, "role") != "consul", cell(&member["Name"])));
-        match self.format {
+        match self.common.format {
             Format::Json => return output::print_json(&Value::Array(members), "    "),
             Format::Pretty if self.detailed => output::print(&detailed(&members)),
             Format::Pretty => output::print(&standard(&members, self.segment == ALL_SEGMENTS)),

@@ -1,12 +1,12 @@
 //! `rutter nodes`: lists the machines of a secured cluster, changes what they may do, and removes them.
 
-use super::failure::{CommandFailure, Outcome};
-use super::flags::ClientFlags;
+use super::failure::Outcome;
+use super::local_time;
 use super::output::{self, Format, escaped};
-use super::{local_time, status};
+use super::requests::{Common, cannot};
 use api::{InvitationRole, Machine, MachineChange, MachineRights, MachineStatus};
 use clap::{Args, Subcommand};
-use client::{ClientError, Query, Typed, path};
+use client::{Query, Typed, path};
 use http::Method;
 use jiff::tz::TimeZone;
 
@@ -75,15 +75,6 @@ pub struct Remove {
     common: Common,
 }
 
-#[derive(Args)]
-struct Common {
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
-    #[command(flatten)]
-    client: ClientFlags,
-}
-
 impl Nodes {
     /// Sends the request and prints its result.
     pub async fn run(self) -> Outcome {
@@ -100,13 +91,12 @@ impl Nodes {
 
 impl List {
     async fn run(self) -> Outcome {
-        let client = self.common.client.client()?;
+        let client = self.common.client()?;
         let query = Query::new().with_flag("all", self.all);
 
-        match client.get_typed::<Vec<Machine>>(LIST, &query).await {
-            Ok(listed) => self.common.format.print(&listed.json, || table(&listed.body)),
-            Err(error) => Err(failure("list the machines", error)),
-        }
+        let listed = client.get_typed::<Vec<Machine>>(LIST, &query).await;
+        let listed = listed.map_err(cannot("list the machines"))?;
+        self.common.format.print(&listed.json, || table(&listed.body))
     }
 }
 
@@ -120,44 +110,37 @@ impl ChangeRights {
             .into());
         }
 
-        let client = self.common.client.client()?;
+        let client = self.common.client()?;
         let path = path("/v1/rutter/grants/", &self.name);
         let rights =
             MachineRights { services: self.service, policies: self.policy, groups: self.group };
 
-        let response = client
-            .request(method, &path, &Query::new(), serde_json::json!(rights).to_string())
-            .await;
-        match response.and_then(|it| it.typed()) {
-            Ok(change) => self.common.print(&change, new_rights(&change.body)),
-            Err(error) => Err(failure(action, error)),
-        }
+        let body = serde_json::json!(rights).to_string();
+        let response = client.request(method, &path, &Query::new(), body).await;
+        let change = response.and_then(|it| it.typed()).map_err(cannot(action))?;
+        print(self.common.format, &change, new_rights(&change.body))
     }
 }
 
 impl Remove {
     async fn run(self) -> Outcome {
-        let client = self.common.client.client()?;
+        let client = self.common.client()?;
         let path = path("/v1/rutter/nodes/", &self.name);
         let query = Query::new().with_flag("force", self.force);
 
         let response = client.request(Method::DELETE, &path, &query, "").await;
-        match response.and_then(|it| it.typed()) {
-            Ok(change) => self.common.print(&change, removal(&change.body)),
-            Err(error) => Err(failure("remove the machine", error)),
-        }
+        let change = response.and_then(|it| it.typed()).map_err(cannot("remove the machine"))?;
+        print(self.common.format, &change, removal(&change.body))
     }
 }
 
-impl Common {
-    fn print(&self, change: &Typed<MachineChange>, text: String) -> Outcome {
-        self.format.print(&change.json, || text)?;
+fn print(format: Format, change: &Typed<MachineChange>, text: String) -> Outcome {
+    format.print(&change.json, || text)?;
 
-        for warning in &change.body.warnings {
-            output::eprint(&format!("Warning: {}", escaped(warning)));
-        }
-        Ok(())
+    for warning in &change.body.warnings {
+        output::eprint(&format!("Warning: {}", escaped(warning)));
     }
+    Ok(())
 }
 
 fn load_balancer_advice(method: &Method, name: &str) -> String {
@@ -171,10 +154,6 @@ fn load_balancer_advice(method: &Method, name: &str) -> String {
         "To end it, run `rutter reset` on {name} and `rutter nodes remove {name}`. Then join again with an invitation \
          without -load-balancer."
     )
-}
-
-fn failure(action: &str, error: ClientError) -> CommandFailure {
-    format!("cannot {action}: {}", status::reason(error)).into()
 }
 
 fn new_rights(MachineChange { machine, changed, deregistered, .. }: &MachineChange) -> String {

@@ -12,14 +12,14 @@ mod list;
 mod wait;
 
 use super::failure::{CommandFailure, Outcome};
-use super::flags::{ClientFlags, go_bool};
+use super::flags::go_bool;
 use super::output::{Format, escaped};
-use super::{local_time, progress, status};
+use super::requests::{Common, send};
+use super::{local_time, progress};
 use api::{PortProtocol, RouteChange, RouteOutcome};
 use clap::{Args, Subcommand};
 use client::{Client, Query, Typed};
 use http::Method;
-use serde::de::DeserializeOwned;
 use std::path::Path;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -111,15 +111,6 @@ pub struct Remove {
     common: Common,
 }
 
-#[derive(Args)]
-struct Common {
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
-    #[command(flatten)]
-    client: ClientFlags,
-}
-
 impl Route {
     /// Runs the subcommand.
     pub async fn run(self) -> Outcome {
@@ -138,7 +129,7 @@ impl Route {
 
 impl Set {
     async fn run(&self) -> Outcome {
-        let client = self.common.client.client()?;
+        let client = self.common.client()?;
         let body = serde_json::to_string(&self.change()).map_err(|error| error.to_string())?;
 
         let outcome = send(&client, Method::PUT, ROUTES, &Query::new(), body).await?;
@@ -167,26 +158,14 @@ impl Set {
 
 impl Remove {
     async fn run(&self) -> Outcome {
-        let client = self.common.client.client()?;
+        let client = self.common.client()?;
         let query = Query::new().with("route", &self.route);
 
-        let outcome = send(&client, Method::DELETE, ROUTES, &query, String::new()).await?;
+        let outcome = send(&client, Method::DELETE, ROUTES, &query, "").await?;
         report(self.common.format, &self.route, &outcome)?;
 
         self.wait.until_applied(&client, &self.route, &outcome.body).await
     }
-}
-
-async fn send<T: DeserializeOwned>(
-    client: &Client,
-    method: Method,
-    path: &str,
-    query: &Query,
-    body: String,
-) -> Result<Typed<T>, CommandFailure> {
-    let response = client.request(method, path, query, body).await;
-
-    response.and_then(|response| response.typed()).map_err(|error| status::reason(error).into())
 }
 
 /// Prints what a request for the route `given` has changed.

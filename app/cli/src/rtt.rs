@@ -1,8 +1,8 @@
 //! `rutter rtt`.
 
 use super::failure::Outcome;
-use super::flags::ClientFlags;
-use super::output::{self, items, text};
+use super::output::{items, text};
+use super::requests::Common;
 use clap::Args;
 use client::{Client, Query};
 use model::{Coordinate, Folded, NodeCoordinate};
@@ -15,11 +15,8 @@ pub struct Rtt {
     /// Use the coordinates of servers between datacenters; nodes are named NODE.DATACENTER
     #[arg(long)]
     wan: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: output::Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
     /// One or two nodes; the second is the agent's by default
     #[arg(value_name = "NODE")]
     nodes: Vec<String>,
@@ -33,7 +30,7 @@ impl Rtt {
             [first, second] => (first, Some(second.clone())),
             _ => return Err("One or two node names must be specified".into()),
         };
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let second = &match second {
             Some(second) => second,
             None => self.own_name(&client).await?,
@@ -55,7 +52,7 @@ impl Rtt {
         let network = if self.wan { "WAN" } else { "LAN" };
         let estimate =
             serde_json::json!({ "Nodes": [first, second], "Milliseconds": ms, "Network": network });
-        self.format.print(&estimate, || {
+        self.common.format.print(&estimate, || {
             format!("Estimated {first} <-> {second} rtt: {ms:.3} ms (using {network} coordinates)")
         })
     }

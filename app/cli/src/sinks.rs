@@ -2,7 +2,8 @@
 
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, Format};
+use super::output;
+use super::requests::{Common, cannot};
 use super::status;
 use api::{HolderState, Sink};
 use clap::{Args, Subcommand};
@@ -21,11 +22,8 @@ use http::Method;
 pub struct Sinks {
     #[command(subcommand)]
     command: Option<SinksCommand>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 #[derive(Subcommand)]
@@ -55,7 +53,7 @@ impl Remove {
         let path = path("/v1/rutter/sinks/", &self.sink);
 
         let response = client.request(Method::DELETE, &path, &Query::new(), "").await;
-        response.map_err(|why| format!("cannot remove the sink: {}", status::reason(why)))?;
+        response.map_err(cannot("remove the sink"))?;
 
         output::print(&format!("Removed {}; what it has written stays as it is", self.sink));
         Ok(())
@@ -69,11 +67,11 @@ impl Sinks {
             return remove.run().await;
         }
 
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let found = client.get_typed::<Vec<Sink>>("/v1/rutter/sinks", &Query::new()).await;
         let found = found.map_err(|why| format!("cannot list sinks: {why}"))?;
         let sinks = &found.body;
-        self.format.print(&found.json, || table(sinks))?;
+        self.common.format.print(&found.json, || table(sinks))?;
         status::outcome(sinks.iter().any(|sink| !sink.diagnostics.is_empty()))
     }
 }

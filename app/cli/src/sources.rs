@@ -2,7 +2,8 @@
 
 use super::failure::Outcome;
 use super::flags::ClientFlags;
-use super::output::{self, Format};
+use super::output;
+use super::requests::{Common, cannot};
 use super::status;
 use api::{Source, SourceRemoval, SourceState};
 use clap::{Args, Subcommand};
@@ -24,11 +25,8 @@ const MAX_PARTS: usize = 20;
 pub struct Sources {
     #[command(subcommand)]
     command: Option<SourcesCommand>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 #[derive(Subcommand)]
@@ -63,8 +61,7 @@ impl Remove {
 
         let response = client.request(Method::DELETE, &path, &query, "").await;
         let removed = response.and_then(|response| response.parse::<SourceRemoval>());
-        let removed =
-            removed.map_err(|why| format!("cannot remove the source: {}", status::reason(why)))?;
+        let removed = removed.map_err(cannot("remove the source"))?;
 
         output::print(&format!(
             "Removed {} with its instances ({})",
@@ -81,11 +78,11 @@ impl Sources {
             return remove.run().await;
         }
 
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let found = client.get_typed::<Vec<Source>>("/v1/rutter/sources", &Query::new()).await;
         let found = found.map_err(|why| format!("cannot list sources: {why}"))?;
         let sources = &found.body;
-        self.format.print(&found.json, || table(sources))?;
+        self.common.format.print(&found.json, || table(sources))?;
         status::outcome(sources.iter().any(|source| !source.diagnostics.is_empty()))
     }
 }

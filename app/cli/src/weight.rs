@@ -1,9 +1,9 @@
 //! `rutter weight`: lists, sets or removes the weights by which the instances of a service share its traffic.
 
 use super::failure::{CommandFailure, Outcome};
-use super::flags::ClientFlags;
 use super::instance_name::{self, Meaning};
-use super::output::{self, Format};
+use super::output;
+use super::requests::{self, Common};
 use super::{progress, status};
 use api::{WeightEffect, WeightRule};
 use clap::Args;
@@ -36,11 +36,8 @@ pub struct Weight {
     /// Remove the weight that was set with the same flags
     #[arg(long, visible_alias = "undo", requires = "service", conflicts_with = "weight")]
     reset: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl Weight {
@@ -55,13 +52,13 @@ impl Weight {
             } else {
                 "No weight was set with these flags"
             };
-            return self.format.print(&was_set.json, || text.to_owned());
+            return self.common.format.print(&was_set.json, || text.to_owned());
         }
 
         let Some(weight) = self.weight else { return self.list().await };
 
         let response = self.send::<WeightEffect>(Method::PUT).await?;
-        self.format.print(&response.json, || {
+        self.common.format.print(&response.json, || {
             format!("Set the weight {weight}; instances selected now: {}", response.body.instances)
         })
     }
@@ -70,13 +67,13 @@ impl Weight {
         let mut rules = self.send::<Vec<WeightRule>>(Method::GET).await?;
 
         let name = self.service.as_deref().unwrap_or_default();
-        if rules.body.is_empty() && instance_name::asks_for_list(&self.client.client()?, name).await
+        if rules.body.is_empty() && instance_name::asks_for_list(&self.common.client()?, name).await
         {
             self.service = None;
             rules = self.send(Method::GET).await?;
         }
 
-        self.format.print(&rules.json, || table(&rules.body))
+        self.common.format.print(&rules.json, || table(&rules.body))
     }
 
     /// Moves the node and the id that the name contains into the flags.
@@ -86,7 +83,7 @@ impl Weight {
             return Ok(());
         }
 
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         match instance_name::resolve(&client, &Query::new(), name).await.map_err(status::reason)? {
             Meaning::Service => {}
             Meaning::UnknownNode => progress::warn(&[format!(
@@ -109,8 +106,7 @@ impl Weight {
             .with_some("tag", self.tag.as_deref())
             .with_some("weight", self.weight.map(|weight| weight.to_string()).as_deref());
 
-        let response = self.client.client()?.request(method, &path, &query, "").await;
-        Ok(response.and_then(|response| response.typed()).map_err(status::reason)?)
+        Ok(requests::send(&self.common.client()?, method, &path, &query, "").await?)
     }
 }
 

@@ -1,6 +1,6 @@
 //! `rutter catalog datacenters`.
 
-use super::no_arguments;
+use super::Common;
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::output::{self, Format, items};
@@ -13,23 +13,18 @@ use client::{Client, Query};
     after_help = "Examples:\n  $ rutter catalog datacenters\n  $ rutter catalog datacenters -format=json"
 )]
 pub struct ListDatacenters {
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    connection: ConnectionFlags,
-    #[arg(hide = true)]
-    arguments: Vec<String>,
+    common: Common,
 }
 
 impl ListDatacenters {
     /// Prints one datacenter per line.
     pub async fn run(self) -> Outcome {
-        no_arguments(&self.arguments)?;
-        let client = self.connection.client()?;
-        let found = client.get_json("/v1/catalog/datacenters", &self.connection.query()).await;
+        let client = self.common.client()?;
+        let found =
+            client.get_json("/v1/catalog/datacenters", &self.common.connection.query()).await;
         let found = found.map_err(|error| format!("cannot list datacenters: {error}"))?;
-        if self.format == Format::Json {
+        if self.common.format == Format::Json {
             return output::print_json(&found, "    ");
         }
         for name in items(&found) {

@@ -4,8 +4,11 @@ pub mod datacenters;
 mod nodes;
 mod services;
 
-use super::failure::Outcome;
-use clap::Subcommand;
+use super::failure::{CommandFailure, Outcome};
+use super::flags::ConnectionFlags;
+use super::output::Format;
+use clap::{Args, Subcommand};
+use client::Client;
 
 /// Lists the datacenters, nodes and services of the catalog.
 #[derive(Subcommand)]
@@ -29,11 +32,24 @@ impl Catalog {
     }
 }
 
-/// Rejects positional arguments: these commands take only flags.
-fn no_arguments(arguments: &[String]) -> Result<(), String> {
-    match arguments.len() {
-        0 => Ok(()),
-        given => Err(format!("Too many arguments (expected 0, got {given})")),
+#[derive(Args)]
+struct Common {
+    /// Output format
+    #[arg(long, value_enum, default_value_t)]
+    format: Format,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+    #[arg(hide = true)]
+    arguments: Vec<String>,
+}
+
+impl Common {
+    /// Rejects positional arguments: these commands take only flags.
+    fn client(&self) -> Result<Client, CommandFailure> {
+        match self.arguments.len() {
+            0 => self.connection.client(),
+            given => Err(format!("Too many arguments (expected 0, got {given})").into()),
+        }
     }
 }
 

@@ -1,8 +1,7 @@
 //! `rutter catalog nodes`.
 
-use super::{meta, no_arguments};
+use super::{Common, meta};
 use crate::failure::Outcome;
-use crate::flags::ConnectionFlags;
 use crate::output::{self, Format, cell, items};
 use clap::Args;
 use client::path;
@@ -30,21 +29,16 @@ pub struct ListNodes {
     /// List only nodes with an instance of this service
     #[arg(long, value_name = "SERVICE")]
     service: Option<String>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    connection: ConnectionFlags,
-    #[arg(hide = true)]
-    arguments: Vec<String>,
+    common: Common,
 }
 
 impl ListNodes {
     /// Prints a table. If nothing matches, prints a note on stderr and still succeeds.
     pub async fn run(self) -> Outcome {
-        no_arguments(&self.arguments)?;
-        let client = self.connection.client()?;
+        let client = self.common.client()?;
         let mut query = self
+            .common
             .connection
             .query()
             .with_some("near", self.near.as_deref())
@@ -59,7 +53,7 @@ impl ListNodes {
         };
         let found = client.get_json(&path, &query).await;
         let found = found.map_err(|error| format!("cannot list {what}: {error}"))?;
-        if self.format == Format::Json {
+        if self.common.format == Format::Json {
             return output::print_json(&found, "    ");
         }
         match items(&found) {

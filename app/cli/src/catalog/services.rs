@@ -1,8 +1,7 @@
 //! `rutter catalog services`.
 
-use super::{meta, no_arguments};
+use super::{Common, meta};
 use crate::failure::Outcome;
-use crate::flags::ConnectionFlags;
 use crate::output::{self, Format, cell, items};
 use clap::Args;
 use client::{Client, ClientError, Query, path};
@@ -25,13 +24,8 @@ pub struct ListServices {
     /// Print the tags of each service
     #[arg(long)]
     tags: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    connection: ConnectionFlags,
-    #[arg(hide = true)]
-    arguments: Vec<String>,
+    common: Common,
 }
 
 /// Tags by service name.
@@ -40,9 +34,8 @@ type Services = BTreeMap<String, Vec<String>>;
 impl ListServices {
     /// Prints one service per line. If there is none, prints a note on stderr and still succeeds.
     pub async fn run(self) -> Outcome {
-        no_arguments(&self.arguments)?;
-        let client = self.connection.client()?;
-        let mut query = self.connection.query();
+        let client = self.common.client()?;
+        let mut query = self.common.connection.query();
         for pair in meta(&self.node_meta) {
             query.add_some("node-meta", Some(&pair));
         }
@@ -54,7 +47,7 @@ impl ListServices {
                 .await
                 .map_err(|error| format!("cannot list services: {error}"))?,
         };
-        if self.format == Format::Json {
+        if self.common.format == Format::Json {
             return output::print_json(&json!(found), "    ");
         }
         if found.is_empty() {

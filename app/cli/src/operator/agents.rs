@@ -2,7 +2,8 @@
 
 use crate::failure::Outcome;
 use crate::flags::ClientFlags;
-use crate::output::{self, Format, escaped};
+use crate::output::{self, escaped};
+use crate::requests::{Common, cannot};
 use crate::status;
 use api::{AgentRules, AgentRulesChange};
 use clap::Args;
@@ -27,11 +28,8 @@ pub struct Agents {
     /// Make the change although it affects agents
     #[arg(long)]
     force: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 /// Shuts a client agent out of the cluster, or admits it again.
@@ -59,7 +57,7 @@ const PATH: &str = "/v1/rutter/agents";
 impl Agents {
     /// Prints the rules, after changing them if that is requested.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let query = Query::new().with_flag("dry-run", self.dry_run).with_flag("force", self.force);
         let change = AgentRulesChange { require_tokens: self.require_tokens, ..Default::default() };
         let body = json!(change).to_string();
@@ -67,14 +65,10 @@ impl Agents {
             None => client.get_typed::<AgentRules>(PATH, &Query::new()).await,
             Some(_) => client.put(PATH, &query, body).await.and_then(|response| response.typed()),
         };
-        let found = found.map_err(|why| {
-            format!("cannot read or change the rules for agents: {}", status::reason(why))
-        })?;
-        self.format.print(&found.json, || pretty(&found.body))?;
+        let found = found.map_err(cannot("read or change the rules for agents"))?;
+        self.common.format.print(&found.json, || pretty(&found.body))?;
         match found.body.applied == Some(false) && !self.dry_run {
-            true => Err("Nothing was changed. Give these agents tokens, or add -force."
-                .to_owned()
-                .into()),
+            true => Err("Nothing was changed. Give these agents tokens, or add -force.".into()),
             false => Ok(()),
         }
     }

@@ -1,15 +1,12 @@
 //! `rutter operator health`.
 
-use crate::failure::{CommandFailure, Outcome};
-use crate::flags::ClientFlags;
-use crate::local_time;
-use crate::output::{self, Format, escaped};
+use crate::failure::Outcome;
+use crate::output::{self, escaped};
+use crate::requests::Common;
+use crate::{local_time, status};
 use clap::Args;
 use client::Query;
 use findings::FindingKind;
-
-/// The exit code if something needs attention; 1 means that the agent could not be queried.
-const NEEDS_ATTENTION: u8 = 2;
 
 /// The findings about access that is still open. Scripts ask this command whether they may restart or replace the next
 /// server, and open access is no reason to stop halfway. `status` fails for them.
@@ -24,26 +21,19 @@ const OPEN_ACCESS: [FindingKind; 2] = [FindingKind::AnonymousWrites, FindingKind
     after_help = "Examples:\n  $ rutter operator health\n  $ rutter operator health -format=json"
 )]
 pub struct Health {
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl Health {
     /// Prints the state of the cluster.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let found = client.get_typed::<api::Health>("/v1/rutter/health", &Query::new()).await;
         let found = found.map_err(|error| format!("cannot query the cluster's health: {error}"))?;
-        self.format.print(&found.json, || pretty(&found.body))?;
+        self.common.format.print(&found.json, || pretty(&found.body))?;
 
-        if found.body.findings.iter().all(is_open_access) {
-            Ok(())
-        } else {
-            Err(CommandFailure::silent(NEEDS_ATTENTION))
-        }
+        status::outcome(!found.body.findings.iter().all(is_open_access))
     }
 }
 

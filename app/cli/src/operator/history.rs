@@ -1,8 +1,8 @@
 //! `rutter operator history`: shows or changes how much history the cluster keeps.
 
 use crate::failure::Outcome;
-use crate::flags::ClientFlags;
-use crate::{output, status};
+use crate::output;
+use crate::requests::{Common, send};
 use api::HistoryLimits;
 use clap::Args;
 use client::Query;
@@ -25,28 +25,24 @@ pub struct History {
     /// Longest time
     #[arg(long, value_name = "DURATION")]
     age: Option<String>,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: output::Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl History {
     /// Prints the limits, after changing those that are given.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let given = [("entries", &self.entries), ("bytes", &self.bytes), ("age", &self.age)];
         let method =
             if given.iter().any(|(_, it)| it.is_some()) { Method::PUT } else { Method::GET };
         let query = given
             .iter()
             .fold(Query::new(), |query, (name, it)| query.with_some(name, it.as_deref()));
-        let limits = client.request(method, "/v1/rutter/history-limits", &query, "").await;
-        let limits = limits.and_then(|response| response.typed()).map_err(status::reason)?;
+        let limits = send(&client, method, "/v1/rutter/history-limits", &query, "").await?;
 
         let HistoryLimits { entries, bytes, age } = limits.body;
-        self.format.print(&limits.json, || {
+        self.common.format.print(&limits.json, || {
             format!("Entries = {entries}\nBytes = {bytes}\nAge = {}", output::escaped(&age))
         })
     }

@@ -2,7 +2,8 @@
 
 use crate::failure::Outcome;
 use crate::flags::ClientFlags;
-use crate::{output, status};
+use crate::output;
+use crate::requests::cannot;
 use clap::Args;
 use client::Query;
 
@@ -24,8 +25,7 @@ impl ResetTime {
         let client = self.client.client()?;
         let response = client.put("/v1/rutter/reset-time", &Query::new(), "").await;
         let reset = response.and_then(|response| response.parse::<api::ClusterTime>());
-        let reset =
-            reset.map_err(|why| format!("cannot reset the time: {}", status::reason(why)))?;
+        let reset = reset.map_err(cannot("reset the time"))?;
         let now = crate::local_time::time(&reset.time, &jiff::tz::TimeZone::system());
         output::print(&format!("The cluster's time is now {now}"));
         Ok(())

@@ -2,9 +2,9 @@
 
 use crate::convention::is_list;
 use crate::failure::Outcome;
-use crate::flags::ClientFlags;
 use crate::output::escaped;
-use crate::{local_time, output, status};
+use crate::requests::{Common, cannot};
+use crate::{local_time, output};
 use clap::Args;
 use client::{Client, Query};
 use http::Method;
@@ -39,35 +39,29 @@ pub struct Silence {
     /// Remove the silence that has this kind, node, service and component
     #[arg(long, requires = "kind")]
     undo: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: output::Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl Silence {
     /// Adds or removes the silence, and prints the result.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let Some(kind) = self.kind.as_ref().filter(|kind| !is_list(kind)) else {
-            return list(&client, self.format).await;
+            return list(&client, self.common.format).await;
         };
 
         let method = if self.undo { Method::DELETE } else { Method::PUT };
         let path = client::path("/v1/rutter/silences/", kind);
         let response = client.request(method, &path, &self.query(), "").await;
-        let has_changed: bool = response
-            .and_then(|response| response.parse())
-            .map_err(|why| format!("cannot change the silence: {}", status::reason(why)))?;
+        let has_changed: bool =
+            response.and_then(|response| response.parse()).map_err(cannot("change the silence"))?;
 
         if !has_changed {
-            return Err("There is no such silence; `rutter operator silence` lists them"
-                .to_owned()
-                .into());
+            return Err("There is no such silence; `rutter operator silence` lists them".into());
         }
 
-        list(&client, self.format).await
+        list(&client, self.common.format).await
     }
 
     fn query(&self) -> Query {
@@ -83,11 +77,7 @@ impl Silence {
 /// Prints what is silenced and what is not, so that a silence with a mistyped name is noticed at once.
 async fn list(client: &Client, format: output::Format) -> Outcome {
     let response = client.get_typed::<api::Health>("/v1/rutter/health", &Query::new()).await;
-    let found =
-        response.map_err(|why| format!("cannot list the silences: {}", status::reason(why)))?;
-    if format == output::Format::Json {
-        return output::print_json(&found.json, "    ");
-    }
+    let found = response.map_err(cannot("list the silences"))?;
     let health = found.body;
 
     let mut text = describe(&health.silences);
@@ -101,8 +91,7 @@ async fn list(client: &Client, format: output::Format) -> Outcome {
         text += &format!("\n- {}: {}", escaped(&finding.kind), cause(finding));
     }
 
-    output::print(&text);
-    Ok(())
+    format.print(&found.json, || text)
 }
 
 /// Lists silences under a heading, each with the findings that it covers. The text is empty without silences.

@@ -62,7 +62,7 @@ struct Settings {
 
 impl Acme {
     pub(super) async fn run(self) -> Outcome {
-        let client = self.common.client.client()?;
+        let client = self.common.client()?;
         let change = self.settings.change()?;
 
         let (method, body) = if self.remove {

@@ -7,6 +7,7 @@ use super::{Common, read_pem, send, warn};
 use crate::failure::Outcome;
 use crate::local_time;
 use crate::output::{self, escaped};
+use crate::wording::abridged;
 use api::{CertificateOutcome, CertificateUpload, SiteCertificate};
 use clap::Args;
 use client::{Client, Query};
@@ -44,7 +45,7 @@ pub struct Certificate {
 
 impl Certificate {
     pub(super) async fn run(self) -> Outcome {
-        let client = self.common.client.client()?;
+        let client = self.common.client()?;
 
         match &self.remove {
             Some(name) => self.remove(&client, name).await,
@@ -55,8 +56,7 @@ impl Certificate {
 
     async fn list(&self, client: &Client) -> Outcome {
         let query = Query::new();
-        let listed =
-            send::<Vec<SiteCertificate>>(client, Method::GET, PATH, &query, String::new()).await?;
+        let listed = send::<Vec<SiteCertificate>>(client, Method::GET, PATH, &query, "").await?;
 
         self.common.format.print(&listed.json, || table(&listed.body))
     }
@@ -89,8 +89,7 @@ impl Certificate {
 
     async fn remove(&self, client: &Client, name: &str) -> Outcome {
         let query = Query::new().with("name", name);
-        let outcome =
-            send::<CertificateOutcome>(client, Method::DELETE, PATH, &query, String::new()).await?;
+        let outcome = send::<CertificateOutcome>(client, Method::DELETE, PATH, &query, "").await?;
 
         let text = match &outcome.body.certificate {
             Some(removed) => format!("Removed the certificate for {}", names(removed)),
@@ -102,17 +101,6 @@ impl Certificate {
 
         let removed = outcome.body.certificate.unwrap_or_default();
         self.wait.until_withdrawn(client, &outcome.body.routes, &removed.fingerprint).await
-    }
-}
-
-fn names(certificate: &SiteCertificate) -> String {
-    let names = &certificate.names;
-
-    match names.split_at_checked(MAX_NAMES) {
-        Some((first, others)) if !others.is_empty() => {
-            format!("{} and {} more", first.join(", "), others.len())
-        }
-        _ => names.join(", "),
     }
 }
 
@@ -135,4 +123,8 @@ fn table(certificates: &[SiteCertificate]) -> String {
         rows.push(vec![names(certificate), certificate.issuer.clone(), expires, renewal]);
     }
     output::columns(&rows)
+}
+
+fn names(certificate: &SiteCertificate) -> String {
+    abridged(&certificate.names, MAX_NAMES)
 }

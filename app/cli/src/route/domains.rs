@@ -86,11 +86,11 @@ impl Domains {
 
 /// Sends a request, and prints the rules as they are afterwards.
 async fn request(common: &Common, method: Method, domain: &str, services: &[String]) -> Outcome {
-    let client = common.client.client()?;
+    let client = common.client()?;
     let path = path("/v1/rutter/route-domains/", domain);
     let query = services.iter().fold(Query::new(), |query, name| query.with("service", name));
 
-    let rules = send::<Vec<DomainRule>>(&client, method, &path, &query, String::new()).await?;
+    let rules = send::<Vec<DomainRule>>(&client, method, &path, &query, "").await?;
     common.format.print(&rules.json, || match rules.body.as_slice() {
         [] if domain.is_empty() => "No domain is reserved".to_owned(),
         [] => format!("{domain} is not reserved"),

@@ -26,13 +26,12 @@ pub struct List {
 
 impl List {
     pub(super) async fn run(self) -> Outcome {
-        let client = self.common.client.client()?;
+        let client = self.common.client()?;
         let query = Query::new()
             .with_some("route", self.route.as_deref())
             .with_some("service", self.service.as_deref());
 
-        let routes =
-            send::<Vec<Route>>(&client, Method::GET, ROUTES, &query, String::new()).await?;
+        let routes = send::<Vec<Route>>(&client, Method::GET, ROUTES, &query, "").await?;
         self.common.format.print(&routes.json, || table(&routes.body))?;
 
         warn(&troubles(&routes.body));

@@ -3,6 +3,7 @@
 use crate::failure::Outcome;
 use crate::flags::ConnectionFlags;
 use crate::output::{self, Format};
+use crate::requests::cannot;
 use crate::status;
 use api::{Overview, OverviewRow, RowSummary};
 use clap::Args;
@@ -30,8 +31,7 @@ impl List {
         let client = self.connection.client()?;
         let query = self.connection.query();
         let found = client.get_typed::<Overview>("/v1/rutter/overview/services", &query).await;
-        let found =
-            found.map_err(|why| format!("cannot list services: {}", status::reason(why)))?;
+        let found = found.map_err(cannot("list services"))?;
         let overview = found.body;
 
         if !overview.known_leader {

@@ -1,8 +1,7 @@
 //! `rutter services min-healthy`, and the flag `-min-healthy` of the commands that register.
 
 use crate::failure::Outcome;
-use crate::flags::ClientFlags;
-use crate::output::Format;
+use crate::requests::Common;
 use crate::status;
 use catalog::min_healthy::META_KEY;
 use clap::Args;
@@ -25,11 +24,8 @@ pub struct MinHealthy {
     /// Undo this command, as the value 0 does
     #[arg(long, conflicts_with = "count")]
     undo: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 /// The flag with which an instance states the minimum of its service.
@@ -43,7 +39,7 @@ pub struct MinHealthyFlag {
 impl MinHealthy {
     /// Sends the requests and prints the minimum.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let path = path("/v1/rutter/min-healthy/", &self.name);
 
         let count = if self.undo { Some(0) } else { self.count };
@@ -53,7 +49,7 @@ impl MinHealthy {
         }
 
         let found = client.get_typed::<u32>(&path, &Query::new()).await.map_err(status::reason)?;
-        self.format.print(&found.json, || found.body.to_string())
+        self.common.format.print(&found.json, || found.body.to_string())
     }
 }
 

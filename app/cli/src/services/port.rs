@@ -1,9 +1,9 @@
 //! `rutter services port`, and the flags `-service-port` and `-protocol` of the commands that register.
 
 use crate::failure::{CommandFailure, Outcome};
-use crate::flags::ClientFlags;
 use crate::instance_name;
-use crate::output::{self, Format};
+use crate::output;
+use crate::requests::Common;
 use crate::status;
 use api::{PortProtocol, PortReservation, ServicePort};
 use clap::Args;
@@ -87,22 +87,20 @@ pub struct Port {
     /// Give the port up
     #[arg(long, visible_alias = "undo", requires = "name", conflicts_with = "port")]
     release: bool,
-    /// Output format
-    #[arg(long, value_enum, default_value_t)]
-    format: Format,
     #[command(flatten)]
-    client: ClientFlags,
+    common: Common,
 }
 
 impl Port {
     /// Sends the requests and prints the result.
     pub async fn run(self) -> Outcome {
-        let client = self.client.client()?;
+        let client = self.common.client()?;
         let name = self.name.as_deref().unwrap_or_default();
 
         if self.release {
             release(&client, name).await?;
             return self
+                .common
                 .format
                 .print(&true.into(), || format!("{name} has no service port any more"));
         }
@@ -119,7 +117,7 @@ impl Port {
             .await
             .map_err(status::reason)?;
         match found.body.as_slice() {
-            [own, ..] => self.format.print(&found.json[0], || own.port.to_string()),
+            [own, ..] => self.common.format.print(&found.json[0], || own.port.to_string()),
             [] if instance_name::asks_for_list(&client, name).await => self.list(&client).await,
             [] => Err(CommandFailure {
                 text: format!("{name} has no service port"),
@@ -132,7 +130,7 @@ impl Port {
         let found = client.get_typed::<Vec<ServicePort>>(ROUTE, &Query::new()).await;
         let found = found.map_err(status::reason)?;
 
-        self.format.print(&found.json, || table(&found.body))
+        self.common.format.print(&found.json, || table(&found.body))
     }
 }
 

@@ -3,6 +3,7 @@
 //! If several files have a key, the last value is used. `layers` merges the blocks.
 
 use crate::config::Config;
+use crate::exposure::listeners;
 use crate::keys::own::{self, DISK_RESERVE_BYTES};
 use crate::layers::{Layer, Layers};
 use crate::ports::meet;
@@ -10,12 +11,13 @@ use crate::values::{OwnSetting, members_of};
 use crate::watches::{self, Watches};
 use crate::{recursors, retired};
 use catalog::drain::Scope;
+use catalog::format::{FORMAT, PREVIOUS_FORMAT};
 use catalog::{Interest, Interests};
-use gocompat::settings::{Adapter, Configured, Diagnostic, Settings};
+use gocompat::settings::{Adapter, Configured, Diagnostic, Key, Settings};
 use gocompat::tree::Member;
 use integration::Setup;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// Which zones of its servers a client agent serves.
@@ -139,14 +141,11 @@ impl Own {
 
 /// The addresses of the agent's own protocols, by the key of their port.
 fn ports_of(config: &Config) -> [(&'static str, Vec<SocketAddr>); 4] {
-    let at = |ips: &[IpAddr], port: Option<u16>| {
-        ips.iter().filter_map(|ip| Some(SocketAddr::new(*ip, port?))).collect()
-    };
     [
-        ("ports.http", at(&config.http, config.ports.http)),
-        ("ports.dns", at(&config.dns_addresses, config.ports.dns)),
-        ("ports.dns_public", at(&config.dns_public_addresses, config.ports.dns_public)),
-        ("ports.server", at(&[config.bind], Some(config.ports.server))),
+        ("ports.http", listeners(&config.http, config.ports.http)),
+        ("ports.dns", listeners(&config.dns_addresses, config.ports.dns)),
+        ("ports.dns_public", listeners(&config.dns_public_addresses, config.ports.dns_public)),
+        ("ports.server", listeners(&[config.bind], Some(config.ports.server))),
     ]
 }
 
@@ -172,24 +171,15 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
             continue;
         }
         let Member { key, place, tree } = member;
-        let mut report = |all: Vec<Diagnostic>| {
-            let located =
-                all.into_iter().map(|one| format!("{file}:{}: {}", one.place.line, one.what));
-            diagnostics.extend(located);
-        };
         if let Some(known) = own::KEYS.iter().find(|known| known.name == key) {
-            let read = settings.set(known, known.name, tree.clone());
-            report(
-                read.err()
-                    .map(|error| Diagnostic { place: *place, what: error.to_string() })
-                    .into_iter()
-                    .collect(),
-            );
-            continue;
-        }
-        if key == own::ZONE_RECURSORS {
+            if let Err(error) = settings.set(known, known.name, tree.clone()) {
+                diagnostics.push(format!("{file}:{}: {error}", place.line));
+            }
+        } else if key == own::ZONE_RECURSORS {
             let read = recursors::read_zones(key, tree.clone(), &mut own.zone_recursors);
-            report(read.err().unwrap_or_default());
+            for Diagnostic { place, what } in read.err().unwrap_or_default() {
+                diagnostics.push(format!("{file}:{}: {what}", place.line));
+            }
         }
     }
 
@@ -200,12 +190,11 @@ pub fn resolve(typed: &[OwnSetting]) -> (Own, Vec<String>) {
     let conflicts = sinks::conflicts(&own.sinks).into_iter();
     diagnostics.extend(conflicts.map(|what| format!("{}: {what}", place(typed, own::SINK))));
     own.disk_reserve_bytes = settings.whole(&DISK_RESERVE_BYTES).unsigned_abs();
-    own.drain_scope = drain_scope(&settings, typed, &mut diagnostics);
-    own.is_full_replica = is_full_replica(&settings, typed, &mut diagnostics);
     own.replica_idle_time = settings.duration(&own::REPLICA_IDLE_TIME);
     own.replica_max_bytes = settings.whole(&own::REPLICA_MAX_BYTES).unsigned_abs();
-    own.server_zones = server_zones(&settings, typed, &mut diagnostics);
-    own.format = format(&settings, typed, &mut diagnostics);
+    read_choices(&settings, &mut own, |key, why| {
+        diagnostics.push(format!("{}: {} = {why}", place(typed, key.name), key.name));
+    });
     (own, diagnostics)
 }
 
@@ -231,69 +220,38 @@ fn read_blocks(typed: &[OwnSetting], own: &mut Own, diagnostics: &mut Vec<String
     }
 }
 
-/// Reads the key `max_format`.
-fn format(settings: &Settings, typed: &[OwnSetting], diagnostics: &mut Vec<String>) -> u32 {
-    let newest = catalog::format::FORMAT;
-    let lowest = catalog::format::PREVIOUS_FORMAT;
-    let given = u32::try_from(settings.whole(&own::MAX_FORMAT)).ok().filter(|given| *given > 0);
-    let format = given.map_or(newest, |given| given.min(newest));
-    if format < lowest {
-        let place = place(typed, own::MAX_FORMAT.name);
-        diagnostics.push(format!(
-            "{place}: max_format = {format}: this version writes format {lowest} or newer; set it to {lowest} or \
-             remove it on all servers, and restart them with 0.3 before you upgrade the first one"
-        ));
+/// Reads the keys that allow only some values. `report` gets a key, and its wrong value with the remedy.
+fn read_choices(settings: &Settings, own: &mut Own, mut report: impl FnMut(&Key, String)) {
+    let scope = settings.text(&own::DRAIN_SCOPE);
+    own.drain_scope = Scope::parse(&scope.to_ascii_lowercase());
+    if own.drain_scope.is_none() && !scope.is_empty() {
+        report(&own::DRAIN_SCOPE, format!("{scope:?}: use {}", Scope::NAMES));
     }
-    format
-}
 
-/// Reads the key `drain_scope`.
-fn drain_scope(
-    settings: &Settings,
-    typed: &[OwnSetting],
-    diagnostics: &mut Vec<String>,
-) -> Option<Scope> {
-    let name = settings.text(&own::DRAIN_SCOPE);
-    let scope = Scope::parse(&name.to_ascii_lowercase());
-
-    if scope.is_none() && !name.is_empty() {
-        let place = place(typed, own::DRAIN_SCOPE.name);
-        diagnostics.push(format!("{place}: drain_scope = {name:?}: use {}", Scope::NAMES));
+    match settings.text(&own::REPLICA).to_ascii_lowercase().as_str() {
+        "partial" => own.is_full_replica = false,
+        "full" => own.is_full_replica = true,
+        other => report(&own::REPLICA, format!("{other:?}: use \"partial\" or \"full\"")),
     }
-    scope
-}
 
-/// Reads the key `replica`.
-fn is_full_replica(
-    settings: &Settings,
-    typed: &[OwnSetting],
-    diagnostics: &mut Vec<String>,
-) -> bool {
-    let replica = settings.text(&own::REPLICA).to_ascii_lowercase();
-    if !["partial", "full"].contains(&replica.as_str()) {
-        let place = place(typed, own::REPLICA.name);
-        diagnostics.push(format!("{place}: replica = {replica:?}: use \"partial\" or \"full\""));
-    }
-    replica == "full"
-}
-
-/// Reads the key `server_zones`.
-fn server_zones(
-    settings: &Settings,
-    typed: &[OwnSetting],
-    diagnostics: &mut Vec<String>,
-) -> ServerZones {
     match settings.text(&own::SERVER_ZONES).to_ascii_lowercase().as_str() {
-        "auto" => ServerZones::Auto,
-        "all" => ServerZones::All,
-        "none" => ServerZones::None,
+        "auto" => own.server_zones = ServerZones::Auto,
+        "all" => own.server_zones = ServerZones::All,
+        "none" => own.server_zones = ServerZones::None,
         other => {
-            let place = place(typed, own::SERVER_ZONES.name);
-            diagnostics.push(format!(
-                "{place}: server_zones = {other:?}: use \"auto\", \"all\" or \"none\""
-            ));
-            ServerZones::default()
+            report(&own::SERVER_ZONES, format!("{other:?}: use \"auto\", \"all\" or \"none\""))
         }
+    }
+
+    let given = u32::try_from(settings.whole(&own::MAX_FORMAT)).ok().filter(|given| *given > 0);
+    own.format = given.map_or(FORMAT, |given| given.min(FORMAT));
+    if own.format < PREVIOUS_FORMAT {
+        let why = format!(
+            "{}: this version writes format {PREVIOUS_FORMAT} or newer; set it to {PREVIOUS_FORMAT} or remove it on \
+             all servers, and restart them with 0.3 before you upgrade the first one",
+            own.format
+        );
+        report(&own::MAX_FORMAT, why);
     }
 }
 

@@ -163,7 +163,7 @@ fn api_ports(config: &Config, added: &[integration::Port]) -> Vec<SocketAddr> {
     ports
 }
 
-fn listeners(addresses: &[IpAddr], port: Option<u16>) -> Vec<SocketAddr> {
+pub(super) fn listeners(addresses: &[IpAddr], port: Option<u16>) -> Vec<SocketAddr> {
     addresses.iter().filter_map(|address| Some(SocketAddr::new(*address, port?))).collect()
 }
 

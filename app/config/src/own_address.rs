@@ -1,15 +1,13 @@
 //! Collects from the configuration what [`net::host::address`] needs to choose the advertised address.
 
 use crate::last_address;
+use crate::members::GOSSIP_PORT;
 use crate::raw::Raw;
 use net::host::Node;
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 use std::sync::mpsc;
 use std::time::Duration;
 use std::{io, thread};
-
-/// The port of an entry in `retry_join` that names none. A wrong port does no harm, because a refusal is an answer too.
-const DEFAULT_GOSSIP_PORT: u16 = 8301;
 
 /// How long the start waits for the host names in `retry_join`. The resolver may depend on this very agent.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
@@ -34,6 +32,8 @@ fn has_peers(raw: &Raw) -> bool {
 }
 
 /// The addresses in `retry_join`. Host names are only looked up if there is no other entry.
+///
+/// An entry without a port gets the default. A wrong port does no harm, because a refusal is an answer too.
 fn peers(entries: &[String]) -> Vec<SocketAddr> {
     let literal: Vec<SocketAddr> =
         entries.iter().filter_map(|entry| parse_literal(entry)).collect();
@@ -61,14 +61,14 @@ fn parse_literal(entry: &str) -> Option<SocketAddr> {
     }
 
     let ip = entry.trim_matches(['[', ']']).parse().ok()?;
-    Some(SocketAddr::new(ip, DEFAULT_GOSSIP_PORT))
+    Some(SocketAddr::new(ip, GOSSIP_PORT))
 }
 
 fn look_up(name: &str) -> Vec<SocketAddr> {
     let found = if name.contains(':') {
         name.to_socket_addrs()
     } else {
-        (name, DEFAULT_GOSSIP_PORT).to_socket_addrs()
+        (name, GOSSIP_PORT).to_socket_addrs()
     };
 
     found.map(Iterator::collect).unwrap_or_default()

@@ -153,7 +153,8 @@ impl FileReader<'_> {
             }
             Target::Own => self.keep_own(path, place, tree),
             Target::Nowhere => {
-                self.check(key, path, place, &tree);
+                // Only for its errors: nothing keeps the settings of such a key.
+                self.flatten(key, path, place, tree.clone());
                 if is_turned_on(key, &tree) {
                     self.warn_no_effect(path);
                 }
@@ -239,11 +240,6 @@ impl FileReader<'_> {
         }
 
         settings
-    }
-
-    /// Reports the same errors as [`Self::flatten`], for a value that is not kept as settings.
-    fn check(&mut self, key: &Key, path: &str, place: Place, tree: &Tree) {
-        self.flatten(key, path, place, tree.clone());
     }
 
     /// Keeps the block of an integration, without the keys that Consul has in its block of the same name.

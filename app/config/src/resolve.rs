@@ -38,11 +38,6 @@ const CHECK_UPDATE_INTERVAL: Nanos = Nanos::seconds(300);
 #[error("{}", .0.iter().map(|fault| format!("{fault:#}")).collect::<Vec<_>>().join("\n"))]
 pub struct Faults(pub Vec<anyhow::Error>);
 
-/// The agent neither runs in memory nor has a data directory. The message is Consul's.
-fn no_data_dir() -> KeyError {
-    KeyError::that("data_dir", "cannot be empty")
-}
-
 /// The purpose of a configuration.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Use {
@@ -296,7 +291,8 @@ fn check_role(raw: &Raw, purpose: Use) -> anyhow::Result<()> {
             "'bootstrap_expect > 0' and 'bootstrap = true' are mutually exclusive"
         )
     );
-    ensure!(dev || data.is_some(), no_data_dir());
+    // The message is Consul's.
+    ensure!(dev || data.is_some(), KeyError::that("data_dir", "cannot be empty"));
     Ok(())
 }
 

@@ -16,9 +16,9 @@ use bytes::Bytes;
 use catalog::acl::Change;
 use catalog::acl::machines::Machine;
 use catalog::{Command, Outcome, View};
-use cluster::{Cluster, ServerRow};
+use cluster::Cluster;
 use config::steps::{Step, Steps};
-use config::{CONSUL_VERSION, Config, Loaded};
+use config::{Config, Loaded};
 use model::acl::{
     Admission, AgentRules, GLOBAL_MANAGEMENT, Grant, InvitedRole, IssuedToken, Kind, Links, Object,
     Secret, Templated, Token, TokenPurpose,
@@ -75,11 +75,12 @@ pub fn found(loaded: &Loaded, founding: &Founding) -> anyhow::Result<()> {
     let data = config.data.clone().context("the configuration has no data_dir")?;
     config.node_id = identity::node_id(&config)?;
     config.node.id = Some(config.node_id);
+    let switches = Switches { authority: Arc::new(AtomicBool::new(true)), ..Switches::default() };
 
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
-        let cluster = cluster::start(options(&config, &loaded.own)).await?;
+        let cluster = cluster::start(role::server_options(&config, &loaded.own, switches)).await?;
 
         let secured = tokio::select! {
             secured = secure(&cluster, &config, &data, founding) => secured,
@@ -89,28 +90,6 @@ pub fn found(loaded: &Loaded, founding: &Founding) -> anyhow::Result<()> {
         cluster.shutdown().await;
         secured
     })
-}
-
-fn options(config: &Config, own: &config::Own) -> cluster::Options {
-    let switches = Switches { authority: Arc::new(AtomicBool::new(true)), ..Switches::default() };
-    let (acl_setup, authority) = role::setups(config, switches);
-
-    cluster::Options {
-        data: config.data.clone(),
-        server: ServerRow {
-            node: config.node.clone(),
-            port: config.ports.server,
-            version: CONSUL_VERSION.into(),
-        },
-        acl: config.access.acl,
-        acl_setup,
-        authority,
-        damping: own.flap_damping,
-        format: own.format,
-        limits: role::log_limits(config, own),
-        projections: Vec::new(),
-        network: None,
-    }
 }
 
 async fn secure(

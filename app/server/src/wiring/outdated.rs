@@ -5,6 +5,7 @@
 //! that is stopped gives no response, and its data directories open as they are.
 
 use super::protection::Secrets;
+use super::role::gossip_options;
 use crate::process::Process;
 use anyhow::bail;
 use config::Config;
@@ -45,18 +46,8 @@ async fn find(
     secrets: &Secrets,
     version: &str,
 ) -> Option<gossip::Outdated> {
-    let lan = gossip::Options {
-        name: config.node.name.to_string(),
-        id: config.node_id.as_u128(),
-        datacenter: config.datacenter.clone(),
-        advertise: SocketAddr::new(config.advertise, identity.serf_lan_port),
-        tags: gossip::Tags::from([(gossip::VERSION_TAG.to_owned(), version.to_owned())]),
-        keys: secrets.keys.clone(),
-        tls: secrets.tls.ports.nodes.clone(),
-        is_open: false,
-        is_wan: false,
-        timing: config.members.timing.clone(),
-    };
+    let tags = gossip::Tags::from([(gossip::VERSION_TAG.to_owned(), version.to_owned())]);
+    let lan = gossip::Options { is_open: false, ..gossip_options(config, identity, secrets, tags) };
     let wan = gossip::Options {
         name: format!("{}.{}", lan.name, lan.datacenter),
         datacenter: WAN.to_owned(),

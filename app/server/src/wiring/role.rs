@@ -1,6 +1,7 @@
 //! Starts the part that differs between a server and a client agent. All others get the same interfaces from both.
 
 use super::protection::Secrets;
+use crate::secure::Switches;
 use crate::snapshots::{BackupDirectory, LastBackup, Scheduled};
 use anyhow::Context;
 use cluster::{Client, ClientOptions, Cluster, FatalError, Network, ServerRow};
@@ -63,14 +64,6 @@ pub fn largest_entry(config: &Config) -> usize {
     usual.max(config.kv_max_value_size.max(config.txn_max_req_len) + ENTRY_OVERHEAD)
 }
 
-pub(super) fn log_limits(config: &Config, own: &Own) -> consensus::Limits {
-    consensus::Limits {
-        disk_reserve_bytes: own.disk_reserve_bytes,
-        max_entry_bytes: largest_entry(config),
-        ..consensus::Limits::default()
-    }
-}
-
 /// Starts a server if there is a port for one, and otherwise a client agent.
 pub async fn start(
     config: &Config,
@@ -111,18 +104,7 @@ async fn start_client(
         node: config.node.clone(),
         acl: config.access.acl,
         projections,
-        gossip: gossip::Options {
-            name: config.node.name.to_string(),
-            id: config.node_id.as_u128(),
-            datacenter: config.datacenter.clone(),
-            advertise: SocketAddr::new(config.advertise, identity.serf_lan_port),
-            tags,
-            keys: ports.secrets.keys,
-            tls: ports.secrets.tls.ports.nodes.clone(),
-            is_open: true,
-            is_wan: false,
-            timing: members.timing.clone(),
-        },
+        gossip: gossip_options(config, identity, &ports.secrets, tags),
         sockets: ports.gossip.context("a client agent needs the port for gossip")?,
         join: crate::admission::join_with_last_servers(config),
         rejoins: members.rejoins,
@@ -135,6 +117,27 @@ async fn start_client(
     Ok(Role::Client(cluster::start_client(options).await?))
 }
 
+/// How a client agent takes part in the gossip of its datacenter.
+pub(super) fn gossip_options(
+    config: &Config,
+    identity: &Identity,
+    secrets: &Secrets,
+    tags: gossip::Tags,
+) -> gossip::Options {
+    gossip::Options {
+        name: config.node.name.to_string(),
+        id: config.node_id.as_u128(),
+        datacenter: config.datacenter.clone(),
+        advertise: SocketAddr::new(config.advertise, identity.serf_lan_port),
+        tags,
+        keys: secrets.keys.clone(),
+        tls: secrets.tls.ports.nodes.clone(),
+        is_open: true,
+        is_wan: false,
+        timing: config.members.timing.clone(),
+    }
+}
+
 async fn start_server(
     config: &Config,
     own: &Own,
@@ -145,7 +148,6 @@ async fn start_server(
     datacenters: cluster::DatacenterOptions,
 ) -> anyhow::Result<Role> {
     let Ports { gossip, wan, secrets: Secrets { keys, tls, switches }, connections, .. } = ports;
-    let data = config.data.clone();
     let members = &config.members;
     let tls = tls.ports.nodes.clone();
     let gossip_address = SocketAddr::new(config.advertise, identity.serf_lan_port);
@@ -174,34 +176,17 @@ async fn start_server(
         multiplier: members.multiplier,
         autopilot: members.autopilot.clone(),
     };
-    let port = identity.server_address.port();
-    let server = ServerRow { node: config.node.clone(), port, version: CONSUL_VERSION.into() };
-    let limits = log_limits(config, own);
-    let network = Some(network);
-    let acl = config.access.acl;
-    let format = own.format;
-    let (acl_setup, authority) = setups(config, switches);
-    let options = cluster::Options {
-        authority,
-        data,
-        server,
-        acl,
-        acl_setup,
-        damping: own.flap_damping,
-        format,
-        limits,
-        projections,
-        network,
-    };
+
+    let mut options = server_options(config, own, switches);
+    options.server.port = identity.server_address.port();
+    options.projections = projections;
+    options.network = Some(network);
     Ok(Role::Server(cluster::start(options).await?))
 }
 
-/// What a server needs for ACLs, and as the certificate authority.
-pub(super) fn setups(
-    config: &Config,
-    switches: crate::secure::Switches,
-) -> (cluster::AclSetup, cluster::AuthoritySetup) {
-    let acl = cluster::AclSetup {
+/// The options of a server without a network, including what it needs for ACLs, and as the certificate authority.
+pub(super) fn server_options(config: &Config, own: &Own, switches: Switches) -> cluster::Options {
+    let acl_setup = cluster::AclSetup {
         datacenter: config.datacenter.as_str().into(),
         initial_management: config.access.initial_management.clone(),
         later: switches.acl,
@@ -215,7 +200,25 @@ pub(super) fn setups(
         cluster_id: config.connect.cluster_id.clone(),
         first: config.connect.first.clone(),
     };
-    (acl, authority)
+    let limits = consensus::Limits {
+        disk_reserve_bytes: own.disk_reserve_bytes,
+        max_entry_bytes: largest_entry(config),
+        ..consensus::Limits::default()
+    };
+    let port = config.ports.server;
+
+    cluster::Options {
+        data: config.data.clone(),
+        server: ServerRow { node: config.node.clone(), port, version: CONSUL_VERSION.into() },
+        acl: config.access.acl,
+        acl_setup,
+        authority,
+        damping: own.flap_damping,
+        format: own.format,
+        limits,
+        projections: Vec::new(),
+        network: None,
+    }
 }
 
 /// For ever: names the configured tokens that a server depends on. It needs no token for its own requests.

@@ -1,12 +1,11 @@
 //! Resolves a name at both DNS servers. It uses TCP, because a response over UDP is a random sample.
 
 use super::system::Error;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::fmt;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::sync::Mutex;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
@@ -53,7 +52,7 @@ impl fmt::Display for Question {
 /// A DNS server, with the connections that no query uses at present.
 struct Server {
     address: SocketAddr,
-    idle: Mutex<Vec<TcpStream>>,
+    idle: RefCell<Vec<TcpStream>>,
     /// The number of queries that have failed since the last response.
     unanswered: Cell<usize>,
 }
@@ -68,7 +67,8 @@ pub struct Resolvers {
 impl Resolvers {
     /// Servers for the names below a domain.
     pub fn new(consul: SocketAddr, rutter: SocketAddr, domain: &str) -> Resolvers {
-        let server = |address| Server { address, idle: Mutex::default(), unanswered: Cell::new(0) };
+        let server =
+            |address| Server { address, idle: RefCell::default(), unanswered: Cell::new(0) };
 
         Resolvers {
             consul: server(consul),
@@ -120,7 +120,7 @@ impl Server {
 
     /// Sends a query on an idle connection, and on a new one if there is none or it fails.
     async fn exchange(&self, query: &[u8]) -> std::io::Result<Vec<u8>> {
-        let mut idle = self.idle.lock().ok().and_then(|mut idle| idle.pop());
+        let mut idle = self.idle.borrow_mut().pop();
         loop {
             let is_new = idle.is_none();
             let mut stream = match idle.take() {
@@ -138,9 +138,7 @@ impl Server {
                 Err(_) if !is_new => {}
                 Err(error) => return Err(error),
                 Ok(response) => {
-                    if let Ok(mut idle) = self.idle.lock() {
-                        idle.push(stream);
-                    }
+                    self.idle.borrow_mut().push(stream);
                     return Ok(response);
                 }
             }

@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value, json};
 use std::fmt;
 
+pub use client::output::text;
+
 /// What both systems return in place of a secret that the token may not read.
 pub const HIDDEN: &str = "<hidden>";
 
@@ -321,11 +323,6 @@ fn remove_default_tenancy(object: &mut Value) {
     if TENANCY.iter().any(|name| object[name] == "default") {
         remove(object);
     }
-}
-
-/// A string; empty for any other value.
-pub fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 /// Whether users choose the members of this field.

@@ -148,7 +148,8 @@ impl Adoption {
     }
 }
 
-fn author() -> Author {
+/// The author of what the agent registers by itself.
+pub fn author() -> Author {
     Author { actor: "agent".into(), origin: Origin::Agent, ..Author::default() }
 }
 

@@ -2,6 +2,7 @@
 //!
 //! Each part gets its own meters and registers them here; there are no global metrics.
 
+use crate::nofile::soft_limit;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
@@ -57,31 +58,23 @@ struct Process;
 
 impl Collector for Process {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), fmt::Error> {
-        if let Some(bytes) = resident_bytes() {
-            let help = "Memory of this process that is resident";
-            let unit = Some(&Unit::Bytes);
-            let gauge = encoder.encode_descriptor(
+        let open = std::fs::read_dir("/proc/self/fd").ok().map(|open| open.count() as u64);
+        let gauges = [
+            (
                 "process_resident_memory",
-                help,
-                unit,
-                MetricType::Gauge,
-            )?;
-            ConstGauge::new(bytes).encode(gauge)?;
+                "Memory of this process that is resident",
+                Some(&Unit::Bytes),
+                resident_bytes(),
+            ),
+            ("process_open_fds", "Open file descriptors", None, open),
+            ("process_max_fds", "File descriptors that this process may have", None, soft_limit()),
+        ];
+        for (name, help, unit, value) in gauges {
+            let Some(value) = value else { continue };
+            let gauge = encoder.encode_descriptor(name, help, unit, MetricType::Gauge)?;
+            ConstGauge::new(value).encode(gauge)?;
         }
-        if let Ok(open) = std::fs::read_dir("/proc/self/fd") {
-            let help = "Open file descriptors";
-            let gauge =
-                encoder.encode_descriptor("process_open_fds", help, None, MetricType::Gauge)?;
-            ConstGauge::new(open.count() as u64).encode(gauge)?;
-        }
-        if let Ok((soft, _)) =
-            nix::sys::resource::getrlimit(nix::sys::resource::Resource::RLIMIT_NOFILE)
-        {
-            let help = "File descriptors that this process may have";
-            let gauge =
-                encoder.encode_descriptor("process_max_fds", help, None, MetricType::Gauge)?;
-            ConstGauge::new(soft).encode(gauge)?;
-        }
+
         if let Some(seconds) = cpu_seconds() {
             let help = "Processor time used, user and system";
             let unit = Some(&Unit::Seconds);

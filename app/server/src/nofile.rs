@@ -64,15 +64,13 @@ fn raise() -> usize {
     const WHAT: Resource = Resource::RLIMIT_NOFILE;
     // If the limit cannot be read, the usual one is assumed.
     let (soft, hard) = getrlimit(WHAT).unwrap_or((1024, 1024));
-    let limit = match soft < hard {
-        true => match setrlimit(WHAT, hard, hard) {
-            Ok(()) => hard,
-            Err(error) => {
-                warn!(%error, soft, hard, "the limit of open files stays low");
-                soft
-            }
-        },
-        false => soft,
+    let limit = if soft < hard
+        && let Err(error) = setrlimit(WHAT, hard, hard)
+    {
+        warn!(%error, soft, hard, "the limit of open files stays low");
+        soft
+    } else {
+        hard
     };
     usize::try_from(limit).unwrap_or(usize::MAX)
 }

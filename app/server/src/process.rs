@@ -114,12 +114,6 @@ pub struct Parts {
 impl Process {
     /// A process with this configuration.
     pub fn new(inputs: Inputs, loaded: &Loaded, level: LogLevel, version: String) -> Process {
-        let leaving = CancellationToken::new();
-        let parts = OnceLock::new();
-        let reloading = Mutex::new(());
-        let adapters = std::sync::Mutex::default();
-        let manager = Manager::from_environment();
-        let watches = OnceLock::new();
         let rates = Arc::new(Rates::default());
         rates.set(loaded.config.http_api.rates);
         let setup = loaded.own.setup(&loaded.config);
@@ -141,13 +135,13 @@ impl Process {
             extensions: Extensions::new(setup.clone()),
             zones: Zones::new(zones::Settings { setup, choice: loaded.own.server_zones }),
             level,
-            leaving,
-            manager,
-            parts,
+            leaving: CancellationToken::new(),
+            manager: Manager::from_environment(),
+            parts: OnceLock::new(),
             proxies: OnceLock::new(),
-            watches,
-            adapters,
-            reloading,
+            watches: OnceLock::new(),
+            adapters: Default::default(),
+            reloading: Mutex::new(()),
             tokens: Arc::default(),
             node_meta: Default::default(),
             rates,

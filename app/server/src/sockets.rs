@@ -219,14 +219,13 @@ fn bind_both(address: SocketAddr) -> io::Result<gossip::Sockets> {
         Ok(gossip::Sockets { udp, tcp })
     };
     let tries = if address.port() == 0 { TRIES } else { 1 };
-    let mut bound = once();
     for _ in 1..tries {
-        match &bound {
-            Err(error) if error.kind() == io::ErrorKind::AddrInUse => bound = once(),
-            _ => break,
+        match once() {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {}
+            bound => return bound,
         }
     }
-    bound
+    once()
 }
 
 /// The address at which this machine reaches a server that listens on all of these; loopback if possible.

@@ -17,7 +17,7 @@ use net::secret::Echoes;
 use query::QueryError;
 use rutter_core::{Finding, FindingKind, Reporter, TokenInUse};
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
@@ -87,7 +87,7 @@ impl Running {
                 )
         }));
 
-        let mut tasks = self.lock();
+        let mut tasks = lock(&self.tasks);
         let Some(tasks) = tasks.as_mut() else { return };
         let mut old = std::mem::take(tasks);
         for watch in &watches.valid {
@@ -104,7 +104,7 @@ impl Running {
 
     /// Ends all watches and their running handlers.
     pub async fn stop(&self) {
-        let tasks = self.lock().take().unwrap_or_default();
+        let tasks = lock(&self.tasks).take().unwrap_or_default();
         tasks.iter().for_each(|task| task.stop.cancel());
         for task in tasks {
             // An error means that it has panicked, which was logged.
@@ -122,10 +122,6 @@ impl Running {
             Arc::clone(&failure),
         ));
         Task { watch: watch.clone(), stop, ended, failure }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Option<Vec<Task>>> {
-        lock(&self.tasks)
     }
 }
 

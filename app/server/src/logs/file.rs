@@ -125,7 +125,7 @@ impl RotatingFile {
     /// Removes the oldest files beyond the number to keep.
     fn remove_old(&self) {
         let Some(keep) = self.rotation.keep else { return };
-        let mut old: Vec<(u128, PathBuf)> = self.files().into_iter().collect();
+        let mut old = self.files();
         old.retain(|(stamp, _)| *stamp < self.stamp);
         old.sort();
         let beyond = old.len().saturating_sub(keep);

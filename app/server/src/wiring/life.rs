@@ -3,7 +3,7 @@
 use super::ending::{Ending, Signals};
 use super::restart::{self, Starter, release_sockets};
 use super::{Running, start};
-use crate::banner::{self, Bound};
+use crate::banner;
 use crate::process::Process;
 use crate::sockets::Sockets;
 use crate::{identity, logs, pages, pid, sample, zones};
@@ -141,7 +141,8 @@ async fn run_until_stopped(
         let files = loaded.files.clone();
         Task::reported("auto-reload").spawn(async move { process.follow_files(files).await });
     }
-    announce(&config, &running.bound, &invoked_as);
+    banner::print(&config, &running.bound, &invoked_as);
+    info!(http = ?running.bound.http, dns = ?running.bound.dns, "agent running");
     process.manager.store_sockets(&listeners);
     process.manager.ready();
     if sample {
@@ -177,12 +178,6 @@ async fn run_until_stopped(
         pid_file.keep();
     }
     ended.map(|_| restart)
-}
-
-/// Prints and logs that the agent runs.
-fn announce(config: &Config, bound: &Bound, invoked_as: &str) {
-    banner::print(config, bound, invoked_as);
-    info!(http = ?bound.http, dns = ?bound.dns, "agent running");
 }
 
 async fn show_sample(config: &Config, running: &Running) -> anyhow::Result<()> {

@@ -3,9 +3,10 @@
 //! The node then restarts in place with the address that has replaced it. Without one, a critical check of the node
 //! withdraws its instances until the address returns.
 
+use crate::adoption::author;
 use crate::process::Process;
 use config::{Config, last_address};
-use model::{Author, Check, Origin, Status};
+use model::{Check, Status};
 use rutter_core::{FindingKind, Lifecycle, Registrar, Reporter};
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -226,8 +227,4 @@ impl Obstacle {
         };
         format!("give the machine that address again, or {alternative}")
     }
-}
-
-fn author() -> Author {
-    Author { actor: "agent".into(), origin: Origin::Agent, ..Author::default() }
 }

@@ -16,41 +16,24 @@ use rutter_http::call::Call;
 use rutter_http::problem::Problem;
 use tracing::debug;
 
-/// Why a request is not accepted.
-pub enum AuthenticationError {
-    /// Each API has its own codes for these.
-    Signature(SignatureError),
-    /// The token is refused, or cannot be looked up.
-    Common(Problem),
-}
-
-impl From<SignatureError> for AuthenticationError {
-    fn from(error: SignatureError) -> AuthenticationError {
-        AuthenticationError::Signature(error)
-    }
-}
-
-impl From<Problem> for AuthenticationError {
-    fn from(problem: Problem) -> AuthenticationError {
-        AuthenticationError::Common(problem)
-    }
-}
-
 /// Verifies a request to a service, such as `route53`, and gives the call the token of its key. Returns the region of
 /// the signature.
-pub async fn authenticate(
+///
+/// Each API has its own codes for a bad signature, which `refused` supplies.
+pub async fn authenticate<E: From<Problem>>(
     call: &mut Call,
     settings: &Settings,
     service: &str,
     body: &[u8],
-) -> Result<Option<Text>, AuthenticationError> {
+    refused: fn(SignatureError) -> E,
+) -> Result<Option<Text>, E> {
     let named = signature::key_of(&call.request.head);
     let id = named.filter(|id| !settings.access_keys.contains_key(*id)).and_then(KeyId::parse);
 
     let Some(id) = id else {
         let head = &call.request.head;
-        let region = signature::verify(settings, service, head, body, Timestamp::now())?;
-        let region = region.map(Text::new);
+        let region = signature::verify(settings, service, head, body, Timestamp::now());
+        let region = region.map_err(refused)?.map(Text::new);
 
         let token = signature::token_of(settings, head).cloned().or_else(|| token_in_header(head));
         call.act_as(token.as_ref()).await?;
@@ -59,12 +42,15 @@ pub async fn authenticate(
 
     let is_client_agent = call.context.settings.access.server.is_some();
     if is_client_agent {
-        return Err(SignatureError::KeyOfServers.into());
+        return Err(refused(SignatureError::KeyOfServers));
     }
 
-    let key = stored_key(&*call.here().reader, id).await?;
-    let region = signature::verify_with(&key, service, &call.request.head, body, Timestamp::now())?;
-    let region = Text::new(region);
+    let Some(key) = stored_key(&*call.here().reader, id).await? else {
+        debug!(key = %id, "request is signed with an access key that does not exist");
+        return Err(refused(SignatureError::DeletedKey));
+    };
+    let region = signature::verify_with(&key, service, &call.request.head, body, Timestamp::now());
+    let region = Text::new(region.map_err(refused)?);
 
     call.act_as(key.acl_token.as_ref()).await?;
     Ok(Some(region))
@@ -78,28 +64,20 @@ fn token_in_header(head: &Parts) -> Option<catalog::Token> {
 }
 
 /// The key that a token stands for. Whether the token has expired is checked with its permissions.
-async fn stored_key(
-    reader: &dyn CatalogReader,
-    id: KeyId,
-) -> Result<AccessKey, AuthenticationError> {
+async fn stored_key(reader: &dyn CatalogReader, id: KeyId) -> Result<Option<AccessKey>, Problem> {
     let mut secret = secret_of(&reader.view(), id)?;
     if secret.is_none() {
         // The key may just have been created through another server.
-        let current = reader.current(Consistency::Default).await.map_err(Problem::from)?;
+        let current = reader.current(Consistency::Default).await?;
         secret = secret_of(&current, id)?;
     }
 
-    let Some(secret) = secret else {
-        debug!(key = %id, "request is signed with an access key that does not exist");
-        return Err(SignatureError::DeletedKey.into());
-    };
-
-    Ok(AccessKey {
+    Ok(secret.map(|secret| AccessKey {
         secret: secret.0.to_string(),
         token: None,
         expires: None,
         acl_token: Some(catalog::Token::new(&secret.0)),
-    })
+    }))
 }
 
 fn secret_of(view: &View, id: KeyId) -> Result<Option<Secret>, Problem> {

@@ -27,6 +27,7 @@ use crate::SharedSettings;
 use error::{Code, Error};
 use http::HeaderValue;
 use model::Owner;
+use model::cloud_map::NamespaceKind::{Http, Private, Public};
 use net::http::Request;
 use protocol::Protocol;
 use rutter_http::admission::Class;
@@ -112,16 +113,16 @@ impl CloudMap {
 ///
 /// `discovery` is a read that is also answered without a leader, so that clients still find instances during an outage.
 macro_rules! operation {
-    (read $name:literal $evaluate:path) => {
+    (read $name:literal $evaluate:expr) => {
         operation!(Query Read Current $name $evaluate)
     };
-    (discovery $name:literal $evaluate:path) => {
+    (discovery $name:literal $evaluate:expr) => {
         operation!(Query Read LastKnown $name $evaluate)
     };
-    (write $name:literal $evaluate:path) => {
+    (write $name:literal $evaluate:expr) => {
         operation!(Act Write Current $name $evaluate)
     };
-    ($handler:ident $class:ident $freshness:ident $name:literal $evaluate:path) => {{
+    ($handler:ident $class:ident $freshness:ident $name:literal $evaluate:expr) => {{
         const HANDLER: Handler =
             Handler::$handler(|call| Box::pin(serve::serve(call, Freshness::$freshness, $evaluate)));
         Route::new($name, Class::$class, &[(Post, HANDLER)])
@@ -129,14 +130,14 @@ macro_rules! operation {
 }
 
 static ROUTES: Routes = Routes::new(&[
-    operation!(write "CreateHttpNamespace" namespaces::create_http),
-    operation!(write "CreatePrivateDnsNamespace" namespaces::create_private),
-    operation!(write "CreatePublicDnsNamespace" namespaces::create_public),
+    operation!(write "CreateHttpNamespace" |scope| namespaces::create(scope, Http)),
+    operation!(write "CreatePrivateDnsNamespace" |scope| namespaces::create(scope, Private)),
+    operation!(write "CreatePublicDnsNamespace" |scope| namespaces::create(scope, Public)),
     operation!(read "GetNamespace" namespaces::get),
     operation!(read "ListNamespaces" namespaces::list),
-    operation!(write "UpdateHttpNamespace" namespaces::update_http),
-    operation!(write "UpdatePrivateDnsNamespace" namespaces::update_private),
-    operation!(write "UpdatePublicDnsNamespace" namespaces::update_public),
+    operation!(write "UpdateHttpNamespace" |scope| namespaces::update(scope, Http)),
+    operation!(write "UpdatePrivateDnsNamespace" |scope| namespaces::update(scope, Private)),
+    operation!(write "UpdatePublicDnsNamespace" |scope| namespaces::update(scope, Public)),
     operation!(write "DeleteNamespace" namespaces::delete),
     operation!(write "CreateService" services::create),
     operation!(read "GetService" services::get),

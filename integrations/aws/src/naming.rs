@@ -27,6 +27,7 @@ use model::cloud_map::{
 use model::{Folded, Instance, Tenant};
 use net::Network;
 use rutter_core::NameServers;
+use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::Arc;
@@ -156,13 +157,14 @@ impl CloudMapDns {
     }
 }
 
-/// The zone of a namespace.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The zone of a namespace. Servers send it to their agents, so its field names must stay.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct HostedZone {
     /// The id of the namespace.
     id: String,
     domain: String,
     soa_ttl: Option<u32>,
+    #[serde(with = "adoption::DescribedAudience")]
     audience: Audience,
 }
 

@@ -27,7 +27,7 @@ mod xml;
 mod zones;
 
 use crate::SharedSettings;
-use crate::authentication::{AuthenticationError, authenticate};
+use crate::authentication::authenticate;
 use catalog::acl::{Access, Resource};
 use gocompat::xml::Element;
 use http::{HeaderValue, StatusCode};
@@ -134,12 +134,7 @@ where
     Box::pin(async move {
         let settings = call.dialect_as::<Route53>().settings()?.load_full();
         let body = call.request.body(crate::BODY_MAX).await?;
-        authenticate(&mut call, &settings, "route53", &body).await.map_err(
-            |error| match error {
-                AuthenticationError::Signature(error) => error::unsigned(error),
-                AuthenticationError::Common(problem) => problem,
-            },
-        )?;
+        authenticate(&mut call, &settings, "route53", &body, error::unsigned).await?;
 
         let view = call.here().reader.current(Consistency::Default).await?;
         let auth = view.authorizer(&call.token);

@@ -13,19 +13,7 @@ use uuid::Uuid;
 /// The longest domain that leaves room for the names of its SOA record.
 const DOMAIN_MAX: usize = 242;
 
-pub fn create_http(scope: &Scope<'_>) -> Result<Step, Error> {
-    create(scope, NamespaceKind::Http)
-}
-
-pub fn create_private(scope: &Scope<'_>) -> Result<Step, Error> {
-    create(scope, NamespaceKind::Private)
-}
-
-pub fn create_public(scope: &Scope<'_>) -> Result<Step, Error> {
-    create(scope, NamespaceKind::Public)
-}
-
-fn create(scope: &Scope<'_>, kind: NamespaceKind) -> Result<Step, Error> {
+pub fn create(scope: &Scope<'_>, kind: NamespaceKind) -> Result<Step, Error> {
     let input = scope.input;
     let region = scope.own_region();
     let name = input.text("Name");
@@ -76,19 +64,7 @@ fn soa_ttl(input: Input<'_>) -> Option<u32> {
     input.part("Properties").part("DnsProperties").part("SOA").number("TTL")
 }
 
-pub fn update_http(scope: &Scope<'_>) -> Result<Step, Error> {
-    update(scope, NamespaceKind::Http)
-}
-
-pub fn update_private(scope: &Scope<'_>) -> Result<Step, Error> {
-    update(scope, NamespaceKind::Private)
-}
-
-pub fn update_public(scope: &Scope<'_>) -> Result<Step, Error> {
-    update(scope, NamespaceKind::Public)
-}
-
-fn update(scope: &Scope<'_>, kind: NamespaceKind) -> Result<Step, Error> {
+pub fn update(scope: &Scope<'_>, kind: NamespaceKind) -> Result<Step, Error> {
     let namespace = scope.namespace(scope.input.text("Id"))?;
     let id = namespace.id.clone();
     let new = scope.input.part("Namespace");

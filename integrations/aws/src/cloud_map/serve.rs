@@ -6,7 +6,7 @@ use super::input::Input;
 use super::scope::{Evaluate, Response, Scope, Step, Write};
 use super::{Api, CloudMap, shapes};
 use crate::Settings;
-use crate::authentication::{AuthenticationError, authenticate};
+use crate::authentication::authenticate;
 use catalog::View;
 use catalog::acl::{Access, Resource};
 use catalog::cloud_map::{Change, CloudMapError, Request};
@@ -50,15 +50,6 @@ impl From<Error> for RequestError {
     }
 }
 
-impl From<AuthenticationError> for RequestError {
-    fn from(error: AuthenticationError) -> RequestError {
-        match error {
-            AuthenticationError::Signature(error) => RequestError::Own(error.into()),
-            AuthenticationError::Common(problem) => RequestError::Common(problem),
-        }
-    }
-}
-
 /// The handler of all operations.
 pub async fn serve(
     mut call: Call,
@@ -86,7 +77,8 @@ async fn respond(
     let protocol = call.dialect_as::<CloudMap>().protocol;
     let settings = api.settings.load_full();
 
-    let region = authenticate(call, &settings, "servicediscovery", body).await?;
+    let refused = |error| RequestError::Own(Error::from(error));
+    let region = authenticate(call, &settings, "servicediscovery", body, refused).await?;
     let call = &*call;
     let region = region.as_deref();
 

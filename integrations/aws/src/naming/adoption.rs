@@ -10,7 +10,7 @@ use dns::Audience;
 use integration::{Schemes, Setup};
 use net::Network;
 use rutter_core::NameServers;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -28,22 +28,27 @@ struct Description {
     api_hosts: Vec<String>,
     api_addresses: Vec<IpAddr>,
     /// The oldest first.
-    zones: Vec<DescribedZone>,
+    zones: Vec<HostedZone>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct DescribedZone {
-    id: String,
-    domain: String,
-    soa_ttl: Option<u32>,
-    audience: DescribedAudience,
-}
-
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-enum DescribedAudience {
+#[serde(remote = "Audience", rename_all = "snake_case")]
+pub(super) enum DescribedAudience {
     Public,
-    Private { networks: Vec<String>, is_open: bool },
+    Private {
+        #[serde(serialize_with = "write_networks", deserialize_with = "read_networks")]
+        networks: Vec<Network>,
+        is_open: bool,
+    },
+}
+
+fn write_networks<S: Serializer>(networks: &[Network], to: S) -> Result<S::Ok, S::Error> {
+    to.collect_seq(networks.iter().map(|it| format!("{}/{}", it.address(), it.prefix())))
+}
+
+fn read_networks<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Network>, D::Error> {
+    let texts = Vec::<String>::deserialize(from)?;
+    texts.iter().map(|text| text.parse::<Network>().map_err(de::Error::custom)).collect()
 }
 
 /// Describes these settings, with the zones of the view if there is one.
@@ -59,7 +64,7 @@ pub fn describe(settings: &CloudMapDns, view: Option<&View>) -> Option<Value> {
         public_listeners: settings.public_listeners.clone(),
         api_hosts: settings.api_hosts.clone(),
         api_addresses: settings.api_addresses.clone(),
-        zones: zones.into_iter().map(DescribedZone::from).collect(),
+        zones,
     };
     serde_json::to_value(description).ok()
 }
@@ -68,8 +73,7 @@ pub fn describe(settings: &CloudMapDns, view: Option<&View>) -> Option<Value> {
 pub fn adopt(description: &Value, setup: &Setup) -> anyhow::Result<Schemes> {
     let description = Description::deserialize(description)?;
 
-    let zones = description.zones.into_iter().map(HostedZone::try_from);
-    let mut zones = zones.collect::<Result<Vec<_>, _>>()?;
+    let mut zones = description.zones;
     place_loopback(&mut zones, setup.advertise);
 
     let public_listeners = match &setup.dns_public_addresses[..] {
@@ -126,35 +130,6 @@ fn has_loopback(network: Network) -> bool {
     network.address().is_loopback()
         || network.contains(Ipv4Addr::LOCALHOST.into())
         || network.contains(Ipv6Addr::LOCALHOST.into())
-}
-
-impl From<HostedZone> for DescribedZone {
-    fn from(HostedZone { id, domain, soa_ttl, audience }: HostedZone) -> DescribedZone {
-        let audience = match audience {
-            Audience::Public => DescribedAudience::Public,
-            Audience::Private { networks, is_open } => {
-                let networks =
-                    networks.iter().map(|it| format!("{}/{}", it.address(), it.prefix()));
-                DescribedAudience::Private { networks: networks.collect(), is_open }
-            }
-        };
-        DescribedZone { id, domain, soa_ttl, audience }
-    }
-}
-
-impl TryFrom<DescribedZone> for HostedZone {
-    type Error = net::NotANetwork;
-
-    fn try_from(zone: DescribedZone) -> Result<HostedZone, net::NotANetwork> {
-        let audience = match zone.audience {
-            DescribedAudience::Public => Audience::Public,
-            DescribedAudience::Private { networks, is_open } => {
-                let networks = networks.iter().map(|text| text.parse());
-                Audience::Private { networks: networks.collect::<Result<_, _>>()?, is_open }
-            }
-        };
-        Ok(HostedZone { id: zone.id, domain: zone.domain, soa_ttl: zone.soa_ttl, audience })
-    }
 }
 
 #[cfg(test)]

@@ -108,6 +108,13 @@ impl FieldPath {
         ))
     }
 
+    /// Returns a text, which is empty for `null`.
+    pub fn string(&self, name: &str, value: &Json) -> Result<Text, Problem> {
+        let mut text = Text::default();
+        self.text(name, value, &mut text)?;
+        Ok(text)
+    }
+
     /// A text. `null` leaves `out` unchanged, also in the following methods.
     pub fn text(&self, name: &str, value: &Json, out: &mut Text) -> Done {
         self.word(name, value, "string", out)
@@ -179,12 +186,7 @@ impl FieldPath {
     /// A list of texts. `null` in the list is an empty text.
     pub fn texts(&self, name: &str, value: &Json, out: &mut Vec<Text>) -> Done {
         let Some(items) = self.items(name, value, "[]string")? else { return Ok(()) };
-        out.clear();
-        for item in items {
-            let mut text = Text::default();
-            self.text(name, item, &mut text)?;
-            out.push(text);
-        }
+        *out = items.iter().map(|item| self.string(name, item)).collect::<Result<_, _>>()?;
         Ok(())
     }
 
@@ -219,11 +221,8 @@ impl FieldPath {
     /// Key and value pairs. Their keys are case-sensitive.
     pub fn map(&self, name: &str, value: &Json, out: &mut Option<TextMap>) -> Done {
         let Some(members) = self.object(name, value, "map[string]string")? else { return Ok(()) };
-        let pairs = members.iter().map(|(key, value)| {
-            let mut text = Text::default();
-            self.text(name, value, &mut text)?;
-            Ok((Text::new(key), text))
-        });
+        let pairs =
+            members.iter().map(|(key, text)| Ok((Text::new(key), self.string(name, text)?)));
         *out = Some(pairs.collect::<Result<TextMap, Problem>>()?);
         Ok(())
     }

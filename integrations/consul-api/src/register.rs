@@ -28,17 +28,10 @@ struct Registration {
     service: Option<Instance>,
     /// The error in the service, which is reported after errors in the node.
     service_error: Option<Problem>,
-    checks: Vec<ParsedCheck>,
+    /// A check that names no node belongs to the registration's node.
+    checks: Vec<Check>,
     /// `SkipNodeUpdate`: a node that exists is left as it is.
     skip_node: bool,
-}
-
-/// A parsed check.
-struct ParsedCheck {
-    /// The node that the check names. If it is empty, the check belongs to the registration's node.
-    node: Text,
-    /// The check, without its node.
-    check: Check,
 }
 
 /// `PUT register`.
@@ -79,11 +72,7 @@ fn parse_registration(json: &Json) -> Result<Registration, Problem> {
         match key {
             "datacenter" => path.text("Datacenter", value, &mut given.datacenter)?,
             "id" => path.text("ID", value, &mut given.id)?,
-            "node" => {
-                let mut name = Text::default();
-                path.text("Node", value, &mut name)?;
-                given.node.name = NodeName::new(name);
-            }
+            "node" => given.node.name = NodeName::new(path.string("Node", value)?),
             "address" => path.text("Address", value, &mut given.node.address)?,
             "taggedaddresses" => {
                 path.map("TaggedAddresses", value, &mut given.node.tagged_addresses)?;
@@ -119,45 +108,59 @@ fn parse_registration(json: &Json) -> Result<Registration, Problem> {
 }
 
 /// Parses a check. By default its id is its name, its status is critical, and its type follows from its definition.
-fn parse_check(json: &Json, path: &FieldPath) -> Result<ParsedCheck, Problem> {
-    let mut node = Text::default();
-    let mut check = Check::default();
-    let mut id = Text::default();
-    let mut instance = Text::default();
-    let mut status = Text::default();
+fn parse_check(json: &Json, path: &FieldPath) -> Result<Check, Problem> {
+    let mut check = Check { status: Status::Critical, ..Check::default() };
 
     members(json, "structs.HealthCheck", true, &mut |key, value| {
         match key {
-            "node" => path.text("Node", value, &mut node)?,
-            "checkid" => path.text("CheckID", value, &mut id)?,
-            "name" => path.text("Name", value, &mut check.name)?,
-            "status" => path.text("Status", value, &mut status)?,
-            "notes" => path.text("Notes", value, &mut check.notes)?,
-            "output" => path.text("Output", value, &mut check.output)?,
-            "serviceid" => path.text("ServiceID", value, &mut instance)?,
-            "type" => path.text("Type", value, &mut check.kind)?,
             "interval" => path.text("Interval", value, &mut check.interval)?,
             "timeout" => path.text("Timeout", value, &mut check.timeout)?,
-            "exposedport" => path.number("ExposedPort", value, &mut check.exposed_port)?,
             "definition" => check.definition = parse_definition(path, value)?,
-            // Derived from the service.
-            "servicename" | "servicetags" | "peername" | "createindex" => {}
             // The value is not used, but one of the wrong type is an error.
             "modifyindex" => path.unsigned("ModifyIndex", value, &mut 0)?,
-            _ => return Ok(false),
+            _ => return check_member(&mut check, key, value, path),
         }
         Ok(true)
     })?;
 
-    check.id = CheckId::new(if id.is_empty() { check.name.clone() } else { id });
-    check.instance = InstanceId::new(instance);
-    check.status = Status::parse(if status.is_empty() { "critical" } else { &status });
+    if check.id.is_empty() {
+        check.id = CheckId::new(check.name.clone());
+    }
     if check.kind.is_empty()
         && let Some(definition) = &check.definition
     {
         check.kind = Text::new(kind(definition));
     }
-    Ok(ParsedCheck { node, check })
+    Ok(check)
+}
+
+/// Parses a member of a check that registrations and transactions both accept. Returns whether the key is known.
+pub(super) fn check_member(
+    check: &mut Check,
+    key: &str,
+    value: &Json,
+    path: &FieldPath,
+) -> Result<bool, Problem> {
+    match key {
+        // `null` leaves the value of an earlier member with this key.
+        "node" | "checkid" | "serviceid" | "status" if *value == Json::Null => {}
+        "node" => check.node = NodeName::new(path.string("Node", value)?),
+        "checkid" => check.id = CheckId::new(path.string("CheckID", value)?),
+        "serviceid" => check.instance = InstanceId::new(path.string("ServiceID", value)?),
+        "status" => {
+            let status = path.string("Status", value)?;
+            check.status = Status::parse(if status.is_empty() { "critical" } else { &status });
+        }
+        "name" => path.text("Name", value, &mut check.name)?,
+        "notes" => path.text("Notes", value, &mut check.notes)?,
+        "output" => path.text("Output", value, &mut check.output)?,
+        "type" => path.text("Type", value, &mut check.kind)?,
+        "exposedport" => path.number("ExposedPort", value, &mut check.exposed_port)?,
+        // Derived from the service, or without a meaning here.
+        "servicename" | "servicetags" | "peername" | "createindex" => {}
+        _ => return Ok(false),
+    }
+    Ok(true)
 }
 
 /// How a check in the catalog is run. Unknown members are ignored, as in Consul.
@@ -201,8 +204,9 @@ fn validate(given: &mut Registration) -> Result<(), Problem> {
     }
 
     let node = &given.node.name;
-    for ParsedCheck { node: named, check } in &mut given.checks {
-        if !named.is_empty() && NodeName::new(named.clone()).fold() != node.fold() {
+    for check in &mut given.checks {
+        let named = &check.node;
+        if !named.is_empty() && named.fold() != node.fold() {
             return Err(Problem::Invalid(format!(
                 "Node '{named}' for check '{}' doesn't match register request node '{node}'",
                 check.id
@@ -226,7 +230,7 @@ fn validate(given: &mut Registration) -> Result<(), Problem> {
 fn check_names(given: &Registration) -> Result<(), Problem> {
     check_node(&given.node.name)?;
     given.service.iter().try_for_each(check_instance)?;
-    given.checks.iter().try_for_each(|given| check_check(&given.check))
+    given.checks.iter().try_for_each(check_check)
 }
 
 /// Parses a node id. The error is Consul's text.
@@ -244,7 +248,7 @@ fn commands(given: Registration) -> Vec<Command> {
         Command::PutNode(given.node)
     };
     let service = given.service.map(|service| Command::PutInstance(Box::new(service)));
-    let checks = given.checks.into_iter().map(|given| Command::PutCheck(Box::new(given.check)));
+    let checks = given.checks.into_iter().map(|check| Command::PutCheck(Box::new(check)));
     std::iter::once(node).chain(service).chain(checks).collect()
 }
 
@@ -255,7 +259,7 @@ const DEREGISTER: &str = "struct { Address string; *structs.Alias }";
 /// exist.
 pub async fn deregister(mut call: Call) -> Result<Answer, Problem> {
     let json = call.json().await?;
-    let path = FieldPath::root("").inside("Alias", "");
+    let path = FieldPath::alias();
     let mut datacenter = Text::default();
     let mut node = Text::default();
     let mut service = Text::default();

@@ -30,11 +30,7 @@ fn member(
 ) -> Result<bool, Problem> {
     match key {
         "kind" => path.text("Kind", value, &mut instance.kind)?,
-        "id" => {
-            let mut id = Text::default();
-            path.text("ID", value, &mut id)?;
-            instance.id = InstanceId::new(id);
-        }
+        "id" => instance.id = InstanceId::new(path.string("ID", value)?),
         // `null` leaves the value of an earlier member with this key.
         "tags" if *value == Json::Null => {}
         "tags" => {
@@ -60,18 +56,6 @@ fn member(
         _ => return Ok(false),
     }
     Ok(true)
-}
-
-fn service_name(
-    path: &FieldPath,
-    name: &str,
-    value: &Json,
-    out: &mut ServiceName,
-) -> Result<(), Problem> {
-    let mut text = Text::default();
-    path.text(name, value, &mut text)?;
-    *out = ServiceName::new(text);
-    Ok(())
 }
 
 /// The service of a catalog registration; `None` if it has neither a name nor an id.
@@ -111,7 +95,7 @@ pub fn node_service(
     let mut modified = 0;
     each_member(given, true, &mut |key, value| {
         match key {
-            "service" => service_name(inside, "Service", value, &mut instance.service)?,
+            "service" => instance.service = ServiceName::new(inside.string("Service", value)?),
             "modifyindex" => inside.unsigned("ModifyIndex", value, &mut modified)?,
             "peername" | "createindex" => {}
             key if ignored.contains(&key) => {}
@@ -177,7 +161,7 @@ impl ServiceDefinition {
     fn member(&mut self, key: &str, value: &Json, path: &FieldPath) -> Result<bool, Problem> {
         let instance = &mut self.instance;
         match key {
-            "name" => service_name(path, "Name", value, &mut instance.service)?,
+            "name" => instance.service = ServiceName::new(path.string("Name", value)?),
             "checks" => {
                 let checks = path.items("Checks", value, "structs.CheckTypes")?;
                 for check in checks.unwrap_or_default() {

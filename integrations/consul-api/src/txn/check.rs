@@ -6,39 +6,24 @@
 
 use crate::checks::{DefinedIn, run_member};
 use crate::json::{FieldPath, each_member, nanos};
+use crate::register::check_member;
 use gocompat::json::Json;
-use model::{Check, CheckDefinition, CheckId, InstanceId, NodeName, Status, Text};
+use model::{Check, CheckDefinition, Status};
 use rutter_http::problem::Problem;
 
 /// The members of a check, and its `ModifyIndex`.
 pub fn read(path: &FieldPath, given: &[(String, Json)]) -> Result<(Check, u64), Problem> {
-    let mut check = Check::default();
+    let mut check = Check { status: Status::Critical, ..Check::default() };
     let mut modified = 0;
-    let (mut node, mut id, mut instance, mut status) = <(Text, Text, Text, Text)>::default();
     each_member(given, true, &mut |key, value| {
         match key {
-            "node" => path.text("Node", value, &mut node)?,
-            "checkid" => path.text("CheckID", value, &mut id)?,
-            "name" => path.text("Name", value, &mut check.name)?,
-            "status" => path.text("Status", value, &mut status)?,
-            "notes" => path.text("Notes", value, &mut check.notes)?,
-            "output" => path.text("Output", value, &mut check.output)?,
-            "serviceid" => path.text("ServiceID", value, &mut instance)?,
-            "type" => path.text("Type", value, &mut check.kind)?,
-            "exposedport" => path.number("ExposedPort", value, &mut check.exposed_port)?,
             "definition" => check.definition = definition(path, value)?,
             "modifyindex" => path.unsigned("ModifyIndex", value, &mut modified)?,
-            // Derived from the service, or without a meaning here.
-            "servicename" | "servicetags" | "namespace" | "partition" | "peername"
-            | "createindex" => {}
-            _ => return Ok(false),
+            "namespace" | "partition" => {}
+            _ => return check_member(&mut check, key, value, path),
         }
         Ok(true)
     })?;
-    check.node = NodeName::new(node);
-    check.id = CheckId::new(id);
-    check.instance = InstanceId::new(instance);
-    check.status = Status::parse(if status.is_empty() { "critical" } else { &status });
     Ok((check, modified))
 }
 
@@ -93,7 +78,7 @@ fn definition(path: &FieldPath, json: &Json) -> Result<Option<Box<CheckDefinitio
 #[cfg(test)]
 mod tests {
     use super::*;
-    use model::Nanos;
+    use model::{Nanos, Text};
 
     fn read(body: &str) -> Check {
         let json = gocompat::json::parse(body.as_bytes()).unwrap();

@@ -158,11 +158,7 @@ fn node_row(
     each_member(given, true, &mut |key, value| {
         match key {
             "id" => path.text("ID", value, id)?,
-            "node" => {
-                let mut name = Text::default();
-                path.text("Node", value, &mut name)?;
-                node.name = NodeName::new(name);
-            }
+            "node" => node.name = NodeName::new(path.string("Node", value)?),
             "address" => path.text("Address", value, &mut node.address)?,
             "taggedaddresses" => {
                 path.map("TaggedAddresses", value, &mut node.tagged_addresses)?;

@@ -99,7 +99,8 @@ impl ReadFormat for ReadKind {
             answer = answer.with(CONSISTENCY, HeaderValue::from_static(consistency_name(options)));
         }
         if options.cached {
-            answer = with_cache(answer, call, contact.age.as_secs());
+            let age_s = contact.age.as_secs();
+            answer = with_cache(answer, is_hit(call, age_s), age_s);
         }
         let is_omitted = || {
             let view = reader.view();
@@ -157,18 +158,19 @@ impl ReadKind {
     }
 }
 
-/// Adds `X-Cache`: whether the client sent the same request before. A response that is not current always
-/// counts as a hit, because only those have an age.
-fn with_cache(answer: Answer, call: &Call, age_s: u64) -> Answer {
+/// Whether the client sent the same request before. A response that is not current always counts as a hit, because
+/// only those have an age.
+fn is_hit(call: &Call, age_s: u64) -> bool {
     let Call { shared, request, query, token, .. } = call;
-    match shared.state(Recent::default).is_repeated(request.head.uri.path(), query, token)
-        || age_s > 0
-    {
-        false => answer.with(CACHE, HeaderValue::from_static("MISS")),
-        true => answer
-            .with(CACHE, HeaderValue::from_static("HIT"))
-            .with(name("age"), HeaderValue::from(age_s)),
+    shared.state(Recent::default).is_repeated(request.head.uri.path(), query, token) || age_s > 0
+}
+
+/// Adds `X-Cache`, and `Age` for a hit.
+pub(crate) fn with_cache(answer: Answer, is_hit: bool, age_s: u64) -> Answer {
+    if !is_hit {
+        return answer.with(CACHE, HeaderValue::from_static("MISS"));
     }
+    answer.with(CACHE, HeaderValue::from_static("HIT")).with(http::header::AGE, age_s.into())
 }
 
 /// Adds the headers of a read.
@@ -190,9 +192,9 @@ pub fn with_meta(
 }
 
 const CACHE: HeaderName = HeaderName::from_static("x-cache");
-const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
-const KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-knownleader");
-const LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
+pub(crate) const INDEX: HeaderName = HeaderName::from_static("x-consul-index");
+pub(crate) const KNOWN_LEADER: HeaderName = HeaderName::from_static("x-consul-knownleader");
+pub(crate) const LAST_CONTACT: HeaderName = HeaderName::from_static("x-consul-lastcontact");
 /// The age in seconds of a response from rows that no leader keeps up to date.
 const AGE: HeaderName = HeaderName::from_static("x-rutter-age");
 const QUERY_BACKEND: HeaderName = HeaderName::from_static("x-consul-query-backend");
@@ -209,6 +211,6 @@ fn milliseconds_header(time: Duration) -> HeaderValue {
     }
 }
 
-fn boolean_header(value: bool) -> HeaderValue {
+pub(crate) fn boolean_header(value: bool) -> HeaderValue {
     HeaderValue::from_static(if value { "true" } else { "false" })
 }

@@ -5,12 +5,11 @@
 pub mod authorize;
 pub mod settings;
 
-use super::blocking::ReadKind;
+use super::blocking::{INDEX, ReadKind, with_cache};
 use super::operator::must_write;
 use super::params;
 use crate::mesh_guards;
 use gocompat::number;
-use http::header::{HeaderName, HeaderValue};
 use jiff::Timestamp;
 use model::authority::{Authority, Root};
 use model::{Index, Row};
@@ -22,8 +21,6 @@ use rutter_http::read::{Body, ReadFormat, ReadOptions, ReadOutput, jitter};
 use serde_json::{Value, json};
 use std::time::{Duration, SystemTime};
 use tokio::time::{Instant, sleep, sleep_until};
-
-const CACHE: HeaderName = HeaderName::from_static("x-cache");
 
 /// How long a blocking query pauses if a certificate is due but could not be renewed.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -58,15 +55,6 @@ fn deadline(options: &ReadOptions) -> Instant {
     Instant::now() + options.wait + jitter(options.wait)
 }
 
-fn with_cache(answer: Answer, is_hit: bool) -> Answer {
-    match is_hit {
-        true => {
-            answer.with(CACHE, HeaderValue::from_static("HIT")).with(http::header::AGE, 0.into())
-        }
-        false => answer.with(CACHE, HeaderValue::from_static("MISS")),
-    }
-}
-
 /// `GET /v1/connect/ca/roots`. As in Consul, `?pem` needs a value.
 pub async fn roots(call: Call) -> Result<Answer, Problem> {
     let is_pem = call.query.given("pem").map_or(Ok(false), number::parse_bool);
@@ -79,7 +67,7 @@ pub async fn roots(call: Call) -> Result<Answer, Problem> {
 pub async fn local_roots(call: Call) -> Result<Answer, Problem> {
     let options =
         ReadOptions { consistency: None, most_behind: None, ..params::read_options(&call)? };
-    Ok(with_cache(list_roots(&call, options, false).await?, true))
+    Ok(with_cache(list_roots(&call, options, false).await?, true, 0))
 }
 
 async fn list_roots(call: &Call, options: ReadOptions, is_pem: bool) -> Result<Answer, Problem> {
@@ -155,9 +143,8 @@ pub async fn leaf(call: Call) -> Result<Answer, Problem> {
         (issued, is_cached) = certificates.leaf(call.credential(), &service).await?;
         pause = PAUSE;
     }
-    let index = HeaderName::from_static("x-consul-index");
-    Ok(with_cache(Answer::json(&leaf_shape(&service, &issued)), is_cached)
-        .with(index, issued.index.0.into()))
+    Ok(with_cache(Answer::json(&leaf_shape(&service, &issued)), is_cached, 0)
+        .with(INDEX, issued.index.0.into()))
 }
 
 fn leaf_shape(service: &str, issued: &Issued) -> Value {

@@ -169,11 +169,16 @@ pub fn may_read(input: &ReadInput, offer: &Offer<'_>) -> bool {
         && input.auth.node_read(offer.node.name.as_str())
 }
 
+/// The service that the path names.
+pub(crate) fn service_key(input: &ReadInput) -> Result<ServiceKey, Problem> {
+    let name = input.call.required_name("service name")?;
+    Ok(ServiceKey::new(input.tenant(), &ServiceName::new(name)))
+}
+
 /// `GET service/:name`: all instances, including unhealthy ones.
 pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let name = input.call.required_name("service name")?;
+    let key = service_key(input)?;
     let search = filter::of(input.call, &filter::INSTANCE_ON_NODE)?;
-    let key = ServiceKey::new(input.tenant(), &ServiceName::new(name));
     let offers = input.view.service(&key)?;
     let index = input.view.service_mark(&key)?.instances;
     let found = ServiceInstances { offers, watches: vec![Watch::Service(key)], index };
@@ -209,10 +214,7 @@ fn instances(
 
 /// `GET connect/:service`: the instances that serve it in a mesh.
 pub fn connect(input: &ReadInput) -> Result<ReadOutput, Stop> {
-    let key = ServiceKey::new(
-        input.tenant(),
-        &ServiceName::new(input.call.required_name("service name")?),
-    );
+    let key = service_key(input)?;
     let search = filter::of(input.call, &filter::INSTANCE_ON_NODE)?;
     instances(input, search.as_ref(), mesh_instances(input, &key, |mark| mark.instances)?)
 }

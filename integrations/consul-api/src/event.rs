@@ -6,11 +6,11 @@
 
 use super::filter::search_error;
 use super::params;
+use crate::blocking::INDEX;
 use crate::event_log::{Event, Events, index};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use gocompat::filter::{Halt, Pattern, States, Unsupervised, Work};
-use http::header::{HeaderName, HeaderValue};
 use model::Instance;
 use rutter_core::{GossipPool, PoolEvent, ReadError};
 use rutter_http::answer::Answer;
@@ -142,8 +142,7 @@ fn readable_events(call: &Call) -> Vec<Arc<Event>> {
 
 fn list_response(events: &[Arc<Event>], index: u64) -> Answer {
     let shown: Vec<Value> = events.iter().map(|event| shape(event)).collect();
-    let name = HeaderName::from_static("x-consul-index");
-    Answer::json(&shown).with(name, HeaderValue::from(index))
+    Answer::json(&shown).with(INDEX, index.into())
 }
 
 /// The approximate size of an event as JSON.

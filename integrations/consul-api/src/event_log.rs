@@ -47,11 +47,6 @@ struct Ring {
 }
 
 impl Ring {
-    /// The clock starts at 1, as Serf's does, so the first event has time 2.
-    fn new() -> Ring {
-        Ring { events: VecDeque::new(), clock: 1 }
-    }
-
     /// Returns the time for the next event of this node.
     fn tick(&mut self) -> u64 {
         self.clock += 1;
@@ -65,11 +60,6 @@ impl Ring {
         }
         self.events.push_back(Arc::new(event));
     }
-
-    fn named(&self, name: Option<&str>) -> Vec<Arc<Event>> {
-        let desired = |event: &&Arc<Event>| name.is_none_or(|name| event.name == name);
-        self.events.iter().filter(desired).cloned().collect()
-    }
 }
 
 /// The index of a list: the XOR of the two halves of the newest event's id; 1 if the list is empty.
@@ -81,6 +71,7 @@ pub fn index(newest: Option<&Event>) -> u64 {
 
 /// The user events of this agent.
 pub struct Events {
+    /// Poisoning is ignored, because each change under the lock is a single step.
     ring: Mutex<Ring>,
     changed: watch::Sender<()>,
     pool: Option<Arc<dyn GossipPool>>,
@@ -89,7 +80,9 @@ pub struct Events {
 impl Events {
     /// No events yet; those that are fired are sent to this pool.
     pub fn new(pool: Option<Arc<dyn GossipPool>>) -> Events {
-        Events { ring: Mutex::new(Ring::new()), changed: watch::Sender::new(()), pool }
+        // The clock starts at 1, as Serf's does, so the first event has time 2.
+        let ring = Mutex::new(Ring { events: VecDeque::new(), clock: 1 });
+        Events { ring, changed: watch::Sender::new(()), pool }
     }
 
     /// Fires an event: sends it to the other nodes, and keeps it if it is addressed to this one. Returns false if it is
@@ -97,7 +90,7 @@ impl Events {
     ///
     /// Both happen under one lock, so that concurrent events are kept in the order of their times.
     pub fn fire(&self, event: Event, is_for_this_node: bool) -> bool {
-        let mut ring = self.lock();
+        let mut ring = lock(&self.ring);
         let time = match &self.pool {
             Some(pool) => event.encode().and_then(|content| pool.fire(content)),
             None => Some(ring.tick()),
@@ -110,7 +103,7 @@ impl Events {
 
     /// Keeps an event of another node.
     pub fn receive(&self, event: Event) {
-        self.keep(self.lock(), event);
+        self.keep(lock(&self.ring), event);
     }
 
     /// Keeps an event that has its time, and notifies subscribers.
@@ -125,17 +118,13 @@ impl Events {
 
     /// The events with this name, or all events, oldest first.
     pub fn list(&self, name: Option<&str>) -> Vec<Arc<Event>> {
-        self.lock().named(name)
+        let desired = |event: &&Arc<Event>| name.is_none_or(|name| event.name == name);
+        lock(&self.ring).events.iter().filter(desired).cloned().collect()
     }
 
     /// A receiver that is notified of each event kept from now on.
     pub fn subscribe(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
-    }
-
-    /// Poisoning is ignored, because each change under the lock is a single step.
-    fn lock(&self) -> MutexGuard<'_, Ring> {
-        lock(&self.ring)
     }
 }
 

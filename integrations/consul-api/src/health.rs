@@ -2,7 +2,9 @@
 //!
 //! Source: Consul, "Health HTTP API".
 
-use super::catalog::{Located, datacenter, empty_list, matching_nodes, select_instances};
+use super::catalog::{
+    Located, datacenter, empty_list, matching_nodes, select_instances, service_key,
+};
 use super::filter::{self, CheckRow, ChecksOf, InstanceRow, InstanceWithChecks, Search};
 use super::mesh::{ServiceInstances, mesh_instances};
 use super::types::{CheckShape, NodeService, NodeShape};
@@ -12,17 +14,10 @@ use model::{Check, Index, Instance, NodeName, Row, ServiceName};
 use rutter_http::answer::append;
 use rutter_http::cache::AnyRow;
 use rutter_http::call::HttpState;
-use rutter_http::problem::{Problem, Stop};
+use rutter_http::problem::Stop;
 use rutter_http::read::{Body, IndexInput, ReadInput, ReadOutput};
 use rutter_http::streaming::{self, Rows};
 use std::sync::Arc;
-
-fn service_key(input: &ReadInput) -> Result<ServiceKey, Problem> {
-    Ok(ServiceKey::new(
-        input.tenant(),
-        &ServiceName::new(input.call.required_name("service name")?),
-    ))
-}
 
 /// `GET service/:name`: the instances with the checks that apply to them; with `?passing` only healthy ones.
 pub fn service(input: &ReadInput) -> Result<ReadOutput, Stop> {

@@ -124,10 +124,7 @@ pub async fn put(mut call: Call) -> Result<Answer, Problem> {
     check_key(&call.context.settings, &call.rest)?;
     conflicts(&call.query, &["cas", "acquire", "release"])?;
     let access = call.access()?;
-    let flags = match call.query.first("flags") {
-        None => 0,
-        Some(text) => unsigned(text)?,
-    };
+    let flags = call.query.first("flags").map_or(Ok(0), unsigned)?;
     let requested = condition(&call.query)?;
     let limit = call.context.settings.kv_max_value_size;
     let value = call.request.body(limit).await.map_err(|error| match error {
@@ -189,10 +186,7 @@ pub async fn delete(call: Call) -> Result<Answer, Problem> {
     conflicts(&call.query, &["recurse", "cas"])?;
     reject_if(recurse && call.context.settings.blocked(Data::Keys).has_below(&call.rest))?;
     let access = call.access()?;
-    let unchanged = match call.query.first("cas") {
-        None => None,
-        Some(text) => Some(Index(unsigned(text)?)),
-    };
+    let unchanged = call.query.first("cas").map(unsigned).transpose()?.map(Index);
     let authorizer = access.reader.view().authorizer(&call.token);
     let key = KvKey::new(&call.rest);
     let name = to_text(&call.rest);

@@ -50,16 +50,12 @@ pub fn instance(call: &Call, id: &InstanceId) -> Option<Instance> {
 
 /// The checks of an instance.
 pub fn checks_of(call: &Call, id: &InstanceId) -> Vec<Check> {
-    match of_source(call, id) {
-        Some(_) => call
-            .here()
-            .reader
-            .view()
-            .instance_checks(&node(call).instance(id))
-            .map(|it| it.claim.clone())
-            .collect(),
-        None => call.context.registrar.checks_of(id),
+    if of_source(call, id).is_none() {
+        return call.context.registrar.checks_of(id);
     }
+
+    let view = call.here().reader.view();
+    view.instance_checks(&node(call).instance(id)).map(|it| it.claim.clone()).collect()
 }
 
 /// The instance with this id, if it is that of a source.

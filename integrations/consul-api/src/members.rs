@@ -12,7 +12,7 @@ use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::context::{Context, Identity};
 use rutter_http::problem::Problem;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use std::net::SocketAddr;
 
 /// `GET self`.
@@ -281,10 +281,6 @@ fn stats(call: &Call, members: &[Member], wan: &[Member]) -> Value {
     stats
 }
 
-fn zeros(names: &[&str]) -> Map<String, Value> {
-    names.iter().map(|name| ((*name).to_owned(), Value::from("0"))).collect()
-}
-
 /// The servers as Consul prints them: a slice of Go's structures.
 fn configuration(servers: &[LogServer]) -> String {
     let shown = servers.iter().map(|server| {
@@ -294,55 +290,50 @@ fn configuration(servers: &[LogServer]) -> String {
     format!("[{}]", shown.collect::<Vec<_>>().join(" "))
 }
 
-fn raft_stats(
-    servers: &[LogServer],
-    log: LogPosition,
-    leadership: &Leadership,
-) -> Map<String, Value> {
-    // Committed entries are applied immediately, and there is only one snapshot version.
-    let mut stats = zeros(&["fsm_pending", "snapshot_version_max", "snapshot_version_min"]);
-    for (name, figure) in [
-        ("term", log.term),
-        ("last_log_index", log.last_index),
-        ("last_log_term", log.last_term),
-        ("commit_index", log.commit_index),
-        ("applied_index", log.applied_index),
-        ("last_snapshot_index", log.snapshot_index),
-        ("last_snapshot_term", log.snapshot_term),
-        ("latest_configuration_index", 0),
-        ("num_peers", log.peers as u64),
-    ] {
-        stats.insert(name.to_owned(), Value::from(figure.to_string()));
-    }
-    for name in ["protocol_version", "protocol_version_max", "protocol_version_min"] {
-        stats.insert(name.to_owned(), Value::from("3"));
-    }
+fn raft_stats(servers: &[LogServer], log: LogPosition, leadership: &Leadership) -> Value {
     let contact = leadership.last_contact.as_nanos();
     let contact = match (&leadership.leader, leadership.is_leader) {
         (None, false) => "never".to_owned(),
         _ => duration::format(contact.try_into().unwrap_or(i64::MAX)),
     };
-    let state = if leadership.is_leader { "Leader" } else { "Follower" };
-    stats.insert("last_contact".to_owned(), Value::from(contact));
-    stats.insert("latest_configuration".to_owned(), Value::from(configuration(servers)));
-    stats.insert("state".to_owned(), Value::from(state));
-    stats
+
+    json!({
+        // Committed entries are applied immediately, and there is only one snapshot version.
+        "fsm_pending": "0",
+        "snapshot_version_max": "0",
+        "snapshot_version_min": "0",
+        "term": log.term.to_string(),
+        "last_log_index": log.last_index.to_string(),
+        "last_log_term": log.last_term.to_string(),
+        "commit_index": log.commit_index.to_string(),
+        "applied_index": log.applied_index.to_string(),
+        "last_snapshot_index": log.snapshot_index.to_string(),
+        "last_snapshot_term": log.snapshot_term.to_string(),
+        "latest_configuration_index": "0",
+        "num_peers": log.peers.to_string(),
+        "protocol_version": "3",
+        "protocol_version_max": "3",
+        "protocol_version_min": "3",
+        "last_contact": contact,
+        "latest_configuration": configuration(servers),
+        "state": if leadership.is_leader { "Leader" } else { "Follower" },
+    })
 }
 
-fn serf_stats(members: &[Member], is_encrypted: bool, pool: PoolStats) -> Map<String, Value> {
-    let mut stats = zeros(&["intent_queue", "member_time", "query_queue", "query_time"]);
+fn serf_stats(members: &[Member], is_encrypted: bool, pool: PoolStats) -> Value {
     let count = |status| members.iter().filter(|member| member.status == status).count();
-    for (name, value) in [
-        ("coordinate_resets", pool.coordinate_resets.to_string()),
-        ("event_queue", pool.unsent_events.to_string()),
-        ("event_time", pool.event_time.to_string()),
-        ("health_score", pool.health_score.to_string()),
-        ("encrypted", (is_encrypted || pool.has_key).to_string()),
-        ("failed", count(MemberStatus::Failed).to_string()),
-        ("left", count(MemberStatus::Left).to_string()),
-        ("members", members.len().to_string()),
-    ] {
-        stats.insert(name.to_owned(), Value::from(value));
-    }
-    stats
+    json!({
+        "intent_queue": "0",
+        "member_time": "0",
+        "query_queue": "0",
+        "query_time": "0",
+        "coordinate_resets": pool.coordinate_resets.to_string(),
+        "event_queue": pool.unsent_events.to_string(),
+        "event_time": pool.event_time.to_string(),
+        "health_score": pool.health_score.to_string(),
+        "encrypted": (is_encrypted || pool.has_key).to_string(),
+        "failed": count(MemberStatus::Failed).to_string(),
+        "left": count(MemberStatus::Left).to_string(),
+        "members": members.len().to_string(),
+    })
 }

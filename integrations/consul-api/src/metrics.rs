@@ -157,7 +157,8 @@ impl<'t> Families<'t> {
 
     fn changes_since(&self, began: &SampleValues, now: Instant) -> Json {
         let seconds = (now - began.at).as_secs_f64().max(0.001);
-        let mut json = Json::at(jiff::Timestamp::now());
+        let timestamp = jiff::Timestamp::now().strftime("%Y-%m-%d %H:%M:%S +0000 UTC").to_string();
+        let mut json = Json { timestamp, ..Json::default() };
         for family in &self.0 {
             if family.name == RESIDENT {
                 json.gauges
@@ -326,7 +327,7 @@ fn unescape(text: &str) -> String {
     text.replace("\\n", "\n").replace("\\\"", "\"").replace("\\\\", "\\")
 }
 
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Json {
     timestamp: String,
@@ -359,18 +360,6 @@ struct SampleShape {
     #[serde(skip)]
     values: Vec<(f64, f64)>,
     labels: BTreeMap<String, String>,
-}
-
-impl Json {
-    fn at(time: jiff::Timestamp) -> Json {
-        Json {
-            timestamp: time.strftime("%Y-%m-%d %H:%M:%S +0000 UTC").to_string(),
-            gauges: Vec::new(),
-            points: [],
-            counters: Vec::new(),
-            samples: Vec::new(),
-        }
-    }
 }
 
 #[cfg(test)]

@@ -180,18 +180,11 @@ fn limit_wait(call: &Call, wait: Option<Duration>) -> Duration {
 
 /// `index` and `wait`. A `wait` that is not positive counts as missing.
 pub fn index_and_wait(query: &Query) -> Result<(u64, Option<Duration>), Problem> {
-    let wait = match query.given("wait") {
-        None => None,
-        Some(text) => {
-            let nanos = duration::parse(text).map_err(|_| Problem::bad("Invalid wait time"))?;
-            u64::try_from(nanos).ok().filter(|nanos| *nanos > 0).map(Duration::from_nanos)
-        }
-    };
-    let index = match query.given("index") {
-        None => 0,
-        Some(text) => number::parse_uint(text).map_err(|_| Problem::bad("Invalid index"))?,
-    };
-    Ok((index, wait))
+    let nanos = query.given("wait").map_or(Ok(0), duration::parse);
+    let wait = model::Nanos(nanos.map_err(|_| Problem::bad("Invalid wait time"))?).positive();
+
+    let index = query.given("index").map_or(Ok(0), number::parse_uint);
+    Ok((index.map_err(|_| Problem::bad("Invalid index"))?, wait))
 }
 
 fn check_cache_control(headers: &HeaderMap) -> Result<(), Problem> {

@@ -13,6 +13,7 @@ use super::catalog::datacenter_name;
 use super::params::read_options;
 use super::types::{BareCheck, BareService, KvPair, NodeShape};
 use crate::InputError;
+use crate::blocking::{KNOWN_LEADER, LAST_CONTACT, boolean_header};
 use bytes::Bytes;
 use catalog::acl::{Access, Resource};
 use catalog::{
@@ -20,7 +21,6 @@ use catalog::{
     Shown, View,
 };
 use http::StatusCode;
-use http::header::{HeaderName, HeaderValue};
 use model::{Index, KvEntry, KvKey, Owner, Row};
 use net::http::BodyError;
 use ops::{Op, Subject};
@@ -299,7 +299,8 @@ impl Renderer<'_> {
                 || self.ops.iter().any(|op| plan::is_hidden(op, self.auth)),
             ..meta.clone()
         });
-        Report::done(&rows, self.datacenter, meta.as_ref()).render()
+        let shapes = rows.iter().map(|row| ResultShape { row, datacenter: self.datacenter });
+        Report { results: Some(shapes.collect()), errors: None, meta: meta.as_ref() }.render()
     }
 }
 
@@ -386,11 +387,8 @@ impl Meta {
     }
 
     fn headers(&self, answer: Answer) -> Answer {
-        let known = HeaderValue::from_static(if self.known_leader { "true" } else { "false" });
-        answer.with(HeaderName::from_static("x-consul-knownleader"), known).with(
-            HeaderName::from_static("x-consul-lastcontact"),
-            HeaderValue::from(self.last_contact / 1_000_000),
-        )
+        let answer = answer.with(KNOWN_LEADER, boolean_header(self.known_leader));
+        answer.with(LAST_CONTACT, (self.last_contact / 1_000_000).into())
     }
 }
 
@@ -405,11 +403,6 @@ struct Report<'r> {
 }
 
 impl<'r> Report<'r> {
-    fn done(rows: &'r [AnyRow], datacenter: &'r str, meta: Option<&'r Meta>) -> Report<'r> {
-        let shape = |row| ResultShape { row, datacenter };
-        Report { results: Some(rows.iter().map(shape).collect()), errors: None, meta }
-    }
-
     fn failed(errors: Vec<OperationError>, meta: Option<&'r Meta>) -> Report<'r> {
         Report { results: None, errors: Some(errors), meta }
     }

@@ -81,10 +81,8 @@ pub async fn delete(mut call: Call) -> Result<Answer, Problem> {
 
 /// The original name of a policy, if it is built in.
 fn built_in_name(object: &Object) -> Option<Text> {
-    let all = templates::built_in_policies().into_iter();
-    all.filter(|policy| Kind::Policy.key(policy.id) == object.key())
-        .map(|policy| policy.name)
-        .next()
+    let mut all = templates::built_in_policies().into_iter();
+    all.find(|policy| Kind::Policy.key(policy.id) == object.key()).map(|policy| policy.name)
 }
 
 fn plan(scope: &Scope, mut policy: Policy, id: &str) -> Result<Change, Stop> {

@@ -11,14 +11,13 @@ use rutter_core::{Consistency, Finding, FindingKind, MemberStatus};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use std::sync::Arc;
 
 const TENANT: Tenant = Tenant::DEFAULT;
 
 /// `GET agents`: the rules, and the agents that depend on them.
 pub async fn rules(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().operator_read(), "operator:read", "")?;
-    let view = current(&call).await?;
+    let view = call.here().reader.current(Consistency::Default).await?;
 
     let affected = without_tokens(&call, &view).await;
     Ok(Answer::json(&shape(&view, needs_tokens(&view), &affected)))
@@ -35,7 +34,7 @@ pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
         ));
     }
 
-    let view = current(&call).await?;
+    let view = call.here().reader.current(Consistency::Default).await?;
     let old = needs_tokens(&view);
     let new = requested.require_tokens.unwrap_or(old);
     let affected = if new { without_tokens(&call, &view).await } else { Vec::new() };
@@ -56,7 +55,7 @@ pub async fn set_rules(mut call: Call) -> Result<Answer, Problem> {
 pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
     let node = call.required_name("node")?;
-    let view = current(&call).await?;
+    let view = call.here().reader.current(Consistency::Default).await?;
     let objects = view.acl(TENANT);
     if members::servers(&call.context)
         .iter()
@@ -107,7 +106,7 @@ pub async fn shut_out(call: Call) -> Result<Answer, Problem> {
 pub async fn admit(call: Call) -> Result<Answer, Problem> {
     Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
     let node = call.required_name("node")?;
-    let view = current(&call).await?;
+    let view = call.here().reader.current(Consistency::Default).await?;
     let objects = view.acl(TENANT);
     let known = objects
         .exclusion(&node)
@@ -122,10 +121,6 @@ pub async fn admit(call: Call) -> Result<Answer, Problem> {
         .await?;
     }
     Ok(Answer::json(&true))
-}
-
-async fn current(call: &Call) -> Result<Arc<View>, Problem> {
-    Ok(call.here().reader.current(Consistency::Default).await?)
 }
 
 fn needs_tokens(view: &View) -> bool {

@@ -108,11 +108,12 @@ pub(crate) async fn collect(context: &Context, services: Vec<String>) -> Vec<Hos
     let question = ProxyQuestion::for_findings(services);
     let answers = ask_all(&*proxies, &hosts, &question, FINDINGS_LIMIT).await;
 
-    let mut collected = Vec::new();
-    for (host, answer) in hosts.into_iter().zip(answers) {
-        collected.push(HostFindings { host, findings: answer.map(|answer| answer.findings) });
-    }
-    collected
+    let findings = answers.into_iter().map(|answer| Some(answer?.findings));
+    hosts
+        .into_iter()
+        .zip(findings)
+        .map(|(host, findings)| HostFindings { host, findings })
+        .collect()
 }
 
 /// Lists the findings about a service; 200 even if it has no instance.

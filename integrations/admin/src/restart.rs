@@ -17,8 +17,7 @@ pub async fn restart(call: Call) -> Result<Answer, Problem> {
 
 /// `GET`: the ID of the start that serves this request.
 pub async fn start_id(call: Call) -> Result<Answer, Problem> {
-    let node = call.context.identity.node_name.as_str();
-    Problem::unless(call.authorizer().agent_read(node), "agent:read", node)?;
+    call.must_read_agent()?;
 
     Ok(Answer::text(StatusCode::OK, call.context.lifecycle.start_id()))
 }

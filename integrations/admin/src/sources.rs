@@ -11,13 +11,6 @@ use rutter_http::diagnostics::by_cause;
 use rutter_http::problem::Problem;
 use std::time::Duration;
 
-/// A source, as this agent and the leader know it.
-struct Source {
-    own: Option<SourceReport>,
-    lease: Option<LeaseReport>,
-    diagnostics: Vec<Finding>,
-}
-
 /// Lists the sources of this agent by kind and name, and then the others.
 pub async fn sources(call: Call) -> Result<Answer, Problem> {
     call.must_read_agent()?;
@@ -36,54 +29,53 @@ pub async fn sources(call: Call) -> Result<Answer, Problem> {
             diagnostics.extend(leases::diagnostics(lease));
         }
 
-        sources.push(Source { own: Some(own), lease, diagnostics });
+        sources.push(describe(Some(&own), lease.as_ref(), &diagnostics));
     }
 
-    for lease in of_cluster {
-        sources.push(Source {
-            own: None,
-            diagnostics: leases::diagnostics(&lease),
-            lease: Some(lease),
-        });
+    for lease in &of_cluster {
+        sources.push(describe(None, Some(lease), &leases::diagnostics(lease)));
     }
 
-    Ok(Answer::json(&sources.iter().map(Source::shape).collect::<Vec<_>>()))
+    Ok(Answer::json(&sources))
 }
 
-impl Source {
-    fn shape(&self) -> api::Source {
-        let mut shape = self.own.as_ref().map(shape).unwrap_or_default();
-        shape.diagnostics = by_cause(&self.diagnostics);
+/// A source, as this agent and the leader know it.
+fn describe(
+    own: Option<&SourceReport>,
+    lease: Option<&LeaseReport>,
+    diagnostics: &[Finding],
+) -> api::Source {
+    let mut shape = own.map(shape).unwrap_or_default();
+    shape.diagnostics = by_cause(diagnostics);
 
-        let Some(lease) = &self.lease else { return shape };
-        shape.holder = lease.holder.as_ref().map(ToString::to_string);
-        shape.holder_state = Some(leases::state_word(lease));
+    let Some(lease) = lease else { return shape };
+    shape.holder = lease.holder.as_ref().map(ToString::to_string);
+    shape.holder_state = Some(leases::state_word(lease));
 
-        if self.own.is_none()
-            && let Some(scope) = lease.owner.as_source()
-        {
-            shape.kind = scope.kind.to_string();
-            shape.name = scope.name.to_string();
-            shape.owner = lease.owner.to_string();
+    if own.is_none()
+        && let Some(scope) = lease.owner.as_source()
+    {
+        shape.kind = scope.kind.to_string();
+        shape.name = scope.name.to_string();
+        shape.owner = lease.owner.to_string();
 
-            if lease.state == HolderState::Vacant {
-                shape.state = SourceState::Vacant;
-            } else {
-                shape.state = SourceState::Elsewhere;
-                shape.runs_on = shape.holder.clone();
-            }
+        if lease.state == HolderState::Vacant {
+            shape.state = SourceState::Vacant;
+        } else {
+            shape.state = SourceState::Elsewhere;
+            shape.runs_on = shape.holder.clone();
         }
-
-        if self.own.is_none() || shape.runs_on.is_some() {
-            let status = leases::status(lease);
-            shape.age_seconds = lease.since_success.map(seconds);
-            shape.listed = status.map_or(0, |status| status.listed);
-            shape.retained = status.map_or(0, |status| status.held);
-            shape.in_catalog = lease.in_catalog;
-        }
-
-        shape
     }
+
+    if own.is_none() || shape.runs_on.is_some() {
+        let status = leases::status(lease);
+        shape.age_seconds = lease.since_success.map(seconds);
+        shape.listed = status.map_or(0, |status| status.listed);
+        shape.retained = status.map_or(0, |status| status.held);
+        shape.in_catalog = lease.in_catalog;
+    }
+
+    shape
 }
 
 fn shape(report: &SourceReport) -> api::Source {

@@ -80,8 +80,7 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
         let mut rules = view.steering(&key)?.into_iter().flat_map(|steering| &steering.weights);
         Ok(rules.any(|rule| rule.selector == selector))
     };
-    let was_set =
-        call.evaluate(call.here().reader.current(Consistency::Default).await?, exists).await?;
+    let was_set = call.evaluate_current(exists).await?;
 
     if was_set {
         steer(&call, &service, Change::RemoveWeight(selector)).await?;

@@ -241,8 +241,7 @@ fn with_id(record: &Admission) -> String {
 
 /// A record without tokens for a node that was set up by hand.
 fn stand_in(member: &Member) -> Admission {
-    let is_server = member.tags.get("role").is_some_and(|role| role == "consul");
-    let role = if is_server { InvitedRole::Server } else { InvitedRole::Agent };
+    let role = if members::is_server(member) { InvitedRole::Server } else { InvitedRole::Agent };
 
     Admission {
         name: member.name.as_str().into(),

@@ -180,9 +180,7 @@ fn https_addresses(call: &Call) -> Vec<String> {
     let Some(port) = port else { return Vec::new() };
 
     let mut servers = members::of_datacenter(&call.context);
-    servers.retain(|it| {
-        it.status != MemberStatus::Left && it.tags.get("role").is_some_and(|role| role == "consul")
-    });
+    servers.retain(|it| it.status != MemberStatus::Left && members::is_server(it));
     servers.sort_by_key(|it| (it.status != MemberStatus::Alive, it.address));
 
     let mut addresses =

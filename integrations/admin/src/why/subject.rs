@@ -37,11 +37,7 @@ pub enum Subject {
 /// meaning.
 pub fn of(input: &ReadInput, options: &Options) -> Result<Subject, Stop> {
     if input.call.query.given("service").is_some() {
-        let Options { name, tag, node, .. } = options;
-        let service = name.clone();
-        let tag = tag.clone();
-        let node = node.clone();
-        return Ok(Subject::Service(ServiceQuery { service, tag, node, name: None }));
+        return Ok(service(options, &options.name, options.node.clone()));
     }
     let qtype = options.qtype("SRV").1;
     let names = input.call.names();
@@ -87,25 +83,30 @@ fn hold_rows_of(input: &ReadInput, name: &str) -> IfCached<()> {
     found.execute(&caller).map(drop)
 }
 
+/// A service that was not asked for by a DNS name.
+fn service(options: &Options, name: &str, node: Option<String>) -> Subject {
+    let tag = options.tag.clone();
+    Subject::Service(ServiceQuery { service: name.to_owned(), tag, node, name: None })
+}
+
 /// Resolves a name that is not a DNS name.
 fn plain(input: &ReadInput, options: &Options) -> Result<Subject, Stop> {
-    let service = |name: &str, node: Option<String>| {
-        let service = name.to_owned();
-        let tag = options.tag.clone();
-        Subject::Service(ServiceQuery { service, tag, node, name: None })
-    };
     let node = |name: &str| Subject::Node { node: name.to_owned(), name: None };
     if is_service(input, &options.name)? {
-        return Ok(service(&options.name, options.node.clone()));
+        return Ok(service(options, &options.name, options.node.clone()));
     }
     if let Some((name, on)) = options.name.rsplit_once('@') {
         one_node(options, on)?;
-        return Ok(if name.is_empty() { node(on) } else { service(name, Some(on.to_owned())) });
+        return Ok(if name.is_empty() {
+            node(on)
+        } else {
+            service(options, name, Some(on.to_owned()))
+        });
     }
     if options.node.is_none() && is_node(input, &options.name)? {
         return Ok(node(&options.name));
     }
-    Ok(service(&options.name, options.node.clone()))
+    Ok(service(options, &options.name, options.node.clone()))
 }
 
 /// Rejects a request with two different nodes.

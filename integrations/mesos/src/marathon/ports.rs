@@ -94,11 +94,19 @@ pub fn defined(app: &App, wrong: &mut Vec<String>) -> Vec<Port> {
     let mut reader = Reader { wrong, ports: Vec::new() };
     let discovered =
         app.ip_address.as_ref().and_then(|address| address.discovery.as_ref()?.ports.as_ref());
+
+    // Old versions have only the numbers of service ports, which are definitions without further fields.
+    let bare = |port| PortDefinition { port, ..PortDefinition::default() };
+    let numbered =
+        Vec::from_iter(app.ports.iter().flatten().map(|it| Part(it.0.clone().map(bare))));
+    let definitions =
+        app.port_definitions.as_ref().filter(|it| !it.is_empty()).unwrap_or(&numbered);
+
     let mode = mode(app);
     match (mode, app.port_mappings(), discovered) {
         (Mode::Bridge | Mode::Container, Some(mappings), _) if !mappings.is_empty() => {
             reader.mappings(app, mode, mappings);
-            reader.service_ports(app);
+            reader.service_ports(definitions);
             for port in
                 reader.ports.iter_mut().take(app.port_definitions.as_ref().map_or(0, Vec::len))
             {
@@ -106,10 +114,7 @@ pub fn defined(app: &App, wrong: &mut Vec<String>) -> Vec<Port> {
             }
         }
         (Mode::Container, _, Some(discovered)) => reader.discovered(discovered),
-        (Mode::Host, ..) => match &app.port_definitions {
-            Some(definitions) if !definitions.is_empty() => reader.definitions(definitions),
-            _ => reader.numbers(app.ports.as_deref().unwrap_or_default()),
-        },
+        (Mode::Host, ..) => reader.definitions(definitions),
         _ => {}
     }
     reader.ports
@@ -144,16 +149,12 @@ impl Reader<'_> {
     }
 
     /// Takes the service ports from where old versions repeat them, if the mappings have none.
-    fn service_ports(&mut self, app: &App) {
+    fn service_ports(&mut self, definitions: &[Part<PortDefinition>]) {
         if self.ports.iter().any(|port| port.service_port > 0) {
             return;
         }
-        let defined = app.port_definitions.iter().flatten();
-        let defined = defined.map(|port| port.0.as_ref().map_or(0, |port| port.port));
-        let numbers = app.ports.iter().flatten().map(|port| *port.0.as_ref().unwrap_or(&0));
-        let given: Vec<i64> = defined.collect();
-        let given = if given.is_empty() { numbers.collect() } else { given };
-        for (position, number) in given.into_iter().enumerate().take(self.ports.len()) {
+        for (position, Part(given)) in definitions.iter().enumerate().take(self.ports.len()) {
+            let number = given.as_ref().map_or(0, |given| given.port);
             let service_port = self.number(position, number).unwrap_or_default();
             self.ports[position].service_port = service_port;
         }
@@ -181,20 +182,6 @@ impl Reader<'_> {
             let service_port = self.number(position, given.port).unwrap_or_default();
             let place = Place::Host { position, is_mapped: false };
             self.ports.push(Port { service_port, place, ..port });
-        }
-    }
-
-    fn numbers(&mut self, ports: &[Part<i64>]) {
-        for (position, port) in ports.iter().enumerate() {
-            let Some(number) = self.readable(position, port) else { continue };
-            let service_port = self.number(position, *number).unwrap_or_default();
-            let place = Place::Host { position, is_mapped: false };
-            self.ports.push(Port {
-                protocol: "tcp".into(),
-                service_port,
-                place,
-                ..Port::default()
-            });
         }
     }
 

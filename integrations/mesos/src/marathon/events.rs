@@ -152,57 +152,37 @@ struct PlanAction {
 
 /// Translates an event into an action. `data` is parsed only if the action depends on it.
 pub fn action(kind: &str, data: &str) -> Result<Action, serde_json::Error> {
+    let fields = || serde_json::from_str::<Fields>(data);
     Ok(match kind {
         "status_update_event" => Action::Status(serde_json::from_str(data)?),
         "scheduler_registered_event" | "scheduler_reregistered_event" => Action::ReadAll,
         "pod_created_event" | "pod_updated_event" | "pod_deleted_event" => Action::ReadPods,
-        "instance_changed_event"
-        | "instance_health_changed_event"
-        | "health_status_changed_event"
-        | "unhealthy_instance_kill_event"
-        | "unhealthy_task_kill_event"
-        | "unknown_instance_terminated_event"
-        | "api_post_event"
-        | "app_terminated_event"
-        | "group_change_success"
-        | "deployment_success"
-        | "deployment_step_success"
-        | "deployment_failed" => action_from_fields(kind, serde_json::from_str(data)?),
-        _ => Action::None,
-    })
-}
-
-fn action_from_fields(kind: &str, fields: Fields) -> Action {
-    // The names of these fields differ between events, and between versions of Marathon.
-    let app = fields.run_spec_id.or(fields.app_id).unwrap_or_default();
-    let id = fields.instance_id.or_else(|| fields.task_id.clone()).unwrap_or_default();
-
-    match kind {
         "instance_changed_event" => {
+            let fields = fields()?;
             let condition = match fields.condition.as_deref() {
                 Some("Provisioned") => Condition::Provisioned,
                 Some("Running") => Condition::Running,
                 _ => Condition::Other,
             };
-            Action::InstanceChanged { app, id, condition }
+            Action::InstanceChanged { app: fields.app(), id: fields.id(), condition }
         }
-        "instance_health_changed_event" => Action::Health(HealthChange {
-            app,
-            id,
-            is_healthy: fields.healthy,
-            is_of_one_check: false,
-        }),
-        "health_status_changed_event" => Action::Health(HealthChange {
-            app,
-            id,
-            is_healthy: fields.alive,
-            is_of_one_check: true,
-        }),
-        "unknown_instance_terminated_event" => Action::RemoveInstance { app, id },
-        "api_post_event" => fields.app_definition.map_or(Action::ReadAll, Action::Define),
-        "app_terminated_event" => Action::RemoveApp(app),
-        "group_change_success" => Action::ReadGroup(fields.group_id.unwrap_or_default()),
+        "instance_health_changed_event" | "health_status_changed_event" => {
+            let fields = fields()?;
+            let app = fields.app();
+            let id = fields.id();
+            let is_of_one_check = kind == "health_status_changed_event";
+            let is_healthy = if is_of_one_check { fields.alive } else { fields.healthy };
+            Action::Health(HealthChange { app, id, is_healthy, is_of_one_check })
+        }
+        "unknown_instance_terminated_event" => {
+            let fields = fields()?;
+            Action::RemoveInstance { app: fields.app(), id: fields.id() }
+        }
+        "api_post_event" => fields()?.app_definition.map_or(Action::ReadAll, Action::Define),
+        "app_terminated_event" => Action::RemoveApp(fields()?.app()),
+        "group_change_success" => Action::ReadGroup(fields()?.group_id.unwrap_or_default()),
         "deployment_success" | "deployment_step_success" | "deployment_failed" => {
+            let fields = fields()?;
             let plan = fields.plan.unwrap_or_default();
             let steps = match kind {
                 "deployment_step_success" => Vec::from_iter(fields.current_step),
@@ -217,10 +197,23 @@ fn action_from_fields(kind: &str, fields: Fields) -> Action {
             }
         }
         "unhealthy_instance_kill_event" | "unhealthy_task_kill_event" => {
+            let fields = fields()?;
             // The instance goes on with another task.
-            Action::Kill { app, id: fields.task_id.unwrap_or(id) }
+            let id = fields.task_id.clone().unwrap_or_else(|| fields.id());
+            Action::Kill { app: fields.app(), id }
         }
         _ => Action::None,
+    })
+}
+
+impl Fields {
+    /// The app. The names of this field and of the id differ between events, and between versions of Marathon.
+    fn app(&self) -> String {
+        self.run_spec_id.clone().or_else(|| self.app_id.clone()).unwrap_or_default()
+    }
+
+    fn id(&self) -> String {
+        self.instance_id.clone().or_else(|| self.task_id.clone()).unwrap_or_default()
     }
 }
 

@@ -71,14 +71,12 @@ impl Definition {
             since,
             labels,
             ports,
-            task_ports: None,
-            has_unknown_ports: false,
-            is_sidecar: false,
             checks: given.len(),
             has_readiness: matches!(&app.readiness_checks, Some(Part(Ok(all))) if !all.is_empty()),
             has_own_address: ports::mode(app) == Mode::Container,
             is_in_docker_network: kind == Some("DOCKER") && ports::mode(app) != Mode::Host,
             app: Some(Arc::new(for_balancers)),
+            ..Definition::default()
         }
     }
 

@@ -260,7 +260,7 @@ impl Watcher {
         let began = Instant::now();
         let mut set = self.known.set();
         let lookups_deadline = self.began + FIRST_LOOKUPS_TIMEOUT;
-        if !self.is_published && self.known.is_resolving() && began < lookups_deadline {
+        if !self.is_published && self.known.hosts.is_pending() && began < lookups_deadline {
             self.is_changed = true;
             self.publish_at = lookups_deadline;
             return;
@@ -289,7 +289,7 @@ impl Watcher {
 
     /// Looks up the host names that are due.
     fn look_up(&mut self) {
-        self.lookups.add(self.known.hosts_due(self.began.elapsed()));
+        self.lookups.add(self.known.hosts.due(self.began.elapsed()));
     }
 
     /// Applies the result of a lookup. The first set may be waiting for it, and is then tried again at once.

@@ -22,7 +22,7 @@ use super::app::{App, Apps, State, Task};
 use super::definition::Definition;
 use super::readiness::Rollout;
 use crate::hosts::Hosts;
-use absent::{Absent, Lacking};
+use absent::Absent;
 use announcements::Announcements;
 use earlier::Resumed;
 use listing::instance_id;
@@ -53,7 +53,8 @@ pub struct Known {
     framework: Text,
     apps: BTreeMap<Text, KnownApp>,
     ended: BTreeMap<Text, Ended>,
-    hosts: Hosts,
+    /// The addresses of the hosts. Results of lookups go through [`Known::set_host`].
+    pub hosts: Hosts,
     /// The problems that the last read of all apps and the last read of all pods have found.
     diagnostics: BTreeMap<Scope, Vec<Finding>>,
     changed: Changed,
@@ -239,7 +240,7 @@ impl Known {
         }
 
         lost += self.remove_unlisted(scope, &listed, &read.deleted, now);
-        self.review_absent(scope, &Lacking { listed: &listed, deleted: &read.deleted }, now);
+        self.review_absent(scope, &listed, &read.deleted, now);
 
         if matches!(scope, Scope::All | Scope::Pods) {
             self.diagnostics.insert(scope.clone(), read.diagnostics);

@@ -7,11 +7,11 @@
 
 mod labels;
 
-use super::app::{App, Apps, State, Task, VersionMatch, addresses};
+use super::app::{App, Apps, State, Task, VersionMatch};
 use super::definition::{Definition, reversed};
 use super::health::Health;
 use super::ports::{self, Place, Port};
-use super::types::{Address, Entry, Labels, Network, text};
+use super::types::{Entry, Labels, Network, text};
 use model::Text;
 use rutter_core::Finding;
 use serde::Deserialize;
@@ -286,7 +286,7 @@ fn task(instance: &Instance, status: &ContainerStatus) -> Task {
         .map(|condition| Some(condition.value == "true"))
         .map(|is_alive| Health { is_alive, cause: Text::EMPTY });
     let own = instance.networks.iter().flatten().flat_map(|network| network.addresses.iter());
-    let own = own.flatten().map(|address| Address { ip_address: Some(address.clone()) });
+
     let version =
         instance.spec_reference.as_deref().and_then(|path| path.rsplit_once("::versions/"));
 
@@ -299,7 +299,7 @@ fn task(instance: &Instance, status: &ContainerStatus) -> Task {
         state: State::parse(&status.status, true),
         host_ports,
         port_names,
-        addresses: addresses(&own.collect::<Vec<_>>()),
+        addresses: own.flatten().filter_map(|address| address.parse().ok()).collect(),
         health: health.collect(),
         ..Task::default()
     }

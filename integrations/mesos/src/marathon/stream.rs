@@ -235,7 +235,11 @@ impl EventStream {
 /// Since Marathon 1.7, the other servers redirect to the leader. Older servers proxy the stream, and their buffer
 /// delays events. A leader whose URL is not configured gets no credentials.
 async fn open(upstream: &Upstream, path: &str, limits: Limits) -> Result<Response, UpstreamError> {
-    let request = |url| Request { limits, ..request(url) };
+    let request = |url| {
+        let mut request = Request { limits, ..Request::get(url) };
+        request.headers.insert(ACCEPT, HeaderValue::from_static("text/event-stream"));
+        request
+    };
     let response = match upstream.send(path, request).await {
         Err(UpstreamError::Client(error)) => match error.elsewhere() {
             Some(leader) => {
@@ -258,10 +262,4 @@ async fn open(upstream: &Upstream, path: &str, limits: Limits) -> Result<Respons
         Some(leader) => leader.send(path, request).await,
         None => Ok(response),
     }
-}
-
-fn request(url: Url) -> Request {
-    let mut request = Request::get(url);
-    request.headers.insert(ACCEPT, HeaderValue::from_static("text/event-stream"));
-    request
 }

@@ -37,26 +37,24 @@ impl Known {
     }
 
     /// Drops those that a read has shown to be deleted, or that have been missing for long enough.
-    pub(super) fn review_absent(&mut self, scope: &Scope, read: &Lacking<'_>, now: Instant) {
+    ///
+    /// `listed` has the apps that exist, readable or not; an empty id stands for any app.
+    pub(super) fn review_absent(
+        &mut self,
+        scope: &Scope,
+        listed: &BTreeSet<Text>,
+        deleted: &BTreeSet<Text>,
+        now: Instant,
+    ) {
         let is_gone = |id: &Text, absent: &mut Absent| match scope {
-            _ if read.listed.contains(id) || read.listed.contains("") => false,
+            _ if listed.contains(id) || listed.contains("") => false,
             Scope::App(asked) => id == asked,
-            Scope::All => {
-                read.deleted.contains(id) || now >= *absent.since.get_or_insert(now) + ABSENCE
-            }
+            Scope::All => deleted.contains(id) || now >= *absent.since.get_or_insert(now) + ABSENCE,
             _ => false,
         };
 
         self.outdated.extend(self.absent.extract_if(.., is_gone).map(|(id, _)| id));
     }
-}
-
-/// What a read says about the apps that it does not have.
-pub(super) struct Lacking<'r> {
-    /// The apps that exist, whether or not they can be read. An empty id stands for any app.
-    pub listed: &'r BTreeSet<Text>,
-    /// The apps that a lookup has not found.
-    pub deleted: &'r BTreeSet<Text>,
 }
 
 impl KnownApp {

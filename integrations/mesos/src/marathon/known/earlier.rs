@@ -66,18 +66,13 @@ impl Known {
         }
 
         if *scope == Scope::All {
-            let apps = &mut expected.apps;
-            apps.extend(self.absent.keys().map(|id| (id.clone(), Vec::new())));
-            apps.extend(
-                covered
-                    .iter()
-                    .map(|(id, app)| (Text::clone(id), app.tasks.keys().cloned().collect())),
-            );
-            apps.extend(
-                self.earlier
-                    .iter()
-                    .map(|(id, tasks)| (id.clone(), tasks.iter().cloned().collect())),
-            );
+            expected.apps.extend(self.absent.keys().map(|id| (id.clone(), Vec::new())));
+            for (id, app) in covered {
+                expected.apps.insert(id.clone(), app.tasks.keys().cloned().collect());
+            }
+            for (id, tasks) in &self.earlier {
+                expected.apps.insert(id.clone(), tasks.iter().cloned().collect());
+            }
         }
 
         expected
@@ -165,14 +160,12 @@ fn definition(row: &Instance, task: &MesosTask, checks: usize) -> Definition {
         name: task.discovery_name.clone(),
         since: task.app.as_ref().map(|app| app.version.clone()).unwrap_or_default(),
         labels: row.meta.clone().unwrap_or_default(),
-        ports: Vec::new(),
         task_ports: Some(task.ports.clone()),
-        has_unknown_ports: false,
         is_sidecar: service(&task.discovery_name).is_some_and(|main| main != row.service),
         checks,
-        has_readiness: false,
         has_own_address: own_address.as_deref() == Some(row.address.as_str()),
         is_in_docker_network: task.addresses.iter().any(|it| it.from == AddressSource::DockerLabel),
         app: task.app.clone(),
+        ..Definition::default()
     }
 }

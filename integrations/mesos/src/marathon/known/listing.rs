@@ -79,16 +79,6 @@ impl Known {
         })
     }
 
-    /// The host names that are to be looked up now.
-    pub fn hosts_due(&mut self, now: Duration) -> Vec<Text> {
-        self.hosts.due(now)
-    }
-
-    /// Whether there are host names that have never been looked up.
-    pub fn is_resolving(&self) -> bool {
-        self.hosts.is_pending()
-    }
-
     /// Takes over the result of a lookup; returns whether it changes the set.
     pub fn set_host(
         &mut self,

@@ -340,12 +340,12 @@ fn a_host_name_that_cannot_be_resolved_is_reported_with_its_app() {
     let mut known =
         known(&web(&["a"], json!({"tasks": [{"id": "a", "host": "db1", "ports": [1]}]})));
     assert_eq!(known.set().diagnostics(), []);
-    assert_eq!(known.hosts_due(Duration::ZERO), ["db1"]);
+    assert_eq!(known.hosts.due(Duration::ZERO), ["db1"]);
     assert!(known.set_host(&"db1".into(), Err("no such host".to_owned()), Duration::ZERO));
     let set = known.set();
     assert_eq!(set.diagnostics()[0].detail, "app /web: host db1: no such host");
     assert_eq!(task_of(set.instances().next().unwrap()).host_addresses, [] as [IpAddr; 0]);
-    let later = known.hosts_due(Duration::from_secs(60));
+    let later = known.hosts.due(Duration::from_secs(60));
     assert_eq!(later, ["db1"]);
     let found = vec!["10.0.0.7".parse().unwrap()];
     assert!(known.set_host(&"db1".into(), Ok(found.clone()), Duration::from_secs(60)));

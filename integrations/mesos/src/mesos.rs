@@ -78,15 +78,14 @@ fn check(settings: &Settings) -> Vec<ConfigError> {
     });
     wrong.extend(masters.map(|why| ConfigError(format!("masters: {why}"))));
     let zk = settings.text(&ZK);
-    match zk.is_empty() {
-        true if settings.texts(&MASTERS).is_empty() => {
-            wrong.push(ConfigError("masters or zk must be given".to_owned()));
-        }
-        true => {}
-        false => {
-            wrong.extend(Directory::parse(zk).err().map(|why| ConfigError(format!("zk: {why}"))))
-        }
+    if zk.is_empty() && settings.texts(&MASTERS).is_empty() {
+        wrong.push(ConfigError("masters or zk must be given".to_owned()));
+    } else if !zk.is_empty()
+        && let Err(why) = Directory::parse(zk)
+    {
+        wrong.push(ConfigError(format!("zk: {why}")));
     }
+
     wrong
 }
 

@@ -45,7 +45,8 @@ pub struct Cluster {
     /// When a read last found a new task that waits for its start or its health; `None` if none waits.
     pub waits_since: Option<Duration>,
     election: Election,
-    marks: Arc<Marks>,
+    /// The tasks of the last read by their text, with which the next one saves parsing.
+    pub marks: Arc<Marks>,
 }
 
 /// What an event means for the one who follows the cluster.
@@ -60,15 +61,10 @@ pub struct Effect {
 impl Effect {
     const NONE: Effect = Effect { is_changed: false, needs_read: false };
     const CHANGED: Effect = Effect { is_changed: true, needs_read: false };
-    const UNEXPLAINED: Effect = Effect { is_changed: false, needs_read: true };
+    pub(super) const UNEXPLAINED: Effect = Effect { is_changed: false, needs_read: true };
 }
 
 impl Cluster {
-    /// The tasks of the last read by their text, with which the next one saves parsing.
-    pub fn marks(&self) -> Arc<Marks> {
-        Arc::clone(&self.marks)
-    }
-
     /// Notes an instance from before the start.
     pub fn resume(&mut self, row: &Instance) {
         let Some(task) = row.task() else { return };
@@ -227,7 +223,7 @@ impl Cluster {
             "AGENT_REMOVED" => {
                 let id = Text::new(&record.agent_removed.agent.0);
                 self.agents.remove(&id);
-                self.ended.extend(ids::of_agent(&id));
+                self.ended.push(ids::of_agent(&id));
                 let tasks = self.tasks.iter().filter(|task| task.agent == id);
                 self.given_up.extend(tasks.flat_map(|task| ids::of_task(task)));
                 self.end_tasks(|task| task.agent == id);
@@ -246,7 +242,7 @@ impl Cluster {
             "FRAMEWORK_REMOVED" => {
                 let id = Framework::new(&record.framework_removed).id;
                 self.frameworks.remove(&id);
-                self.ended.extend(ids::of_framework(&id));
+                self.ended.push(ids::of_framework(&id));
                 self.end_tasks(|task| task.framework == id);
                 Effect::CHANGED
             }
@@ -269,7 +265,7 @@ impl Cluster {
 
         if let Some(agent) = agent.filter(|agent| !agent.is_gone) {
             Arc::make_mut(agent).is_gone = true;
-            self.ended.extend(ids::of_agent(&agent.id));
+            self.ended.push(ids::of_agent(&agent.id));
             self.is_more_changed = true;
         }
     }

@@ -10,13 +10,13 @@ pub fn of_task(task: &Task) -> [InstanceId; 2] {
 }
 
 /// The id of a framework.
-pub fn of_framework(id: &Text) -> [InstanceId; 1] {
-    [InstanceId::new(format!("mesos-framework:{id}"))]
+pub fn of_framework(id: &Text) -> InstanceId {
+    InstanceId::new(format!("mesos-framework:{id}"))
 }
 
 /// The id of an agent.
-pub fn of_agent(id: &Text) -> [InstanceId; 1] {
-    [InstanceId::new(format!("mesos-agent:{id}"))]
+pub fn of_agent(id: &Text) -> InstanceId {
+    InstanceId::new(format!("mesos-agent:{id}"))
 }
 
 /// The id of a master.

@@ -80,7 +80,7 @@ impl Listing {
         let frameworks =
             cluster.frameworks.values().map(|it| (ids::of_framework(&it.id), framework_host(it)));
 
-        for ([id], host) in agents.chain(frameworks) {
+        for (id, host) in agents.chain(frameworks) {
             if let Some(addresses) = earlier.get(&id) {
                 hosts.assume(host, addresses);
             }
@@ -273,7 +273,7 @@ fn framework_host(framework: &Framework) -> &Text {
 }
 
 fn framework(is: &Framework, addresses: Vec<IpAddr>) -> Listed {
-    let [id] = ids::of_framework(&is.id);
+    let id = ids::of_framework(&is.id);
     let port = is.pid.as_ref().map_or(0, |pid| pid.port);
     let inactive = (!is.is_active).then(|| Check {
         id: CheckId::new(format!("{id}:active")),
@@ -292,7 +292,7 @@ fn framework(is: &Framework, addresses: Vec<IpAddr>) -> Listed {
 }
 
 fn agent(is: &Agent, addresses: Vec<IpAddr>) -> Listed {
-    let [id] = ids::of_agent(&is.id);
+    let id = ids::of_agent(&is.id);
     let facts = MesosAgent { addresses, port: is.port };
     member(id, "mesos-agent", &is.host, is.port, Mesos::Agent(facts))
 }

@@ -131,7 +131,7 @@ impl<'de> Loose<'de> for Word<'de> {
 
     fn of_map<A: MapAccess<'de>>(mut map: A) -> Result<Word<'de>, A::Error> {
         let mut word = Word::default();
-        while let Some(Key(key)) = key(&mut map)? {
+        while let Some(Word(key)) = key(&mut map)? {
             match &*key {
                 "value" => word = value(&mut map)?,
                 _ => drop(map.next_value::<IgnoredAny>()?),
@@ -141,18 +141,8 @@ impl<'de> Loose<'de> for Word<'de> {
     }
 }
 
-/// The key of an object.
-#[derive(Debug, Default)]
-pub struct Key<'de>(pub Cow<'de, str>);
-
-impl<'de> Loose<'de> for Key<'de> {
-    fn of_text(text: Cow<'de, str>) -> Key<'de> {
-        Key(text)
-    }
-}
-
 /// Reads the next key of an object.
-pub fn key<'de, A: MapAccess<'de>>(map: &mut A) -> Result<Option<Key<'de>>, A::Error> {
+pub fn key<'de, A: MapAccess<'de>>(map: &mut A) -> Result<Option<Word<'de>>, A::Error> {
     map.next_key_seed(Any::new())
 }
 
@@ -185,16 +175,13 @@ impl Number {
 }
 
 /// `true` or `false`; `None` if missing.
-#[derive(Debug, Clone, Copy, PartialEq, Default)]
-pub struct Truth(pub Option<bool>);
-
-impl Loose<'_> for Truth {
-    fn of_truth(is: bool) -> Truth {
-        Truth(Some(is))
+impl Loose<'_> for Option<bool> {
+    fn of_truth(is: bool) -> Option<bool> {
+        Some(is)
     }
 
-    fn of_text(text: Cow<'_, str>) -> Truth {
-        Truth(text.parse().ok())
+    fn of_text(text: Cow<'_, str>) -> Option<bool> {
+        text.parse().ok()
     }
 }
 

@@ -83,7 +83,7 @@ impl Framework {
             name,
             host: Text::new(&info.hostname.0),
             pid: HostPort::of_pid(&framework.pid.0),
-            is_active: framework.active.0.unwrap_or(true),
+            is_active: framework.active.unwrap_or(true),
         }
     }
 }

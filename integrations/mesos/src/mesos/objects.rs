@@ -3,7 +3,7 @@
 //!
 //! Source: Apache Mesos, `src/common/http.cpp`, `src/master/readonly_handler.cpp`, `include/mesos/v1/master/master.proto`.
 
-use super::loose::{Key, Loose, Number, Present, Truth, Word, element, key, object, value};
+use super::loose::{Loose, Number, Present, Word, element, key, object, value};
 use serde::de::{IgnoredAny, MapAccess, SeqAccess};
 use std::borrow::Cow;
 
@@ -58,7 +58,7 @@ object! {
         state: Word<'de> = "state",
         reason: Word<'de> = "reason",
         timestamp: Number = "timestamp",
-        healthy: Truth = "healthy",
+        healthy: Option<bool> = "healthy",
         labels: Vec<Label<'de>> = "labels",
         container: Container<'de> = "container_status",
     }
@@ -134,7 +134,7 @@ object! {
         name: Word<'de> = "name",
         hostname: Word<'de> = "hostname",
         pid: Word<'de> = "pid",
-        active: Truth = "active",
+        active: Option<bool> = "active",
         /// In the operator API.
         info: Option<Box<Framework<'de>>> = "framework_info",
     }
@@ -196,7 +196,7 @@ pub struct Subscribed {
 impl<'de> Loose<'de> for Subscribed {
     fn of_map<A: MapAccess<'de>>(mut map: A) -> Result<Subscribed, A::Error> {
         let mut read = Subscribed::default();
-        while let Some(Key(key)) = key(&mut map)? {
+        while let Some(Word(key)) = key(&mut map)? {
             read.is_present |= key == "get_state";
             match &*key {
                 "recovered_agents" => {
@@ -214,14 +214,8 @@ impl<'de> Loose<'de> for Subscribed {
 }
 
 /// An object that is the only value of another one.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Wrapped<T>(pub Option<T>);
-
-impl<T> Default for Wrapped<T> {
-    fn default() -> Wrapped<T> {
-        Wrapped(None)
-    }
-}
 
 impl<'de, T: Loose<'de>> Loose<'de> for Wrapped<T> {
     fn of_map<A: MapAccess<'de>>(mut map: A) -> Result<Wrapped<T>, A::Error> {
@@ -242,7 +236,7 @@ pub struct Ports(pub Vec<(u16, u16)>);
 impl<'de> Loose<'de> for Ports {
     fn of_map<A: MapAccess<'de>>(mut map: A) -> Result<Ports, A::Error> {
         let mut ports = Ports::default();
-        while let Some(Key(key)) = key(&mut map)? {
+        while let Some(Word(key)) = key(&mut map)? {
             match &*key {
                 "ports" => ports = value::<RangeText, A>(&mut map)?.0,
                 _ => drop(map.next_value::<IgnoredAny>()?),
@@ -304,7 +298,7 @@ impl Range {
 impl<'de> Loose<'de> for Range {
     fn of_map<A: MapAccess<'de>>(mut map: A) -> Result<Range, A::Error> {
         let mut range = Range::default();
-        while let Some(Key(key)) = key(&mut map)? {
+        while let Some(Word(key)) = key(&mut map)? {
             match &*key {
                 "begin" => range.begin = value(&mut map)?,
                 "end" => range.end = value(&mut map)?,

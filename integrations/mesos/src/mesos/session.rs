@@ -9,11 +9,11 @@ use super::leader::{Leader, Leaders};
 use super::records::{Received, Records};
 use super::state::Snapshot;
 use super::tracker::Tracker;
+use futures_util::future::OptionFuture;
 use net::client::Body;
 use rutter_core::{BoxFuture, Finding};
 use sources::deadline::RETRY;
 use sources::upstream::{Backoff, UpstreamError};
-use std::future::pending;
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -136,14 +136,16 @@ struct Reading {
 impl Following {
     async fn run(mut self, leaders: &mut Leaders, tracker: &mut Tracker) -> Result<(), Finding> {
         loop {
+            let is_reading = self.reading.is_some();
+            let state = OptionFuture::from(self.reading.as_mut().map(|reading| &mut reading.work));
             tokio::select! {
                 part = self.stream.next() => {
                     let part = part.map_err(UpstreamError::from)?;
                     let Some(part) = part else { return Err(ended("the master ended the stream")) };
                     self.receive(&part, tracker)?;
                 }
-                read = read(&mut self.reading) => self.finish(read?, tracker),
-                () = sleep_until(self.next_read), if self.reading.is_none() => self.read(tracker),
+                Some(state) = state => self.finish(state?, tracker),
+                () = sleep_until(self.next_read), if !is_reading => self.read(tracker),
                 is_other = leaders.changed() => match is_other {
                     true => return Ok(()),
                     false => note(leaders, tracker),
@@ -180,7 +182,7 @@ impl Following {
                 Received::Unreadable(error) => {
                     let detail = format!("{error}; the state is read instead");
                     unreadable = Some(Finding::failure("event cannot be read", detail));
-                    Effect { is_changed: false, needs_read: true }
+                    Effect::UNEXPLAINED
                 }
             };
             all.is_changed |= effect.is_changed;
@@ -219,14 +221,6 @@ impl Following {
     fn plan(&mut self, effect: Effect, tracker: &Tracker) {
         let next = next_read(tracker, effect, self.soon, self.interval);
         self.next_read = self.next_read.min(Instant::now() + next);
-    }
-}
-
-/// Returns the result of a read, if one is under way.
-async fn read(reading: &mut Option<Reading>) -> Result<Snapshot, Finding> {
-    match reading {
-        Some(reading) => reading.work.as_mut().await,
-        None => pending().await,
     }
 }
 

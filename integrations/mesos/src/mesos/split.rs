@@ -78,8 +78,8 @@ enum State<K: 'static> {
         plan: &'static Plan<K>,
         may_end: bool,
     },
-    /// In a value.
-    In(Way<K>),
+    /// In a value that has this plan.
+    In(&'static Plan<K>),
     /// Before a key or the end of an object.
     BeforeKey {
         may_end: bool,
@@ -91,14 +91,6 @@ enum State<K: 'static> {
     },
     /// After a value.
     After,
-}
-
-/// Where a value goes.
-#[derive(Debug, Clone, Copy)]
-enum Way<K> {
-    Rest,
-    Nowhere,
-    Out(K),
 }
 
 impl<K: Copy> Splitter<K> {
@@ -123,7 +115,7 @@ impl<K: Copy> Splitter<K> {
         let mut at = 0;
         while at < part.len() {
             at += match self.state {
-                State::In(way) => self.value(&part[at..], way, deliver),
+                State::In(plan) => self.value(&part[at..], plan, deliver),
                 State::InKey => self.key(&part[at..]),
                 _ if part[at].is_ascii_whitespace() => 1,
                 _ => {
@@ -190,12 +182,7 @@ impl<K: Copy> Splitter<K> {
             }
             _ => {
                 self.value = Scanner::of(byte)?;
-                self.state = State::In(match plan {
-                    Plan::Skip => Way::Nowhere,
-                    Plan::Deliver(kind) => Way::Out(*kind),
-                    // A value of another type than the plan expects is left over.
-                    Plan::Keep | Plan::Object(_) | Plan::Array(_) => Way::Rest,
-                });
+                self.state = State::In(plan);
                 // The value is read from its first character on.
                 return Some(0);
             }
@@ -231,23 +218,29 @@ impl<K: Copy> Splitter<K> {
     }
 
     /// Reads on in a value.
-    fn value(&mut self, part: &[u8], way: Way<K>, deliver: &mut impl FnMut(Chunk<'_, K>)) -> usize {
+    fn value(
+        &mut self,
+        part: &[u8],
+        plan: &Plan<K>,
+        deliver: &mut impl FnMut(Chunk<'_, K>),
+    ) -> usize {
         let (used, is_whole) = self.value.end(part);
         let read = &part[..used];
-        match way {
-            Way::Rest => self.rest.extend_from_slice(read),
-            Way::Nowhere => {}
+        match plan {
+            // A value of another type than the plan expects is left over.
+            Plan::Keep | Plan::Object(_) | Plan::Array(_) => self.rest.extend_from_slice(read),
+            Plan::Skip => {}
             // One byte more than the limit marks a value as too large.
-            Way::Out(_) if !is_whole || !self.held.is_empty() => {
+            Plan::Deliver(_) if !is_whole || !self.held.is_empty() => {
                 let room = (MAX_CHUNK + 1).saturating_sub(self.held.len());
                 self.held.extend_from_slice(&read[..used.min(room)]);
             }
-            Way::Out(_) => {}
+            Plan::Deliver(_) => {}
         }
         if !is_whole {
             return used;
         }
-        if let Way::Out(kind) = way {
+        if let Plan::Deliver(kind) = *plan {
             let held = mem::take(&mut self.held);
             let json = if held.is_empty() { read } else { &held };
             let json = Some(json).filter(|json| json.len() <= MAX_CHUNK);
@@ -255,7 +248,7 @@ impl<K: Copy> Splitter<K> {
             self.held = held;
             self.held.clear();
         }
-        if !matches!(way, Way::Rest) {
+        if matches!(plan, Plan::Skip | Plan::Deliver(_)) {
             self.rest.extend_from_slice(b"null");
         }
         self.state = State::After;

@@ -149,8 +149,7 @@ impl Task {
         // The containers of a pod have their network only in their status.
         self.has_own_address |= status.container.networks.iter().any(|it| is_routed(&it.name.0));
         self.was_told_to_stop = false;
-        self.running =
-            Running { timestamp, healthy: status.healthy.0, addresses: addresses(status) };
+        self.running = Running { timestamp, healthy: status.healthy, addresses: addresses(status) };
     }
 
     /// The text that its service is named after.

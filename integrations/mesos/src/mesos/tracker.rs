@@ -81,7 +81,7 @@ impl Tracker {
 
     /// The tasks of the last read by their JSON.
     pub fn marks(&self) -> Arc<Marks> {
-        self.cluster.marks()
+        Arc::clone(&self.cluster.marks)
     }
 
     /// Whether the master still waits for its agents.
@@ -116,7 +116,7 @@ impl Tracker {
         let text = String::from_utf8_lossy(event);
         match loose::parse(&text) {
             Ok(record) => self.cluster.apply(&record),
-            Err(_) => Effect { is_changed: false, needs_read: true },
+            Err(_) => Effect::UNEXPLAINED,
         }
     }
 

@@ -124,14 +124,14 @@ impl Directory {
                 }
                 Err(error) => return Err(error),
             };
-            let children = Body::new(&children).names()?;
+            let children = Body(&children).names()?;
             let mut masters = Vec::new();
             let mut names = BTreeMap::new();
             for name in contenders::contenders(children).into_iter().take(MAX_MASTERS) {
                 let path = format!("{}/{name}", self.path);
                 match session.read(Operation::Data, &path).await {
                     Ok(data) => {
-                        let data = Body::new(&data).buffer()?;
+                        let data = Body(&data).buffer()?;
                         let master = contenders::master(&name, data);
                         names.extend(master.clone().zip(contenders::host_name(&name, data)));
                         masters.extend(master);
@@ -211,7 +211,7 @@ impl Session {
         while let Some(message) = self.message(deadline).await? {
             let (number, result) = protocol::response(&message)?;
             if number == self.number {
-                return Ok(result?.rest().to_vec());
+                return Ok(result?.0.to_vec());
             }
         }
         Err(SessionError::Silent)

@@ -41,15 +41,8 @@ pub fn host_name(name: &str, data: &[u8]) -> Option<Text> {
     let found = if name.starts_with("json.") {
         let text = String::from_utf8_lossy(data);
         let info: JsonInfo<'_> = loose::parse(&text).ok()?;
-        Text::new(
-            &info
-                .address
-                .as_ref()
-                .map(|it| &it.hostname)
-                .filter(|it| !it.0.is_empty())
-                .unwrap_or(&info.hostname)
-                .0,
-        )
+        let in_address = info.address.map(|address| address.hostname);
+        Text::new(&in_address.filter(|name| !name.0.is_empty()).unwrap_or(info.hostname).0)
     } else {
         MasterInfo::decode(data).ok()?.hostname.into()
     };

@@ -120,19 +120,9 @@ pub fn response(body: &[u8]) -> Result<(i32, Result<Body<'_>, ProtocolError>), P
 
 /// What is left of a message.
 #[derive(Debug, Clone, Copy)]
-pub struct Body<'b>(&'b [u8]);
+pub struct Body<'b>(pub &'b [u8]);
 
 impl<'b> Body<'b> {
-    /// A result that was kept.
-    pub fn new(result: &'b [u8]) -> Body<'b> {
-        Body(result)
-    }
-
-    /// The result as bytes.
-    pub fn rest(self) -> &'b [u8] {
-        self.0
-    }
-
     /// The names in a list of children.
     pub fn names(mut self) -> Result<Vec<String>, ProtocolError> {
         let mut names = Vec::new();

@@ -33,7 +33,7 @@ use rutter_http::context::Context;
 use rutter_http::dialect::{Dialect, Hints, Matched, Routing};
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::{Body, Read, ReadFormat, ReadInput, ReadOptions, ReadOutput};
-use rutter_http::routes::{Endpoint, Handler, Route, Routes, Verb::Get};
+use rutter_http::routes::{Handler, Route, Routes, Verb::Get};
 use rutter_http::target::{Query, decode};
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -213,16 +213,9 @@ impl ReadFormat for Format {
             return Answer::new(NOT_FOUND, Content::Typed(JSON, Bytes::from_static(b"[]")));
         };
         if call.class == Class::Bulk {
-            call.dialect_as::<MesosDns>().keep(call.endpoint, text.clone());
+            lock(&call.dialect_as::<MesosDns>().lists).insert(call.endpoint.number, text.clone());
         }
         Answer::new(StatusCode::OK, Content::Typed(JSON, text))
-    }
-}
-
-impl MesosDns {
-    fn keep(&self, endpoint: Endpoint, text: Bytes) {
-        let mut lists = lock(&self.lists);
-        lists.insert(endpoint.number, text);
     }
 }
 
@@ -248,18 +241,9 @@ fn serial(view: &View) -> u32 {
     (view.time().0 / 1000) as u32
 }
 
-#[derive(Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct Version {
-    service: &'static str,
-    #[serde(rename = "URL")]
-    url: &'static str,
-    version: &'static str,
-}
-
 async fn version() -> Result<Answer, Problem> {
     let url = "https://github.com/mesosphere/mesos-dns";
-    let version = Version { service: "Mesos-DNS", url, version: VERSION };
+    let version = BTreeMap::from([("Service", "Mesos-DNS"), ("URL", url), ("Version", VERSION)]);
     Ok(Answer::new(StatusCode::OK, Content::Typed(JSON, pretty(&version))))
 }
 

@@ -92,7 +92,11 @@ fn convert(bytes: &[u8], shown: &str) -> Result<String, String> {
         let line = |one: &Diagnostic| format!("{shown}:{}: {}", one.place.line, one.what);
         return Err(diagnostics.iter().map(line).collect::<Vec<_>>().join("\n"));
     }
-    output.extend(notes(&typed));
+    let notes = notes(&typed);
+    if !notes.is_empty() {
+        output.push(String::new());
+    }
+    output.extend(notes.iter().map(|note| format!("# {note}")));
     Ok(output.join("\n"))
 }
 
@@ -180,10 +184,7 @@ fn notes(typed: &Typed) -> Vec<String> {
     notes.extend(
         unknown.map(|name| format!("{} is unknown to Mesos-DNS and ignored.", quote(name))),
     );
-    if !notes.is_empty() {
-        notes.insert(0, String::new());
-    }
-    notes.into_iter().map(|note| if note.is_empty() { note } else { format!("# {note}") }).collect()
+    notes
 }
 
 fn block(members: Vec<Member>) -> Tree {

@@ -31,33 +31,22 @@ impl Port {
     }
 }
 
-/// Why a port was chosen.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Basis {
-    Registry,
-    Label,
-    Balancer,
-    /// No other port of the definition is as suitable.
-    OnlyCandidate,
-    /// Several ports are equally suitable, so the first is a guess.
-    FirstCandidate,
-}
-
-/// A port, with the reason for it.
+/// The port that was chosen for a task.
 #[derive(Debug, Clone)]
 pub struct Choice {
     pub port: Port,
-    pub basis: Basis,
+    /// Whether several ports of the definition are equally suitable, and this is the first.
+    pub is_guess: bool,
 }
 
 impl Choice {
     /// The records of a service that is created for this task.
     pub fn record_types(&self, network: Network) -> Vec<RecordType> {
-        match self.basis {
+        match network {
             _ if self.port == Port::None => vec![RecordType::A],
-            Basis::FirstCandidate if network == Network::Awsvpc => vec![RecordType::A],
+            Network::Awsvpc if self.is_guess => vec![RecordType::A],
             // The address of a host is useless without a port, so even a guess is published.
-            Basis::FirstCandidate => vec![RecordType::Srv],
+            _ if self.is_guess => vec![RecordType::Srv],
             _ => vec![RecordType::A, RecordType::Srv],
         }
     }
@@ -74,11 +63,8 @@ pub struct Stated<'s> {
 
 /// Chooses the port. An invalid label is skipped.
 pub fn choose(of: Described<'_>, stated: &Stated<'_>, labels: &Labels<'_>) -> Choice {
-    if let Some(port) = from_registry(of, stated) {
-        return Choice { port, basis: Basis::Registry };
-    }
-    if let Some(port) = from_label(of, labels) {
-        return Choice { port, basis: Basis::Label };
+    if let Some(port) = from_registry(of, stated).or_else(|| from_label(of, labels)) {
+        return Choice { port, is_guess: false };
     }
 
     let in_registry = stated.registry.map(|registry| &registry.container_name);
@@ -130,7 +116,7 @@ fn from_definition(of: Described<'_>, container: Option<&Text>, balancers: &[Bal
         balanced.min_by_key(|(owner, port)| (owner.is_optional, port.is_udp))
     {
         let port = Port::OfContainer(owner.name.clone(), port.container_port);
-        return Choice { port, basis: Basis::Balancer };
+        return Choice { port, is_guess: false };
     }
 
     let publication = candidates.iter().map(|(owner, _)| Publication::of(owner)).max();
@@ -144,12 +130,9 @@ fn from_definition(of: Described<'_>, container: Option<&Text>, balancers: &[Bal
         candidates.retain(|(_, port)| !port.is_udp);
     }
     let Some((owner, first)) = candidates.first() else {
-        return Choice { port: Port::None, basis: Basis::OnlyCandidate };
+        return Choice { port: Port::None, is_guess: false };
     };
 
-    let is_only = candidates.iter().all(|(_, port)| port.container_port == first.container_port);
-    Choice {
-        port: Port::OfContainer(owner.name.clone(), first.container_port),
-        basis: if is_only { Basis::OnlyCandidate } else { Basis::FirstCandidate },
-    }
+    let is_guess = candidates.iter().any(|(_, port)| port.container_port != first.container_port);
+    Choice { port: Port::OfContainer(owner.name.clone(), first.container_port), is_guess }
 }

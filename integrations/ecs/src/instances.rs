@@ -9,7 +9,7 @@ use super::settings::{Alias, Mode};
 use super::task::{Described, given_addresses};
 use model::cloud_map::{RecordType, attribute};
 use model::{Phase, Text, is_sink_label};
-use rutter_core::{CloudMapInstance, ServiceRef};
+use rutter_core::{CloudMapInstance, ServiceInstances, ServiceRef};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -19,13 +19,6 @@ const MAX_NAMED_PORTS: usize = 20;
 /// The most labels for HAProxy and virtual IPs of one task: more than all labels that exist for one port.
 const MAX_SINK_LABELS: usize = 100;
 
-/// An instance in a service.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Row {
-    pub service: ServiceRef,
-    pub member: CloudMapInstance,
-}
-
 type Attributes = Vec<(Text, Text)>;
 
 /// The rows of a task, or the error if something that they depend on is unknown.
@@ -33,7 +26,7 @@ pub fn rows(
     mapper: &mut Mapper<'_, '_>,
     cluster: &Cluster,
     tracked: &Tracked,
-) -> Result<Vec<Row>, Unknown> {
+) -> Result<Vec<ServiceInstances>, Unknown> {
     let Tracked { task, is_described, .. } = tracked;
     let name = mapper.cluster;
     // All three are requested before any error is returned, so that they are read at the same time.
@@ -138,7 +131,7 @@ fn of_task(
     service: Option<&Service>,
     mapped: Mapped,
     mut phase: Phase,
-) -> Row {
+) -> ServiceInstances {
     let addresses = of.addresses(mapper.rules);
     let port = mapped.port.number(of);
     let lacks_port = port.is_none() && mapped.port != Port::None;
@@ -175,7 +168,7 @@ fn of_task(
         attributes: attributes.into_iter().collect(),
         phase,
     };
-    Row { service: mapped.service, member }
+    ServiceInstances { service: mapped.service, instances: vec![member] }
 }
 
 /// The tags and Docker labels for HAProxy and virtual IPs. Tags take precedence, then the labels of the container that has
@@ -254,7 +247,7 @@ fn of_balancer(
     mut service: ServiceRef,
     alias: &Alias,
     phase: Phase,
-) -> Result<Vec<Row>, Unknown> {
+) -> Result<Vec<ServiceInstances>, Unknown> {
     let Found::Alias(addresses) = mapper.finder.required(Lookup::Alias(alias.host.clone()))? else {
         return Err(Unknown::Failed);
     };
@@ -272,10 +265,8 @@ fn of_balancer(
     let rows = addresses.iter().map(|ip| {
         let attributes = common_attributes(mapper, of, [*ip].into_iter().collect(), alias.port);
         let id = format!("lb-{}", ip.to_string().replace(['.', ':'], "-")).into();
-        Row {
-            service: service.clone(),
-            member: CloudMapInstance { id, attributes: attributes.into_iter().collect(), phase },
-        }
+        let member = CloudMapInstance { id, attributes: attributes.into_iter().collect(), phase };
+        ServiceInstances { service: service.clone(), instances: vec![member] }
     });
     Ok(rows.collect())
 }

@@ -5,14 +5,14 @@
 use super::cloud_map::CloudMap;
 use super::cluster::{Cluster, Polled, Tracked};
 use super::documents::{Descriptions, Service, Task, last_segment};
-use super::instances::{self, Row};
+use super::instances;
 use super::lookups::{Finder, Found, Lookup, Lookups, Unknown};
 use super::mapping::{Mapper, origin};
 use super::settings::Rules;
 use super::task::is_ending;
 use model::cloud_map::attribute;
 use model::{Instance, InstanceId, Phase, Text};
-use rutter_core::{Finding, Item, Part, ServiceInstances, Set, Unread};
+use rutter_core::{Finding, Item, Part, Set, Unread};
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -116,19 +116,15 @@ impl Known {
                 cluster: Cluster::new(reference.clone()),
                 ..Followed::default()
             });
-            self.earlier
-                .remove(name)
-                .into_iter()
-                .flatten()
-                .for_each(|id| known.cluster.had(id, now));
+            for id in self.earlier.remove(name).unwrap_or_default() {
+                known.cluster.had(id, now);
+            }
             self.clusters.entry(name.into()).or_insert(known);
         }
         for (name, Followed { cluster, .. }) in before {
-            cluster
-                .tasks
-                .keys()
-                .chain(&cluster.changed)
-                .for_each(|id| self.set.put(&origin(&name, id), Item::default()));
+            for id in cluster.tasks.keys().chain(&cluster.changed) {
+                self.set.put(&origin(&name, id), Item::default());
+            }
         }
     }
 
@@ -178,13 +174,8 @@ impl Known {
             return Vec::new();
         };
         let poll = cluster.read_at.unwrap_or_default();
-        self.due.extend(
-            needed
-                .iter()
-                .filter(|it| self.lookups.is_due(it, poll, now))
-                .chain(waiting.values().flatten())
-                .cloned(),
-        );
+        let due = needed.iter().filter(|it| self.lookups.is_due(it, poll, now));
+        self.due.extend(due.chain(waiting.values().flatten()).cloned());
         let mut tasks: Vec<&Tracked> = waiting
             .keys()
             .filter_map(|id| cluster.tasks.get(id))
@@ -259,13 +250,10 @@ impl Known {
                 .into_iter()
                 .for_each(|id| self.convert(name, it, id, is_local, now));
             let poll = it.cluster.read_at.unwrap_or_default();
-            self.due.extend(
-                it.needed
-                    .iter()
-                    .take_while(|_| is_whole)
-                    .filter(|one| self.lookups.is_due(one, poll, now))
-                    .cloned(),
-            );
+            if is_whole {
+                let due = it.needed.iter().filter(|one| self.lookups.is_due(one, poll, now));
+                self.due.extend(due.cloned());
+            }
             is_polled |= is_whole;
         }
         self.set.parts = clusters.iter().map(|(name, it)| (part(name), it.part(name))).collect();
@@ -341,16 +329,10 @@ impl Known {
             Ok(rows) => {
                 self.earlier_ports.remove(&key);
                 // It was not lost if it belongs to no service any more.
-                self.set.ended.extend(
-                    rows.iter().all(|row| row.member.id != id).then(|| InstanceId::new(&id)),
-                );
-                item.services = rows
-                    .into_iter()
-                    .map(|Row { service, member }| ServiceInstances {
-                        service,
-                        instances: vec![member],
-                    })
-                    .collect();
+                if rows.iter().flat_map(|row| &row.instances).all(|member| member.id != id) {
+                    self.set.ended.extend([InstanceId::new(&id)]);
+                }
+                item.services = rows;
             }
             Err(why) => {
                 item = self.set.item(&key).cloned().unwrap_or_default();

@@ -8,7 +8,7 @@ use crate::documents::{
     Registry, Service,
 };
 use crate::settings::tests::read;
-use rutter_core::{CloudMapInstance, Finding, ServiceRef};
+use rutter_core::{CloudMapInstance, Finding, ServiceInstances, ServiceRef};
 use serde_json::json;
 use std::any::Any;
 

@@ -176,11 +176,7 @@ impl Cluster {
             return;
         }
         let event_at = self.tasks.get(&id).and_then(|tracked| tracked.event_at);
-        self.put(
-            id,
-            Tracked { task, is_described: true, event_at, since: now, described_at: now },
-            now,
-        );
+        self.put(Tracked { task, is_described: true, event_at, since: now, described_at: now });
     }
 
     /// Applies the task of an event. Returns false if it is old, or about another cluster with this name.
@@ -197,17 +193,8 @@ impl Cluster {
             is_described = known.is_described;
             inherit(&mut task, &known.task);
         }
-        self.put(
-            id,
-            Tracked {
-                task,
-                is_described,
-                event_at: Some(now),
-                since: now,
-                described_at: Duration::ZERO,
-            },
-            now,
-        );
+        let described_at = Duration::ZERO;
+        self.put(Tracked { task, is_described, event_at: Some(now), since: now, described_at });
         true
     }
 
@@ -221,13 +208,15 @@ impl Cluster {
         of_task.or(self.gone.get(id).map(|gone| gone.version)).unwrap_or(0)
     }
 
-    fn put(&mut self, id: Text, mut tracked: Tracked, now: Duration) {
+    /// Stores a task. `since` is the current time, and is set back if the task's status is unchanged.
+    fn put(&mut self, mut tracked: Tracked) {
+        let id = Text::new(tracked.task.id());
         if is_stopped(&tracked.task) {
-            return self.remove(id, tracked.task.version, true, now);
+            return self.remove(id, tracked.task.version, true, tracked.since);
         }
         let known =
             self.tasks.get(&id).filter(|it| it.task.last_status == tracked.task.last_status);
-        tracked.since = known.map_or(now, |it| it.since);
+        tracked.since = known.map_or(tracked.since, |it| it.since);
         self.changed.insert(id.clone());
         self.gone.remove(&id);
         self.tasks.insert(id, tracked);

@@ -254,13 +254,8 @@ impl Poller {
         let name = batch[0].cluster().cloned().unwrap_or_default();
         let reference =
             self.shared.lock().known.clusters.get(&name).map(|it| it.cluster.reference.clone());
-        let results = read::look_up(
-            &self.aws,
-            &batch,
-            &reference.unwrap_or(name.clone()),
-            &self.config.rules,
-        )
-        .await;
+        let cluster = reference.as_ref().unwrap_or(&name);
+        let results = read::look_up(&self.aws, &batch, cluster, &self.config.rules).await;
         let known = &mut self.shared.lock().known;
         let found = match results {
             Ok(mut results) => {

@@ -155,13 +155,12 @@ impl RegisterEcsTask {
             more: &self.attribute,
         };
         loop {
-            let reported = match metadata.read().await {
-                Ok(documents) => match task::instance(&documents, &requested) {
-                    Ok(instance) => self.report_once(registry, instance, progress).await,
-                    Err(why) => Err(RegistryError::temporary(why)),
-                },
+            let documents = metadata.read().await;
+            let reported = match documents.and_then(|read| task::instance(&read, &requested)) {
+                Ok(instance) => self.report_once(registry, instance, progress).await,
                 Err(why) => Err(RegistryError::temporary(why)),
             };
+
             let is_settled =
                 reported.is_ok() && progress.registered.as_ref().is_none_or(|it| it.is_healthy);
             let wait = if is_settled { self.interval } else { self.interval.min(SOON) };

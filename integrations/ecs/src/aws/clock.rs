@@ -7,7 +7,7 @@ use algorithms::sync::lock;
 use aws_smithy_runtime_api::http::Headers;
 use aws_smithy_types::DateTime;
 use aws_smithy_types::date_time::Format;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::Mutex;
 use std::time::{Duration, Instant, SystemTime};
 
 /// A signature that is off by less than this was not rejected for its time.
@@ -27,7 +27,7 @@ struct Reading {
 impl SigningClock {
     /// The current time at AWS.
     pub fn now(&self) -> SystemTime {
-        match *self.reading() {
+        match *lock(&self.0) {
             Some(reading) => reading.date + reading.received.elapsed(),
             None => SystemTime::now(),
         }
@@ -45,7 +45,7 @@ impl SigningClock {
             SystemTime::try_from(date).ok()
         });
         if let Some(date) = date {
-            *self.reading() = Some(Reading { date, received: Instant::now() });
+            *lock(&self.0) = Some(Reading { date, received: Instant::now() });
         }
     }
 
@@ -53,9 +53,5 @@ impl SigningClock {
     pub fn is_far_from(&self, time: SystemTime) -> bool {
         let difference = self.now().duration_since(time).unwrap_or_else(|ahead| ahead.duration());
         difference > TOLERANCE
-    }
-
-    fn reading(&self) -> MutexGuard<'_, Option<Reading>> {
-        lock(&self.0)
     }
 }

@@ -115,13 +115,8 @@ async fn load(access: &Access, transport: &Transport) -> Result<Credentials, Str
         }
         Login::Given { id, secret, token } => {
             let token = token.as_ref().map(|it| it.0.to_string());
-            loader = loader.credentials_provider(Credentials::new(
-                id,
-                secret.0.to_string(),
-                token,
-                None,
-                "rutter",
-            ));
+            let key = Credentials::new(id, secret.0.to_string(), token, None, "rutter");
+            loader = loader.credentials_provider(key);
         }
         // In the default chain, the environment would count before the profile.
         Login::Profile(name) => {

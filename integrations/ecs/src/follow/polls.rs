@@ -142,13 +142,10 @@ impl Poller {
         self.shared.changed.notify_one();
         if is_read {
             backoff.reset();
-        }
-        sleep_until(if is_read {
-            next
+            sleep_until(next).await;
         } else {
-            next.min(Instant::now() + backoff.next_wait().min(RETRY))
-        })
-        .await;
+            sleep_until(next.min(Instant::now() + backoff.next_wait().min(RETRY))).await;
+        }
     }
 }
 

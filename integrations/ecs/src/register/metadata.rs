@@ -89,18 +89,10 @@ async fn of_ec2() -> Result<IpAddr, String> {
     let endpoint =
         variable("AWS_EC2_METADATA_SERVICE_ENDPOINT").unwrap_or_else(|| EC2_ENDPOINT.to_owned());
     let url = |path| format!("{}/latest/{path}", endpoint.trim_end_matches('/'));
-    let token = fetch(
-        Method::PUT,
-        &url("api/token"),
-        Some(("x-aws-ec2-metadata-token-ttl-seconds", b"60")),
-    )
-    .await?;
-    let address = fetch(
-        Method::GET,
-        &url("meta-data/local-ipv4"),
-        Some(("x-aws-ec2-metadata-token", &token)),
-    )
-    .await?;
+    let lifetime = ("x-aws-ec2-metadata-token-ttl-seconds", &b"60"[..]);
+    let token = fetch(Method::PUT, &url("api/token"), Some(lifetime)).await?;
+    let token = ("x-aws-ec2-metadata-token", &token[..]);
+    let address = fetch(Method::GET, &url("meta-data/local-ipv4"), Some(token)).await?;
     String::from_utf8_lossy(&address)
         .trim()
         .parse()

@@ -162,10 +162,10 @@ impl Registry {
         input: &Value,
     ) -> Result<Value, RegistryError> {
         let result = self.request(operation, region, input).await;
-        self.failures.fetch_add(
-            usize::from(result.as_ref().is_err_and(|it| it.is_temporary)),
-            Ordering::Relaxed,
-        );
+        if result.as_ref().is_err_and(|error| error.is_temporary) {
+            // Fail over, so that the caller's retry goes to the next server.
+            self.failures.fetch_add(1, Ordering::Relaxed);
+        }
         result
     }
 

@@ -1,5 +1,6 @@
 //! Derives the instance of a task from its metadata, with the attributes that ECS itself would register.
 
+use crate::documents::last_segment;
 use client::output::items;
 use model::cloud_map::attribute::{IPV4, IPV6, PORT};
 use serde_json::Value;
@@ -153,10 +154,6 @@ fn port(
     let outer =
         mapped.iter().find_map(|mapping| mapping["HostPort"].as_u64().filter(|port| *port > 0));
     outer.map(Some).ok_or_else(|| format!("Port {inner} of the task has no port on the host yet"))
-}
-
-fn last_segment(arn: &str) -> &str {
-    arn.rsplit('/').next().unwrap_or(arn)
 }
 
 #[cfg(test)]

@@ -172,14 +172,13 @@ impl Containers {
         }
     }
 
-    fn limits(&self) -> Limits {
-        Limits { connect: self.timeout, silence: self.timeout, total: Some(self.timeout) }
+    async fn get(&self, path: &[&str], most: usize) -> Result<Vec<u8>, DockerError> {
+        read(&self.daemon, path, self.timeout, most).await
     }
 
     async fn list(&self) -> Result<BTreeMap<String, String>, DockerError> {
-        let mut response = self.daemon.get(&["containers", "json"], &[], self.limits()).await?;
-        let list: Vec<Value> =
-            serde_json::from_slice(&response.body.read(MAX_LIST).await?).map_err(unparsed)?;
+        let list = self.get(&["containers", "json"], MAX_LIST).await?;
+        let list: Vec<Value> = serde_json::from_slice(&list).map_err(unparsed)?;
         if list.len() > MAX_CONTAINERS {
             return Err(failed(format!("it has more than {MAX_CONTAINERS} containers")));
         }
@@ -194,13 +193,10 @@ impl Containers {
     }
 
     async fn inspect(&self, id: &str) -> Result<Option<Container>, DockerError> {
-        let mut response =
-            match self.daemon.get(&["containers", id, "json"], &[], self.limits()).await {
-                Err(DockerError::Status { status: 404, .. }) => return Ok(None),
-                response => response?,
-            };
-        let mut container =
-            Container::parse(&response.body.read(MAX_OBJECT).await?).map_err(unparsed)?;
+        let mut container = match self.get(&["containers", id, "json"], MAX_OBJECT).await {
+            Err(DockerError::Status { status: 404, .. }) => return Ok(None),
+            body => Container::parse(&body?).map_err(unparsed)?,
+        };
 
         if !container.image.is_empty() && attributes::depend_on_image(&container.config) {
             container.config.image_env = self.image_variables(&container.image).await?;
@@ -209,16 +205,11 @@ impl Containers {
     }
 
     async fn image_variables(&self, image: &str) -> Result<ImageVariables, DockerError> {
-        let mut response =
-            match self.daemon.get(&["images", image, "json"], &[], self.limits()).await {
-                // A proxy in front of the socket may allow only containers. That must not cost the whole instance.
-                Err(DockerError::Status { status: 400..=499, .. }) => {
-                    return Ok(ImageVariables::Hidden);
-                }
-                response => response?,
-            };
-
-        ImageVariables::parse(&response.body.read(MAX_OBJECT).await?).map_err(unparsed)
+        match self.get(&["images", image, "json"], MAX_OBJECT).await {
+            // A proxy in front of the socket may allow only containers. That must not cost the whole instance.
+            Err(DockerError::Status { status: 400..=499, .. }) => Ok(ImageVariables::Hidden),
+            body => ImageVariables::parse(&body?).map_err(unparsed),
+        }
     }
 }
 
@@ -338,6 +329,17 @@ fn failed(why: impl Into<String>) -> DockerError {
     DockerError::Failed(why.into())
 }
 
-fn unparsed(error: serde_json::Error) -> DockerError {
+/// Reads a response of at most `most` bytes.
+pub async fn read(
+    daemon: &Daemon,
+    path: &[&str],
+    timeout: Duration,
+    most: usize,
+) -> Result<Vec<u8>, DockerError> {
+    let limits = Limits { connect: timeout, silence: timeout, total: Some(timeout) };
+    Ok(daemon.get(path, &[], limits).await?.body.read(most).await?)
+}
+
+pub fn unparsed(error: serde_json::Error) -> DockerError {
     failed(format!("the response cannot be parsed: {error}"))
 }

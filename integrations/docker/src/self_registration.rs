@@ -5,12 +5,12 @@
 
 use crate::container::Container;
 use crate::endpoints::{Port, endpoint};
+use crate::follow::{read, unparsed};
 use crate::{FACTORY, Rules, daemon};
 use algorithms::sync::lock;
 use gocompat::settings::Settings;
 use integration::Setup;
 use model::{Check, Instance, Text};
-use net::client::Limits;
 use net::docker::{Daemon, DockerError};
 use rutter_core::BoxFuture;
 use rutter_http::containers::Containers;
@@ -99,15 +99,14 @@ impl Containers for Translator {
 
 /// The running container with this address.
 async fn find(daemon: &Daemon, address: IpAddr) -> Result<Option<Container>, DockerError> {
-    let unparsed = |error| DockerError::Failed(format!("the response cannot be parsed: {error}"));
-
     for _ in 0..LOOKUPS {
-        let list = get(daemon, &["containers", "json"]).await?;
+        let list = read(daemon, &["containers", "json"], TIMEOUT, MAX_RESPONSE).await?;
         let list: Vec<serde_json::Value> = serde_json::from_slice(&list).map_err(unparsed)?;
 
         let listed = list.iter().find(|container| has_address(container, address));
         if let Some(id) = listed.and_then(|container| container["Id"].as_str()) {
-            let inspection = get(daemon, &["containers", id, "json"]).await?;
+            let inspection =
+                read(daemon, &["containers", id, "json"], TIMEOUT, MAX_RESPONSE).await?;
             return Container::parse(&inspection).map(Some).map_err(unparsed);
         }
         tokio::time::sleep(LOOKUP_PAUSE).await;
@@ -119,13 +118,6 @@ fn has_address(listed: &serde_json::Value, address: IpAddr) -> bool {
     let Some(networks) = listed["NetworkSettings"]["Networks"].as_object() else { return false };
 
     networks.values().any(|network| network["IPAddress"] == address.to_string())
-}
-
-async fn get(daemon: &Daemon, path: &[&str]) -> Result<Vec<u8>, DockerError> {
-    let limits = Limits { connect: TIMEOUT, silence: TIMEOUT, total: Some(TIMEOUT) };
-    let mut response = daemon.get(path, &[], limits).await?;
-
-    Ok(response.body.read(MAX_RESPONSE).await?.to_vec())
 }
 
 /// The container from which a registration has come. Pure.

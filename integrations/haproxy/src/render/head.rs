@@ -58,7 +58,7 @@ fn built_in_head(traffic: &Traffic, templates: &Templates) -> String {
         let (directive, arguments) = lines::first_word(line);
         let (name, _) = lines::first_word(arguments);
 
-        match (directive, traffic.timeouts.named(name)) {
+        match (directive, traffic.timeouts.get(name).copied()) {
             // Without this line, each port accepts as many connections as the key `maxconn` allows.
             ("maxconn", _) => {}
             ("timeout", Some(time)) => head += &format!("  timeout {name} {}\n", duration(time)),

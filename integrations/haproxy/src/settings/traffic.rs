@@ -5,6 +5,7 @@
 
 use super::Surroundings;
 use gocompat::settings::{Key, Settings};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// The entry of a list that stands for everyone.
@@ -49,52 +50,63 @@ pub const TRUSTED_SERVICES: Key = Key::texts_or(
 pub const TIMEOUT_CONNECT: Key = Key::duration(
     "timeout_connect",
     "how long HAProxy waits for a task to accept a connection",
-    Timeouts::DEFAULT.connect,
+    Duration::from_secs(3),
     Duration::from_millis(100),
     Duration::from_secs(10),
 );
 pub const TIMEOUT_QUEUE: Key = Key::duration(
     "timeout_queue",
     "how long a request waits for a task that has a free connection",
-    Timeouts::DEFAULT.queue,
+    Duration::from_secs(30),
     SECOND,
     Duration::from_secs(60),
 );
 pub const TIMEOUT_CLIENT: Key = Key::duration(
     "timeout_client",
     "how long a client may be silent while HAProxy expects it to send or read",
-    Timeouts::DEFAULT.client,
+    Duration::from_secs(600),
     SECOND,
     WEEK,
 );
 pub const TIMEOUT_SERVER: Key = Key::duration(
     "timeout_server",
     "how long a task may be silent before or during its response",
-    Timeouts::DEFAULT.server,
+    Duration::from_secs(600),
     SECOND,
     WEEK,
 );
 pub const TIMEOUT_TUNNEL: Key = Key::duration(
     "timeout_tunnel",
     "how long a WebSocket or a connection in mode `tcp` may be idle",
-    Timeouts::DEFAULT.tunnel,
+    Duration::from_secs(3600),
     SECOND,
     WEEK,
 );
 pub const TIMEOUT_REQUEST: Key = Key::duration(
     "timeout_request",
     "how long a client may take to send the headers of a request",
-    Timeouts::DEFAULT.request,
+    Duration::from_secs(15),
     SECOND,
     WEEK,
 );
 pub const TIMEOUT_KEEP_ALIVE: Key = Key::duration(
     "timeout_keep_alive",
     "how long a client's connection stays open between two requests",
-    Timeouts::DEFAULT.keep_alive,
+    Duration::from_secs(10),
     SECOND,
     WEEK,
 );
+
+/// The keys of the timeouts, by the name in HAProxy's directive `timeout NAME`.
+const TIMEOUTS: [(&str, Key); 7] = [
+    ("connect", TIMEOUT_CONNECT),
+    ("queue", TIMEOUT_QUEUE),
+    ("client", TIMEOUT_CLIENT),
+    ("server", TIMEOUT_SERVER),
+    ("tunnel", TIMEOUT_TUNNEL),
+    ("http-request", TIMEOUT_REQUEST),
+    ("http-keep-alive", TIMEOUT_KEEP_ALIVE),
+];
 
 /// The values of the keys in this file. Its `Default` is not that of the keys, but the behaviour of Marathon-LB.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -111,7 +123,8 @@ pub struct Traffic {
     pub guards_backends: bool,
     pub trusted_proxies: Trusted,
     pub trusted_services: Trusted,
-    pub timeouts: Timeouts,
+    /// The timeouts of the built-in head, by their names in `TIMEOUTS`. The others stay as the template has them.
+    pub timeouts: BTreeMap<&'static str, Duration>,
 }
 
 /// Who is trusted with something.
@@ -120,18 +133,6 @@ pub enum Trusted {
     #[default]
     Everyone,
     Only(Vec<String>),
-}
-
-/// The timeouts of the built-in head.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Timeouts {
-    pub connect: Duration,
-    pub queue: Duration,
-    pub client: Duration,
-    pub server: Duration,
-    pub tunnel: Duration,
-    pub request: Duration,
-    pub keep_alive: Duration,
 }
 
 impl Traffic {
@@ -145,15 +146,7 @@ impl Traffic {
             guards_backends: true,
             trusted_proxies: Trusted::new(settings.texts(&TRUSTED_PROXIES)),
             trusted_services: Trusted::new(settings.texts(&TRUSTED_SERVICES)),
-            timeouts: Timeouts {
-                connect: settings.duration(&TIMEOUT_CONNECT),
-                queue: settings.duration(&TIMEOUT_QUEUE),
-                client: settings.duration(&TIMEOUT_CLIENT),
-                server: settings.duration(&TIMEOUT_SERVER),
-                tunnel: settings.duration(&TIMEOUT_TUNNEL),
-                request: settings.duration(&TIMEOUT_REQUEST),
-                keep_alive: settings.duration(&TIMEOUT_KEEP_ALIVE),
-            },
+            timeouts: TIMEOUTS.map(|(name, key)| (name, settings.duration(&key))).into(),
         }
     }
 
@@ -178,37 +171,5 @@ impl Trusted {
             Trusted::Everyone => true,
             Trusted::Only(names) => names.iter().any(|listed| listed.eq_ignore_ascii_case(name)),
         }
-    }
-}
-
-impl Timeouts {
-    const DEFAULT: Timeouts = Timeouts {
-        connect: Duration::from_secs(3),
-        queue: Duration::from_secs(30),
-        client: Duration::from_secs(600),
-        server: Duration::from_secs(600),
-        tunnel: Duration::from_secs(3600),
-        request: Duration::from_secs(15),
-        keep_alive: Duration::from_secs(10),
-    };
-
-    /// The value for HAProxy's directive `timeout NAME`; `None` if no key sets it.
-    pub fn named(&self, name: &str) -> Option<Duration> {
-        match name {
-            "connect" => Some(self.connect),
-            "queue" => Some(self.queue),
-            "client" => Some(self.client),
-            "server" => Some(self.server),
-            "tunnel" => Some(self.tunnel),
-            "http-request" => Some(self.request),
-            "http-keep-alive" => Some(self.keep_alive),
-            _ => None,
-        }
-    }
-}
-
-impl Default for Timeouts {
-    fn default() -> Timeouts {
-        Timeouts::DEFAULT
     }
 }

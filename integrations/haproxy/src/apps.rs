@@ -30,9 +30,7 @@ use catalog::assessment::Reason;
 use catalog::steering::MAX_WEIGHT;
 use catalog::{IfCached, NodeKey, View};
 use endpoints::Host;
-use model::{
-    DefinedApp, Index, Instance, Mesos, Owner, Row, Tenant, Text, TextMap, is_haproxy_label,
-};
+use model::{DefinedApp, Index, Instance, Owner, Row, Tenant, Text, TextMap, is_haproxy_label};
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -91,7 +89,7 @@ pub fn apps(view: &View, options: &Options) -> IfCached<Apps> {
             let weight = row.served_weights().passing.clamp(1, MAX_WEIGHT.into()).try_into().ok();
             let task =
                 Task { instance: key, since: row.created, host, endpoints, condition, weight };
-            let source = marathon_app(row).map(|_| row.owner.clone());
+            let source = row.app().map(|_| row.owner.clone());
             drafts
                 .entry(Key { id, source })
                 .or_insert_with(|| Draft::new(row))
@@ -158,9 +156,7 @@ fn without_tasks<'v>(
 /// The id of the app that an instance belongs to; `None` if no router publishes it.
 fn app_id(row: &Instance, options: &Options) -> Option<Text> {
     let is_labelled = || own_labels(row).next().is_some();
-    if let Some(Mesos::Task(task)) = row.mesos.as_deref()
-        && let Some(app) = &task.app
-    {
+    if let Some(app) = row.app() {
         return (is_for_all(options) || is_labelled()).then(|| app.id.clone());
     }
     let is_service = row.kind.is_empty() && (row.steered.service_port.is_some() || is_labelled());
@@ -192,7 +188,7 @@ fn labels_of<'l>(
 
 fn definition_of(app: &Text, row: &Instance, diagnostics: &mut Vec<EdgeDiagnostic>) -> Definition {
     let labels = labels_of(app, own_labels(row), diagnostics);
-    let definition = match marathon_app(row) {
+    let definition = match row.app() {
         Some(app) => marathon_definition(app, labels),
         None => service_definition(row, labels),
     };
@@ -244,13 +240,6 @@ struct Candidate<'v> {
     task: Option<usize>,
 }
 
-fn marathon_app(row: &Instance) -> Option<&Arc<model::App>> {
-    match row.mesos.as_deref() {
-        Some(Mesos::Task(task)) => task.app.as_ref(),
-        _ => None,
-    }
-}
-
 impl<'v> Draft<'v> {
     fn new(row: &'v Row<Instance>) -> Draft<'v> {
         Draft {
@@ -263,7 +252,10 @@ impl<'v> Draft<'v> {
     }
 
     fn add(&mut self, row: &'v Row<Instance>, status: TaskStatus, mut task: Task) {
-        let gets_traffic = matches!(status, TaskStatus::In(_) | TaskStatus::LastResort);
+        let gets_traffic = matches!(
+            status,
+            TaskStatus::In(Condition::Ready | Condition::Draining) | TaskStatus::LastResort
+        );
         let position = (status != TaskStatus::Out).then_some(self.tasks.len());
         self.candidates.push(Candidate { row, gets_traffic, task: position });
 
@@ -272,8 +264,6 @@ impl<'v> Draft<'v> {
         task.condition = match status {
             TaskStatus::Out => return,
             TaskStatus::In(condition) => condition,
-            TaskStatus::Leaving => Condition::Leaving,
-            TaskStatus::Withdrawn => Condition::Withdrawn,
             TaskStatus::LastResort => {
                 self.last_resorts.push(self.tasks.len());
                 Condition::Ready
@@ -285,7 +275,7 @@ impl<'v> Draft<'v> {
     /// The row whose definition counts for all tasks.
     fn defining_row(&self, present: Option<&model::App>) -> &'v Row<Instance> {
         let best = self.candidates.iter().min_by_key(|candidate| {
-            let app = marathon_app(candidate.row).map(Arc::as_ref);
+            let app = candidate.row.app().map(Arc::as_ref);
             let version = app.map(|app| &app.version);
             // After a rollback, the present version is older than the version that it replaces.
             let is_present = app == present;
@@ -341,7 +331,7 @@ impl<'v> Draft<'v> {
             self.tasks.retain(|task| !endpoints::are_unidentified(&task.endpoints, present));
         }
 
-        let marathon = marathon_app(row);
+        let marathon = row.app();
         let definition = Arc::new(pod.unwrap_or_else(|| definition_of(&id, row, diagnostics)));
 
         let Draft { since, tasks, .. } = self;

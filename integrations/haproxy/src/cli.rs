@@ -50,27 +50,23 @@ struct Sink {
 }
 
 impl integration::Run for Haproxy {
-    fn execute(self) -> Outcome {
-        client::run(self.run())
-    }
-}
-
-impl Haproxy {
     /// Prints a page of the sink.
-    pub async fn run(self) -> Outcome {
-        match self.command {
-            Command::Render(sink) => {
-                output::print(sink.page("_haproxy_getrender").await?.trim_end());
+    fn execute(self) -> Outcome {
+        client::run(async {
+            match self.command {
+                Command::Render(sink) => {
+                    output::print(sink.page("_haproxy_getrender").await?.trim_end());
+                }
+                Command::Reload(sink) => output::print(sink.page("reload").await?.trim_end()),
+                Command::Status(Status { format, sink }) => {
+                    let text = sink.page("status").await?;
+                    let found: Value = serde_json::from_str(&text)
+                        .map_err(|error| format!("The agent's response is no JSON: {error}"))?;
+                    format.print(&found, || describe(&found))?;
+                }
             }
-            Command::Reload(sink) => output::print(sink.page("reload").await?.trim_end()),
-            Command::Status(Status { format, sink }) => {
-                let text = sink.page("status").await?;
-                let found: Value = serde_json::from_str(&text)
-                    .map_err(|error| format!("The agent's response is no JSON: {error}"))?;
-                format.print(&found, || describe(&found))?;
-            }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 }
 

@@ -18,7 +18,6 @@ use model::{HAPROXY_PREFIX as PREFIX, Text, TextMap, is_haproxy_label};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::fmt;
-use table::Meaning;
 
 /// The most characters of a value that a message contains.
 const MAX_SHOWN: usize = 60;
@@ -138,7 +137,7 @@ fn indexed(rest: &str) -> Option<(usize, &str)> {
 /// Reads the label `HAPROXY_{n}_KEY`; returns whether there is one.
 fn read_port(port: &mut PortLabels, key: &str, value: &str) -> Result<bool, String> {
     let label = LABELS.iter().find(|label| label.key() == Some(key));
-    if let Some(Meaning::Port(set)) = label.map(|label| label.meaning) {
+    if let Some(set) = label.and_then(|label| label.set) {
         let value = &value.trim().replace('\t', " ");
         if value.chars().any(char::is_control) {
             return Err(format!("{} has a line end or another control character", shown(value)));

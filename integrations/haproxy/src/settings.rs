@@ -6,7 +6,7 @@ mod options;
 pub mod traffic;
 
 pub use check::check;
-pub use options::{Dialect, Options, Runtime, Shortage, Surroundings, has_group};
+pub use options::{Dialect, Options, Runtime, Shortage, Surroundings, environment, has_group};
 pub use traffic::{Traffic, Trusted};
 
 use gocompat::settings::{Key, Settings};

@@ -164,13 +164,9 @@ impl Block {
 
     /// The options with these files of templates, and with the environment and the machine as they are now.
     fn options(&self, process: &Process, template_files: BTreeMap<String, String>) -> Options {
-        let environment = std::env::vars_os();
-        let text = |(name, value): (std::ffi::OsString, std::ffi::OsString)| {
-            Some((name.into_string().ok()?, value.into_string().ok()?))
-        };
         let surroundings = Surroundings {
             http: self.http,
-            environment: environment.filter_map(text).collect(),
+            environment: settings::environment(),
             template_files,
             socket: process.socket(),
             open_files: Some(process.open_files()),

@@ -21,7 +21,7 @@ mod router;
 
 pub use crate::process::program::find_program;
 pub use destination::{Destination, Outcome, Validation, replace_file};
-pub use dialects::{Program, Setup};
+pub use dialects::Setup;
 pub use reload::{Reload, Retries, processes, stop};
 pub use router::Router;
 

@@ -17,7 +17,8 @@ pub type Place = (Option<String>, Arc<View>);
 pub struct Datacenters {
     /// In the order of preference; `None` is the own one.
     names: Vec<Option<String>>,
-    follows: Follows,
+    /// Follows the rows of the other datacenters.
+    pub follows: Follows,
 }
 
 impl Datacenters {
@@ -46,25 +47,10 @@ impl Datacenters {
             self.names.iter().filter_map(|name| Some((name.clone(), Arc::clone(view(name)?)))),
         );
         places.sort_by_key(|(name, _)| known(name).is_some_and(|it| it.error.is_some()));
-        match self.diagnostics().pop() {
+        match self.follows.diagnostics().pop() {
             Some(diagnostic) if places.is_empty() => Err(diagnostic),
             _ => Ok(places),
         }
-    }
-
-    /// Why some are missing or old.
-    pub fn diagnostics(&self) -> Vec<Finding> {
-        self.follows.diagnostics()
-    }
-
-    /// Reads them again with the sink's token.
-    pub fn permissions_changed(&mut self) {
-        self.follows.restart();
-    }
-
-    /// Resolves when the rows of another datacenter have changed. Can be dropped at any time.
-    pub async fn changed(&mut self) {
-        self.follows.changed().await;
     }
 }
 

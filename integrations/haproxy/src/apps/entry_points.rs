@@ -3,7 +3,7 @@
 //! It reads the catalog and not a sink, because the agent that serves the web UI is rarely the load balancer. So it cannot
 //! know whether a load balancer has given a host or a port to another app.
 
-use super::{labels_of, marathon_app, marathon_definition, own_labels, service_definition};
+use super::{labels_of, marathon_definition, own_labels, service_definition};
 use crate::app::Definition;
 use crate::labels;
 use crate::route::Route;
@@ -15,7 +15,7 @@ pub fn add(_: &View, offers: &[Offer<'_>], found: &mut EntryPoints) {
     // A sidecar proxy inherits the tags of its service, but is never published.
     for row in offers.iter().map(|offer| offer.instance).filter(|row| row.kind.is_empty()) {
         let labels = labels_of(row.service.text(), own_labels(row), &mut Vec::new());
-        let definition = match marathon_app(row) {
+        let definition = match row.app() {
             Some(app) => marathon_definition(app, labels),
             None => service_definition(row, labels),
         };

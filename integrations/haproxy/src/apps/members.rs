@@ -2,8 +2,8 @@
 
 use super::datacenters::{Place, distant};
 use super::endpoints::Host;
+use super::own_labels;
 use super::task_status::{self, TaskStatus};
-use super::{marathon_app, own_labels};
 use crate::app::{Condition, Endpoint, Task};
 use crate::settings::Options;
 use catalog::assessment::Reason;
@@ -86,8 +86,6 @@ impl Members {
                 TaskStatus::In(condition) => condition,
                 TaskStatus::LastResort if has_ready => Condition::Draining,
                 TaskStatus::LastResort => Condition::Ready,
-                TaskStatus::Leaving => Condition::Leaving,
-                TaskStatus::Withdrawn => Condition::Withdrawn,
             };
             let weight = member.row.served_weights().passing.clamp(1, MAX_WEIGHT.into());
 
@@ -169,7 +167,7 @@ pub fn lacks_service_port(view: &View, service: &ServiceName, port: u16) -> IfCa
     let number = port.to_string();
 
     let asks_for_port = |row: &Instance| {
-        marathon_app(row).is_none_or(|app| app.service_ports.contains(&port))
+        row.app().is_none_or(|app| app.service_ports.contains(&port))
             || own_labels(row).any(|(name, value)| name.ends_with("_PORT") && value == number)
     };
     Ok(!offers.is_empty() && !offers.iter().any(|offer| asks_for_port(offer.instance)))

@@ -9,14 +9,10 @@ use catalog::assessment::{Assessment, Policy, Reason, Treatment, policy};
 pub enum TaskStatus {
     /// It is not in the configuration.
     Out,
-    /// It is in the configuration.
+    /// It is a server in this condition.
     In(Condition),
     /// It gets new connections only if no other instance of the app does.
     LastResort,
-    /// Only its open connections go on, as soon as another instance can take over.
-    Leaving,
-    /// Only its open connections go on, even if it is the last instance.
-    Withdrawn,
 }
 
 impl Options {
@@ -43,8 +39,8 @@ pub fn of(assessment: Assessment, options: &Options) -> TaskStatus {
         Treatment::Drain if decision.reason == Some(Reason::Drained) => {
             TaskStatus::In(Condition::Draining)
         }
-        Treatment::Drain if assessment.is_withdrawn() => TaskStatus::Withdrawn,
-        Treatment::Drain => TaskStatus::Leaving,
+        Treatment::Drain if assessment.is_withdrawn() => TaskStatus::In(Condition::Withdrawn),
+        Treatment::Drain => TaskStatus::In(Condition::Leaving),
         Treatment::Omit => TaskStatus::Out,
     }
 }

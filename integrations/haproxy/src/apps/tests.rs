@@ -3,7 +3,7 @@
 use super::*;
 use crate::rows::{TaskRow, check, node, view};
 use catalog::{Command, drain};
-use model::{AppCheck, Instance, NamedPort, Phase, PortScope, Status, TaskPort};
+use model::{AppCheck, Instance, Mesos, NamedPort, Phase, PortScope, Status, TaskPort};
 
 fn options() -> Options {
     Options { groups: vec!["external".into()], health_check: true, ..Options::default() }

@@ -4,7 +4,7 @@
 //! defines the app, and `routes::variants` publishes what only the others declare.
 
 use super::task_status::{self, TaskStatus};
-use super::{Candidate, definition_of, marathon_app, own_labels};
+use super::{Candidate, definition_of, own_labels};
 use crate::app::{App, Condition, Definition, Kind, Task, Variant};
 use crate::settings::Options;
 use catalog::{NodeKey, View};
@@ -53,7 +53,7 @@ pub(super) fn compare<'v>(
     // A service keeps the labels of its oldest instances, so that a new instance changes nothing that works. Marathon
     // says itself which definition is the present one.
     classes.sort_by_key(|class| class.served_since);
-    let defining = match marathon_app(newest) {
+    let defining = match newest.app() {
         Some(_) => newest,
         None => classes[0].row,
     };

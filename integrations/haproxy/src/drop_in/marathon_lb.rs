@@ -4,7 +4,8 @@ use super::log::{self, Log};
 use super::updates::{self, RESYNC, Updates};
 use super::values::{self, OwnFlags};
 use super::{Invocation, container, ports};
-use crate::standalone::{self, Destination, Program, Reload, Retries, Router, Setup, Validation};
+use crate::settings::{self, Dialect, Options};
+use crate::standalone::{self, Destination, Reload, Retries, Router, Setup, Validation};
 use clap::{ArgAction, Parser, ValueEnum};
 use client::failure::Outcome;
 use client::flags::variable;
@@ -236,8 +237,8 @@ impl Flags {
         if ssl_certs.is_empty() {
             ssl_certs.push(self.own.path(CERTIFICATE).display().to_string());
         }
-        Ok(Setup {
-            program: Program::MarathonLb,
+        let flags = Options {
+            dialect: Dialect::MarathonLb,
             groups: self.group.clone(),
             health_check: self.health_check,
             strict: self.strict_mode,
@@ -246,7 +247,11 @@ impl Flags {
             group_https_by_vhost: self.group_https_by_vhost,
             ssl_certs,
             ip_per_task_ports: (self.min_serv_port_ip_per_task, self.max_serv_port_ip_per_task),
-            environment: values::environment(),
+            ..Options::default()
+        };
+        Ok(Setup {
+            flags,
+            environment: settings::environment(),
             template_directories,
             admin: None,
             hard_stop_after: container::hard_stop_after()?,

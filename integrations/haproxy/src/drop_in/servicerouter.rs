@@ -4,7 +4,8 @@ use super::log::Log;
 use super::updates::{self, RESYNC, Updates};
 use super::values::{self, OwnFlags};
 use super::{Invocation, ports};
-use crate::standalone::{self, Destination, Program, Reload, Router, Setup, Validation};
+use crate::settings::{Dialect, Options};
+use crate::standalone::{self, Destination, Reload, Router, Setup, Validation};
 use clap::Parser;
 use client::failure::Outcome;
 use client::output;
@@ -116,14 +117,15 @@ impl Flags {
         let validation = if can_validate { Validation::ByApp } else { Validation::None };
         let default = || self.own.path("/etc/haproxy/haproxy.cfg");
         let config = self.haproxy_config.clone().unwrap_or_else(default);
-        let setup = Setup {
-            program: Program::Servicerouter,
+        let flags = Options {
+            dialect: Dialect::Servicerouter,
             groups: self.group.clone(),
             bind_http_https: true,
             ssl_certs: vec![self.own.path("/etc/ssl/mesosphere.com.pem").display().to_string()],
-            template_directories: vec!["templates".into()],
-            ..Setup::default()
+            ..Options::default()
         };
+        let template_directories = vec!["templates".into()];
+        let setup = Setup { flags, template_directories, ..Setup::default() };
         Ok(Router::new(setup, Destination::new(&config, validation, reload)))
     }
 }

@@ -5,7 +5,6 @@ use clap::Args;
 use mesos::MarathonClient;
 use net::secret::UrlText;
 use sources::Account;
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 use url::Url;
@@ -38,14 +37,6 @@ impl OwnFlags {
             interval: Duration::ZERO,
         }
     }
-}
-
-/// The variables of the environment that are text.
-pub fn environment() -> BTreeMap<String, String> {
-    let variables = std::env::vars_os();
-    variables
-        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
-        .collect()
 }
 
 /// Parses the address of a Marathon. As for `curl`, the scheme may be missing.

@@ -13,17 +13,12 @@ pub struct Label {
     pub default: &'static str,
     /// The effect, as a clause for the manual.
     pub about: &'static str,
-    pub(super) meaning: Meaning,
+    /// `None` for a label of the whole app.
+    pub(super) set: Option<Setter>,
 }
 
-/// What a label changes.
-#[derive(Clone, Copy)]
-pub(super) enum Meaning {
-    /// The whole app.
-    App,
-    /// A port.
-    Port(fn(&mut PortLabels, &str) -> Result<(), String>),
-}
+/// Applies a label's value to its port.
+type Setter = fn(&mut PortLabels, &str) -> Result<(), String>;
 
 impl Label {
     /// The part of the name after the index of the port.
@@ -46,7 +41,7 @@ const fn of_app(
     default: &'static str,
     about: &'static str,
 ) -> Label {
-    Label { name, form, default, about, meaning: Meaning::App }
+    Label { name, form, default, about, set: None }
 }
 
 const fn of_port(
@@ -54,9 +49,9 @@ const fn of_port(
     form: &'static str,
     default: &'static str,
     about: &'static str,
-    set: fn(&mut PortLabels, &str) -> Result<(), String>,
+    set: Setter,
 ) -> Label {
-    Label { name, form, default, about, meaning: Meaning::Port(set) }
+    Label { name, form, default, about, set: Some(set) }
 }
 
 /// The value of a boolean. Any text is one, but some were probably not meant so.

@@ -63,11 +63,9 @@ impl Command {
             }
             Command::ClearAcl { id } => format!("clear acl #{id}"),
             Command::AddPattern { id, pattern } => format!("add acl #{id} {pattern}"),
-            Command::SetEntry { map, key, value, is_new: true } => {
-                format!("add map {map} {key} {value}")
-            }
-            Command::SetEntry { map, key, value, is_new: false } => {
-                format!("set map {map} {key} {value}")
+            Command::SetEntry { map, key, value, is_new } => {
+                let verb = if *is_new { "add" } else { "set" };
+                format!("{verb} map {map} {key} {value}")
             }
             Command::DeleteEntry { map, key } => format!("del map {map} {key}"),
         }

@@ -98,18 +98,15 @@ const ENABLED: u32 = 4;
 
 /// Reads the responses to `show backend` and `show servers state`.
 pub fn backends(names: &str, state: &str) -> Option<BTreeMap<String, Servers>> {
-    let lines = |text: &'_ str| -> Vec<String> {
-        let lines = text.lines().filter(|line| !line.is_empty() && !line.starts_with('#'));
-        lines.map(str::to_owned).collect()
-    };
+    let is_row = |line: &&str| !line.is_empty() && !line.starts_with('#');
     let mut backends: BTreeMap<String, Servers> =
-        lines(names).into_iter().map(|name| (name, Servers::new())).collect();
+        names.lines().filter(is_row).map(|name| (name.to_owned(), Servers::new())).collect();
     let mut rows = state.lines();
     // The version of the format.
     if rows.next()?.trim() != "1" {
         return None;
     }
-    for row in rows.filter(|row| !row.is_empty() && !row.starts_with('#')) {
+    for row in rows.filter(is_row) {
         let fields: Vec<&str> = row.split(' ').collect();
         let [_, backend, id, name, address, op_state, admin_state, ..] = fields[..] else {
             return None;

@@ -1,6 +1,7 @@
 //! Validation of the block's values beyond the limits of their keys.
 
 use super::*;
+use clap::ValueEnum;
 use gocompat::settings::Settings;
 use std::net::IpAddr;
 
@@ -57,7 +58,7 @@ pub fn check(settings: &Settings) -> Vec<String> {
         let what = "is no IP address; use one of this machine, or \"0.0.0.0\" for all";
         refuse(&SERVICE_PORT_ADDRESS, address, what);
     }
-    if Runtime::parse(settings.text(&RUNTIME)).is_none() {
+    if Runtime::from_str(settings.text(&RUNTIME), false).is_err() {
         refuse(&RUNTIME, settings.text(&RUNTIME), "must be \"dynamic\", \"slots\" or \"none\"");
     }
     if certificates.is_empty() {

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::templates::{self, Texts};
+use clap::ValueEnum;
 use gocompat::settings::Settings;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -19,7 +20,7 @@ pub enum Shortage {
 }
 
 /// How the servers of a backend change without a reload.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
 pub enum Runtime {
     /// They are added and deleted.
     #[default]
@@ -166,7 +167,7 @@ impl Options {
             service_port_address: Some(
                 settings.text(&SERVICE_PORT_ADDRESS).parse().unwrap_or(Ipv4Addr::LOCALHOST.into()),
             ),
-            runtime: Runtime::parse(settings.text(&RUNTIME)).unwrap_or_default(),
+            runtime: Runtime::from_str(settings.text(&RUNTIME), false).unwrap_or_default(),
             maxconn: usize::try_from(settings.whole(&MAXCONN)).unwrap_or_default(),
             is_maxconn_set: settings.whole(&MAXCONN) != DEFAULT_MAXCONN,
             has_own_certificates: settings.texts(&SSL_CERTS) != [DEFAULT_CERTIFICATE],
@@ -181,9 +182,7 @@ impl Options {
             own_app: environment.get("FRAMEWORK_NAME").filter(|name| !name.is_empty()).cloned(),
         }
     }
-}
 
-impl Options {
     /// Whether a command writes the file, and something else runs HAProxy.
     pub fn is_standalone(&self) -> bool {
         self.dialect != Dialect::Sink
@@ -221,16 +220,11 @@ pub fn has_group(groups: &[String], group: &str) -> bool {
     groups.iter().any(|own| own == "*" || own == group)
 }
 
-impl Runtime {
-    /// The value of the key `runtime`.
-    pub fn parse(text: &str) -> Option<Runtime> {
-        match text {
-            "dynamic" => Some(Runtime::Dynamic),
-            "slots" => Some(Runtime::Slots),
-            "none" => Some(Runtime::None),
-            _ => None,
-        }
-    }
+/// The variables of this process's environment that are text.
+pub fn environment() -> BTreeMap<String, String> {
+    std::env::vars_os()
+        .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
+        .collect()
 }
 
 #[cfg(test)]

@@ -22,7 +22,6 @@ use rutter_core::{AtEdge, BoxFuture, Finding, HostAtEdge, Page, RouteAtEdge, Sin
 use sinks::ServerState;
 use std::any::Any;
 use std::collections::BTreeSet;
-use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -406,11 +405,9 @@ impl Snapshot {
             }
             "_haproxy_getrender" => Page::Text(self.configuration.text()),
             "_haproxy_getcomplaints" => {
-                let mut text = String::new();
-                for diagnostic in &self.diagnostics {
-                    let _ = writeln!(text, "{}: {}", diagnostic.cause, diagnostic.detail);
-                }
-                Page::Text(text)
+                let lines =
+                    self.diagnostics.iter().map(|it| format!("{}: {}\n", it.cause, it.detail));
+                Page::Text(lines.collect())
             }
             _ => return None,
         })

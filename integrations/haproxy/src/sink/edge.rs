@@ -272,7 +272,7 @@ impl Edge {
         // A service that the token may no longer read has not crashed, and must leave no trace in the file.
         Arc::make_mut(&mut self.memory).forget_all_vacancies();
 
-        self.datacenters.permissions_changed();
+        self.datacenters.follows.restart();
         self.forget_index();
     }
 
@@ -442,7 +442,7 @@ impl Edge {
             () = self.sites.changed() => {}
             () = deployed(&mut self.deploying) => {}
             () = self.access.requested() => {}
-            () = self.datacenters.changed() => self.forget_index(),
+            () = self.datacenters.follows.changed() => self.forget_index(),
             () = at(self.block.ports.next_release().map(Instant::from)) => self.forget_index(),
             () = at(self.disagreements.next()) => {}
             () = at(self.routing.next_look) => {}

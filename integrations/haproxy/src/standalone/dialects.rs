@@ -32,37 +32,11 @@ const HEALTH_CHECKS: [&str; 4] = [
     "BACKEND_SERVER_TCP_HEALTHCHECK_OPTIONS",
 ];
 
-/// The program whose configuration is written.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub enum Program {
-    /// `marathon_lb.py`.
-    #[default]
-    MarathonLb,
-    /// `servicerouter.py`.
-    Servicerouter,
-}
-
-/// What decides about the text of the configuration. Most fields are the flags of the same name.
+/// What decides about the text of the configuration.
 #[derive(Debug, Clone, Default)]
 pub struct Setup {
-    /// The program.
-    pub program: Program,
-    /// The groups of this router.
-    pub groups: Vec<String>,
-    /// Whether only healthy tasks get traffic.
-    pub health_check: bool,
-    /// Whether ports must be enabled by a label.
-    pub strict: bool,
-    /// Whether hosts are in map files.
-    pub haproxy_map: bool,
-    /// Whether ports 80 and 443 are opened.
-    pub bind_http_https: bool,
-    /// Whether each host has its own certificates on port 443.
-    pub group_https_by_vhost: bool,
-    /// The certificates of port 443.
-    pub ssl_certs: Vec<String>,
-    /// The first and the last service port of apps without one; none if the first is 0.
-    pub ip_per_task_ports: (u16, u16),
+    /// The dialect, and the options that the command's flags set. [`Setup::options`] adds the others.
+    pub flags: Options,
     /// The variables of the environment, with templates and `FRAMEWORK_NAME`.
     pub environment: BTreeMap<String, String>,
     /// The directories with templates; a later one overrides the others.
@@ -80,11 +54,11 @@ impl Setup {
         let template_origins =
             templates::origins(&templates, &self.variables(), &self.template_directories);
 
-        let has_default_head =
-            self.program == Program::MarathonLb && !templates.contains_key("HEAD");
-        let (dialect, head, appid_bind) = match self.program {
-            Program::MarathonLb => (Dialect::MarathonLb, self.head(&templates), "*:9091"),
-            Program::Servicerouter => (Dialect::Servicerouter, bridge::head("5s", "50s"), "*:81"),
+        let is_servicerouter = self.flags.dialect == Dialect::Servicerouter;
+        let has_default_head = !is_servicerouter && !templates.contains_key("HEAD");
+        let (head, appid_bind) = match is_servicerouter {
+            true => (bridge::head("5s", "50s"), "*:81"),
+            false => (self.head(&templates), "*:9091"),
         };
         templates.entry("HEAD".to_owned()).or_insert(head);
         // In Marathon-LB, `/` is not redirected at the app's own port, where the header `Host` has a port.
@@ -92,7 +66,7 @@ impl Setup {
         templates
             .entry(REDIRECT.to_owned())
             .or_insert(redirect.replace("req.hdr(host),field(1,:)", "hdr(host)"));
-        if self.program == Program::Servicerouter {
+        if is_servicerouter {
             for name in HEALTH_CHECKS {
                 templates.entry(name.to_owned()).or_default();
             }
@@ -100,19 +74,12 @@ impl Setup {
         let binds = |name, default: &str| {
             templates.get(name).map_or(default.to_owned(), |text| binds(text))
         };
-        let https = match self.group_https_by_vhost {
+        let https = match self.flags.group_https_by_vhost {
             true => "HTTPS_GROUPED_FRONTEND_HEAD",
             false => "HTTPS_FRONTEND_HEAD",
         };
         let options = Options {
-            dialect,
-            groups: self.groups.clone(),
             directory: config.parent().map(Path::to_owned).unwrap_or_default(),
-            strict: self.strict,
-            haproxy_map: self.haproxy_map,
-            bind_http_https: self.bind_http_https,
-            group_https_by_vhost: self.group_https_by_vhost,
-            ssl_certs: self.ssl_certs.clone(),
             checks: true,
             http_bind: binds("HTTP_FRONTEND_HEAD", "*:80"),
             https_bind: binds(https, "*:443"),
@@ -121,11 +88,10 @@ impl Setup {
             runtime: Runtime::None,
             maxconn: MAXCONN,
             open_files: has_default_head.then(|| open_files(config)),
-            ip_per_task_ports: self.ip_per_task_ports,
             own_app: self.environment.get("FRAMEWORK_NAME").cloned(),
             templates,
             template_origins,
-            ..Options::default()
+            ..self.flags.clone()
         };
         (options, has_default_head)
     }

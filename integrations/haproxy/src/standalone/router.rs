@@ -183,7 +183,7 @@ impl Router {
         let mut inputs = Inputs {
             stored: Arc::default(),
             owners: Arc::default(),
-            apps: Arc::new(listed::apps(apps, self.setup.health_check)),
+            apps: Arc::new(listed::apps(apps, self.setup.flags.health_check)),
             fallback: (fallback.templates != options.templates).then_some(fallback),
             options: Arc::new(options),
             memory: Arc::clone(&self.memory),

@@ -2,6 +2,7 @@
 
 use super::quote::{self, Quotes};
 use super::value::{Placeholder, Value, Values, Words};
+use std::fmt::Write;
 
 /// HAProxy reads at most 64 arguments a line, and the first is the name of the directive.
 const MAX_WORDS: usize = 64;
@@ -157,7 +158,7 @@ impl Line {
                     Value::Missing => return false,
                     Value::Word(text) => quote::push(out, text, *quotes),
                     Value::Text(text) => out.push_str(text),
-                    Value::Number(number) => push_number(out, number),
+                    Value::Number(number) => _ = write!(out, "{number}"),
                     Value::Words(words) => {
                         let end = part.end.min(words.values.len());
                         let values = &words.values[part.start.min(end)..end];
@@ -197,11 +198,6 @@ fn quotes_after(quotes: Quotes, char: char) -> Quotes {
         (Quotes::Double, '"') | (Quotes::Single, '\'') => Quotes::None,
         _ => quotes,
     }
-}
-
-fn push_number(out: &mut String, number: u64) {
-    use std::fmt::Write;
-    let _ = write!(out, "{number}");
 }
 
 /// Refuses a line with too many arguments, which HAProxy would refuse together with the whole file.

@@ -74,7 +74,8 @@ impl Edge {
 
         diagnostics.extend(self.files.diagnostic.clone().map(EdgeDiagnostic::from));
         diagnostics.extend(self.sites.effect().findings.iter().cloned().map(EdgeDiagnostic::from));
-        diagnostics.extend(self.datacenters.diagnostics().into_iter().map(EdgeDiagnostic::from));
+        let of_datacenters = self.datacenters.follows.diagnostics();
+        diagnostics.extend(of_datacenters.into_iter().map(EdgeDiagnostic::from));
         diagnostics
     }
 

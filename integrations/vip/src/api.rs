@@ -184,10 +184,10 @@ fn endpoint_shape(endpoint: &Endpoint, has_ready: bool, local: LocalEndpoint) ->
         service: endpoint.instance.service.to_string(),
         id: endpoint.instance.id.to_string(),
         is_near: local.is_near,
-        is_left_out: local.is_left_out,
+        is_left_out: local.usage.is_some_and(|usage| usage.is_left_out),
         open: local.open,
-        total: local.total,
-        failures: local.failures,
-        latency_seconds: local.latency.map(|latency| latency.as_secs_f64()),
+        total: local.usage.map(|usage| usage.total),
+        failures: local.usage.map(|usage| usage.failures),
+        latency_seconds: local.usage.and_then(|usage| Some(usage.latency?.as_secs_f64())),
     }
 }

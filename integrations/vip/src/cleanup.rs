@@ -14,8 +14,7 @@ pub fn clean_up(settings: &Settings) -> Result<Cleanup, CleanupError> {
     let (options, _) = Options::of(settings);
 
     // Such a sink writes nothing to the kernel, so a table there is another agent's.
-    let is_loopback = options.ranges.iter().any(|range| range.first().is_loopback());
-    if is_loopback || options.datapath == Datapath::None {
+    if options.is_loopback() || options.datapath == Datapath::None {
         return Ok(Cleanup::default());
     }
 

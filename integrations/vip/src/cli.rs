@@ -32,20 +32,18 @@ enum Command {
     List(Shown),
     /// Show where a virtual IP leads, and why; exits with 2 if it leads nowhere
     #[command(after_help = "Examples:\n  $ rutter vip explain redis.marathon")]
-    Explain {
-        /// A name or an address, with or without a port
-        vip: String,
-        #[command(flatten)]
-        shown: Shown,
-    },
+    Explain(Selected),
     /// Connect from this machine to a virtual IP and to each of its endpoints; exits with 2 if one fails
     #[command(after_help = "Examples:\n  $ rutter vip test redis.marathon:6379")]
-    Test {
-        /// A name or an address, with or without a port
-        vip: String,
-        #[command(flatten)]
-        shown: Shown,
-    },
+    Test(Selected),
+}
+
+#[derive(Args)]
+struct Selected {
+    /// A name or an address, with or without a port
+    vip: String,
+    #[command(flatten)]
+    shown: Shown,
 }
 
 #[derive(Args)]
@@ -67,7 +65,7 @@ impl integration::Run for Vip {
 
                 body.diagnostics.is_empty() && body.vips.iter().all(|it| it.error.is_none())
             }
-            Command::Explain { vip, shown } => {
+            Command::Explain(Selected { vip, shown }) => {
                 let Typed { body, json } = find(&shown.client, &vip)?;
                 shown
                     .format
@@ -75,7 +73,9 @@ impl integration::Run for Vip {
 
                 body.iter().all(|it| it.error.is_none() && eligible(it).next().is_some())
             }
-            Command::Test { vip, shown } => test(&find(&shown.client, &vip)?.body, shown.format)?,
+            Command::Test(Selected { vip, shown }) => {
+                test(&find(&shown.client, &vip)?.body, shown.format)?
+            }
         };
         if is_well { Ok(()) } else { Err(CommandFailure::silent(2)) }
     }

@@ -61,7 +61,7 @@ impl Datapaths {
 
     /// Selects the datapath. Returns what reports changes of the kernel's table by others.
     pub fn open(&mut self) -> Option<Monitor> {
-        let is_loopback = self.options.ranges.iter().any(|range| range.first().is_loopback());
+        let is_loopback = self.options.is_loopback();
         self.kernel = match (self.options.datapath, Kernel::open(TABLE)) {
             (Datapath::None, _) => return None,
             (Datapath::Kernel, opened) => Some(opened),
@@ -142,7 +142,7 @@ impl Datapaths {
     pub fn next_due(&self) -> Option<Instant> {
         let kernel = self.kernel.iter().flatten().next()?;
 
-        kernel.next_sweep(Instant::now()).into_iter().chain(kernel.next_probe()).min()
+        kernel.next_sweep(Instant::now()).into_iter().chain(kernel.mappings.next_due()).min()
     }
 
     /// Ends the kernel's flows to endpoints that were removed, and the unanswered flows to withheld endpoints.
@@ -189,23 +189,20 @@ impl Datapaths {
             let mut endpoints = BTreeMap::new();
             for target in targets.iter() {
                 let destination = match &self.kernel {
-                    Some(Ok(kernel)) => kernel.destination(target.address, front.protocol),
+                    Some(Ok(kernel)) => kernel.mappings.destination(target.address, front.protocol),
                     _ => target.address,
                 };
                 let open = flows.get(&(*front, destination)).copied().unwrap_or_default();
                 endpoints.insert(
                     target.address,
-                    LocalEndpoint { is_near: target.is_near, open, ..LocalEndpoint::default() },
+                    LocalEndpoint { is_near: target.is_near, open, usage: None },
                 );
             }
             let mut connections = counters.get(front).copied().unwrap_or_default();
             for used in usage.get(front).into_iter().flatten() {
                 let one = endpoints.entry(used.address).or_default();
                 one.open = used.open;
-                one.total = Some(used.total);
-                one.failures = Some(used.failures);
-                one.is_left_out = used.is_left_out;
-                one.latency = used.latency;
+                one.usage = Some(*used);
                 connections += used.total;
             }
             let (datapath, error) = match &self.kernel {
@@ -217,10 +214,7 @@ impl Datapaths {
                 _ => ("user", None),
             };
             let error = error.or_else(|| Some(self.errors.get(front)?.detail.clone()));
-            fronts.insert(
-                *front,
-                LocalFront { address: front.address, datapath, error, connections, endpoints },
-            );
+            fronts.insert(*front, LocalFront { datapath, error, connections, endpoints });
         }
         Ok(fronts)
     }
@@ -245,8 +239,7 @@ impl Datapaths {
     }
 
     fn route(&mut self, addresses: &BTreeSet<IpAddr>) {
-        let is_loopback = self.options.ranges.iter().any(|range| range.first().is_loopback());
-        if self.routes.is_none() && is_loopback && addresses.is_empty() {
+        if self.routes.is_none() && self.options.is_loopback() && addresses.is_empty() {
             return;
         }
         let failed: BTreeMap<IpAddr, String> =

@@ -52,7 +52,7 @@ pub struct Service {
 
 impl Endpoint {
     /// Where the route of `port` reaches an instance; `None` if the instance does not run, or has no address.
-    pub fn behind_port(view: &View, tenant: Tenant, offer: &Offer, port: u16) -> Option<Endpoint> {
+    pub fn behind_port(view: &View, offer: &Offer, port: u16) -> Option<Endpoint> {
         let instance = offer.instance;
 
         // Marathon says which of a task's ports belongs to a service port.
@@ -63,16 +63,11 @@ impl Endpoint {
             None => Port::Number(u16::try_from(instance.port).ok().filter(|number| *number > 0)?),
         };
 
-        Endpoint::at_port(view, tenant, offer, own)
+        Endpoint::at_port(view, offer, own)
     }
 
     /// Like [`Endpoint::behind_port`], for a route that selects one of the instance's named ports.
-    pub fn at_named_port(
-        view: &View,
-        tenant: Tenant,
-        offer: &Offer,
-        port: &NamedPort,
-    ) -> Option<Endpoint> {
+    pub fn at_named_port(view: &View, offer: &Offer, port: &NamedPort) -> Option<Endpoint> {
         let number = u16::try_from(port.number).ok()?;
 
         // A task's port may be at the task's own address.
@@ -82,21 +77,17 @@ impl Endpoint {
             None => Port::Number(number),
         };
 
-        Endpoint::at_port(view, tenant, offer, own)
+        Endpoint::at_port(view, offer, own)
     }
 
-    fn at_port(view: &View, tenant: Tenant, offer: &Offer, port: Port) -> Option<Endpoint> {
-        let Offer { node, instance } = *offer;
+    fn at_port(view: &View, offer: &Offer, port: Port) -> Option<Endpoint> {
+        let address = *addresses(offer.node, offer.instance, port).first()?;
+        Some(Endpoint::new(offer, address, judge(view, Tenant::DEFAULT, offer.instance)?))
+    }
 
-        let address = *addresses(node, instance, port).first()?;
-        let (standing, weight) = judge(view, tenant, instance)?;
-        Some(Endpoint {
-            address,
-            standing,
-            weight,
-            instance: Arc::clone(instance),
-            node: Arc::clone(node),
-        })
+    fn new(offer: &Offer, address: SocketAddr, (standing, weight): (Standing, u32)) -> Endpoint {
+        let instance = Arc::clone(offer.instance);
+        Endpoint { address, standing, weight, instance, node: Arc::clone(offer.node) }
     }
 
     /// What the endpoint is part of: its app, or else its service.
@@ -130,17 +121,7 @@ impl Service {
                 continue;
             }
             let judged = judge(view, tenant, offer.instance);
-            let endpoint = |address| {
-                let instance = Arc::clone(offer.instance);
-                let node = Arc::clone(offer.node);
-                judged.map(|(standing, weight)| Endpoint {
-                    address,
-                    standing,
-                    weight,
-                    instance,
-                    node,
-                })
-            };
+            let endpoint = |address| Some(Endpoint::new(offer, address, judged?));
             declared.into_iter().for_each(|one| service.declare(offer, one, endpoint));
             for port in task.iter().flat_map(|task| &task.ports) {
                 if port.service_port > 0 && port.protocol.as_str() != "udp" {

@@ -47,7 +47,8 @@ pub struct Kernel {
     /// The fronts that were removed since the last sweep.
     removed: BTreeSet<Front>,
     withheld: Withheld,
-    mappings: Mappings,
+    /// What [`Kernel::resolve_mapped_ports`] has found out.
+    pub mappings: Mappings,
 }
 
 impl Kernel {
@@ -96,16 +97,6 @@ impl Kernel {
     pub fn resolve_mapped_ports(&mut self, plan: &Plan, own: &BTreeSet<IpAddr>) -> Plan {
         self.mappings.follow(&mut self.socket, plan, own, Instant::now());
         self.mappings.translate(plan)
-    }
-
-    /// What [`Kernel::resolve_mapped_ports`] has made of an endpoint.
-    pub fn destination(&self, endpoint: SocketAddr, protocol: Protocol) -> SocketAddr {
-        self.mappings.destination(endpoint, protocol)
-    }
-
-    /// When [`Kernel::resolve_mapped_ports`] may have another result for the same plan.
-    pub fn next_probe(&self) -> Option<Instant> {
-        self.mappings.next_due()
     }
 
     /// Makes the next [`Kernel::apply`] replace the whole table.

@@ -68,6 +68,6 @@ const FACTORY: SinkFactory = SinkFactory {
     exclusive: |_| Vec::new(),
     compares_paths: false,
     only_one: Some("serves all virtual IPs"),
-    check: |settings| ConfigError::each(settings::check(settings)),
+    check: |settings| ConfigError::each(settings::Options::of(settings).1),
     open: sink::open,
 };

@@ -1,10 +1,10 @@
 //! What the sink for virtual IPs does on this node, for operators.
 
+use crate::user::Usage;
 use catalog::vip::Range;
 use model::vip::Key;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::time::Duration;
 
 /// The virtual IPs on this node.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -20,8 +20,6 @@ pub struct LocalVips {
 /// One address of a virtual IP.
 #[derive(Debug, Clone, PartialEq)]
 pub struct LocalFront {
-    /// Where clients connect.
-    pub address: SocketAddr,
     /// `kernel`, `user` or `none`.
     pub datapath: &'static str,
     /// Why it is not served.
@@ -39,12 +37,6 @@ pub struct LocalEndpoint {
     pub is_near: bool,
     /// Its open connections and UDP flows.
     pub open: u64,
-    /// The attempts to connect to it since the start; only user space counts them, and knows the following.
-    pub total: Option<u64>,
-    /// Its failed attempts to connect.
-    pub failures: Option<u64>,
-    /// Whether it is left out because of those.
-    pub is_left_out: bool,
-    /// How long it takes to respond.
-    pub latency: Option<Duration>,
+    /// The counters that only user space has.
+    pub usage: Option<Usage>,
 }

@@ -56,11 +56,6 @@ impl RoutedPorts {
     pub fn selections(&self) -> &BTreeMap<u16, Selection> {
         &self.selections
     }
-
-    /// Whether a port has a route.
-    pub fn is_taken(&self, port: u16) -> bool {
-        self.routes.by_port().contains_key(&port)
-    }
 }
 
 fn select(view: &View, route: &Route, port: u16) -> Arc<[Endpoint]> {
@@ -76,10 +71,10 @@ fn select(view: &View, route: &Route, port: u16) -> Arc<[Endpoint]> {
 
 fn endpoint(view: &View, route: &Route, offer: &Offer, port: u16) -> Option<Endpoint> {
     let Some(name) = &route.options.target_port else {
-        return Endpoint::behind_port(view, TENANT, offer, port);
+        return Endpoint::behind_port(view, offer, port);
     };
 
-    Endpoint::at_named_port(view, TENANT, offer, offer.instance.named_port(name.as_str())?)
+    Endpoint::at_named_port(view, offer, offer.instance.named_port(name.as_str())?)
 }
 
 /// The present state of an endpoint that a port has led to; `None` if its instance has ended or moved.
@@ -91,9 +86,9 @@ pub fn refresh(view: &View, port: u16, old: &Endpoint) -> Option<Endpoint> {
     }
 
     // The route may have selected any of the instance's ports at the time.
-    let default = Endpoint::behind_port(view, TENANT, &offer, port);
+    let default = Endpoint::behind_port(view, &offer, port);
     let named = offer.instance.ports.iter();
-    let named = named.filter_map(|own| Endpoint::at_named_port(view, TENANT, &offer, own));
+    let named = named.filter_map(|own| Endpoint::at_named_port(view, &offer, own));
 
     default.into_iter().chain(named).find(|new| new.address == old.address)
 }

@@ -172,11 +172,6 @@ pub struct Options {
     pub user: user::Options,
 }
 
-/// Validates the values beyond the limits of their keys.
-pub fn check(settings: &Settings) -> Vec<String> {
-    Options::of(settings).1
-}
-
 /// Reads values, and collects the errors.
 struct Reader<'s> {
     settings: &'s Settings,
@@ -229,6 +224,11 @@ impl Reader<'_> {
 }
 
 impl Options {
+    /// Whether the names have loopback addresses, which need nothing from the kernel.
+    pub fn is_loopback(&self) -> bool {
+        self.ranges.iter().any(|range| range.first().is_loopback())
+    }
+
     /// The values, and what is wrong with them.
     pub fn of(settings: &Settings) -> (Options, Vec<String>) {
         let mut reader = Reader { settings, errors: Vec::new() };

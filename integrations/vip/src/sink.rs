@@ -29,7 +29,6 @@ const CHECK: Duration = Duration::from_secs(30);
 
 struct VipSink {
     ranges: Ranges,
-    options: Options,
     tools: Tools,
     planner: Planner,
     ports: PortWatch,
@@ -71,9 +70,8 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
             datapaths,
             in_effect: Mutex::default(),
             routes: Mutex::default(),
-            options: options.clone(),
+            options,
         }),
-        options,
         tools: tools.clone(),
         monitor: None,
         is_table_foreign: false,
@@ -91,7 +89,7 @@ impl Sink for VipSink {
 
     /// The rules in the kernel stay, but the proxy ends with the process.
     fn outlives_agent(&self) -> bool {
-        self.options.datapath != Datapath::User
+        self.access.options.datapath != Datapath::User
     }
 
     fn begin(&mut self) -> BoxFuture<'_, Vec<Finding>> {
@@ -131,8 +129,8 @@ impl Sink for VipSink {
 
 impl VipSink {
     async fn follow(&mut self, view: &Arc<View>) -> Applied {
-        let has_ranges =
-            self.options.ranges.iter().all(|own| view.vip_ranges(TENANT).any(|(it, _)| it == *own));
+        let ranges = &self.access.options.ranges;
+        let has_ranges = ranges.iter().all(|own| view.vip_ranges(TENANT).any(|(it, _)| it == *own));
         let mut diagnostics = Vec::from_iter(self.ranges.add_missing(view).await.err());
         let now = Instant::now();
         let repairs = std::mem::take(&mut self.is_table_foreign);

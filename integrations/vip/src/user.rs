@@ -64,7 +64,7 @@ pub struct Options {
 }
 
 /// The counters of one target of a front. A UDP flow counts as a connection.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
     pub address: SocketAddr,
     pub open: u64,
@@ -172,25 +172,18 @@ impl Proxy {
         let _entered = self.runtime.enter();
         let shared = self.shared.clone();
         let tasks = &self.shared.tasks;
+        let task = Task::reported("vip-listener").may_finish();
         let pool = Arc::new(Pool::new(front.address, &shared.options));
         pool.update(targets);
         let close: Box<dyn Fn() + Send> = match front.protocol {
             Protocol::Tcp => {
                 let listener = Listener::new(tcp::bind(front.address)?);
-                tasks.spawn(Task::reported("vip-listener").may_finish().supervise(tcp::serve(
-                    listener.clone(),
-                    pool.clone(),
-                    shared,
-                )));
+                tasks.spawn(task.supervise(tcp::serve(listener.clone(), pool.clone(), shared)));
                 Box::new(move || listener.close())
             }
             Protocol::Udp => {
                 let listener = Listener::new(udp::bind(front.address)?);
-                tasks.spawn(Task::reported("vip-listener").may_finish().supervise(udp::serve(
-                    listener.clone(),
-                    pool.clone(),
-                    shared,
-                )));
+                tasks.spawn(task.supervise(udp::serve(listener.clone(), pool.clone(), shared)));
                 Box::new(move || listener.close())
             }
         };

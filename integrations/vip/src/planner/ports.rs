@@ -128,7 +128,7 @@ impl Planner {
 
         for (port, given) in distribution.given {
             // The route decides also for the apps of its own service, or they would undo its tag.
-            if self.routed.is_taken(port) {
+            if self.routed.selections().contains_key(&port) {
                 continue;
             }
 

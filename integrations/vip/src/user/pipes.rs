@@ -21,9 +21,9 @@ struct Stock {
     lent: usize,
 }
 
-struct Ends {
-    output: OwnedFd,
-    input: OwnedFd,
+pub(super) struct Ends {
+    pub(super) output: OwnedFd,
+    pub(super) input: OwnedFd,
 }
 
 /// A pipe that returns to its pool when it is dropped empty.
@@ -57,15 +57,7 @@ impl Ends {
 }
 
 impl Pipe<'_> {
-    pub(super) fn input(&self) -> &OwnedFd {
-        &self.ends().input
-    }
-
-    pub(super) fn output(&self) -> &OwnedFd {
-        &self.ends().output
-    }
-
-    fn ends(&self) -> &Ends {
+    pub(super) fn ends(&self) -> &Ends {
         self.ends.as_ref().expect("only `drop` takes the ends")
     }
 }

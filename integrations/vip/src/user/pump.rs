@@ -70,7 +70,7 @@ impl<'a> Pump<'a> {
     /// urgent data as it does at the end.
     fn fill_pipe(&mut self, from: &TcpStream) -> io::Result<bool> {
         let Some(mut pipe) = self.pipes.take() else { return Ok(false) };
-        pipe.filled = match splice(from, None, pipe.input(), None, PIPE_BYTES, SPLICE_FLAGS) {
+        pipe.filled = match splice(from, None, &pipe.ends().input, None, PIPE_BYTES, SPLICE_FLAGS) {
             Ok(0) | Err(nix::Error::EAGAIN | nix::Error::ENOSYS | nix::Error::EPERM) => {
                 return Ok(false);
             }
@@ -116,8 +116,9 @@ impl<'a> Pump<'a> {
                 }
                 Held::Piped(pipe) if pipe.filled > 0 => {
                     ready!(to.poll_write_ready(cx))?;
-                    let write =
-                        || Ok(splice(pipe.output(), None, to, None, pipe.filled, SPLICE_FLAGS)?);
+                    let write = || {
+                        Ok(splice(&pipe.ends().output, None, to, None, pipe.filled, SPLICE_FLAGS)?)
+                    };
                     let count = zero_if_blocked(to.try_io(Interest::WRITABLE, write))?;
                     pipe.filled -= count;
                     count

@@ -81,7 +81,7 @@ impl Rig {
     }
 
     fn usage(&self, target: SocketAddr) -> Usage {
-        self.proxy.usage()[&self.front].iter().find(|it| it.address == target).unwrap().clone()
+        *self.proxy.usage()[&self.front].iter().find(|it| it.address == target).unwrap()
     }
 }
 

@@ -14,7 +14,7 @@
 
 use crate::messages::{
     self, AdditionalAddress, Address, ClusterLoadAssignment, LbEndpoint, Locality,
-    LocalityLbEndpoints, SocketAddress, UInt32Value,
+    LocalityLbEndpoints, SocketAddress,
 };
 use dns::Endpoint;
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,7 +104,7 @@ fn locality(key: LocalityKey<'_>, mut members: Vec<Sockets>) -> LocalityLbEndpoi
     LocalityLbEndpoints {
         // Localities must be distinct, so the sub-zone tells apart the weights within one zone.
         locality: Some(Locality { zone: zone.to_owned(), sub_zone: weight.to_string() }),
-        load_balancing_weight: Some(UInt32Value { value: weight * members.len() as u32 }),
+        load_balancing_weight: Some(weight * members.len() as u32),
         lb_endpoints: members.into_iter().map(|sockets| endpoint(sockets, weight)).collect(),
         priority,
     }
@@ -118,10 +118,7 @@ fn endpoint(sockets: Sockets, weight: u32) -> LbEndpoint {
         additional_addresses: Vec::from_iter(additional),
     };
 
-    LbEndpoint {
-        endpoint: Some(endpoint),
-        load_balancing_weight: Some(UInt32Value { value: weight }),
-    }
+    LbEndpoint { endpoint: Some(endpoint), load_balancing_weight: Some(weight) }
 }
 
 fn address(socket: SocketAddr) -> Address {

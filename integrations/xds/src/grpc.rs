@@ -6,7 +6,7 @@
 use crate::hub::Hub;
 use crate::messages::{DiscoveryRequest, DiscoveryResponse};
 use crate::session::Response;
-use crate::stream::{Outgoing, Stream};
+use crate::stream::Stream;
 use bytes::{Buf, Bytes};
 use futures_util::stream::{self, BoxStream, StreamExt};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
@@ -57,9 +57,7 @@ impl Service for Hub {
         let frames = stream::unfold(Some(stream), move |stream| async move {
             let status = match stream? {
                 Ok(mut stream) => match stream.next().await {
-                    Ok(response) => {
-                        return Some((Ok(Frame::data(Message::of(response))), Some(Ok(stream))));
-                    }
+                    Ok(message) => return Some((Ok(Frame::data(message)), Some(Ok(stream)))),
                     Err(status) => status,
                 },
                 Err(status) => status,
@@ -82,7 +80,7 @@ impl Service for Hub {
     }
 
     fn dismissals(&self) -> tokio::sync::watch::Receiver<()> {
-        Hub::dismissals(self)
+        self.dismissals.subscribe()
     }
 }
 
@@ -119,8 +117,7 @@ impl Decoder for RequestDecoder {
 pub struct Message(VecDeque<Bytes>);
 
 impl Message {
-    fn of(Outgoing { response, version }: Outgoing) -> Message {
-        let Response { kind, nonce, resources } = response;
+    pub fn of(Response { kind, nonce, resources }: Response, version: String) -> Message {
         let own = DiscoveryResponse {
             version_info: version,
             type_url: kind.type_url().to_owned(),

@@ -53,7 +53,8 @@ pub struct Hub {
     clients: Mutex<BTreeMap<usize, Arc<Client>>>,
     /// Decides which clients may connect while this node has no leader.
     gate: Mutex<Gate>,
-    dismissals: watch::Sender<()>,
+    /// Changes when all connections must be closed.
+    pub dismissals: watch::Sender<()>,
     /// The warnings that were logged in this period.
     warnings: Mutex<usize>,
     streams: Gauge,
@@ -174,11 +175,6 @@ impl Hub {
             debug!(%client, "xds connection is refused, because this node has no leader");
         }
         is_admitted
-    }
-
-    /// Changes when all connections must be closed.
-    pub fn dismissals(&self) -> watch::Receiver<()> {
-        self.dismissals.subscribe()
     }
 
     /// Adds a stream, which must be [removed](Hub::remove).

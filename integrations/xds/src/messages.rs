@@ -4,6 +4,8 @@
 //! know, and a `oneof` of which we use one alternative is an optional field on the wire. The tests in `testing/judges`
 //! compare these messages with the generated ones, so add a new field there too.
 //!
+//! An `Option<u32>` that is declared as a `message` is a `google.protobuf.UInt32Value`, as in generated code.
+//!
 //! Source: Envoy, "v3 API reference".
 
 use prost::{Message, Name};
@@ -204,7 +206,7 @@ pub struct RetryPolicy {
     #[prost(string, tag = "1")]
     pub retry_on: String,
     #[prost(message, optional, tag = "2")]
-    pub num_retries: Option<UInt32Value>,
+    pub num_retries: Option<u32>,
 }
 
 /// The timeout of a call. gRPC ignores the field `timeout` of a route.
@@ -251,11 +253,11 @@ pub struct CircuitBreakers {
 #[derive(Clone, PartialEq, Message)]
 pub struct Thresholds {
     #[prost(message, optional, tag = "2")]
-    pub max_connections: Option<UInt32Value>,
+    pub max_connections: Option<u32>,
     #[prost(message, optional, tag = "3")]
-    pub max_pending_requests: Option<UInt32Value>,
+    pub max_pending_requests: Option<u32>,
     #[prost(message, optional, tag = "4")]
-    pub max_requests: Option<UInt32Value>,
+    pub max_requests: Option<u32>,
 }
 
 /// The version of HTTP that Envoy speaks to a cluster. Exactly one field must be set.
@@ -317,7 +319,7 @@ pub struct LocalityLbEndpoints {
     #[prost(message, repeated, tag = "2")]
     pub lb_endpoints: Vec<LbEndpoint>,
     #[prost(message, optional, tag = "3")]
-    pub load_balancing_weight: Option<UInt32Value>,
+    pub load_balancing_weight: Option<u32>,
     #[prost(uint32, tag = "5")]
     pub priority: u32,
 }
@@ -337,7 +339,7 @@ pub struct LbEndpoint {
     #[prost(message, optional, tag = "1")]
     pub endpoint: Option<Endpoint>,
     #[prost(message, optional, tag = "4")]
-    pub load_balancing_weight: Option<UInt32Value>,
+    pub load_balancing_weight: Option<u32>,
 }
 
 /// The addresses of one instance.
@@ -370,11 +372,4 @@ pub struct SocketAddress {
     pub address: String,
     #[prost(uint32, optional, tag = "3")]
     pub port_value: Option<u32>,
-}
-
-/// A number whose absence differs from 0.
-#[derive(Clone, Copy, PartialEq, Message)]
-pub struct UInt32Value {
-    #[prost(uint32, tag = "1")]
-    pub value: u32,
 }

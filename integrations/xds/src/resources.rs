@@ -7,7 +7,7 @@ use crate::messages::{
     self, API_V3, AggregatedConfigSource, Any, ApiListener, CircuitBreakers, Cluster, ConfigSource,
     DISCOVERY_BY_EDS, DefaultOptions, DiscoveryResponse, EdsClusterConfig, HttpConnectionManager,
     HttpFilter, HttpProtocolOptions, HttpVersions, Listener, MaxStreamDuration, RetryPolicy, Route,
-    RouteAction, RouteConfiguration, RouteMatch, Router, Thresholds, UInt32Value, VirtualHost,
+    RouteAction, RouteConfiguration, RouteMatch, Router, Thresholds, VirtualHost,
 };
 use crate::settings::{Protocol, RouteSettings, Settings};
 use bytes::Bytes;
@@ -18,7 +18,7 @@ use std::time::Duration;
 
 /// Overrides the circuit breakers' default limits of 1,024. It is not `u32::MAX`, because older versions of gRPC for
 /// Java read the number as signed.
-const UNLIMITED: UInt32Value = UInt32Value { value: i32::MAX.unsigned_abs() };
+const UNLIMITED: u32 = i32::MAX.unsigned_abs();
 
 /// The types of resources, in the order in which they are sent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,7 +148,7 @@ fn route(cluster: &str, settings: &RouteSettings, default_timeout: Option<Durati
 
     let retry_policy = (!settings.retry_on.is_empty()).then(|| RetryPolicy {
         retry_on: settings.retry_on.join(","),
-        num_retries: settings.retries.map(|value| UInt32Value { value }),
+        num_retries: settings.retries,
     });
     let timeout = settings.timeout.or(default_timeout).map(duration);
 

@@ -4,6 +4,7 @@ mod waiting;
 mod watching;
 
 use crate::catalogs::{Caller, Lack};
+use crate::grpc::Message;
 use crate::hub::{Client, ClientState, Hub};
 use crate::messages::{DiscoveryRequest, Node};
 use crate::resources::{Kind, Resource};
@@ -58,12 +59,6 @@ pub struct Stream {
     was_denied: bool,
 }
 
-/// A response with its version.
-pub struct Outgoing {
-    pub response: Response,
-    pub version: String,
-}
-
 impl Stream {
     /// Registers a new stream with the hub. `token` is the ACL token from the request's headers.
     pub fn begin(
@@ -89,7 +84,7 @@ impl Stream {
     }
 
     /// Waits for the next response. `Err` carries the status that ends the stream, which may be OK.
-    pub async fn next(&mut self) -> Result<Outgoing, Status> {
+    pub async fn next(&mut self) -> Result<Message, Status> {
         loop {
             if self.has_begun
                 && let Some(outgoing) =
@@ -219,7 +214,7 @@ impl Stream {
     }
 
     /// Like [`Stream::advance`], but waits for the stream's turn if a large resource needs that.
-    async fn advance_in_turn(&mut self) -> Result<Option<Outgoing>, Status> {
+    async fn advance_in_turn(&mut self) -> Result<Option<Message>, Status> {
         self.needs_turn = false;
         let outgoing = self.advance()?;
         if outgoing.is_some() || !self.needs_turn {
@@ -236,7 +231,7 @@ impl Stream {
     }
 
     /// The next response, if one is due. Begins to fetch what is lacking.
-    fn advance(&mut self) -> Result<Option<Outgoing>, Status> {
+    fn advance(&mut self) -> Result<Option<Message>, Status> {
         let client = Arc::clone(&self.client);
         let state = &mut *lock(&client.state);
 
@@ -357,14 +352,14 @@ impl Stream {
         Ok(resource)
     }
 
-    fn outgoing(&mut self, response: Response, state: &ClientState) -> Outgoing {
+    fn outgoing(&mut self, response: Response, state: &ClientState) -> Message {
         // Read last, so that no resource is from a newer view than its version says.
         self.version.set(None, self.hub.topics.catalogs.own().view().index());
 
         let version = self.version.to_string();
         let resources = response.resources.len();
         debug!(id = state.id.as_str(), kind = ?response.kind, version, resources, "xds response sent");
-        Outgoing { response, version }
+        Message::of(response, version)
     }
 }
 

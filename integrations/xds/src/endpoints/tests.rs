@@ -36,12 +36,11 @@ fn assert_valid(assignment: &ClusterLoadAssignment) {
     let mut sums = BTreeMap::<u32, u32>::new();
     for group in &assignment.endpoints {
         let locality = group.locality.as_ref().unwrap();
-        let weight = group.load_balancing_weight.unwrap().value;
+        let weight = group.load_balancing_weight.unwrap();
         assert!(localities.insert((group.priority, &locality.zone, &locality.sub_zone)));
         assert!(group.lb_endpoints.iter().flat_map(sockets).all(|it| seen.insert(it)));
-        let weights = Vec::from_iter(
-            group.lb_endpoints.iter().map(|it| it.load_balancing_weight.unwrap().value),
-        );
+        let weights =
+            Vec::from_iter(group.lb_endpoints.iter().map(|it| it.load_balancing_weight.unwrap()));
         assert!(weight > 0 && !weights.contains(&0) && weights.iter().sum::<u32>() == weight);
         let sum = sums.entry(group.priority).or_default();
         *sum = sum.checked_add(weight).expect("the sum fits");
@@ -69,7 +68,7 @@ fn localities_carry_zones_and_weights_and_far_ones_wait_while_enough_are_near() 
     for (near, expected) in cases {
         let show = |it: &LocalityLbEndpoints| {
             let Locality { zone, sub_zone } = it.locality.clone().unwrap();
-            let weight = it.load_balancing_weight.unwrap().value;
+            let weight = it.load_balancing_weight.unwrap();
             format!(
                 "{} {zone}/{sub_zone} {weight} {:?}",
                 it.priority,

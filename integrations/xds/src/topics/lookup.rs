@@ -68,30 +68,23 @@ impl Topics {
     ) -> Result<Subject<'t>, Lack> {
         // A service's mark holds the number of its instances and the index of their last change.
         let mark = |service| seen.view.service_mark(service).map_err(|it| seen.lack(it));
+        let of_service = |service, tag| -> Result<Subject<'t>, Lack> {
+            let mark = mark(service)?;
+            Ok(Subject::Service { service, tag, changed: mark.health, instances: mark.count })
+        };
 
         Ok(match &target.selector {
-            Selector::Service { service, tag } => {
-                let mark = mark(service)?;
-                Subject::Service { service, tag, changed: mark.health, instances: mark.count }
-            }
+            Selector::Service { service, tag } => of_service(service, tag.as_str())?,
             Selector::Query(name) => Subject::Query(name),
             Selector::Node(node) => Subject::Node(node),
             Selector::Address(ip) => Subject::Address(*ip),
             Selector::Dotted(service) => {
-                let mark = mark(service)?;
-                let in_zone = match mark.count {
-                    0 => self.zone_name(service.service.as_str(), caller)?,
-                    _ => None,
-                };
-                match in_zone {
-                    Some(name) => Subject::Zone(name),
-                    None => Subject::Service {
-                        service,
-                        tag: "",
-                        changed: mark.health,
-                        instances: mark.count,
-                    },
+                if mark(service)?.count == 0
+                    && let Some(name) = self.zone_name(service.service.as_str(), caller)?
+                {
+                    return Ok(Subject::Zone(name));
                 }
+                of_service(service, "")?
             }
         })
     }

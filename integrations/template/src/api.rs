@@ -12,14 +12,16 @@ use rutter_http::blocked::{Data, reject_if};
 use rutter_http::dialect::{
     Answer, Call, Class, Content, Dialect, Handler, Problem, Route, Routes, Verb,
 };
-use rutter_http::sink_pages;
+use rutter_http::{act, sink_pages};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 /// One of the two APIs.
 pub struct ForTemplate {
-    sink: String,
-    routes: &'static Routes,
+    /// The name of the sink.
+    pub sink: String,
+    /// [`NIXY`] or [`BAMBOO`].
+    pub routes: &'static Routes,
 }
 
 /// nixy accepts any method.
@@ -34,56 +36,34 @@ macro_rules! any_method {
     }};
 }
 
-static NIXY: Routes = Routes::new(&[
+pub static NIXY: Routes = Routes::new(&[
     any_method!("/", version),
-    any_method!("/v1/config", config),
+    any_method!("/v1/config", data),
     any_method!("/v1/health", health),
     any_method!("/v1/metrics", metrics),
     any_method!("/v1/reload", reload),
 ]);
 
-const UPSERT: Handler = Handler::Act(|call| Box::pin(upsert(call)));
-
-static BAMBOO: Routes = Routes::new(&[
+pub static BAMBOO: Routes = Routes::new(&[
     Route::new(
         "/status",
         Class::Read,
         &[(Verb::Get, Handler::Act(|_| Box::pin(async { Ok(ok("OK")) })))],
     ),
-    Route::new(
-        "/api/state",
-        Class::Bulk,
-        &[(Verb::Get, Handler::Act(|call| Box::pin(data(call, "data"))))],
-    ),
+    Route::new("/api/state", Class::Bulk, &[(Verb::Get, act!(data))]),
     Route::new(
         "/api/services",
         Class::Read,
-        &[(Verb::Get, Handler::Act(|call| Box::pin(data(call, "services")))), (Verb::Post, UPSERT)],
+        &[(Verb::Get, act!(services)), (Verb::Post, act!(upsert))],
     ),
     Route::new(
         "/api/services/",
         Class::Write,
-        &[(Verb::Put, UPSERT), (Verb::Delete, Handler::Act(|call| Box::pin(delete(call))))],
+        &[(Verb::Put, act!(upsert)), (Verb::Delete, act!(delete))],
     ),
     // The source follows Marathon's stream of events, so the event has no news.
-    Route::new(
-        "/api/marathon/event_callback",
-        Class::Write,
-        &[(Verb::Post, Handler::Act(|call| Box::pin(event(call))))],
-    ),
+    Route::new("/api/marathon/event_callback", Class::Write, &[(Verb::Post, act!(event))]),
 ]);
-
-impl ForTemplate {
-    /// nixy's API for this sink.
-    pub fn nixy(sink: String) -> ForTemplate {
-        ForTemplate { sink, routes: &NIXY }
-    }
-
-    /// bamboo's API for this sink.
-    pub fn bamboo(sink: String) -> ForTemplate {
-        ForTemplate { sink, routes: &BAMBOO }
-    }
-}
 
 impl Dialect for ForTemplate {
     fn routes(&self) -> &'static Routes {
@@ -146,8 +126,12 @@ fn json_as_it_is(status: StatusCode, text: String) -> Answer {
     Answer::new(status, Content::Typed("application/json; charset=utf-8", text.into()))
 }
 
-async fn data(call: Call, name: &str) -> Result<Answer, Problem> {
-    Ok(json_as_it_is(StatusCode::OK, page(&call, name).await?))
+async fn data(call: Call) -> Result<Answer, Problem> {
+    Ok(json_as_it_is(StatusCode::OK, page(&call, "data").await?))
+}
+
+async fn services(call: Call) -> Result<Answer, Problem> {
+    Ok(json_as_it_is(StatusCode::OK, page(&call, "services").await?))
 }
 
 async fn version(call: Call) -> Result<Answer, Problem> {
@@ -156,10 +140,6 @@ async fn version(call: Call) -> Result<Answer, Problem> {
     }
     let date = &call.context.identity.build_date;
     Ok(ok(format!("version: rutter {}\ncommit: \ndate: {date}\n", env!("CARGO_PKG_VERSION"))))
-}
-
-async fn config(call: Call) -> Result<Answer, Problem> {
-    data(call, "data").await
 }
 
 async fn health(call: Call) -> Result<Answer, Problem> {

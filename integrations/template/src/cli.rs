@@ -69,11 +69,12 @@ impl integration::Run for Template {
         let others = self.set.iter().map(|pair| pair.split_once('=').unwrap_or((pair, "true")));
         let once = Once::new(flags.chain(others))?;
         if self.print_source {
-            return print_exactly(once.source().as_bytes());
+            return print_exactly(once.source.text.as_bytes());
         }
-        once.notes().iter().for_each(|note| output::eprint(&format!("Warning: {note}")));
+        once.source.notes().iter().for_each(|note| output::eprint(&format!("Warning: {note}")));
         if self.parse_only {
-            output::print(&format!("{} is valid, with the syntax {}", self.source, once.syntax()));
+            let syntax = once.source.syntax.name();
+            output::print(&format!("{} is valid, with the syntax {syntax}", self.source));
             return Ok(());
         }
         let client = self.client.client()?;

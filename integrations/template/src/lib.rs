@@ -30,6 +30,7 @@ mod sink;
 mod source;
 
 use api::ForTemplate;
+use gocompat::template::Dialect;
 use integration::{ConfigError, Extension, Parts, Port, Setup};
 use once::Once;
 use settings::Api;
@@ -70,15 +71,15 @@ struct Templates;
 
 impl Extension for Templates {
     fn ports(&self, setup: &Setup) -> Vec<Port> {
-        let port = |Api { sink, dialect, address }| Port {
-            addresses: vec![address],
-            block: format!("sink {sink:?}"),
-            keys: &["listen"],
-            dialects: vec![Arc::new(match dialect {
-                gocompat::template::Dialect::Bamboo => ForTemplate::bamboo(sink),
-                _ => ForTemplate::nixy(sink),
-            })],
-            banner: None,
+        let port = |Api { sink, dialect, address }| {
+            let routes = if dialect == Dialect::Bamboo { &api::BAMBOO } else { &api::NIXY };
+            Port {
+                addresses: vec![address],
+                block: format!("sink {sink:?}"),
+                keys: &["listen"],
+                dialects: vec![Arc::new(ForTemplate { sink, routes })],
+                banner: None,
+            }
         };
         settings::apis(&setup.sinks).map(port).collect()
     }

@@ -10,7 +10,7 @@ use super::reading::Reading;
 use catalog::assessment::{CheckRole, Policy, Treatment};
 use catalog::{Interest, NodeKey};
 use gocompat::template::Value;
-use model::{Instance, Mesos, MesosTask, Owner, Phase, PortScope, Row, Status, Tenant, Text};
+use model::{Instance, MesosTask, Owner, Phase, PortScope, Row, Status, Tenant, Text};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -109,10 +109,7 @@ fn retain_served(tasks: &mut Vec<Task>) {
 
 impl Task {
     fn mesos(&self) -> &MesosTask {
-        match self.row.mesos.as_deref() {
-            Some(Mesos::Task(task)) => task,
-            _ => unreachable!("only a task has an app"),
-        }
+        self.row.task().expect("only a task has an app")
     }
 
     /// The ports of the host, in the order of the app's definition.

@@ -19,7 +19,7 @@ use std::sync::Arc;
 /// A parsed template with its settings.
 pub struct Once {
     options: Arc<Options>,
-    source: Source,
+    pub source: Source,
 }
 
 /// The result of a complete rendering.
@@ -42,21 +42,6 @@ impl Once {
 
         let source = Source::load(&options).map_err(error_message)?;
         Ok(Once { source, options: Arc::new(options) })
-    }
-
-    /// The text of the template.
-    pub fn source(&self) -> &str {
-        &self.source.text
-    }
-
-    /// The name of its syntax.
-    pub fn syntax(&self) -> &'static str {
-        self.source.syntax.name()
-    }
-
-    /// What may differ from the program that it was written for.
-    pub fn notes(&self) -> Vec<String> {
-        self.source.notes()
     }
 
     /// Renders the template. `fetch` requests one of its needs from an agent, with the given rows. `permit` fails

@@ -194,6 +194,7 @@ impl Options {
         }
         let syntax = syntax(settings.text(&SYNTAX))?;
         let has_reload = !text(&RELOAD).is_empty();
+        let of_reload = |key| if has_reload { settings.duration(key) } else { Duration::ZERO };
         let variables = settings.texts(&VARIABLES).iter().map(|pair| {
             let split = pair.split_once('=').map(|(name, value)| (name.into(), value.into()));
             split.ok_or_else(|| format!("variables: {pair:?} is not NAME=VALUE"))
@@ -211,16 +212,8 @@ impl Options {
             reload: SecretCommand::new(text(&RELOAD)),
             command_timeout: settings.duration(&COMMAND_TIMEOUT),
             wait: wait(settings.text(&WAIT), has_reload)?,
-            reload_interval: if has_reload {
-                settings.duration(&RELOAD_INTERVAL)
-            } else {
-                Duration::ZERO
-            },
-            reload_delay: if has_reload {
-                settings.duration(&RELOAD_DELAY)
-            } else {
-                Duration::ZERO
-            },
+            reload_interval: of_reload(&RELOAD_INTERVAL),
+            reload_delay: of_reload(&RELOAD_DELAY),
             mode: mode.transpose()?,
             user: text(&USER),
             group: text(&GROUP),

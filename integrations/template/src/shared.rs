@@ -91,12 +91,6 @@ impl Default for SinkContext {
     }
 }
 
-impl std::fmt::Debug for SinkContext {
-    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        self.agent.identity.fmt(out)
-    }
-}
-
 /// Runs what computes or blocks outside of the runtime's threads. It goes on, with its permit, if the future is dropped.
 pub(super) async fn blocking<T: Send + 'static>(
     permits: &Arc<Semaphore>,

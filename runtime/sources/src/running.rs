@@ -13,7 +13,7 @@ use rutter_core::{
     Application, BoxFuture, Candidacy, CatalogAccess, Credential, EventError, Inbox, Leases,
     NoLeases, Prober, Published, RunsOn, Set, SourceReport, Sources, sink_of,
 };
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex};
 use supervisor::Task;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -55,7 +55,7 @@ impl Running {
     /// Runs these sources from now on: what is new starts, what is as it was goes on, and what is gone ends and
     /// its instances are withdrawn. Must be called in a runtime.
     pub fn follow(&self, desired: &[Configured]) {
-        let mut followed = self.lock();
+        let mut followed = lock(&self.followed);
         let (mut kept, ended): (Vec<Followed>, Vec<Followed>) = std::mem::take(&mut *followed)
             .into_iter()
             .partition(|one| one.configured.as_ref().is_none_or(|is| desired.contains(is)));
@@ -93,7 +93,7 @@ impl Running {
             let node = owner.as_source().and_then(|source| source.node);
             node.or(holder.map(NodeName::fold)) == own
         };
-        let mut followed = self.lock();
+        let mut followed = lock(&self.followed);
         let leases = view.leases(Tenant::DEFAULT).map(|(owner, _)| owner);
         let leases = leases.filter(|owner| owner.is_source() && sink_of(owner).is_none());
         let owners = view.sources(Tenant::DEFAULT).chain(followed_owners(&view)).chain(leases);
@@ -110,7 +110,7 @@ impl Running {
 
     /// Ends all sources and hands their leases over. What they have brought stays in the catalog.
     pub async fn stop(&self) {
-        let followed = std::mem::take(&mut *self.lock());
+        let followed = std::mem::take(&mut *lock(&self.followed));
         let candidacies = followed.into_iter().filter_map(|one| one.candidacy);
 
         candidacies.map(Candidacy::resign).collect::<JoinSet<()>>().join_all().await;
@@ -162,10 +162,6 @@ impl Running {
 
         followed
     }
-
-    fn lock(&self) -> MutexGuard<'_, Vec<Followed>> {
-        lock(&self.followed)
-    }
 }
 
 /// The rows that a client agent with this source always holds. They include those of a source of its node: the agent saves
@@ -212,7 +208,7 @@ fn owner(configured: &Configured, node: &NodeName) -> Owner {
 impl Sources for Running {
     fn reports(&self) -> Vec<SourceReport> {
         let view = self.access.reader.view();
-        let followed = self.lock();
+        let followed = lock(&self.followed);
         let mut reports: Vec<SourceReport> =
             followed.iter().filter_map(|one| one.report(&view)).collect();
         reports.sort_by(|one, other| (one.kind, &one.name).cmp(&(other.kind, &other.name)));
@@ -224,7 +220,7 @@ impl Sources for Running {
         let is_known = |one: &&Followed| {
             view.owned(Tenant::DEFAULT, &one.owner).is_ok_and(|owned| owned.instances > 0)
         };
-        let followed = self.lock();
+        let followed = lock(&self.followed);
         let configured = followed.iter().filter(|one| one.configured.is_some());
         let (known, unknown): (Vec<_>, Vec<_>) = configured.partition(is_known);
         let passes = unknown.into_iter().map(|one| {
@@ -237,7 +233,7 @@ impl Sources for Running {
 
     fn inbox(&self, kind: &str, name: &str) -> Result<Arc<dyn Inbox>, EventError> {
         let is_it = |is: &Configured| is.factory.kind == kind && is.name == name;
-        let followed = self.lock();
+        let followed = lock(&self.followed);
         let one = followed.iter().find(|one| one.configured.as_ref().is_some_and(is_it));
         let one = one.ok_or(EventError::NoSource)?;
         if let RunsOn::Other(node) = &*one.runs_on.borrow() {

@@ -191,7 +191,7 @@ impl Upstream {
             ca_file: self.access.ca_file.clone(),
             is_insecure: self.access.is_insecure,
             client: OnceLock::new(),
-            login: Login::new(String::new(), None, None),
+            login: Login::with(Account::None),
         };
         let access = Arc::new(access);
         Upstream { servers: [server].into(), preferred: Arc::default(), access }

@@ -9,7 +9,8 @@ use net::client::{Client, Request};
 use net::secret::SecretUrl;
 use rustls::SignatureScheme;
 use rustls::crypto::aws_lc_rs::sign::any_supported_type;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
+use serde_json::json;
 use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use url::Url;
@@ -38,22 +39,9 @@ struct Account {
     scheme: Option<String>,
 }
 
-#[derive(Serialize)]
-struct LoginRequest<'a> {
-    uid: &'a str,
-    token: String,
-}
-
 #[derive(Deserialize)]
 struct LoginResponse {
     token: String,
-}
-
-/// What the account states about itself; `exp` is the end of its validity in seconds since 1970.
-#[derive(Serialize)]
-struct Claims<'a> {
-    uid: &'a str,
-    exp: u64,
 }
 
 /// The part of a token's payload that says when it expires.
@@ -82,8 +70,7 @@ pub async fn log_in_as(client: &Client, json: &[u8], shown: &str) -> Result<Toke
     }
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let statement = sign(&account, now + VALIDITY).map_err(|why| format!("{shown}: {why}"))?;
-    let body = LoginRequest { uid: &account.uid, token: statement };
-    let body = serde_json::to_vec(&body).expect("texts can be written as JSON");
+    let body = json!({ "uid": account.uid, "token": statement }).to_string().into_bytes();
     let url = Url::parse(&account.login_endpoint)
         .map(SecretUrl::from)
         .map_err(|error| format!("{shown}: login_endpoint: {error}"))?;
@@ -107,8 +94,8 @@ fn sign(account: &Account, expires: Duration) -> Result<String, &'static str> {
     let key = pki::pem::private_key(account.private_key.as_bytes()).map_err(|_| wrong)?;
     let key = any_supported_type(&key).map_err(|_| wrong)?;
     let signer = key.choose_scheme(&[SignatureScheme::RSA_PKCS1_SHA256]).ok_or(wrong)?;
-    let claims = Claims { uid: &account.uid, exp: expires.as_secs() };
-    let claims = serde_json::to_vec(&claims).expect("texts can be written as JSON");
+    // `exp` is the end of its validity in seconds since 1970.
+    let claims = json!({ "uid": account.uid, "exp": expires.as_secs() }).to_string();
     let header = URL_SAFE_NO_PAD.encode(br#"{"alg":"RS256","typ":"JWT"}"#);
     let text = format!("{header}.{}", URL_SAFE_NO_PAD.encode(claims));
     let signature = signer.sign(text.as_bytes()).map_err(|_| "private_key cannot sign")?;

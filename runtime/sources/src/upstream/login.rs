@@ -61,7 +61,7 @@ impl Login {
 
     /// The value of the header `Authorization`; logs in first if necessary. The error names the file or server.
     pub async fn header(&self, client: &Client) -> Result<Option<HeaderValue>, String> {
-        let known = self.lock().clone();
+        let known = lock(&self.credentials).clone();
         let is_valid = |known: &Credentials| known.until.is_none_or(|until| Instant::now() < until);
         if let Some(known) = known.filter(is_valid) {
             return Ok(Some(known.header));
@@ -85,17 +85,13 @@ impl Login {
         let header = net::secret::header_value(&text).map_err(|_| {
             "the credentials contain characters that are not allowed in a header".to_owned()
         })?;
-        *self.lock() = Some(Credentials { header: header.clone(), until });
+        *lock(&self.credentials) = Some(Credentials { header: header.clone(), until });
         Ok(Some(header))
     }
 
     /// Forgets credentials that a server rejected; `false` if there are none.
     pub fn forget(&self) -> bool {
-        self.lock().take().is_some()
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Option<Credentials>> {
-        lock(&self.credentials)
+        lock(&self.credentials).take().is_some()
     }
 }
 

@@ -1,8 +1,7 @@
 //! Every reason against traffic, through every protocol and sink of the real program, with and without a healthy neighbour.
 //!
 //! All cases are in one catalog, which the server restores as a backup. The policies say what its clients must then see.
-//! `released.txt` records what the clients of the release fae0e246 saw, and `changes.golden` lists the cells that differ
-//! from it. To record another program, run the test with Kubernetes on it (`RUTTER_BIN`): a failure prints the matrix.
+//! The table in the manual pins the policies themselves.
 
 mod cases;
 mod manual;
@@ -15,11 +14,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use blackbox::golden;
 use blackbox::own_machine::on_own_machine;
 use blackbox::wait::until_at_ease;
 use catalog::Health;
-use catalog::assessment::{Assessment, Reason, Treatment, policy};
+use catalog::assessment::{Assessment, Reason, Treatment, Workload, policy};
 use catalog::why::{Judge, Terms};
 use fakes::kubernetes::ControlPlane;
 use model::Tenant;
@@ -151,27 +149,34 @@ fn each_case_has_exactly_its_reason() {
 
 #[test]
 #[ignore = "full tier: the traffic matrix"]
-fn only_the_listed_cells_differ_from_the_release() -> Result<()> {
-    let mut changes = String::new();
-
+fn each_origin_has_its_workload() {
     for case in Case::all() {
-        let title = case.title();
-        let start = format!("{title} | ");
-        let mut lines = include_str!("released.txt").lines();
-        let Some(cells) = lines.find_map(|line| line.strip_prefix(&start)) else {
-            changes += &format!("{title}: new\n");
-            continue;
+        let workload = match case.origin {
+            Origin::Catalog | Origin::Ecs | Origin::EcsUnchecked => Workload::Other,
+            Origin::Mesos => Workload::MesosTask,
+            Origin::Marathon => Workload::MarathonTask,
         };
 
-        for (way, released) in Way::ALL.into_iter().zip(cells.split(" | ")) {
-            let now = expected(way, case);
-            if now != released {
-                changes += &format!("{title}, {way:?}: {released} -> {now}\n");
-            }
-        }
+        let row = Catalog::new().add_instance(case, Place::Alone);
+        assert_eq!(Workload::of(&row), workload, "{}", case.title());
     }
+}
 
-    golden::file("testing/traffic-matrix/tests/it/changes.golden", &changes)
+/// The manual's table lacks this policy.
+#[test]
+#[ignore = "full tier: the traffic matrix"]
+fn cloud_map_without_a_health_check_serves_every_running_instance_that_is_not_withdrawn() {
+    use Reason::{Drained, Killing, Maintenance, NodeMaintenance, Staging};
+
+    for case in Case::all().into_iter().filter(|case| case.origin == Origin::EcsUnchecked) {
+        let cell = match case.condition.reason() {
+            Some(Staging | Killing | NodeMaintenance | Maintenance | Drained) => "no",
+            _ => "yes",
+        };
+
+        assert_eq!(expected(Way::CloudMapDns, case), cell, "{}", case.title());
+        assert_eq!(expected(Way::Discover, case), cell, "{}", case.title());
+    }
 }
 
 #[test]

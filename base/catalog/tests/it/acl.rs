@@ -1,10 +1,9 @@
 //! Rules decide as Consul's do, and tokens follow their policies through every change, snapshot and replica.
 
 use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use crate::samples::entry;
 use catalog::acl::{Access, Change, Resource, Rules, templates};
-use catalog::format::{decode_entry, encode_entry};
 use catalog::{Acl, Authorizer, Command, Entry, Interests, Outcome, Replica, Reply, View, apply};
 use model::acl::{
     AuthMethod, BindingRule, Enabled, Identity, Kind, Links, Object, Policy, Role, Secret,
@@ -262,12 +261,9 @@ fn everything() -> Vec<Change> {
 
 #[test]
 fn the_golden_entry_and_snapshot_are_read() {
-    let bytes = encode_entry(&entry_of(everything()));
-    check_golden(11, "entry-acl.bin", &bytes);
-    assert_eq!(decode_entry(&bytes), Ok(entry_of(everything())));
+    check_entry(11, "entry-acl.bin", &entry_of(everything()));
     let view = after(&View::default(), everything());
-    check_golden(11, "snapshot.bin", &save(&view));
-    assert_eq!(&load(&save(&view)).expect("read"), view.state());
+    check_snapshot(11, "snapshot.bin", &view);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The certificate authority is read from its golden files, and created only once.
 
 use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use crate::samples::entry;
 use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, View, apply};
@@ -39,13 +39,9 @@ fn put(unchanged: u64) -> Entry {
 
 #[test]
 fn the_golden_entry_and_snapshot_are_read() {
-    let bytes = encode_entry(&put(4));
-    check_golden(13, "entry-put-authority.bin", &bytes);
-    assert_eq!(decode_entry(&bytes), Ok(put(4)));
+    check_entry(13, "entry-put-authority.bin", &put(4));
     let view = apply(&View::default(), [(Index(4), put(0)), (Index(5), put(4))]).view;
-    let bytes = save(&view);
-    check_golden(13, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    check_snapshot(13, "snapshot.bin", &view);
 }
 
 #[test]

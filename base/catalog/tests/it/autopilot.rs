@@ -1,9 +1,7 @@
 //! The configuration of autopilot is read from its golden files, and written only with the right index.
 
-use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use crate::samples::entry;
-use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, View, apply};
 use model::{Autopilot, Index, Nanos};
 
@@ -24,13 +22,9 @@ fn put(unchanged: Option<u64>) -> Entry {
 
 #[test]
 fn the_golden_entry_and_snapshot_are_read() {
-    let bytes = encode_entry(&put(Some(1)));
-    check_golden(10, "entry-put-autopilot.bin", &bytes);
-    assert_eq!(decode_entry(&bytes), Ok(put(Some(1))));
+    check_entry(10, "entry-put-autopilot.bin", &put(Some(1)));
     let view = apply(&View::default(), [(Index(4), put(Some(1))), (Index(5), put(None))]).view;
-    let bytes = save(&view);
-    check_golden(10, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    check_snapshot(10, "snapshot.bin", &view);
 }
 
 #[test]

@@ -1,11 +1,10 @@
 //! Cloud Map's changes, outcomes and tables: their bytes stay the same, and a snapshot restores all of them.
 
 use crate::bytes::{load, save, table};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_outcome, check_snapshot};
 use crate::logs::Dice;
 use crate::samples::entry;
 use catalog::cloud_map::{Change, CloudMapError, Quota, Quotas, Request, Tagged, service_id};
-use catalog::format::{decode_entry, decode_outcome, encode_entry, encode_outcome};
 use catalog::{Claim, Command, Entry, Outcome, Reply, View, apply};
 use model::cloud_map::{
     DnsConfig, HealthConfig, Namespace, NamespaceKind, OperationKind, Probe, ProbeProtocol,
@@ -96,17 +95,13 @@ fn golden_changes_and_their_tables_are_read() {
     let mut view = View::default();
     for (number, (name, change)) in (1..).zip(changes()) {
         let entry = entry_of(number, change);
-        let bytes = encode_entry(&entry);
-        check_golden(7, &format!("entry-{name}.bin"), &bytes);
-        assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry), "{name}");
+        check_entry(7, &format!("entry-{name}.bin"), &entry);
         let applied = apply(&view, [(Index(number), entry)]);
         let is_refused = matches!(applied.outcomes[..], [Outcome::Refused(_)]);
         assert_eq!(is_refused, name.starts_with("delete-"), "{name}: {:?}", applied.outcomes);
         view = applied.view;
     }
-    let bytes = save(&view);
-    check_golden(7, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    let bytes = check_snapshot(7, "snapshot.bin", &view);
     for number in 16..=20 {
         assert!(!table(&bytes, number).is_empty(), "nothing in table {number}");
     }
@@ -139,9 +134,7 @@ fn golden_outcomes_are_read() {
     let done = Outcome::Done(vec![Reply::Id(id()), Reply::Done, Reply::Id("other".into())]);
     let refused = rejections.map(|rejection| Outcome::Refused(rejection.into()));
     for (number, outcome) in std::iter::once(done).chain(refused).enumerate() {
-        let bytes = encode_outcome(&outcome);
-        check_golden(7, &format!("outcome-{number:02}.bin"), &bytes);
-        assert_eq!(decode_outcome(&bytes), Ok(outcome));
+        check_outcome(7, &format!("outcome-{number:02}.bin"), &outcome);
     }
 }
 

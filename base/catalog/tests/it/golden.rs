@@ -57,10 +57,34 @@ pub fn check_golden(format: u32, name: &str, now: &[u8]) {
     }
 }
 
-/// Checks that all golden files of an older format are read. The snapshot is of `view`, and the
-/// commands in `unknown` did not exist yet.
+/// Checks an entry against its golden file, and that it is read back.
 #[track_caller]
-fn check_format(format: u32, unknown: &[&str], view: &View) {
+pub fn check_entry(format: u32, name: &str, entry: &Entry) {
+    let bytes = encode_entry(entry);
+    check_golden(format, name, &bytes);
+    assert_eq!(decode_entry(&bytes).as_ref(), Ok(entry), "{name}");
+}
+
+/// Checks an outcome against its golden file, and that it is read back.
+#[track_caller]
+pub fn check_outcome(format: u32, name: &str, outcome: &Outcome) {
+    let bytes = encode_outcome(outcome);
+    check_golden(format, name, &bytes);
+    assert_eq!(decode_outcome(&bytes).as_ref(), Ok(outcome), "{name}");
+}
+
+/// Checks the snapshot of a view against its golden file, and that it is read back. Returns the snapshot.
+#[track_caller]
+pub fn check_snapshot(format: u32, name: &str, view: &View) -> Vec<u8> {
+    let bytes = save(view);
+    check_golden(format, name, &bytes);
+    assert_eq!(&load(&bytes).expect("read"), view.state(), "{name}");
+    bytes
+}
+
+/// Checks that all golden files of an older format are read. The commands in `unknown` did not exist yet.
+#[track_caller]
+fn check_format(format: u32, unknown: &[&str]) {
     for (name, command) in commands().into_iter().filter(|(name, _)| !unknown.contains(name)) {
         let read = decode_entry(&of_format(format, &format!("entry-{name}.bin")));
         assert_eq!(read, Ok(entry(vec![command])), "{name}");
@@ -70,7 +94,7 @@ fn check_format(format: u32, unknown: &[&str], view: &View) {
         assert_eq!(read, Ok(outcome), "{number}");
     }
     let state = load(&of_format(format, "snapshot.bin")).expect("read");
-    assert_eq!(&state, view.state());
+    assert_eq!(&state, view_of_format(format).state());
 }
 
 /// The commands that format 4 added.
@@ -84,11 +108,11 @@ fn files_of_older_formats_are_read() {
     let since_4 = [&since_5[..], &MESOS].concat();
     let since_3 = [&since_4[..], &["hold-instance", "end-holds"]].concat();
     let since_2 = [&since_3[..], &["put-instance-with-ports"]].concat();
-    check_format(1, &since_2, &full_view());
-    check_format(2, &since_3, &view_with_ports());
-    check_format(3, &since_4, &view_with_hold());
-    check_format(4, &since_5, &view_with_task());
-    check_format(5, &since_6, &view_with_app());
+    check_format(1, &since_2);
+    check_format(2, &since_3);
+    check_format(3, &since_4);
+    check_format(4, &since_5);
+    check_format(5, &since_6);
 }
 
 #[test]
@@ -121,9 +145,7 @@ fn entries_with_a_lease_a_fence_or_the_time_of_the_first_try_are_read() {
         ("entry-forwarded.bin", forwarded),
         ("entry-take-lease.bin", entry(vec![take])),
     ] {
-        let bytes = encode_entry(&entry);
-        check_golden(6, name, &bytes);
-        assert_eq!(decode_entry(&bytes), Ok(entry), "{name}");
+        check_entry(6, name, &entry);
     }
 }
 
@@ -134,9 +156,7 @@ fn outcomes_about_a_lost_lease_are_read() {
     {
         let owner = Owner::source("marathon", "main");
         let outcome = Outcome::Refused(Rejection::LeaseLost { owner, holder });
-        let bytes = encode_outcome(&outcome);
-        check_golden(6, name, &bytes);
-        assert_eq!(decode_outcome(&bytes), Ok(outcome));
+        check_outcome(6, name, &outcome);
     }
 }
 
@@ -196,49 +216,31 @@ fn full_view() -> View {
     apply(&View::default(), numbered).view
 }
 
-/// The same, and an instance as format 2 first had them.
-fn view_with_ports() -> View {
-    let mut with_ports =
-        entry(vec![Command::PutInstance(Box::new(samples::instance_with_ports()))]);
-    with_ports.request = None;
-    apply(&full_view(), [(Index(50), with_ports)]).view
-}
+/// [`full_view`], and the row that each later format up to this one first had.
+fn view_of_format(format: u32) -> View {
+    let put = |instance| Command::PutInstance(Box::new(instance));
+    let additions = [
+        (2, put(samples::instance_with_ports())),
+        (3, Command::HoldInstance("Node-1".into(), "web-1".into())),
+        (4, put(samples::mesos_task())),
+        (5, put(Instance { id: "marathon:1".into(), ..samples::task_of_app() })),
+        (6, samples::take_lease(None)),
+    ];
 
-/// The same, and a held instance, as format 3 first had them.
-fn view_with_hold() -> View {
-    let mut hold = entry(vec![Command::HoldInstance("Node-1".into(), "web-1".into())]);
-    hold.request = None;
-    apply(&view_with_ports(), [(Index(51), hold)]).view
-}
-
-/// The same, and a Mesos task, as format 4 first had them.
-fn view_with_task() -> View {
-    let mut task = entry(vec![Command::PutInstance(Box::new(samples::mesos_task()))]);
-    task.request = None;
-    apply(&view_with_hold(), [(Index(52), task)]).view
-}
-
-/// The same, and a task of an app, as format 5 first had them.
-fn view_with_app() -> View {
-    let task = Instance { id: "marathon:1".into(), ..samples::task_of_app() };
-    let mut task = entry(vec![Command::PutInstance(Box::new(task))]);
-    task.request = None;
-    apply(&view_with_task(), [(Index(53), task)]).view
-}
-
-/// The same, and a lease, as format 6 first had them.
-fn view_with_lease() -> View {
-    let mut take = entry(vec![samples::take_lease(None)]);
-    take.request = None;
-    apply(&view_with_app(), [(Index(54), take)]).view
+    let mut view = full_view();
+    for (index, (since, command)) in (50..).zip(additions) {
+        if since <= format {
+            let entry = Entry { request: None, ..entry(vec![command]) };
+            view = apply(&view, [(Index(index), entry)]).view;
+        }
+    }
+    view
 }
 
 #[test]
 fn a_snapshot_with_rows_in_all_tables_of_format_6_is_read() {
-    let view = view_with_lease();
-    let bytes = save(&view);
-    check_golden(6, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    let view = view_of_format(6);
+    let bytes = check_snapshot(6, "snapshot.bin", &view);
     for table in 1..=15 {
         let rows = crate::bytes::table(&bytes, table);
         assert!(!rows.is_empty(), "the golden snapshot has nothing in table {table}");
@@ -252,8 +254,6 @@ fn a_snapshot_that_forgot_requests_is_read() {
     later.time = Timestamp(view.time().0 + REQUEST_WINDOW);
     later.request = None;
     let view = apply(&view, [(Index(100), later)]).view;
-    let bytes = save(&view);
-    check_golden(4, "snapshot-forgotten.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    let bytes = check_snapshot(4, "snapshot-forgotten.bin", &view);
     assert!(crate::bytes::table(&bytes, 11).is_empty(), "every request was forgotten");
 }

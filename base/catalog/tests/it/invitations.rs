@@ -1,11 +1,9 @@
 //! A use of an invitation is written completely or not at all, and survives a restore.
 
 use crate::acl::entry_of;
-use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use crate::restores::restore;
 use catalog::acl::{Change, InvitationChange, NewObject, Redemption, digest};
-use catalog::format::{decode_entry, encode_entry};
 use catalog::{Entry, View, apply};
 use model::acl::{
     Admission, Exclusion, Grant, Invitation, InvitationId, InvitedRole, IssuedToken, Kind, Object,
@@ -138,10 +136,8 @@ fn golden_entries_and_snapshots_are_read() {
     ];
 
     let entry = entry_of(changes.clone());
-    check_golden(17, "entry-with-invitations.bin", &encode_entry(&entry));
-    assert_eq!(decode_entry(&encode_entry(&entry)), Ok(entry));
+    check_entry(17, "entry-with-invitations.bin", &entry);
 
     let view = after(&view, changes);
-    check_golden(17, "snapshot.bin", &save(&view));
-    assert_eq!(&load(&save(&view)).unwrap(), view.state());
+    check_snapshot(17, "snapshot.bin", &view);
 }

@@ -1,9 +1,8 @@
 //! Leases with a tenure, apps and the ends of tasks are read from golden entries and snapshots. Rows age.
 
 use crate::bytes::{load, save, table};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use catalog::ageing::{self, Age};
-use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, TakeLease, Tenure, View, apply};
 use model::{App, DefinedApp, Index, Instance, Mesos, Nanos, Owner, Text, Timestamp};
 use std::sync::Arc;
@@ -64,25 +63,19 @@ fn golden_entries_and_snapshots_are_read() {
 
     for (index, (kind, commands)) in (1..).zip([("mesos", of_mesos), ("marathon", of_marathon)]) {
         let entry = entry(kind, commands);
-        let bytes = encode_entry(&entry);
-        check_golden(FORMAT, &format!("entry-of-{kind}.bin"), &bytes);
-        assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
+        check_entry(FORMAT, &format!("entry-of-{kind}.bin"), &entry);
 
         view = apply(&view, [(Index(index), entry)]).view;
     }
 
-    let bytes = save(&view);
-    check_golden(FORMAT, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    let bytes = check_snapshot(FORMAT, "snapshot.bin", &view);
     assert!(NEW_TABLES.into_iter().all(|number| !table(&bytes, number).is_empty()));
 }
 
 #[test]
 fn a_lease_keeps_the_identity_of_its_system() {
     let entry = entry("kubernetes", vec![take_lease(Some(7))]);
-    let bytes = encode_entry(&entry);
-    check_golden(FORMAT, "entry-with-system.bin", &bytes);
-    assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
+    check_entry(FORMAT, "entry-with-system.bin", &entry);
 
     let view = apply(&View::default(), [(Index(1), entry)]).view;
     assert_eq!(&load(&save(&view)).expect("read"), view.state());

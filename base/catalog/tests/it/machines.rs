@@ -1,11 +1,9 @@
 //! The rights of a machine are amended, and no invitation, restore or concurrent change brings back what was taken.
 
-use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use crate::restores::restore;
 use catalog::acl::machines::{self, Machine, Mint, missing_records};
 use catalog::acl::{Amendment, Change, InvitationChange, digest};
-use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, View, apply};
 use model::acl::{
     Admission, Contact, EndCause, Grant, Invitation, InvitationId, InvitedRole, Kind, Object,
@@ -290,9 +288,7 @@ fn golden_entries_and_snapshots_are_read() {
     cluster.amend(cluster.machine().remove(Some(Uuid::from_u128(9)), cluster.now()).unwrap());
 
     let entry = cluster.last_entry.unwrap();
-    check_golden(19, "entry-with-removal.bin", &encode_entry(&entry));
-    assert_eq!(decode_entry(&encode_entry(&entry)), Ok(entry));
+    check_entry(19, "entry-with-removal.bin", &entry);
 
-    check_golden(19, "snapshot.bin", &save(&cluster.view));
-    assert_eq!(&load(&save(&cluster.view)).unwrap(), cluster.view.state());
+    check_snapshot(19, "snapshot.bin", &cluster.view);
 }

@@ -1,10 +1,8 @@
 //! The permissions that commands need, and the stored form of the objects about nodes.
 
 use crate::acl::{after, entry_of, links, permissions, policy, token};
-use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use catalog::acl::{Change, digest};
-use catalog::format::{decode_entry, encode_entry};
 use catalog::{Acl, Command, Entry, Operation, View, apply};
 use model::acl::{AgentRules, Enrolment, Exclusion, Object};
 use model::{Check, ConfigEntry, Index, Instance, Timestamp};
@@ -95,10 +93,6 @@ fn golden_objects_about_nodes_are_read() {
         }),
     ];
     let changes = objects.map(|object| Change::Create(object, None));
-    let bytes = encode_entry(&entry_of(changes.clone()));
-    let view = after(&View::default(), changes.clone());
-    check_golden(15, "entry-nodes.bin", &bytes);
-    check_golden(15, "snapshot.bin", &save(&view));
-    assert_eq!(decode_entry(&bytes), Ok(entry_of(changes)));
-    assert_eq!(&load(&save(&view)).expect("read"), view.state());
+    check_entry(15, "entry-nodes.bin", &entry_of(changes.clone()));
+    check_snapshot(15, "snapshot.bin", &after(&View::default(), changes));
 }

@@ -1,10 +1,9 @@
 //! Prepared queries, config entries and coordinates: their bytes stay the same, a snapshot restores them,
 //! and each change touches only the watch of its table.
 
-use crate::bytes::{load, save, table};
-use crate::golden::check_golden;
+use crate::bytes::table;
+use crate::golden::{check_entry, check_outcome, check_snapshot};
 use crate::samples::{self, entry};
-use catalog::format::{decode_entry, decode_outcome, encode_entry, encode_outcome};
 use catalog::{
     Command, Entry, Holdings, Interest, NotCached, Outcome, Rejection, Reply, View, Watch, apply,
 };
@@ -82,17 +81,13 @@ fn golden_entries_and_snapshots_are_read() {
     let mut view = apply(&View::default(), [(Index(1), first)]).view;
     for (name, command, watch) in commands(tenant) {
         let entry = Entry { request: None, ..entry(vec![command]) };
-        let bytes = encode_entry(&entry);
-        check_golden(8, &format!("entry-{name}.bin"), &bytes);
-        assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry), "{name}");
+        check_entry(8, &format!("entry-{name}.bin"), &entry);
         let applied = apply(&view, [(Index(view.index().0 + 1), entry)]);
         assert_eq!(applied.outcomes, [Outcome::Done(vec![Reply::Done])], "{name}");
         assert_eq!(applied.touched.keys().collect::<Vec<_>>(), [&watch], "{name}");
         view = applied.view;
     }
-    let bytes = save(&view);
-    check_golden(8, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    let bytes = check_snapshot(8, "snapshot.bin", &view);
     assert!((21..=23).all(|number| !table(&bytes, number).is_empty()));
 }
 
@@ -101,9 +96,7 @@ fn golden_refusals_are_read() {
     let taken = ("name-taken", Rejection::QueryNameTaken("web".into()));
     for (name, refusal) in [taken, ("name-is-id", Rejection::QueryNameIsId("0-0".into()))] {
         let outcome = Outcome::Refused(refusal);
-        let bytes = encode_outcome(&outcome);
-        check_golden(8, &format!("outcome-{name}.bin"), &bytes);
-        assert_eq!(decode_outcome(&bytes), Ok(outcome));
+        check_outcome(8, &format!("outcome-{name}.bin"), &outcome);
     }
 }
 

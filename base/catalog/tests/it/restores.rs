@@ -1,14 +1,12 @@
 //! A restore replaces all rows, and raises every index.
 
 use crate::bytes::{edited, load, save, table};
-use crate::golden::{check_golden, of_format};
+use crate::golden::{check_entry, check_golden, check_outcome, of_format};
 use crate::logs::log;
 use crate::samples;
 use catalog::acl::Change;
 use catalog::acl::templates::built_in_policies;
-use catalog::format::{
-    decode_entry, decode_outcome, encode_entry, encode_outcome, format_of, inspect_snapshot,
-};
+use catalog::format::{decode_entry, encode_entry, format_of, inspect_snapshot};
 use catalog::{
     Command, Entry, KvCondition, KvRowKey, KvWrite, Outcome, Rejection, Restore, RestoreStep,
     RestoredAccess, RestoredAuthority, View, apply,
@@ -168,12 +166,10 @@ fn golden_entries_and_snapshots_are_read() {
     for (name, entry) in
         [("entry-restore-piece.bin", &steps[0]), ("entry-restore-finish.bin", &steps[3])]
     {
-        check_golden(12, name, &encode_entry(entry));
-        assert_eq!(decode_entry(&encode_entry(entry)).as_ref(), Ok(entry));
+        check_entry(12, name, entry);
     }
     let refused = Outcome::Refused(Rejection::NotRestored("why".into()));
-    check_golden(12, "outcome-not-restored.bin", &encode_outcome(&refused));
-    assert_eq!(decode_outcome(&encode_outcome(&refused)), Ok(refused));
+    check_outcome(12, "outcome-not-restored.bin", &refused);
     // One restore is complete, and a second one is halfway.
     let restored = restore(&View::default(), &backup);
     assert_eq!(restored.for_backup().restored_from(), None, "a backup has no trace of a restore");
@@ -391,8 +387,7 @@ fn restores_that_decide_about_access_keep_their_bytes() {
         let [Command::Restore(restore)] = &mut finish.commands[..] else { panic!("not a step") };
         restore.format = 11;
 
-        check_golden(22, name, &encode_entry(&finish));
-        assert_eq!(decode_entry(&encode_entry(&finish)), Ok(finish));
+        check_entry(22, name, &finish);
     }
 
     let restored = restore_from(&View::default(), &backup, ORIGIN);

@@ -2,11 +2,10 @@
 
 use crate::acl::{after, links, permissions, policy, token};
 use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use crate::replicas::view_of;
 use crate::restores::restore;
 use crate::visibility::{acl, follow, visibility};
-use catalog::format::{decode_entry, encode_entry};
 use catalog::routes::{Change, LABEL_MEMORY, MAX_ROUTES_OF_SERVICE, MAX_SERVICES_OF_DOMAIN};
 use catalog::routes::{Request, Rights};
 use catalog::timeline::Subject;
@@ -341,14 +340,10 @@ fn sample_entry() -> Entry {
 #[test]
 fn golden_entries_and_snapshots_are_read() {
     let entry = sample_entry();
-    let bytes = encode_entry(&entry);
-    check_golden(FORMAT, "entry-with-routes.bin", &bytes);
-    assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
+    check_entry(FORMAT, "entry-with-routes.bin", &entry);
 
     let view = catalog::apply(&View::default(), [(Index(1), entry)]).view;
-    let bytes = save(&view);
-    check_golden(FORMAT, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).unwrap(), view.state());
+    let bytes = check_snapshot(FORMAT, "snapshot.bin", &view);
     for table in 36..=39 {
         assert!(!crate::bytes::table(&bytes, table).is_empty(), "nothing in table {table}");
     }

@@ -1,11 +1,10 @@
 //! Which certificate a name gets, which load balancer gets its key, and what snapshots, backups and agents keep of them.
 
-use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::bytes::save;
+use crate::golden::{check_entry, check_snapshot};
 use crate::replicas::view_of;
 use crate::restores::restore;
 use crate::visibility::{follow, visibility};
-use catalog::format::{decode_entry, encode_entry};
 use catalog::routes::{self, Rights};
 use catalog::sites::{Change, Progress};
 use catalog::{Command, Entry, Interest, Replica, View};
@@ -244,14 +243,10 @@ fn sample_entry() -> Entry {
 #[test]
 fn golden_entries_and_snapshots_are_read() {
     let entry = sample_entry();
-    let bytes = encode_entry(&entry);
-    check_golden(FORMAT, "entry-with-certificates.bin", &bytes);
-    assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
+    check_entry(FORMAT, "entry-with-certificates.bin", &entry);
 
     let view = catalog::apply(&View::default(), [(Index(1), entry)]).view;
-    let bytes = save(&view);
-    check_golden(FORMAT, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).unwrap(), view.state());
+    let bytes = check_snapshot(FORMAT, "snapshot.bin", &view);
     for table in 40..=43 {
         assert!(!crate::bytes::table(&bytes, table).is_empty(), "nothing in table {table}");
     }

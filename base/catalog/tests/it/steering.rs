@@ -1,7 +1,7 @@
 //! Weights, service ports, kept drains and guests are read from golden entries and snapshots.
 
 use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use catalog::drain::kept::{InstanceDrain, KeptDrain};
 use catalog::format::{decode_entry, encode_entry};
 use catalog::steering::{Change, Selector, Steer, WeightRule};
@@ -58,14 +58,10 @@ fn golden_entries_and_snapshots_are_read() {
     commands.extend(of_guest.map(|change| Command::Guest("n1".into(), "a".into(), change)));
 
     let entry = Entry::new(Timestamp(1_000), commands);
-    let bytes = encode_entry(&entry);
-    check_golden(FORMAT, "entry-with-steering.bin", &bytes);
-    assert_eq!(decode_entry(&bytes).as_ref(), Ok(&entry));
+    check_entry(FORMAT, "entry-with-steering.bin", &entry);
 
     let view = apply(&View::default(), [(Index(1), entry)]).view;
-    let bytes = save(&view);
-    check_golden(FORMAT, "snapshot-with-steering.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    check_snapshot(FORMAT, "snapshot-with-steering.bin", &view);
 }
 
 #[test]

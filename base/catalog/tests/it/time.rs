@@ -1,8 +1,7 @@
 //! The entry that sets the time is read from its golden file, and no request is applied twice because of it.
 
 use crate::bytes::{load, save};
-use crate::golden::check_golden;
-use catalog::format::{decode_entry, encode_entry};
+use crate::golden::check_entry;
 use catalog::{Command, Entry, KvCondition, KvWrite, Outcome, Reply, View, apply};
 use model::{Index, KvKey, RequestKey, Timestamp};
 
@@ -27,9 +26,7 @@ fn create(day: u64, number: u8) -> Entry {
 
 #[test]
 fn the_golden_entry_is_read() {
-    let bytes = encode_entry(&set_back());
-    check_golden(14, "entry-set-time.bin", &bytes);
-    assert_eq!(decode_entry(&bytes), Ok(set_back()));
+    check_entry(14, "entry-set-time.bin", &set_back());
 }
 
 #[test]

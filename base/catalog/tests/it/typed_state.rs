@@ -1,7 +1,7 @@
 //! Facts, drains, minimums and silences are written as what they are, and read from all forms that a release has written.
 
 use crate::bytes::{load, save};
-use crate::golden::check_golden;
+use crate::golden::{check_entry, check_snapshot};
 use catalog::drain::kept::{InstanceDrain, KeptDrain, TagDrain};
 use catalog::drain::{self, Ids, Selection};
 use catalog::fact_texts::{HEARTBEAT_NAME, report_name, set_fact};
@@ -145,13 +145,10 @@ fn after_all_cases() -> View {
 fn entries_snapshots_and_feeds_hide_nothing_in_texts() {
     let entry = entry(cases());
     let encoded = encode_entry(&entry);
-    check_golden(18, "entry-with-typed-state.bin", &encoded);
-    assert_eq!(decode_entry(&encoded), Ok(entry));
+    check_entry(18, "entry-with-typed-state.bin", &entry);
 
     let view = after_all_cases();
-    let snapshot = save(&view);
-    check_golden(18, "snapshot.bin", &snapshot);
-    assert_eq!(&load(&snapshot).unwrap(), view.state());
+    let snapshot = check_snapshot(18, "snapshot.bin", &view);
 
     let everything = [Interest::Everything, Interest::History];
     let changes = view.changes(Position::default(), None, &Interests::default(), &everything);

@@ -1,9 +1,8 @@
 //! The ranges and addresses of virtual IPs are read from golden entries and snapshots.
 
-use crate::bytes::{load, save, table};
-use crate::golden::check_golden;
+use crate::bytes::table;
+use crate::golden::{check_entry, check_snapshot};
 use crate::samples::entry;
-use catalog::format::{decode_entry, encode_entry};
 use catalog::{Command, Entry, View, apply};
 use model::{Index, Instance, Nanos, Text};
 
@@ -23,13 +22,9 @@ fn golden_entries_and_snapshots_are_read() {
     let range =
         |text: &str| Command::PutVipRange(text.parse().expect("a range"), Nanos::seconds(60));
     let ranges = entry(vec![range("11.0.0.0/8"), range("fd01:c::/64")]);
-    let bytes = encode_entry(&ranges);
-    check_golden(9, "entry-put-vip-range.bin", &bytes);
-    assert_eq!(decode_entry(&bytes).as_ref(), Ok(&ranges));
+    check_entry(9, "entry-put-vip-range.bin", &ranges);
     let removal = entry(vec![Command::RemoveInstance("n1".into(), "gone".into())]);
     let view = apply(&view, [(Index(2), ranges), (Index(3), removal)]).view;
-    let bytes = save(&view);
-    check_golden(9, "snapshot.bin", &bytes);
-    assert_eq!(&load(&bytes).expect("read"), view.state());
+    let bytes = check_snapshot(9, "snapshot.bin", &view);
     assert!((24..=25).all(|number| !table(&bytes, number).is_empty()));
 }

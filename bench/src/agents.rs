@@ -1,9 +1,6 @@
-//! Starts a server with a client agent, and queries their DNS.
+//! Starts members of a cluster, and a server with a client agent.
 
-use std::net::UdpSocket;
-use std::time::Duration;
-
-use anyhow::{Context, Result};
+use anyhow::Result;
 
 use crate::http::Connection;
 use crate::process::{Server, free_port, private_directory, program};
@@ -49,15 +46,4 @@ impl Pair {
 
         Ok(Pair { server, agent })
     }
-}
-
-/// The response to a query.
-pub fn ask(at: &Server, question: &[u8]) -> Result<Vec<u8>> {
-    let socket = UdpSocket::bind("127.0.0.1:0").context("bind")?;
-    socket.set_read_timeout(Some(Duration::from_secs(5)))?;
-    socket.send_to(question, ("127.0.0.1", at.dns_port)).context("send a query")?;
-    let mut answer = vec![0; 1232];
-    let length = socket.recv(&mut answer).context("receive a response")?;
-    answer.truncate(length);
-    Ok(answer)
 }

@@ -11,10 +11,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 
-use crate::agents::{self, Pair};
+use crate::agents::Pair;
 use crate::churn::Churn;
 use crate::contest::{Contest, Side};
 use crate::dns_load::{self, Querier};
+use crate::lookup::Resolver;
 use crate::metrics::Scrape;
 use crate::process::Server;
 use crate::queries::{Queries, service_name};
@@ -93,8 +94,8 @@ fn filled(questions: &Queries) -> Result<Pair> {
 
     // Each name is encoded at its first query, for which the agent also fetches it.
     for question in questions.batch(0, QUESTIONS as usize) {
-        agents::ask(&pair.server, question)?;
-        agents::ask(&pair.agent, question)?;
+        Resolver::of(&pair.server)?.ask(question)?;
+        Resolver::of(&pair.agent)?.ask(question)?;
     }
     Ok(pair)
 }

@@ -24,11 +24,15 @@ impl Resolver {
     /// The number of A records in the response for a service.
     pub fn addresses(&self, service: &str) -> Result<u32> {
         let name = format!("{service}.service.consul");
-        let labels = Vec::from_iter(name.split('.').map(str::to_owned));
-        self.0.send(&question(1, &labels, A))?;
+        self.ask(&question(1, &name, A)).with_context(|| format!("query for {name}"))
+    }
+
+    /// Sends a query, and returns the number of records in the answer section of its response.
+    pub fn ask(&self, query: &[u8]) -> Result<u32> {
+        self.0.send(query)?;
 
         let mut response = [0; 1232];
-        self.0.recv(&mut response).with_context(|| format!("query for {name}"))?;
+        self.0.recv(&mut response).context("receive a response")?;
         Ok(u16::from_be_bytes([response[6], response[7]]).into())
     }
 }

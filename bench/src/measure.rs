@@ -25,13 +25,18 @@ pub fn tree_seconds(pid: u32) -> Result<f64> {
     with_descendants(pid)?.into_iter().map(cpu_seconds).sum()
 }
 
-fn with_descendants(pid: u32) -> Result<Vec<u32>> {
+/// The running children of a process.
+pub fn children(pid: u32) -> Result<Vec<u32>> {
     let path = format!("/proc/{pid}/task/{pid}/children");
     let children = std::fs::read_to_string(&path).with_context(|| format!("read {path}"))?;
 
+    children.split_whitespace().map(|child| Ok(child.parse()?)).collect()
+}
+
+fn with_descendants(pid: u32) -> Result<Vec<u32>> {
     let mut all = vec![pid];
-    for child in children.split_whitespace() {
-        all.extend(with_descendants(child.parse()?)?);
+    for child in children(pid)? {
+        all.extend(with_descendants(child)?);
     }
     Ok(all)
 }

@@ -83,7 +83,7 @@ fn fill_and_restart(Size { count, limit_bytes, limit_seconds, starts }: Size) ->
     Ok(())
 }
 
-/// The registration with this number, which `idle` uses too.
+/// The registration with this number.
 pub fn registration(number: u64) -> String {
     let node = number % NODES;
     let instance = number / NODES;

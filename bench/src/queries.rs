@@ -51,8 +51,7 @@ impl Queries {
                 _ => (format!("absent-{service:05}"), A),
             };
             let name = mix_case(&mut random, format!("{service}.service.consul"));
-            let labels: Vec<String> = name.split('.').map(str::to_owned).collect();
-            question(id, &labels, kind)
+            question(id, &name, kind)
         });
         Self { packets: packets.collect() }
     }
@@ -97,13 +96,13 @@ pub fn service_name(number: u64) -> String {
     format!("svc-{number:05}")
 }
 
-/// A query with EDNS for a name with these labels.
-pub fn question(id: u16, labels: &[String], kind: u16) -> Vec<u8> {
+/// A query with EDNS.
+pub fn question(id: u16, name: &str, kind: u16) -> Vec<u8> {
     let mut packet = Vec::with_capacity(64);
     for field in [id, 0x0100, 1, 0, 0, 1] {
         packet.extend_from_slice(&field.to_be_bytes());
     }
-    for label in labels {
+    for label in name.split('.') {
         packet.push(u8::try_from(label.len()).expect("labels are short"));
         packet.extend_from_slice(label.as_bytes());
     }

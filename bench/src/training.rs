@@ -18,7 +18,6 @@ use crate::load::Pool;
 use crate::process::Server;
 use crate::writes::over_http;
 use crate::{acl, dns, health, load, memory, register};
-use members::Members;
 
 /// How long one kind of request is sent.
 const LENGTH: Duration = Duration::from_secs(3);
@@ -54,11 +53,12 @@ fn alone() -> Result<()> {
 }
 
 fn three_servers() -> Result<()> {
-    let servers = Members::start()?;
+    let servers = members::start()?;
+    let ports = Vec::from_iter(servers.iter().map(|server| server.http_port));
 
     for request in [register::request, kv::put_request] {
         let clients = (0..CLUSTER_CONNECTIONS).map(|_| Pusher::new(request));
-        Pool::open(&servers.http_ports(), clients)?.push(2 * LENGTH)?;
+        Pool::open(&ports, clients)?.push(2 * LENGTH)?;
     }
     Ok(())
 }

@@ -9,6 +9,7 @@ use tempfile::TempDir;
 use testkit::wait::until_every;
 
 use crate::http::Connection;
+use crate::measure;
 use crate::metrics::Scrape;
 use crate::process::Server;
 
@@ -77,10 +78,7 @@ impl Router {
 
     /// The process ids of HAProxy's workers, including those that still finish their connections after a reload.
     pub fn haproxy_workers(&self) -> Result<Vec<u32>> {
-        let master = self.haproxy_pid()?;
-        let children = std::fs::read_to_string(format!("/proc/{master}/task/{master}/children"))?;
-
-        children.split_whitespace().map(|pid| Ok(pid.parse()?)).collect()
+        measure::children(self.haproxy_pid()?)
     }
 
     /// How many reloads there were.

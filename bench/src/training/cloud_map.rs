@@ -1,6 +1,5 @@
 //! The training load for Cloud Map: signed `DiscoverInstances` of 100 instances, and `RegisterInstance` with a DNS query.
 
-use std::net::UdpSocket;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result, ensure};
@@ -11,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::http::{self, Connection};
 use crate::load::{Client, Pool};
+use crate::lookup::Resolver;
 use crate::process::Server;
 use crate::queries;
 
@@ -56,19 +56,17 @@ fn register_and_resolve(Registry { server, namespace }: &Registry) -> Result<()>
     let mut api = Connection::open(server.http_port)?;
     let service = &service(&mut api, namespace, "growing")?;
 
-    let socket = UdpSocket::bind("127.0.0.1:0")?;
-    socket.connect(("127.0.0.1", server.dns_port))?;
-    socket.set_read_timeout(Some(Duration::from_secs(5)))?;
-    let mut response = [0; 512];
+    let resolver = Resolver::of(server)?;
     for number in 0..REGISTRATIONS {
         let request = signed("RegisterInstance", &registration(service, number))?;
-        let labels = [&format!("task-{number}"), "growing", "bench", "example"].map(str::to_owned);
-        let question = queries::question(0, &labels, queries::A);
+        let name = format!("task-{number}.growing.bench.example");
+        let question = queries::question(0, &name, queries::A);
 
         api.send(&request)?;
-        socket.send(&question)?;
-        socket.recv(&mut response)?;
-        ensure!(response[6..8] == [0, 1], "instance {number} was acknowledged before DNS had it");
+        ensure!(
+            resolver.ask(&question)? == 1,
+            "instance {number} was acknowledged before DNS had it"
+        );
     }
     Ok(())
 }

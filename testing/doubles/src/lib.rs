@@ -8,11 +8,10 @@ pub mod rig;
 
 use algorithms::sync::lock;
 use catalog::{
-    Acl, Command, Entry, Holdings, Interest, Interests, KvCondition, KvWrite, Outcome, Touched,
-    View, Watch, apply,
+    Acl, Command, Entry, Holdings, Interest, Interests, Outcome, Touched, View, Watch, apply,
 };
 use model::{
-    Author, Check, CheckId, Folded, Index, Instance, InstanceId, KvKey, Node, NodeName, Owner,
+    Author, Check, CheckId, Folded, Index, Instance, InstanceId, Node, NodeName, Owner,
     Registration, Row, Session, SessionId, Status, Tenant, Timestamp,
 };
 use rutter_core::{
@@ -35,13 +34,7 @@ pub fn entry(commands: Vec<Command>) -> Entry {
 
 /// The keys that a write of this KV key touches.
 pub fn touched_by_put(key: &str) -> Touched {
-    let write = KvWrite {
-        key: KvKey::new(key.as_bytes()),
-        value: Arc::from(*b"v"),
-        flags: 0,
-        condition: KvCondition::Always,
-    };
-    let entry = entry(vec![Command::KvPut(write)]);
+    let entry = entry(vec![rig::put_key(key, "v")]);
     apply(&View::new(Acl::Off), [(Index(1), entry)]).touched
 }
 

@@ -1,7 +1,7 @@
-//! A view and a time, for tests of pure functions.
+//! A view and a time for tests of pure functions, and the rows that many tests write.
 
-use catalog::{Command, Entry, Outcome, Reply, View, apply};
-use model::{Index, Node, NodeId, Timestamp};
+use catalog::{Command, Entry, KvCondition, KvWrite, Outcome, Reply, View, apply};
+use model::{Index, Instance, KvKey, Node, NodeId, Timestamp};
 
 /// A catalog without readers.
 #[derive(Default)]
@@ -27,4 +27,16 @@ impl Rig {
 pub fn put_node(name: &str, id: u128, address: &str) -> Command {
     let id = (id > 0).then(|| NodeId::from_u128(id));
     Command::PutNode(Node { name: name.into(), id, address: address.into(), ..Node::default() })
+}
+
+/// An instance with nothing but its names.
+pub fn plain_instance(node: &str, id: &str, service: &str) -> Instance {
+    Instance { node: node.into(), id: id.into(), service: service.into(), ..Instance::default() }
+}
+
+/// Writes a key, without flags or a condition.
+pub fn put_key(key: &str, value: impl AsRef<[u8]>) -> Command {
+    let key = KvKey::new(key.as_bytes());
+    let value = value.as_ref().into();
+    Command::KvPut(KvWrite { key, value, flags: 0, condition: KvCondition::Always })
 }

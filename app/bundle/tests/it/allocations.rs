@@ -1,52 +1,13 @@
 //! The hot path does not allocate: a counting allocator checks it for many queries.
 
-#![expect(unsafe_code, reason = "an allocator cannot be written without it")]
-
 use catalog::Touched;
 use dns::{Channel, Config, Outcome, Prefer, Responder};
 use harness::dns::schemes::ids;
 use harness::dns::world::World;
 use rutter_core::{CatalogReader, Projection};
 use serde_json::json;
-use std::alloc::{GlobalAlloc, Layout, System};
-use std::cell::Cell;
+use testkit::alloc::{self, Counting};
 use testkit::dns::{packet, query};
-
-struct Counting;
-
-thread_local! {
-    static ALLOCATIONS: Cell<u64> = const { Cell::new(0) };
-    /// Bytes that are allocated and not freed yet.
-    static BYTES: Cell<i64> = const { Cell::new(0) };
-}
-
-fn note(bytes: i64) {
-    // A thread that is ending has no counter any more; its allocations are not counted.
-    let _ = ALLOCATIONS.try_with(|count| count.set(count.get() + 1));
-    let _ = BYTES.try_with(|held| held.set(held.get() + bytes));
-}
-
-// SAFETY: passes everything on to the system's allocator and counts calls in a thread-local cell
-// that is initialised without allocating.
-unsafe impl GlobalAlloc for Counting {
-    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
-        note(layout.size() as i64);
-        // SAFETY: the caller's promises are passed on.
-        unsafe { System.alloc(layout) }
-    }
-
-    unsafe fn dealloc(&self, pointer: *mut u8, layout: Layout) {
-        note(-(layout.size() as i64));
-        // SAFETY: the caller's promises are passed on.
-        unsafe { System.dealloc(pointer, layout) }
-    }
-
-    unsafe fn realloc(&self, pointer: *mut u8, layout: Layout, size: usize) -> *mut u8 {
-        note(size as i64 - layout.size() as i64);
-        // SAFETY: the caller's promises are passed on.
-        unsafe { System.realloc(pointer, layout, size) }
-    }
-}
 
 #[global_allocator]
 static ALLOCATOR: Counting = Counting;
@@ -150,7 +111,7 @@ fn count_allocations(config: Config) {
          aws service a/www CNAME:1 weighted | aws instance a/www i cname=web.aws.test",
     );
     let client = Some([127, 0, 1, 1].into());
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let questions = questions();
     let mut out = vec![0; 65_535];
     for channel in [Channel::Udp, Channel::Tcp] {
@@ -160,9 +121,9 @@ fn count_allocations(config: Config) {
                 responder.answer_now(client, channel, question, &mut out);
             }
 
-            let before = ALLOCATIONS.get();
+            let before = alloc::calls();
             let outcome = responder.round().answer_from(client, channel, question, &mut out);
-            let made = ALLOCATIONS.get() - before;
+            let made = alloc::calls() - before;
             assert!(!matches!(outcome, Outcome::Detour(_)), "{question:?}");
             assert_eq!(made, 0, "{}", question.escape_ascii());
         }
@@ -182,7 +143,7 @@ fn answering_does_not_allocate_right_after_a_large_service_changed() {
     let nodes = (0..500).map(|n| format!("node m{n} 10.1.{}.{}", n / 250, n % 250));
     world.lines_at_once(&nodes.collect::<Vec<_>>().join("\n"));
     world.lines_at_once(&lines(0..5_000));
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let mut out = vec![0; 65_535];
     for name in ["large.service.consul", "one.service.consul"] {
         let question = packet(&json!({"name": name, "type": "A"}));
@@ -211,9 +172,9 @@ fn answering_does_not_allocate_right_after_a_large_service_changed() {
                 for options in [json!({}), json!({"bufsize": 1232}), json!({"bufsize": 65_000})] {
                     let question =
                         packet(&json!({"name": name, "type": qtype, "options": options}));
-                    let before = ALLOCATIONS.get();
+                    let before = alloc::calls();
                     let outcome = responder.round().answer(Channel::Udp, &question, &mut out);
-                    assert_eq!(ALLOCATIONS.get(), before, "{change}: {name} {qtype} {options}");
+                    assert_eq!(alloc::calls(), before, "{change}: {name} {qtype} {options}");
                     let Outcome::Reply(reply) = outcome else { panic!("{name}: {outcome:?}") };
                     let is_full = !name.starts_with("nope") && qtype != "AAAA";
                     assert_eq!(u16::from_be_bytes([out[6], out[7]]) > 0, is_full, "{nth} {name}");
@@ -225,7 +186,7 @@ fn answering_does_not_allocate_right_after_a_large_service_changed() {
 }
 
 /// Memory per instance that a table needs once `web` was queried, in bytes, with one node per instance.
-fn bytes_of_an_instance(instances: u32, line: impl Fn(u32) -> String) -> i64 {
+fn bytes_of_an_instance(instances: u32, line: impl Fn(u32) -> String) -> isize {
     let world = World::new(Config::default());
     for number in 0..instances {
         world.lines(&line(number));
@@ -236,13 +197,13 @@ fn bytes_of_an_instance(instances: u32, line: impl Fn(u32) -> String) -> i64 {
     let question = packet(&json!({"name": "web.service.consul", "type": "A"}));
     let mut out = vec![0; 512];
 
-    let before = BYTES.get();
+    let before = alloc::live();
     table.publish(&view, &Touched::everything());
-    let unqueried = BYTES.get() - before;
+    let unqueried = alloc::live() - before;
     assert!(unqueried < 8 << 10, "{unqueried} bytes before any query");
 
     responder.answer_now(None, Channel::Udp, &question, &mut out);
-    (BYTES.get() - before) / i64::from(instances)
+    (alloc::live() - before) / instances as isize
 }
 
 #[test]
@@ -267,16 +228,16 @@ fn the_services_on_a_node_share_its_records() {
     world.lines(&format!("node n1 10.0.0.1 {}", meta.join(" ")));
     (0..20).for_each(|number| world.lines(&format!("s{number} s{number} n1:80")));
 
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let mut out = vec![0; 512];
     let mut bytes_of = |number: u32| {
         let question = query(&format!("s{number}.service.consul"), "A");
-        let before = BYTES.get();
+        let before = alloc::live();
         responder.answer_now(None, Channel::Udp, &question, &mut out);
-        BYTES.get() - before
+        alloc::live() - before
     };
 
     assert!(bytes_of(0) > 8_000, "the first service has the node's TXT records");
-    let of_others: i64 = (1..20).map(bytes_of).sum();
+    let of_others: isize = (1..20).map(bytes_of).sum();
     assert!(of_others / 19 < 4_000, "{of_others} bytes for 19 services");
 }

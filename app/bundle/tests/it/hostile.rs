@@ -1,6 +1,6 @@
 //! Malformed and random packets get no malformed response, and no response is larger than the client accepts.
 
-use dns::{Channel, Config, Outcome, Responder, Why};
+use dns::{Channel, Config, Outcome, Why};
 use domain::base::Message;
 use harness::dns::world::World;
 use proptest::prelude::*;
@@ -57,7 +57,7 @@ proptest! {
     ) {
         thread_local!(static WORLD: World = world());
         WORLD.with(|world| {
-            let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+            let mut responder = world.responder();
             let mut out = vec![0; 4096];
             let sound = query("v1.web.service.consul", "SRV");
             let damaged = damage.into_iter().map(|(at, byte)| {
@@ -84,7 +84,7 @@ proptest! {
     ) {
         thread_local!(static WORLD: World = world());
         WORLD.with(|world| {
-            let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+            let mut responder = world.responder();
             let mut out = vec![0; 65_535];
             for (name, qtype, bufsize, tcp) in queries {
                 let mut query = json!({"name": name, "type": qtype});
@@ -115,7 +115,7 @@ proptest! {
 #[test]
 fn an_unknown_version_of_edns_is_badvers() {
     let world = world();
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let query = json!({"name": "web.service.consul", "type": "A", "options": {"bufsize": 1232}});
     let mut message = packet(&query);
     let version = message.len() - 5;
@@ -135,7 +135,7 @@ fn without_compression_no_response_has_a_pointer() {
     let world = World::new(config);
     world.lines("node n1 10.0.0.1 meta=a:b | web w n1:80 | web v n1:81 address=10.0.0.9");
     world.lines("consul consul n1:8300 | via a n1:82 address=n1.node.consul");
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     for (name, qtype) in [
         ("web.service.consul", "A"),
         ("web.service.consul", "SRV"),

@@ -2,31 +2,18 @@
 
 use crate::samples::{SESSION, sample};
 use crate::support::{Reply, TestServer, start_with};
-use catalog::{Acl, Command, KvCondition, KvWrite};
+use catalog::{Acl, Command};
+use doubles::rig::{plain_instance, put_key};
 use model::{
-    Author, Check, ConfigEntry, Instance, KvKey, PreparedQuery, Registration, Session, Status,
-    empty_tags,
+    Author, Check, ConfigEntry, Instance, PreparedQuery, Registration, Session, Status, empty_tags,
 };
 use rutter_core::{ExistingChecks, Registrar};
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// A server without any permissions for clients, and a catalog with an object of each kind.
 fn deny_all() -> TestServer {
     let face = start_with(Acl::DENY, |_| {});
-    let write = KvWrite {
-        key: KvKey::new(b"k"),
-        value: Arc::from(*b"v"),
-        flags: 0,
-        condition: KvCondition::Always,
-    };
-    let instance = Instance {
-        node: "n1".into(),
-        id: "w1".into(),
-        service: "web".into(),
-        tags: empty_tags(),
-        ..Instance::default()
-    };
+    let instance = Instance { tags: empty_tags(), ..plain_instance("n1", "w1", "web") };
     let check = Check {
         node: "n1".into(),
         id: "c1".into(),
@@ -38,7 +25,7 @@ fn deny_all() -> TestServer {
         format!(r#"{{"Name":"web","Sources":[{{"Name":"a","LegacyID":"{SESSION}"}}]}}"#).into();
     let intentions = ConfigEntry { kind: "service-intentions".into(), name: "web".into(), body };
     face.catalog.write(vec![
-        Command::KvPut(write),
+        put_key("k", "v"),
         Command::PutInstance(Box::new(instance)),
         Command::PutCheck(Box::new(check)),
         Command::CreateSession(Box::new(Session {
@@ -120,12 +107,7 @@ async fn without_permissions_every_endpoint_rejects_or_returns_nothing() {
 
     // The agent does not find an unknown id before it considers permissions, so it must have the samples.
     for id in ["w1", "web"] {
-        let instance = Instance {
-            node: "n1".into(),
-            id: id.into(),
-            service: "web".into(),
-            ..Instance::default()
-        };
+        let instance = plain_instance("n1", id, "web");
         let check =
             Check { node: "n1".into(), id: "c1".into(), instance: id.into(), ..Check::default() };
         let registration = Registration { instance, checks: vec![check], token: None };

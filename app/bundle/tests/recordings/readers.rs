@@ -3,10 +3,10 @@
 use crate::marathon::Marathon;
 use crate::routes::{Answers, Route};
 use catalog::View;
-use dns::{Channel, Config, Outcome, Responder};
+use dns::{Channel, Config, Responder};
 use fakes::marathon::recorded::{APPS, items};
 use gocompat::settings::Settings;
-use harness::dns::world::World;
+use harness::dns::world::{World, hot_response};
 use mesos::marathon::api::Api;
 use mesos::marathon::balanced::{self, Tracker};
 use mesos::{AppsConfigured, MesosDns};
@@ -87,7 +87,7 @@ impl Server {
 
         let server = Server {
             sources: Running::new(access, Arc::new(NoProber), this, tools),
-            responder: Responder::new(&world.config, &world.table).unwrap(),
+            responder: world.responder(),
             world,
             vips: vip::Table::new(true),
             answers: Answers::new(),
@@ -146,12 +146,7 @@ impl Server {
 
 /// The targets of a name's SRV records.
 fn resolve(responder: &mut Responder, name: &str) -> Vec<SocketAddr> {
-    let mut buffer = vec![0; 65_535];
-    let query = testkit::dns::query(name, "SRV");
-    let response = match responder.answer_now(None, Channel::Tcp, &query, &mut buffer) {
-        Outcome::Reply(reply) => testkit::dns::read(&buffer[..reply.length]),
-        other => panic!("{name}: {other:?}"),
-    };
+    let response = hot_response(responder, Channel::Tcp, &testkit::dns::query(name, "SRV"));
 
     let mut targets = Vec::new();
     for record in items(&response["answer"]) {

@@ -4,6 +4,7 @@
 use crate::support::{TestServer, start, start_with};
 use catalog::why::{Cause, Causes};
 use catalog::{Acl, Claim, Command, View};
+use harness::dns::world::check;
 use model::{Author, Check, Folded, Instance, Node, Owner, Phase, Status, Tenant, Text};
 use rutter_core::Absence;
 use rutter_core::{Meaning, NameAnswer, NameQuestion, Names, Proposal, ZoneRecord};
@@ -11,16 +12,6 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use testkit::rng::Rng;
-
-fn check(node: &str, instance: &str, id: &str, status: &str) -> Command {
-    Command::PutCheck(Box::new(Check {
-        node: node.into(),
-        id: id.into(),
-        status: Status::parse(status),
-        instance: instance.into(),
-        ..Check::default()
-    }))
-}
 
 fn catalog(random: &mut Rng, service: &str) -> Vec<Command> {
     let statuses = ["passing", "passing", "passing", "warning", "critical"];

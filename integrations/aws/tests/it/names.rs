@@ -2,10 +2,10 @@
 
 use aws::CloudMapDns;
 use catalog::{NodeKey, Touched};
-use dns::{Channel, Config, Live, Outcome, Responder, Scheme};
+use dns::{Channel, Config, Live, Responder, Scheme};
 use harness::dns::dialogue::run;
-use harness::dns::server::{LIMIT, framed, own, serve, take};
-use harness::dns::world::World;
+use harness::dns::server::{LIMIT, framed, serve, take};
+use harness::dns::world::{World, hot_response, record_data};
 use model::Tenant;
 use rutter_core::Absence;
 use rutter_core::{CatalogReader, HostedQuestion, NameQuestion, NameServers, Names, Projection};
@@ -47,17 +47,8 @@ fn world(lines: &str) -> World {
     world
 }
 
-fn data(response: &Value) -> Vec<String> {
-    let records = response["answer"].as_array().expect("records").iter();
-    records.map(|record| record["rdata"].as_str().expect("text").to_owned()).collect()
-}
-
 fn answer(responder: &mut Responder, name: &str, qtype: &str) -> Value {
-    let mut out = vec![0; 8192];
-    match responder.answer_now(None, Channel::Tcp, &query(name, qtype), &mut out) {
-        Outcome::Reply(reply) => read(&out[..reply.length]),
-        other => panic!("{name}: {other:?}"),
-    }
+    hot_response(responder, Channel::Tcp, &query(name, qtype))
 }
 
 #[test]
@@ -70,12 +61,15 @@ fn a_response_has_a_random_part_of_the_healthy_instances() {
         }
         world.lines(&format!("aws unhealthy {service} i0 | aws unhealthy {service} i1"));
     }
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     for (service, size) in [("many", 8), ("one", 1)] {
         for qtype in ["A", "SRV"] {
             let mut first: BTreeMap<String, u32> = BTreeMap::new();
             for _ in 0..1000 {
-                let records = data(&answer(&mut responder, &format!("{service}.p.test"), qtype));
+                let records = record_data(
+                    &answer(&mut responder, &format!("{service}.p.test"), qtype),
+                    "answer",
+                );
                 assert_eq!(records.iter().collect::<BTreeSet<_>>().len(), size, "{records:?}");
                 *first.entry(records[0].clone()).or_default() += 1;
             }
@@ -97,8 +91,9 @@ fn a_weighted_service_selects_among_aliases_and_addresses() {
          aws instance p/lb a v4=10.0.0.1 | aws instance p/lb b v4=10.0.0.2
          aws instance p/web plain v4=10.0.0.9 | aws instance p/web balanced alias=lb.p.test",
     );
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
-    let sorted = |_| BTreeSet::from_iter(data(&answer(&mut responder, "web.p.test", "A")));
+    let mut responder = world.responder();
+    let sorted =
+        |_| BTreeSet::from_iter(record_data(&answer(&mut responder, "web.p.test", "A"), "answer"));
     let seen: BTreeSet<Vec<String>> = (0..200).map(sorted).map(Vec::from_iter).collect();
     assert_eq!(Vec::from_iter(seen), [vec!["10.0.0.1", "10.0.0.2"], vec!["10.0.0.9"]]);
 }
@@ -109,8 +104,7 @@ fn the_source_address_selects_the_zone_over_udp_and_tcp_and_on_the_slow_path() {
         "aws namespace a corp.test vpc-a | aws service a/db A:9 | aws instance a/db i v4=10.1.0.1
          aws namespace b corp.test vpc-b | aws service b/db A:9 | aws instance b/db i v4=10.2.0.1",
     );
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(world);
     let plain = query("db.corp.test", "A");
     // Bytes after the question send a query to the slow path.
     let unusual = [&plain[..], &[0]].concat();
@@ -126,7 +120,7 @@ fn the_source_address_selects_the_zone_over_udp_and_tcp_and_on_the_slow_path() {
             let length = socket.recv(&mut out).expect("a response");
             stream.write_all(&framed(question)).expect("sent");
             for response in [read(&out[..length]), take(&mut stream).expect("a response")] {
-                assert_eq!(data(&response), expected, "{client}");
+                assert_eq!(record_data(&response, "answer"), expected, "{client}");
                 assert_eq!(response["rcode"] == "REFUSED", expected.is_empty(), "{client}");
             }
         }

@@ -2,12 +2,12 @@
 //! keys, and the reads whose index is a signal.
 
 use crate::support::{Reply, TestServer, start, until};
-use catalog::{Command, KvCondition, KvRowKey, KvWrite, View};
+use catalog::{Command, KvRowKey, View};
+use doubles::rig::{plain_instance, put_key};
 use model::{Check, Instance, KvKey, Node, Session, Status, Tenant};
 use proptest::prelude::*;
 use rutter_core::CatalogReader;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 use uuid::Uuid;
@@ -112,29 +112,17 @@ fn watched_key_changed(before: &View, after: &View, path: &str) -> bool {
     list(before) != list(after)
 }
 
-fn put(key: &str, value: u8) -> Command {
-    Command::KvPut(KvWrite {
-        key: KvKey::new(key.as_bytes()),
-        value: Arc::from([value]),
-        flags: 0,
-        condition: KvCondition::Always,
-    })
-}
-
 fn write() -> impl Strategy<Value = Command> {
     let key = || prop::sample::select(vec!["a", "b", "p/1", "p/2", "q/x/1", "q/x/2", "r"]);
     let node = || prop::sample::select(vec!["n1", "n2"]);
     let service = || prop::sample::select(vec!["web", "db"]);
     let status = prop::sample::select(vec![Status::Passing, Status::Warning, Status::Critical]);
     let instance = |node: &str, service: &str, port: u8| Instance {
-        node: node.into(),
-        id: service.into(),
-        service: service.into(),
         port: port.into(),
-        ..Instance::default()
+        ..plain_instance(node, service, service)
     };
     prop_oneof![
-        (key(), 0u8..3).prop_map(|(key, value)| put(key, value)),
+        (key(), 0u8..3).prop_map(|(key, value)| put_key(key, [value])),
         key().prop_map(|key| Command::KvDelete(KvKey::new(key.as_bytes()), None)),
         prop::sample::select(vec!["p", "q/", ""])
             .prop_map(|prefix| Command::KvDeleteTree(KvKey::new(prefix.as_bytes()))),
@@ -242,7 +230,7 @@ async fn losing_the_leader_fails_a_query_at_its_next_wakeup_unless_it_is_stale()
     let both = || face.catalog.waiters().waiting() == 2;
     until("both wait", both).await;
     face.catalog.set_leadership(rutter_core::Leadership::default());
-    face.catalog.write(vec![put("a", 9)]);
+    face.catalog.write(vec![put_key("a", [9])]);
     let fresh = fresh.await.unwrap();
     assert_eq!(fresh.said(), (500, "No cluster leader"));
     let stale = stale.await.unwrap();

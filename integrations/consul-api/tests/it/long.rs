@@ -2,6 +2,7 @@
 
 use crate::support::{Reply, TestServer, ask_bytes, start, start_with, until, with_metrics};
 use catalog::{Acl, Command, KvCondition, KvWrite};
+use doubles::rig::plain_instance;
 use flate2::read::GzDecoder;
 use model::{Check, Instance, KvKey, Node, Session, Status};
 use rutter_http::Settings;
@@ -36,13 +37,7 @@ fn rows(n: usize) -> Vec<Command> {
     let node = format!("node-{n:04}");
     let id = format!("web-{n:04}");
     let instance = |node: &str| {
-        Command::PutInstance(Box::new(Instance {
-            node: node.into(),
-            id: id.as_str().into(),
-            service: "web".into(),
-            port: 80,
-            ..Instance::default()
-        }))
+        Command::PutInstance(Box::new(Instance { port: 80, ..plain_instance(node, &id, "web") }))
     };
     let check = Check {
         node: node.as_str().into(),

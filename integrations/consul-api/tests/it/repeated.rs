@@ -3,8 +3,9 @@
 use crate::support::{Reply, TestServer, start_with, until};
 use catalog::acl::Change;
 use catalog::{Acl, Command, Token};
+use doubles::rig::plain_instance;
+use model::Timestamp;
 use model::acl::{self, Kind, Links, Object, Policy, Secret};
-use model::{Instance, Timestamp};
 use prometheus_client::registry::Registry;
 use rutter_core::{CatalogReader, Leadership, TokenUse};
 use rutter_http::rates::{Mode, RateLimits};
@@ -73,12 +74,7 @@ impl Pair {
     }
 
     fn register(&self, service: &str, id: &str) {
-        let instance = Instance {
-            node: "n1".into(),
-            id: id.into(),
-            service: service.into(),
-            ..Instance::default()
-        };
+        let instance = plain_instance("n1", id, service);
         self.cached.catalog.write(vec![Command::PutInstance(Box::new(instance))]);
     }
 

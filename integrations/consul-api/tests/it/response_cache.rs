@@ -4,6 +4,7 @@
 use crate::support::{TestServer, ask, start, start_with, with_metrics};
 use catalog::{Acl, Command, Interest, View, Watch};
 use doubles::FakeCatalog;
+use doubles::rig::plain_instance;
 use model::{Check, Instance, Node, Status};
 use rutter_core::{
     BoxFuture, CatalogAccess, CatalogReader, Consistency, Datacenters, KeyVersions, Leadership,
@@ -60,12 +61,9 @@ fn node(random: &mut Rng, name: &str) -> Command {
 fn instance(random: &mut Rng, node: &str, service: &str) -> Command {
     let tag = random.pick(&["v1", "v2"]);
     Command::PutInstance(Box::new(Instance {
-        node: node.into(),
-        id: service.into(),
-        service: service.into(),
         port: i64::try_from(random.below(8)).unwrap(),
         tags: [tag.into()].into(),
-        ..Instance::default()
+        ..plain_instance(node, service, service)
     }))
 }
 
@@ -133,13 +131,8 @@ async fn a_read_sees_earlier_writes_under_concurrency() {
     face.catalog.write(vec![node(&mut Rng::new(1), "a")]);
     let written = AtomicU64::new(0);
     let put = |port: u64| {
-        let instance = Instance {
-            node: "a".into(),
-            id: "web".into(),
-            service: "web".into(),
-            port: i64::try_from(port).unwrap(),
-            ..Instance::default()
-        };
+        let instance =
+            Instance { port: i64::try_from(port).unwrap(), ..plain_instance("a", "web", "web") };
         face.catalog.write(vec![Command::PutInstance(Box::new(instance))]);
         written.store(port, Ordering::SeqCst);
     };

@@ -2,10 +2,11 @@
 
 use crate::support::{Reply, TestServer, ask_bytes, start_with, with_metrics};
 use catalog::acl::Change;
-use catalog::{Acl, Command, KvCondition, KvWrite};
+use catalog::{Acl, Command};
+use doubles::rig::{plain_instance, put_key};
 use flate2::read::GzDecoder;
 use model::acl::{Links, Object, Policy, Secret, Token};
-use model::{Check, Instance, KvKey, Node, Status};
+use model::{Check, Instance, Node, Status};
 use proptest::prelude::*;
 use std::io::Read;
 use uuid::Uuid;
@@ -33,13 +34,7 @@ const PATHS: [&str; 15] = [
 ];
 
 fn instance(node: &str, service: &str, id: &str, port: i64) -> [Command; 2] {
-    let instance = Instance {
-        node: node.into(),
-        id: id.into(),
-        service: service.into(),
-        port,
-        ..Instance::default()
-    };
+    let instance = Instance { port, ..plain_instance(node, id, service) };
     let check = Check {
         node: node.into(),
         id: id.into(),
@@ -50,11 +45,6 @@ fn instance(node: &str, service: &str, id: &str, port: i64) -> [Command; 2] {
     [Command::PutInstance(Box::new(instance)), Command::PutCheck(Box::new(check))]
 }
 
-fn key(name: &str, value: u8) -> Command {
-    let key = KvKey::new(name.as_bytes());
-    Command::KvPut(KvWrite { key, value: [value].into(), flags: 0, condition: KvCondition::Always })
-}
-
 fn fill(server: &TestServer) {
     for node in NODES {
         let row = Node { name: node.into(), address: "10.0.0.1".into(), ..Node::default() };
@@ -63,7 +53,7 @@ fn fill(server: &TestServer) {
             server.catalog.write(instance(node, service, service, 80).into());
         }
     }
-    server.catalog.write(KEYS.map(|name| key(name, 0)).into());
+    server.catalog.write(KEYS.map(|name| put_key(name, [0])).into());
 }
 
 /// Creates a token with its own policy, and returns its secret.
@@ -168,7 +158,7 @@ async fn compare_with_unshared(policies: Vec<String>, chunk_bytes: usize) {
         }
 
         sharing.catalog.write(instance("n2", "web", "web", round).into());
-        sharing.catalog.write(vec![key("a/b/2", 1)]);
+        sharing.catalog.write(vec![put_key("a/b/2", [1])]);
     }
 }
 

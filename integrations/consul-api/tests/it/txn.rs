@@ -2,7 +2,8 @@
 
 use crate::support::{Reply, TestServer, start, start_with};
 use catalog::{Acl, Command, KvCondition, KvWrite};
-use model::{Instance, KvKey};
+use doubles::rig::plain_instance;
+use model::KvKey;
 use serde_json::{Value, json};
 
 async fn txn(face: &TestServer, ops: &Value) -> (u16, Value) {
@@ -453,12 +454,7 @@ fn deny_all() -> TestServer {
     let face = start_with(Acl::DENY, |_| {});
     let key = KvKey::new(b"k");
     let write = KvWrite { key, value: (*b"v").into(), flags: 0, condition: KvCondition::Always };
-    let instance = Instance {
-        node: "n1".into(),
-        id: "w".into(),
-        service: "web".into(),
-        ..Instance::default()
-    };
+    let instance = plain_instance("n1", "w", "web");
     face.catalog.write(vec![Command::KvPut(write), Command::PutInstance(Box::new(instance))]);
     face
 }

@@ -7,7 +7,7 @@ use catalog::{Command, NodeKey};
 use dns::{Channel, Config, Live, Outcome, Responder, Scheme};
 use harness::dns::dialogue::run;
 use harness::dns::mesos as cluster;
-use harness::dns::world::{World, name_question};
+use harness::dns::world::{World, hot_response, name_question};
 use mesos::{Compat, IpSource, MesosDns};
 use model::{AddressSource, Check, Tenant};
 use rutter_core::{Names, Presence, RecordData, ZoneRecord};
@@ -78,7 +78,7 @@ fn check(setting: &Value, compat: Compat) {
     let missing = &expected - &listed;
     let surplus = &listed - &expected;
     assert!(missing.is_empty() && surplus.is_empty(), "missing {missing:#?}, surplus {surplus:#?}");
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     // Mesos-DNS lists names that it cannot find, because it compares them in lower case.
     let is_queryable = |(name, _, _): &&Line| *name == name.to_lowercase();
     for (name, rtype, _) in expected.iter().filter(is_queryable) {
@@ -93,11 +93,7 @@ fn check(setting: &Value, compat: Compat) {
 
 /// The records in the answer section, over TCP because it has no limit.
 fn answers(responder: &mut Responder, name: &str, rtype: &str) -> BTreeSet<Line> {
-    let mut out = vec![0; 65_535];
-    let response = match responder.answer_now(None, Channel::Tcp, &query(name, rtype), &mut out) {
-        Outcome::Reply(reply) => read(&out[..reply.length]),
-        other => panic!("{name}: {other:?}"),
-    };
+    let response = hot_response(responder, Channel::Tcp, &query(name, rtype));
     let text = |value: &Value| value.as_str().expect("text").to_owned();
     let records = response["answer"].as_array().expect("records").iter();
     let line = |record: &Value| {
@@ -126,7 +122,7 @@ fn by_default_the_zone_has_only_names_and_addresses_that_work() {
 
 /// A response as bytes.
 fn response(world: &World, packet: &[u8]) -> Vec<u8> {
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let mut out = vec![0; 65_535];
     match responder.answer_now(None, Channel::Udp, packet, &mut out) {
         Outcome::Reply(reply) => out[..reply.length].to_vec(),
@@ -302,7 +298,7 @@ fn ports_of_tasks_with_long_names_are_found() {
     for (quirks, is_found) in [("true", true), ("Q13", false)] {
         let world = World::new(Config { schemes: vec![scheme(quirks)], ..Config::default() });
         world.lines(&lines);
-        let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+        let mut responder = world.responder();
         let service = format!("_{}", &name[..62]);
         for name in [format!("{service}._tcp"), format!("{service}._b._tcp")] {
             let found = answers(&mut responder, &format!("{name}.marathon.mesos"), "SRV");

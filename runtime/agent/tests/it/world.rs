@@ -3,8 +3,9 @@
 use agent::{Agent, Config};
 use catalog::{Acl, Command, NodeKey, Outcome, Rejection};
 use doubles::FakeCatalog;
+use doubles::rig::put_node;
 use model::{
-    Author, Check, CheckDefinition, CheckDetails, Index, Instance, InstanceId, Nanos, Node, Owner,
+    Author, Check, CheckDefinition, CheckDetails, Index, Instance, InstanceId, Nanos, Owner,
     Registration, Status, Tenant,
 };
 use prometheus_client::registry::Registry;
@@ -25,11 +26,7 @@ pub struct World {
 /// A catalog that contains the node.
 pub fn catalog() -> Arc<FakeCatalog> {
     let catalog = FakeCatalog::new(Acl::default());
-    catalog.write(vec![Command::PutNode(Node {
-        name: "n1".into(),
-        address: "10.0.0.1".into(),
-        ..Node::default()
-    })]);
+    catalog.write(vec![put_node("n1", 0, "10.0.0.1")]);
     catalog
 }
 

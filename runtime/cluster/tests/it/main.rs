@@ -7,6 +7,7 @@ mod several;
 
 use catalog::{Acl, Command, KvCondition, KvRowKey, KvWrite, NodeKey, Outcome, Touched, View};
 use cluster::{Cluster, Options, ServerRow};
+use doubles::rig::put_key;
 use model::{Author, KvKey, Node, Owner, Session, Tenant};
 use rutter_core::{Consistency, Credential, Projection, Proposal};
 use std::path::PathBuf;
@@ -41,15 +42,6 @@ async fn write(cluster: &Cluster, commands: Vec<Command>) -> Outcome {
     cluster.access().writer.propose(proposal).await.expect("committed").outcome
 }
 
-fn put(key: &str, value: &str) -> Command {
-    Command::KvPut(KvWrite {
-        key: KvKey::new(key.as_bytes()),
-        value: Arc::from(value.as_bytes()),
-        flags: 0,
-        condition: KvCondition::Always,
-    })
-}
-
 fn value(view: &View, key: &str) -> Option<Vec<u8>> {
     let row = view.kv(&KvRowKey::new(Tenant::DEFAULT, key.as_bytes())).expect("held").value;
     row.map(|row| row.value.to_vec())
@@ -62,7 +54,7 @@ async fn a_server_registers_itself_and_returns_what_is_written() {
     let me = NodeKey::new(Tenant::DEFAULT, &"N1".into());
     assert!(view.node(&me).expect("held").value.is_some());
     assert_eq!(view.checks_on(&me).expect("held").value.len(), 1);
-    write(&cluster, vec![put("a", "1")]).await;
+    write(&cluster, vec![put_key("a", "1")]).await;
     assert_eq!(value(&cluster.access().reader.view(), "a"), Some(b"1".to_vec()));
     cluster.shutdown().await;
 }
@@ -74,7 +66,7 @@ async fn acknowledged_writes_survive_a_restart() {
     let cluster = start(data.clone(), Vec::new()).await;
     let before = cluster.status();
     for n in 0..50 {
-        write(&cluster, vec![put(&format!("k{n}"), "v"), put("last", &n.to_string())]).await;
+        write(&cluster, vec![put_key(&format!("k{n}"), "v"), put_key("last", n.to_string())]).await;
     }
     cluster.shutdown().await;
     drop(cluster);
@@ -105,7 +97,7 @@ async fn a_projection_contains_every_acknowledged_write() {
     let recorder = Arc::new(Recorder::default());
     let cluster = start(None, vec![Arc::clone(&recorder) as Arc<dyn Projection>]).await;
     for n in 0..200 {
-        write(&cluster, vec![put("k", &n.to_string())]).await;
+        write(&cluster, vec![put_key("k", n.to_string())]).await;
         assert_eq!(recorder.index.load(Ordering::SeqCst), cluster.access().reader.view().index().0);
     }
     assert!(recorder.order.lock().expect("no panic").is_sorted());

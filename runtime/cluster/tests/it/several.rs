@@ -1,6 +1,6 @@
 //! Several servers in one process, connected over loopback.
 
-use super::{put, value, write};
+use super::{put_key, value, write};
 use catalog::why::LIVENESS;
 use catalog::{Acl, Command, NodeKey};
 use cluster::{Cluster, Expect, Join, Network, Options, ServerRow};
@@ -233,7 +233,7 @@ async fn three_servers_create_a_cluster_and_go_on_without_one() {
     let [a, b, c] = three(&directory).await;
     for server in [&a, &b, &c] {
         until("nodes", ALL, || server.nodes()).await;
-        write(&server.cluster, vec![put(server.name, "1")]).await;
+        write(&server.cluster, vec![put_key(server.name, "1")]).await;
     }
     let leads = |server: &Server| server.cluster.status().is_leader;
     let mut rest = Vec::new();
@@ -245,7 +245,7 @@ async fn three_servers_create_a_cluster_and_go_on_without_one() {
     let name = leader.name;
     let join = rest[0].gossip;
     let (data, expect) = leader.stop().await;
-    write(&rest[0].cluster, vec![put("without", "2")]).await;
+    write(&rest[0].cluster, vec![put_key("without", "2")]).await;
     let without = ALL.replace(&format!("{name} passing"), &format!("{name} critical"));
     until("nodes without the leader", &without, || rest[1].nodes()).await;
     let again = start(name, &data, expect, Some(join)).await;
@@ -263,7 +263,7 @@ async fn one_server_grows_to_three_and_shrinks_again() {
     let data = |name: &str| directory.path().join(name);
     let a = start("a", &data("a"), Expect::Alone, None).await;
     a.ready().await;
-    write(&a.cluster, vec![put("before", "1")]).await;
+    write(&a.cluster, vec![put_key("before", "1")]).await;
     let b = start("b", &data("b"), Expect::Unknown, Some(a.gossip)).await;
     let c = start("c", &data("c"), Expect::Unknown, Some(a.gossip)).await;
     c.ready().await;
@@ -289,7 +289,7 @@ async fn one_server_grows_to_three_and_shrinks_again() {
         members.iter().filter(|one| one.status == MemberStatus::Alive).count().to_string()
     })
     .await;
-    write(&c.cluster, vec![put("after", "1")]).await;
+    write(&c.cluster, vec![put_key("after", "1")]).await;
     let unknown = ServerRef::Id("none".into());
     let refused = a.cluster.membership().remove_server(Credential::OWN, unknown).await;
     assert_matches!(refused, Err(MembershipError::NotFound(_)));
@@ -301,7 +301,7 @@ async fn one_server_grows_to_three_and_shrinks_again() {
 async fn a_wiped_server_returns_under_its_name() {
     let directory = tempfile::tempdir().expect("a directory");
     let [a, b, c] = three(&directory).await;
-    write(&a.cluster, vec![put("before", "1")]).await;
+    write(&a.cluster, vec![put_key("before", "1")]).await;
     let (data, expect) = c.stop().await;
     std::fs::remove_dir_all(&data).expect("it exists");
     let c = start("c", &data, expect, Some(a.gossip)).await;
@@ -322,10 +322,10 @@ async fn a_second_founder_is_refused_and_loses_nothing() {
     let data = |name: &str| directory.path().join(name);
     let a = start("a", &data("a"), Expect::Alone, None).await;
     a.ready().await;
-    write(&a.cluster, vec![put("of a", "1")]).await;
+    write(&a.cluster, vec![put_key("of a", "1")]).await;
     let b = start("b", &data("b"), Expect::Alone, Some(a.gossip)).await;
     b.ready().await;
-    write(&b.cluster, vec![put("of b", "2")]).await;
+    write(&b.cluster, vec![put_key("of b", "2")]).await;
     until("members", "2", || a.cluster.membership().members().len().to_string()).await;
     // A change of the members makes both leaders compare them again.
     let c = start("c", &data("c"), Expect::Unknown, Some(a.gossip)).await;
@@ -345,7 +345,7 @@ async fn data_of_an_older_version_accepts_others_only_after_permission() {
     let data = |name: &str| directory.path().join(name);
     let a = start("a", &data("a"), Expect::Alone, None).await;
     a.ready().await;
-    write(&a.cluster, vec![put("before", "1")]).await;
+    write(&a.cluster, vec![put_key("before", "1")]).await;
     let (old, expect) = a.stop().await;
     // Older versions do not write this file.
     std::fs::remove_file(old.join("joinable")).expect("a new directory has it");
@@ -378,7 +378,7 @@ async fn a_server_that_an_operator_removed_stays_out_also_after_a_restart() {
     let (data, expect) = c.stop().await;
     let c = start("c", &data, expect, Some(a.gossip)).await;
     until("members", "a Alive, b Alive, c Alive", || b.members()).await;
-    write(&b.cluster, vec![put("without c", "1")]).await;
+    write(&b.cluster, vec![put_key("without c", "1")]).await;
     assert_eq!(a.servers().replace('*', ""), "a b");
     assert!(c.cluster.access().reader.current(Consistency::Default).await.is_err());
     for server in [a, b, c] {

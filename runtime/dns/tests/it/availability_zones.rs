@@ -1,11 +1,11 @@
 //! Responses that prefer an availability zone, and their explanations, against a model of random, changing catalogs.
 
 use catalog::why::{Cause, Nearness};
-use dns::{Channel, Config, Live, Outcome, Prefer, Responder};
-use harness::dns::world::World;
+use dns::{Channel, Config, Live, Prefer, Responder};
+use harness::dns::world::{World, hot_response, record_data};
 use rutter_core::{CatalogReader, NameQuestion, Names};
 use std::collections::BTreeSet;
-use testkit::dns::{qtype, query, read};
+use testkit::dns::{qtype, query};
 use testkit::rng::Rng;
 
 /// An instance of `web`. Its port is its number.
@@ -48,14 +48,7 @@ impl Member {
 
 /// The data of the answer's records, in order.
 fn answer(responder: &mut Responder, channel: Channel, name: &str, kind: &str) -> Vec<String> {
-    let mut out = vec![0; 65_535];
-    let Outcome::Reply(reply) = responder.answer_now(None, channel, &query(name, kind), &mut out)
-    else {
-        panic!("{name} {kind} left the hot path");
-    };
-    let response = read(&out[..reply.length]);
-    let records = response["answer"].as_array().expect("records").iter();
-    records.map(|record| record["rdata"].as_str().expect("data").to_owned()).collect()
+    record_data(&hot_response(responder, channel, &query(name, kind)), "answer")
 }
 
 /// Checks the responses and the explanation for a name that selects `members`. Returns whether they spill over.
@@ -124,7 +117,7 @@ fn near_instances_come_first_and_far_ones_only_where_they_are_needed() {
         let count = if seed % 4 == 0 { 300 } else { 1 + random.below(12) };
         let hosts = if seed % 8 == 0 { 5 } else { 200 };
         let world = preferring(1 + random.below(count / 2 + 1));
-        let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+        let mut responder = world.responder();
         let mut members: Vec<Member> =
             (0..count).map(|port| Member::new(port, hosts, random)).collect();
         world.lines_at_once(&members.iter().map(Member::line).collect::<Vec<_>>().join("\n"));
@@ -155,7 +148,7 @@ fn a_rare_near_address_comes_first_although_a_far_instance_has_it_too() {
     members.extend((1002..1600).map(|port| member(port, 2, true)));
     let world = preferring(1);
     world.lines_at_once(&members.iter().map(Member::line).collect::<Vec<_>>().join("\n"));
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     for _ in 0..20 {
         assert_eq!(answer(&mut responder, Channel::Udp, "web.service.consul", "A").len(), 2);
     }
@@ -167,7 +160,7 @@ fn the_order_is_random_among_the_near_and_among_the_far_instances() {
     for (host, zone) in [(1, "a"), (2, "b"), (3, "a"), (4, "b")] {
         world.lines(&format!("web w{host} n1:80 address=10.1.0.{host} zone={zone}"));
     }
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let orders = (0..200).map(|_| answer(&mut responder, Channel::Tcp, "web.service.consul", "A"));
     let orders: BTreeSet<String> = orders.map(|it| it.concat().replace("10.1.0.", "")).collect();
     assert_eq!(Vec::from_iter(orders), ["1324", "1342", "3124", "3142"]);

@@ -1,23 +1,19 @@
 //! A table that was updated step by step answers like one that was built from the final catalog.
 
 use catalog::{Acl, Interest, NodeKey, Replica, ServiceKey, Touched};
-use dns::{Channel, Config, Outcome, Responder, Table};
+use dns::{Channel, Config, Responder, Table};
 use harness::dns::schemes::{Spaces, ids};
-use harness::dns::world::World;
+use harness::dns::world::{World, hot_response};
 use model::Tenant;
 use proptest::prelude::*;
 use rutter_core::{CatalogReader, Projection};
 use serde_json::Value;
 use std::sync::Arc;
-use testkit::dns::{query, read};
+use testkit::dns::query;
 
 /// A response over TCP, with its records sorted: all that the table has for a name.
 fn answer(responder: &mut Responder, name: &str, qtype: &str) -> Value {
-    let mut out = vec![0; 65_535];
-    match responder.answer_now(None, Channel::Tcp, &query(name, qtype), &mut out) {
-        Outcome::Reply(reply) => sorted(read(&out[..reply.length])),
-        other => panic!("{name} {qtype}: {other:?}"),
-    }
+    sorted(hot_response(responder, Channel::Tcp, &query(name, qtype)))
 }
 
 fn sorted(mut answer: Value) -> Value {
@@ -222,7 +218,7 @@ proptest! {
 #[ignore = "full tier: slow"]
 fn all_instances_of_a_large_service_are_returned_as_it_grows_and_shrinks() {
     let world = World::new(Config::default());
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let count = |responder: &mut Responder| {
         answer(responder, "web.service.consul", "A")["answer"].as_array().expect("a list").len()
     };
@@ -244,7 +240,7 @@ fn all_instances_of_a_large_service_are_returned_as_it_grows_and_shrinks() {
 #[test]
 fn an_address_that_many_instances_share_is_returned_once() {
     let world = World::new(Config::default());
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let nodes = (0..40).map(|n| format!("node n{n} 10.0.0.{n}"));
     world.lines_at_once(&nodes.collect::<Vec<_>>().join("\n"));
     let rows = (0..2_000).map(|n| {
@@ -286,7 +282,7 @@ fn a_renamed_node_keeps_its_services() {
     world.write(vec![catalog::Command::PutNode(node("new"))]);
     let fresh = fresh(&world);
     let mut fresh = Responder::new(&world.config, &fresh).expect("a domain");
-    let mut followed = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut followed = world.responder();
     for name in ["old.node.consul", "new.node.consul", "web.service.consul"] {
         let got = answer(&mut followed, name, "SRV");
         let desired = answer(&mut fresh, name, "SRV");
@@ -298,7 +294,7 @@ fn a_renamed_node_keeps_its_services() {
 fn without_read_permission_no_name_exists() {
     let world = World::under(Config::default(), Acl::DENY);
     world.lines("node n1 10.0.0.1 meta=a:b | web w n1:80 address=10.9.9.9");
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     for name in
         ["web.service.consul", "n1.node.consul", "1.0.0.10.in-addr.arpa", "9.9.9.10.in-addr.arpa"]
     {
@@ -312,7 +308,7 @@ fn without_read_permission_no_name_exists() {
 fn only_running_instances_are_returned() {
     let world = World::new(Config::default());
     world.lines("node n1 10.0.0.1");
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     for (phase, rcode) in [
         (model::Phase::Staging, "NXDOMAIN"),
         (model::Phase::Running, "NOERROR"),
@@ -336,7 +332,7 @@ fn only_running_instances_are_returned() {
 #[test]
 fn a_task_of_two_sources_has_one_record_at_any_time() {
     let world = World::new(Config::default());
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let mut served = |lines: &str| {
         world.lines(lines);
         let answer = answer(&mut responder, "web.service.consul", "SRV");

@@ -1,30 +1,18 @@
 //! Names and addresses that the catalog accepts but DNS cannot represent do not break responses.
 
-use dns::{Channel, Config, Outcome, Responder};
+use dns::{Channel, Config};
 use harness::dns::schemes::ids;
-use harness::dns::world::World;
+use harness::dns::world::{World, hot_response, record_data};
 use serde_json::Value;
-use testkit::dns::{query, read};
+use testkit::dns::query;
 
 fn answer(world: &World, name: &str, qtype: &str) -> Value {
-    answer_to(world, name, &query(name, qtype))
-}
-
-fn answer_to(world: &World, name: &str, packet: &[u8]) -> Value {
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
-    let mut out = vec![0; 65_535];
-    match responder.answer_now(None, Channel::Tcp, packet, &mut out) {
-        // Fails if any name is malformed or too long.
-        Outcome::Reply(reply) => read(&out[..reply.length]),
-        other => panic!("{name}: {other:?}"),
-    }
+    hot_response(&mut world.responder(), Channel::Tcp, &query(name, qtype))
 }
 
 /// The data of a section's records, in order.
 fn data(answer: &Value, section: &str) -> Vec<String> {
-    let records = answer[section].as_array().expect("records").iter();
-    let mut data: Vec<String> =
-        records.map(|record| record["rdata"].as_str().expect("text").to_owned()).collect();
+    let mut data = record_data(answer, section);
     data.sort();
     data
 }
@@ -114,7 +102,8 @@ fn a_dot_inside_a_label_does_not_separate_labels() {
         (&["w", "x", "ids"], "NOERROR"),
         (&["w.x", "ids"], "NXDOMAIN"),
     ] {
-        assert_eq!(answer_to(&world, "a name", &typed(labels))["rcode"], rcode, "{labels:?}");
+        let response = hot_response(&mut world.responder(), Channel::Tcp, &typed(labels));
+        assert_eq!(response["rcode"], rcode, "{labels:?}");
     }
 }
 

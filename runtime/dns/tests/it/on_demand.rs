@@ -3,8 +3,8 @@
 use crate::changes::{line, twelve_nodes, write};
 use catalog::Command;
 use catalog::query::{self, Caller};
-use dns::{Channel, Config, Live, Outcome, Responder};
-use harness::dns::server::{framed, own, serve, take};
+use dns::{Channel, Config, Live, Outcome};
+use harness::dns::server::{framed, serve, take};
 use harness::dns::world::World;
 use model::{PreparedQuery, QueryId, ServiceQuery, Tenant};
 use proptest::prelude::*;
@@ -26,13 +26,13 @@ fn world_with_web() -> World {
 
 /// Whether the hot path answers a name.
 fn is_encoded(world: &World, name: &str) -> bool {
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let outcome = responder.round().answer(Channel::Udp, &query(name, "A"), &mut [0; 512]);
     matches!(outcome, Outcome::Reply(_))
 }
 
 fn ask(world: &World, name: &str) {
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let outcome = responder.answer_now(None, Channel::Udp, &query(name, "A"), &mut [0; 512]);
     assert!(matches!(outcome, Outcome::Reply(_)), "{name}: {outcome:?}");
 }
@@ -140,8 +140,7 @@ proptest! {
     ) {
         let world = twelve_nodes(Config::default());
         create_queries(&world);
-        let reader = own(&world);
-        let running = serve(world, reader);
+        let running = serve(world);
         let mut stream = running.connect();
 
         for lines in lines.chunks(3) {
@@ -163,7 +162,7 @@ proptest! {
 #[test]
 fn an_address_has_the_name_of_a_service_once_and_as_long_as_an_instance_has_it() {
     let world = world_with_web();
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let mut out = [0; 512];
 
     for (lines, expected) in [

@@ -10,6 +10,7 @@ use crate::why::{STATUSES, details, undo};
 use catalog::Command;
 use catalog::why::{Causes, sentence};
 use dns::{Channel, Config, Cut, Live, Outcome, Reply, Responder, Why};
+use doubles::rig::plain_instance;
 use harness::dns::world::{World, check};
 use model::{Instance, InstanceId, Node, NodeName, Phase, Text, TextMap};
 use rutter_core::Absence;
@@ -60,14 +61,7 @@ fn node(random: &mut Rng, number: u64) -> Vec<Command> {
 }
 
 fn put(node: &str, id: &str, service: &str, address: &str, port: u64) -> Instance {
-    Instance {
-        node: node.into(),
-        id: id.into(),
-        service: service.into(),
-        address: address.into(),
-        port: port as i64,
-        ..Instance::default()
-    }
+    Instance { address: address.into(), port: port as i64, ..plain_instance(node, id, service) }
 }
 
 /// Nodes, instances of `web`, CNAMEs to them, a chain of CNAMEs, and servers.
@@ -221,7 +215,7 @@ impl Fixture {
         let free = Config { a_record_limit: 0, ..world.config.clone() };
         Fixture {
             live: Live::over(&world.config, &world.table).expect("a domain"),
-            responder: Responder::new(&world.config, &world.table).expect("a domain"),
+            responder: world.responder(),
             unlimited: Responder::new(&free, &world.table).expect("a domain"),
             world,
         }
@@ -545,7 +539,7 @@ fn of_forty(
     let world = World::new(config);
     let lines = (10..50).map(|n| format!("node n{n} 10.0.0.{n} | web w n{n}:80"));
     world.lines_at_once(&lines.collect::<Vec<_>>().join("\n"));
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let returned = sizes.map(|size| {
         let name = "web.service.consul".to_owned();
         let query = Query { name, qtype, edns: Some(size), tcp: false };

@@ -1,22 +1,20 @@
 //! Naming schemes for zones other than Consul's. `tests/golden/schemes.txt` has dialogues with them.
 
-use catalog::{Command, KvCondition, KvWrite};
-use dns::{Channel, Config, Live, Outcome, Responder};
+use dns::{Channel, Config, Live};
+use doubles::rig::put_key;
 use harness::dns::schemes::*;
-use harness::dns::server::{framed, own, serve, take};
-use harness::dns::world::{World, name_question};
-use model::KvKey;
+use harness::dns::server::{framed, serve, take};
+use harness::dns::world::{World, hot_response, name_question};
 use rutter_core::Names;
 use serde_json::json;
 use std::io::Write;
 use std::sync::Arc;
-use testkit::dns::{query, read};
+use testkit::dns::query;
 
 #[test]
 fn another_zone_is_served_over_udp_and_tcp_as_the_catalog_changes() {
     let world = World::new(Config { schemes: vec![ids()], ..Config::default() });
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(world);
     let mut stream = running.connect();
     let question = query("_http._tcp.web-1.ids", "SRV");
     let mut both = || {
@@ -38,22 +36,13 @@ fn another_zone_is_served_over_udp_and_tcp_as_the_catalog_changes() {
 fn a_scheme_can_have_rows_from_other_tables() {
     let world = World::new(Config { schemes: vec![Arc::new(Spaces)], ..Config::default() });
     world.lines("node n1 10.0.0.1 | space vip n1:1 | web w n1:80 tags=vip");
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let mut address_of = |name: &str| {
-        let mut out = vec![0; 4096];
-        match responder.answer_now(None, Channel::Udp, &query(name, "A"), &mut out) {
-            Outcome::Reply(reply) => read(&out[..reply.length])["answer"][0]["rdata"].clone(),
-            other => panic!("{name}: {other:?}"),
-        }
+        hot_response(&mut responder, Channel::Udp, &query(name, "A"))["answer"][0]["rdata"].clone()
     };
     assert_eq!([address_of("redis.vip"), address_of("web.vip")], [json!(null), json!("10.0.0.1")]);
     for address in ["11.0.0.1", "11.0.0.2"] {
-        world.write(vec![Command::KvPut(KvWrite {
-            key: KvKey::new(b"redis.vip"),
-            value: address.as_bytes().into(),
-            flags: 0,
-            condition: KvCondition::Always,
-        })]);
+        world.write(vec![put_key("redis.vip", address)]);
         assert_eq!([address_of("redis.vip"), address_of("web.vip")], [address, "10.0.0.1"]);
     }
 }

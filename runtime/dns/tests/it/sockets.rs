@@ -18,9 +18,7 @@ use testkit::dns::{packet, query};
 
 #[test]
 fn udp_and_tcp_share_a_port_and_a_write_is_visible_at_once() {
-    let world = small_world(Config::default());
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(small_world(Config::default()));
     let question = query("web.service.consul", "A");
     let over_udp = running.udp(&question).expect("an answer");
     assert_eq!(over_udp["answer"][0]["rdata"], "10.0.0.1");
@@ -46,9 +44,7 @@ fn udp_and_tcp_share_a_port_and_a_write_is_visible_at_once() {
 
 #[test]
 fn a_second_server_on_the_same_port_fails_and_the_first_keeps_running() {
-    let world = small_world(Config::default());
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(small_world(Config::default()));
     let address = running.address.to_string();
     let error = start(&running.runtime, &address, &running.world, own(&running.world));
     let error = error.expect_err("taken");
@@ -59,9 +55,7 @@ fn a_second_server_on_the_same_port_fails_and_the_first_keeps_running() {
 
 #[test]
 fn shutting_down_is_prompt_and_frees_the_port() {
-    let world = small_world(Config::default());
-    let readers = own(&world);
-    let mut running = serve(world, readers);
+    let mut running = serve(small_world(Config::default()));
     let mut stream = running.connect();
     stream.write_all(&framed(&query("web.service.consul", "A"))).expect("sent");
     assert!(take(&mut stream).is_some());
@@ -80,9 +74,7 @@ fn shutting_down_is_prompt_and_frees_the_port() {
 
 #[test]
 fn queries_over_tcp_can_be_pipelined() {
-    let world = small_world(Config::default());
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(small_world(Config::default()));
     let mut stream = running.connect();
     let names = ["web.service.consul", "n1.node.consul", "nope.service.consul"];
     let mut sent = Vec::new();
@@ -103,9 +95,7 @@ fn queries_over_tcp_can_be_pipelined() {
 #[test]
 fn a_response_over_tcp_does_not_wait_for_the_next_query() {
     let limits = Limits { tcp_idle: Duration::from_secs(60), ..Limits::default() };
-    let world = small_world(Config { limits, ..Config::default() });
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(small_world(Config { limits, ..Config::default() }));
     let question = framed(&query("web.service.consul", "A"));
     let mut odd = question.clone();
     odd[4] |= 0x80;
@@ -123,8 +113,7 @@ fn names_that_are_not_ascii_are_found_in_any_case() {
         "node É1 10.0.0.1 | WÉB w É1:80 tags=Ätag
          node n2 10.0.0.2 | \u{212a} k n2:80 address=10.0.0.9 | plain p n2:80 address=wéb.service.consul",
     );
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(world);
     let data = |name: &str, qtype: &str| {
         let answer = running.udp(&query(name, qtype)).expect("an answer");
         answer["answer"][0]["rdata"].as_str().map(str::to_owned)
@@ -153,9 +142,7 @@ fn names_that_are_not_ascii_are_found_in_any_case() {
 fn tcp_connections_are_bounded_in_number_time_and_size() {
     let limits =
         Limits { tcp_connections: 2, tcp_idle: Duration::from_secs(2), ..Limits::default() };
-    let world = small_world(Config { limits, ..Config::default() });
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(small_world(Config { limits, ..Config::default() }));
     let mut silent = [running.connect(), running.connect()];
     silent[0].write_all(&framed(&query("web.service.consul", "A"))).expect("sent");
     assert!(take(&mut silent[0]).is_some());
@@ -173,9 +160,7 @@ fn tcp_connections_are_bounded_in_number_time_and_size() {
 #[test]
 fn one_client_cannot_use_all_tcp_connections() {
     let limits = Limits { tcp_connections_per_client: 2, ..Limits::default() };
-    let world = small_world(Config { limits, ..Config::default() });
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(small_world(Config { limits, ..Config::default() }));
     let question = framed(&query("web.service.consul", "A"));
     let mut silent = vec![running.connect(), running.connect()];
     assert_eq!(take(&mut running.connect()), None, "the third is closed at once");
@@ -196,9 +181,7 @@ fn one_client_cannot_use_all_tcp_connections() {
 
 #[test]
 fn unusual_messages_are_answered_on_the_slow_path() {
-    let world = small_world(Config::default());
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(small_world(Config::default()));
     let plain = running.udp(&query("web.service.consul", "A")).expect("an answer");
     // Trailing bytes.
     let mut trailing = query("web.service.consul", "A");
@@ -245,8 +228,7 @@ fn the_rows_of_a_prepared_query_are_obtained_if_they_are_not_held() {
     world.write(vec![catalog::Command::CreateQuery(Box::new(stored))]);
     world.catalog.hold_nothing();
     world.table.publish(&world.catalog.view(), &catalog::Touched::everything());
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(world);
     let answer = running.udp(&query("find.query.consul", "A")).expect("an answer");
     assert_eq!([0, 1].map(|at| &answer["answer"][at]["rdata"]), ["127.0.0.1", "10.0.0.1"]);
     // The queries, the service, the nodes and the coordinates.
@@ -263,8 +245,7 @@ fn rows_that_are_not_held_are_obtained_and_returned() {
     world.lines("node n1 10.0.0.1 | web w n1:80 tags=v1 | down d n1:1 critical");
     world.catalog.hold_nothing();
     world.table.publish(&world.catalog.view(), &catalog::Touched::everything());
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(world);
     for (name, rcode, held) in [
         ("v1.web.service.consul", "NOERROR", 1),
         ("web.service.consul", "NOERROR", 1),
@@ -372,7 +353,7 @@ fn a_new_server_that_is_cut_off_answers_as_soon_as_it_has_the_catalog() {
         let world = small_world(Config { limits, ..Config::default() });
         let new = Stuck { is_complete: false.into(), completes_meanwhile, ..Stuck::of(&world) };
         let reader = Arc::new(new);
-        let running = serve(world, Arc::<Stuck>::clone(&reader));
+        let running = serve_reading(world, Arc::<Stuck>::clone(&reader));
 
         reader.is_complete.store(completes_before, Relaxed);
         let answer = running.udp(&query("web.service.consul", "A")).expect("an answer");
@@ -394,7 +375,7 @@ fn an_address_that_cannot_be_looked_up_in_the_catalog_is_not_denied() {
     let world = World { table: dns::table(&config), catalog, config };
     world.catalog.hold_nothing();
     let stuck = Arc::new(Stuck::of(&world));
-    let running = serve(world, stuck);
+    let running = serve_reading(world, stuck);
 
     let answer = running.udp(&query("1.0.0.10.in-addr.arpa", "PTR")).expect("an answer");
 
@@ -411,7 +392,7 @@ fn a_query_that_takes_too_long_fails_and_the_slow_path_is_bounded() {
     let world = World { table: dns::table(&config), catalog, config };
     world.catalog.hold_nothing();
     let stuck = Arc::new(Stuck::of(&world));
-    let running = serve(world, stuck);
+    let running = serve_reading(world, stuck);
     let begun = Instant::now();
     let answer = running.udp(&packet(
         &json!({"name": "web.service.consul", "type": "A", "options": {"bufsize": 1232}}),
@@ -455,8 +436,7 @@ fn another_datacenter_is_queried_through_its_reader() {
     let world = small_world(Config::default());
     let far = World::new(Config::default());
     far.lines("node f1 10.2.0.1 | far f f1:90");
-    let reader = own(&world);
-    let running = serve(world, reader);
+    let running = serve(world);
     running
         .server()
         .live()

@@ -98,7 +98,7 @@ fn replay(path: &Path) -> Vec<String> {
         "node n1 127.0.0.1 meta=consul-network-segment: meta=consul-version:1.21.0 passing
          consul consul n1:8300",
     );
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let mut differences = Vec::new();
     for step in story["steps"].as_array().expect("steps") {
         if let Some(request) = step.get("request") {

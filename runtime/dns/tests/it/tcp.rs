@@ -1,7 +1,7 @@
 //! TCP: many queries on one connection, slow and half-closed clients, the largest responses.
 
 use dns::{Config, Count, DetourReason, Limits, Path, Transport};
-use harness::dns::server::{LIMIT, Running, framed, own, serve, small_world, take};
+use harness::dns::server::{LIMIT, Running, framed, serve, small_world, take};
 use harness::dns::world::World;
 use serde_json::{Value, json};
 use std::io::{ErrorKind, Read, Write};
@@ -10,9 +10,7 @@ use std::time::{Duration, Instant};
 use testkit::dns::{packet, query, read};
 
 fn running(config: Config) -> Running {
-    let world = small_world(config);
-    let readers = own(&world);
-    serve(world, readers)
+    serve(small_world(config))
 }
 
 fn with_id(mut packet: Vec<u8>, id: u16) -> Vec<u8> {
@@ -129,8 +127,7 @@ fn large_responses_are_limited_in_records_and_bytes() {
     let hosts: Vec<String> =
         (0..1500).map(|n| format!("ext e{n} m{n}:80 address=h{n}.x")).collect();
     world.lines_at_once(&hosts.join("\n"));
-    let readers = own(&world);
-    let running = serve(world, readers);
+    let running = serve(world);
     let mut stream = running.connect();
     let mut sizes = |name: &str, qtype: &str| {
         let question = packet(&json!({"name": name, "type": qtype}));

@@ -2,14 +2,14 @@
 
 use catalog::Command;
 use catalog::why::{Cause, Family};
-use dns::{Channel, Config, Live, Outcome, Responder};
-use harness::dns::world::{World, check};
+use dns::{Channel, Config, Live, Responder};
+use harness::dns::world::{World, check, hot_response, record_data};
 use model::{Check, Instance, NamedPort, Node, Phase, Status, Text};
 use rutter_core::Absence;
 use rutter_core::{Meaning, NameAnswer, NameQuestion, Names};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
-use testkit::dns::{packet, read};
+use testkit::dns::packet;
 use testkit::rng::Rng;
 use testkit::scheduled;
 
@@ -95,7 +95,7 @@ impl Fixture {
         let world = World::new(config);
         world.write(catalog(random));
         let live = Live::over(&world.config, &world.table).expect("a domain");
-        let responder = Responder::new(&world.config, &world.table).expect("a domain");
+        let responder = world.responder();
         let names = [
             "web.service.consul",
             "v1.web.service.consul",
@@ -128,11 +128,7 @@ impl Fixture {
         let query = json!({
             "name": self.name, "type": self.qtype, "options": {"bufsize": 65_000},
         });
-        let mut out = vec![0; 65_535];
-        match self.responder.answer_now(None, Channel::Tcp, &packet(&query), &mut out) {
-            Outcome::Reply(reply) => read(&out[..reply.length]),
-            other => panic!("{other:?}"),
-        }
+        hot_response(&mut self.responder, Channel::Tcp, &packet(&query))
     }
 
     fn instance(&self, node: &str, id: &str) -> Instance {
@@ -144,9 +140,7 @@ impl Fixture {
 
     /// The values in the response's answer records: ports, addresses or host names.
     fn returned(&mut self) -> BTreeSet<String> {
-        let answer = self.answer();
-        let records = answer["answer"].as_array().expect("records").iter();
-        let data = records.map(|record| record["rdata"].as_str().expect("text").to_owned());
+        let data = record_data(&self.answer(), "answer").into_iter();
         match self.qtype {
             "SRV" => data.map(|data| data.split(' ').nth(2).expect("a port").to_owned()).collect(),
             _ => data.map(|data| data.trim_end_matches('.').to_owned()).collect(),

@@ -5,7 +5,7 @@
 //! matter, and empty sections may be omitted.
 
 use super::world::World;
-use dns::{Channel, Config, Outcome, Responder};
+use dns::{Channel, Config, Outcome};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::Arc;
@@ -116,7 +116,7 @@ fn answer(world: &World, question: &str) -> Value {
             _ => panic!("unknown option {word}"),
         }
     }
-    let mut responder = Responder::new(&world.config, &world.table).expect("a domain");
+    let mut responder = world.responder();
     let mut out = vec![0; 65_535];
     match responder.answer_now(client, channel, &packet(&query), &mut out) {
         Outcome::Reply(reply) => read(&out[..reply.length]),

@@ -1,9 +1,10 @@
 //! The cluster of `testing/fixtures/mesos/state.json` as catalog rows, as far as names need it.
 
 use catalog::Command;
+use doubles::rig::plain_instance;
 use model::{
-    AddressSource, Check, Instance, Mesos, MesosAgent, MesosFramework, MesosMaster, MesosTask,
-    Node, Phase, PortScope, Status, TaskAddress, TaskPort, Text,
+    AddressSource, Check, Mesos, MesosAgent, MesosFramework, MesosMaster, MesosTask, Node, Phase,
+    PortScope, Status, TaskAddress, TaskPort, Text,
 };
 use serde_json::Value;
 use std::net::IpAddr;
@@ -176,12 +177,7 @@ pub fn put(commands: &mut Vec<Command>, host: &str, id: &str, of: Mesos, phase: 
         address: host.into(),
         ..Node::default()
     }));
-    let mut instance = Instance {
-        node: host.into(),
-        id: id.into(),
-        service: "task".into(),
-        ..Instance::default()
-    };
+    let mut instance = plain_instance(host, id, "task");
     instance.phase = phase;
     instance.mesos = Some(Arc::new(of));
     commands.push(Command::PutInstance(Box::new(instance)));

@@ -1,6 +1,6 @@
 //! A recursor that responds by a script.
 
-use super::server::{Running, framed, own, serve, small_world};
+use super::server::{Running, framed, serve, small_world};
 use dns::{Config, Recursors};
 use serde_json::Value;
 use std::io::{Read, Write};
@@ -112,9 +112,7 @@ pub fn config(recursors: &[&Upstream]) -> Config {
 }
 
 pub fn serve_with(config: Config) -> Running {
-    let world = small_world(config);
-    let readers = own(&world);
-    serve(world, readers)
+    serve(small_world(config))
 }
 
 pub fn addresses(response: &Value) -> Vec<(&str, u64)> {

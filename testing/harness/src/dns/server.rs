@@ -29,7 +29,13 @@ pub fn runtime() -> Runtime {
         .expect("threads")
 }
 
-pub fn serve(world: World, readers: Arc<dyn CatalogReader>) -> Running {
+/// A server that reads the world's own catalog.
+pub fn serve(world: World) -> Running {
+    let readers = own(&world);
+    serve_reading(world, readers)
+}
+
+pub fn serve_reading(world: World, readers: Arc<dyn CatalogReader>) -> Running {
     let runtime = runtime();
     let server = start(&runtime, "127.0.0.1:0", &world, readers).expect("starts");
     let address = server.addresses()[0];

@@ -2,8 +2,9 @@
 
 use super::mesos;
 use catalog::{Acl, Command};
-use dns::{Config, Table};
+use dns::{Channel, Config, Outcome, Responder, Table};
 use doubles::FakeCatalog;
+use doubles::rig::plain_instance;
 use model::{
     Check, Instance, InstanceDetails, Locality, Mesos, NamedPort, Node, NodeName, ServiceAddress,
     Status, Text, TextMap, Weights,
@@ -37,6 +38,11 @@ impl World {
             "refused: {:?}",
             committed.outcome
         );
+    }
+
+    /// A new responder of the hot path, with the table of this world.
+    pub fn responder(&self) -> Responder {
+        Responder::new(&self.config, &self.table).expect("a domain")
     }
 
     /// Writes what `PUT /v1/catalog/register` would write, as far as the stories need it.
@@ -106,11 +112,8 @@ fn gone_line(words: &[&str]) -> Vec<Command> {
 fn instance_line(words: &[&str]) -> Vec<Command> {
     let (node, port) = words[2].rsplit_once(':').expect("node:port");
     let mut instance = Instance {
-        node: node.into(),
-        id: words[1].into(),
-        service: words[0].into(),
         port: port.parse().expect("a port"),
-        ..Instance::default()
+        ..plain_instance(node, words[1], words[0])
     };
     let mut status = "passing";
     for word in &words[3..] {
@@ -153,6 +156,22 @@ fn instance_line(words: &[&str]) -> Vec<Command> {
     }
     let id = words[1];
     vec![Command::PutInstance(Box::new(instance)), check(node, id, &format!("of-{id}"), status)]
+}
+
+/// The response of the hot path, which must answer the query. Fails if any name in it is malformed or too long.
+#[track_caller]
+pub fn hot_response(responder: &mut Responder, channel: Channel, query: &[u8]) -> Value {
+    let mut out = vec![0; 65_535];
+    match responder.answer_now(None, channel, query, &mut out) {
+        Outcome::Reply(reply) => testkit::dns::read(&out[..reply.length]),
+        other => panic!("{}: {other:?}", query.escape_ascii()),
+    }
+}
+
+/// The data of the records in a section of a response, in their order.
+pub fn record_data(response: &Value, section: &str) -> Vec<String> {
+    let records = response[section].as_array().expect("records").iter();
+    records.map(|record| record["rdata"].as_str().expect("text").to_owned()).collect()
 }
 
 /// The default question of `why` about a name.

@@ -29,6 +29,14 @@ fn open(server: &Server, id: &str, names: &[&str]) -> Result<Stream> {
     stream.follow(names).map(|()| stream)
 }
 
+/// Starts the server of `dc2`, which joins this one.
+fn second_datacenter(server: &Server) -> Result<Server> {
+    let wan = server.address_of("wan")?.to_string();
+    Launch::durable()
+        .args(&["-datacenter=dc2", "-serf-wan-port=0", "-retry-join-wan", &wan])
+        .start()
+}
+
 /// Registers `SERVICE-N` at 10.0.0.N:80 on the node `m1`, with these further fields.
 fn register(server: &Server, service: &str, number: u8, mut instance: Value) -> Result<()> {
     let usual = json!({ "ID": format!("{service}-{number}"), "Service": service, "Address": format!("10.0.0.{number}"), "Port": 80 });
@@ -325,14 +333,7 @@ fn the_zone_of_a_client_is_preferred_after_a_reload_and_other_datacenters_are_fo
     let launch = Launch::durable().args(&[XDS, "-serf-wan-port=0", "-config-file=dns.hcl"]);
     std::fs::write(launch.dir().join("dns.hcl"), "")?;
     let server = launch.start()?;
-    let far = Launch::durable()
-        .args(&[
-            "-datacenter=dc2",
-            "-serf-wan-port=0",
-            "-retry-join-wan",
-            &server.address_of("wan")?.to_string(),
-        ])
-        .start()?;
+    let far = second_datacenter(&server)?;
     for (number, zone) in [(1, "a"), (2, "b")] {
         register(&server, "web", number, json!({ "Locality": { "Region": "r", "Zone": zone } }))?;
     }

@@ -15,10 +15,7 @@ fn cloud_map(server: &Server, operation: &str, body: &Value) -> Result<Value> {
 #[ignore = "full tier: Envoy's generated code"]
 fn a_prepared_query_is_followed_into_another_datacenter_and_back() -> Result<()> {
     let server = Launch::durable().args(&[XDS, "-serf-wan-port=0"]).start()?;
-    let wan = server.address_of("wan")?.to_string();
-    let far = Launch::durable()
-        .args(&["-datacenter=dc2", "-serf-wan-port=0", "-retry-join-wan", &wan])
-        .start()?;
+    let far = second_datacenter(&server)?;
     register(&server, "web", 1, json!({ "Tags": ["v1"] }))?;
     register(&server, "web", 2, json!({}))?;
     register(&far, "web", 7, json!({ "Tags": ["v1"] }))?;
@@ -74,10 +71,7 @@ fn all_clients_of_a_large_service_get_each_change() -> Result<()> {
 #[ignore = "full tier: slow"]
 fn a_failover_datacenter_that_cannot_be_read_empties_no_client() -> Result<()> {
     let server = Launch::durable().args(&[XDS, "-serf-wan-port=0"]).start()?;
-    let wan = server.address_of("wan")?.to_string();
-    let far = Launch::durable()
-        .args(&["-datacenter=dc2", "-serf-wan-port=0", "-retry-join-wan", &wan])
-        .start()?;
+    let far = second_datacenter(&server)?;
     register(&far, "web", 7, json!({}))?;
     eventually("dc2", || server.client().get_json("/v1/catalog/nodes?dc=dc2"))?;
 

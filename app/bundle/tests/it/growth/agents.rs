@@ -12,7 +12,7 @@ use catalog::format::{decode_interest, encode_interest};
 use catalog::{Acl, Command, Interest, Token, Touched};
 use cluster::{BareFeed, BareFeeds};
 use doubles::FakeCatalog;
-use harness::dns::server::{own, serve};
+use harness::dns::server::serve;
 use model::acl::{Enabled, Object};
 use model::{Owner, Tenant};
 use rutter_core::{CatalogReader, Projection};
@@ -83,8 +83,7 @@ pub fn list_requests() -> String {
             world.write(others(0));
             world.catalog.hold_nothing();
             world.table.publish(&world.catalog.view(), &Touched::everything());
-            let reader = own(&world);
-            let running = serve(world, reader);
+            let running = serve(world);
 
             names::ask(&running, name);
             list(name, 0, running.world.catalog.held());

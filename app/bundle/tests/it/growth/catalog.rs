@@ -1,12 +1,11 @@
 //! A catalog with a few rows that the requests are about, and many rows that they are not about.
 
 use crate::samples::SESSION;
+use catalog::Command;
 use catalog::acl::Change;
-use catalog::{Command, KvCondition, KvWrite};
+use doubles::rig::{plain_instance, put_key};
 use model::acl::{Links, Object, Policy, Secret, Token};
-use model::{
-    Check, ConfigEntry, Instance, KvKey, Node, PreparedQuery, ServiceQuery, Session, Status,
-};
+use model::{Check, ConfigEntry, Instance, Node, PreparedQuery, ServiceQuery, Session, Status};
 use uuid::Uuid;
 
 /// The secret of a token that may do everything.
@@ -26,12 +25,9 @@ fn node(name: &str, address: &str) -> Command {
 
 fn instance(node: &str, id: &str, service: &str, port: usize) -> Command {
     let instance = Instance {
-        node: node.into(),
-        id: id.into(),
-        service: service.into(),
         port: port.try_into().unwrap(),
         tags: ["v1".into()].into(),
-        ..Instance::default()
+        ..plain_instance(node, id, service)
     };
     Command::PutInstance(Box::new(instance))
 }
@@ -49,9 +45,7 @@ fn check(node: &str, instance: &str, status: Status, output: &str) -> Command {
 }
 
 fn key(name: &str, value: usize) -> Command {
-    let key = KvKey::new(name.as_bytes());
-    let value = value.to_be_bytes().into();
-    Command::KvPut(KvWrite { key, value, flags: 0, condition: KvCondition::Always })
+    put_key(name, value.to_be_bytes())
 }
 
 fn session(id: Uuid, node: &str) -> Command {
@@ -133,13 +127,7 @@ pub fn changing_instances(count: usize) -> Vec<Command> {
 
 /// An instance of `web` with its own address, on a node with a check and with many instances that sort before it.
 pub fn crowded_node(count: usize) -> Vec<Command> {
-    let web = Instance {
-        node: "other-1".into(),
-        id: "w2".into(),
-        service: "web".into(),
-        address: "10.0.0.2".into(),
-        ..Instance::default()
-    };
+    let web = Instance { address: "10.0.0.2".into(), ..plain_instance("other-1", "w2", "web") };
 
     let mut rows = changing_instances(count);
     rows.push(Command::PutInstance(Box::new(web)));

@@ -3,7 +3,7 @@
 use super::callgrind::Counter;
 use super::catalog::{changing_instances, others, subjects, unrelated_changes};
 use dns::{Config, Limits, Lookup};
-use harness::dns::server::{LIMIT, Running, own, serve};
+use harness::dns::server::{LIMIT, Running, serve};
 use harness::dns::world::World;
 use testkit::dns::query;
 
@@ -76,8 +76,7 @@ pub fn measure(size: usize, counter: &mut Counter) {
     // A change copies one chunk of up to 64 rows, so the service must have full chunks in both catalogs.
     world.write(changing_instances(130 + size));
 
-    let reader = own(&world);
-    let running = serve(world, reader);
+    let running = serve(world);
 
     for (turn, name) in names().into_iter().enumerate() {
         // The first query of a name has its rows encoded, once.

@@ -11,6 +11,7 @@ pub use loopback::{three_on_loopback, three_on_loopback_with};
 pub use readers::while_reading;
 pub use workload::Workload;
 
+use std::any::type_name;
 use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::PathBuf;
@@ -24,6 +25,7 @@ use crate::commands::Cli;
 use crate::disk::Disk;
 use crate::http::Http;
 use crate::netns::{Host, Network};
+use crate::own_machine::for_test_of;
 use crate::server::{Launch, Server};
 use crate::wait::until_at_ease;
 
@@ -70,6 +72,16 @@ pub struct Node {
 /// Waits for a state of a cluster.
 pub fn eventually<T>(what: &str, probe: impl FnMut() -> Result<T>) -> Result<T> {
     until_at_ease(what, LONG, Duration::from_millis(50), probe)
+}
+
+/// Runs [`Cluster::with_hosts`] on a machine of its own. `scenario` must be a closure that is written in the test.
+pub fn on_hosts<S: FnOnce(&mut Cluster) -> Result<()>>(count: u8, scenario: S) -> Result<()> {
+    for_test_of(type_name::<S>(), TOOLS, || Cluster::with_hosts(count, scenario))
+}
+
+/// Runs [`Cluster::with_three`] on a machine of its own. `scenario` must be a closure that is written in the test.
+pub fn on_three_servers<S: FnOnce(&mut Cluster) -> Result<()>>(scenario: S) -> Result<()> {
+    for_test_of(type_name::<S>(), TOOLS, || Cluster::with_three(scenario))
 }
 
 impl Cluster {
@@ -303,7 +315,7 @@ impl Node {
 
     /// The command line, connected to the server.
     pub fn cli(&self) -> Cli {
-        Cli::of(self.server().http)
+        self.server().cli()
     }
 
     /// The address at which other servers reach this one.

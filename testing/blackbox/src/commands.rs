@@ -29,6 +29,24 @@ pub struct Ran {
     pub err: String,
 }
 
+impl Ran {
+    /// Requires this exit code, and all these parts on stdout.
+    pub fn has_output(&self, code: i32, parts: &[&str]) -> Result<()> {
+        self.has(code, &self.out, parts)
+    }
+
+    /// Requires this exit code, and all these parts on stderr.
+    pub fn has_error(&self, code: i32, parts: &[&str]) -> Result<()> {
+        self.has(code, &self.err, parts)
+    }
+
+    fn has(&self, code: i32, text: &str, parts: &[&str]) -> Result<()> {
+        let fits = self.code == code && parts.iter().all(|part| text.contains(part));
+        ensure!(fits, "expected code {code} with {parts:?}: {self:?}");
+        Ok(())
+    }
+}
+
 /// How commands are run: the agent's address and the environment.
 #[derive(Debug, Clone)]
 pub struct Cli {
@@ -167,7 +185,7 @@ impl Default for Cli {
 /// Starts an agent in memory, and returns it with commands that query it.
 pub fn dev_agent() -> Result<(Server, Cli)> {
     let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     Ok((server, cli))
 }
 

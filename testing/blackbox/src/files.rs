@@ -1,7 +1,7 @@
-//! Copies directories, and raises the limit of open files for tests that open many connections.
+//! Copies and lists directories, and raises the limit of open files for tests that open many connections.
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
@@ -34,4 +34,10 @@ pub fn copy_directory(from: &Path, to: &Path) -> Result<()> {
         }
     }
     Ok(())
+}
+
+/// This path and all that is below it.
+pub fn tree(path: &Path) -> Vec<PathBuf> {
+    let entries = fs::read_dir(path).into_iter().flatten().flatten();
+    entries.flat_map(|entry| tree(&entry.path())).chain([path.to_owned()]).collect()
 }

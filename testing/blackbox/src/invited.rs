@@ -43,7 +43,7 @@ impl Founder {
         let server = start(&launch)?;
 
         let home = launch.dir().to_string_lossy();
-        let operator = Cli::of(server.http).env("XDG_CONFIG_HOME", &home);
+        let operator = server.cli().env("XDG_CONFIG_HOME", &home);
         let token = operator.output(&["credentials", "-token"])?.trim().to_owned();
         Ok(Founder { server, operator, token })
     }

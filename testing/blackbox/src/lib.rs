@@ -21,6 +21,7 @@ pub mod golden;
 pub mod history;
 pub mod http;
 pub mod invited;
+pub mod json;
 pub mod load;
 pub mod manual;
 pub mod memory;

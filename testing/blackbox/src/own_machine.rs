@@ -3,6 +3,7 @@
 //! The test executable starts itself again there, for this one test. Its first process ends with the test, and the
 //! kernel then ends all others, so that nothing is left of a HAProxy that outlives the agent on purpose.
 
+use std::any::type_name;
 use std::path::Path;
 use std::process::Command;
 
@@ -48,10 +49,20 @@ wait $!
 /// Runs the test that calls this function on a machine of its own, or skips it if these programs or namespaces are
 /// missing. The name of the test is that of the function in which the closure is written.
 pub fn on_own_machine<S: FnOnce() -> Result<()>>(programs: &[&str], scenario: S) -> Result<()> {
+    for_test_of(type_name::<S>(), programs, scenario)
+}
+
+/// Like [`on_own_machine`], for a helper that wraps the test's closure in another. `closure` is the type name of the
+/// test's own closure.
+pub(crate) fn for_test_of(
+    closure: &str,
+    programs: &[&str],
+    scenario: impl FnOnce() -> Result<()>,
+) -> Result<()> {
     if is_inside() {
         return scenario();
     }
-    let name = std::any::type_name::<S>().trim_end_matches("::{{closure}}");
+    let name = closure.trim_end_matches("::{{closure}}");
     let test = name.split_once("::").map_or(name, |(_crate, test)| test);
     require(&[&["ip", "unshare", "setpriv"], programs].concat());
     if !namespaces().arg("true").output()?.status.success() {
@@ -100,11 +111,6 @@ fn namespaces() -> Command {
         command.arg("--map-root-user");
     }
     command
-}
-
-/// The path of a file for a configuration in HCL, in quotes.
-pub fn quoted(path: &Path) -> String {
-    format!("{:?}", path.display().to_string())
 }
 
 #[cfg(test)]

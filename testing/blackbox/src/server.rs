@@ -18,6 +18,7 @@ pub use testkit::process::{Died, Process, is_running};
 use crate::addresses::keep_from_dig;
 use crate::binary::rutter;
 use crate::cluster::eventually;
+use crate::commands::Cli;
 use crate::http::Http;
 use crate::several_servers;
 use crate::tools::{self, Dug};
@@ -281,6 +282,11 @@ impl Server {
     /// A client with a connection of its own.
     pub fn client(&self) -> Http {
         Http::new(self.http)
+    }
+
+    /// The command line, connected to it.
+    pub fn cli(&self) -> Cli {
+        Cli::of(self.http)
     }
 
     /// Queries it with `dig`.

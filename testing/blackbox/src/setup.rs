@@ -12,11 +12,12 @@ use tempfile::TempDir;
 use crate::binary::rutter;
 use crate::cluster::eventually;
 use crate::commands::Cli;
+use crate::expect::contains;
 use crate::netns::{Host, Network};
 use crate::pebble::{self, Pebble};
 use crate::server::Process;
 use crate::several_servers;
-use crate::tools::{printed, require};
+use crate::tools::{printed, require, run};
 
 /// What `init` and `join` print when the node is a full member.
 const READY: &str = " is ready as ";
@@ -46,6 +47,13 @@ impl Site {
         let address = Ipv4Addr::new(10, 0, 0, number);
 
         Pebble::start(self.network.host("ca", address)?, address, settings)
+    }
+
+    /// The machine `s1` at 10.0.0.1, on which `rutter init` has run.
+    pub fn first_server(&self) -> Result<Machine> {
+        let mut server = self.machine("s1", 1)?;
+        server.init(&[])?;
+        Ok(server)
     }
 
     /// An empty machine at 10.0.0.`number`.
@@ -97,6 +105,14 @@ impl Machine {
     /// The standard output of a command that must succeed, without its last line break.
     pub fn rutter(&self, arguments: &[&str]) -> Result<String> {
         Ok(printed(self.command(arguments))?.trim_end().to_owned())
+    }
+
+    /// Runs a command, and returns its exit code with all that it has printed.
+    pub fn outcome(&self, line: &str) -> Result<String> {
+        let output = self.command(&Vec::from_iter(line.split_whitespace())).output()?;
+        let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
+
+        Ok(format!("{}\n{printed}", output.status))
     }
 
     /// Runs `rutter init`, and waits until the server is ready.
@@ -151,6 +167,13 @@ impl Machine {
         self.agent = None;
     }
 
+    /// Ends the HAProxy of a load balancer, which outlives its agent.
+    pub fn stop_haproxy(&self) {
+        if let Ok(pid) = fs::read_to_string(self.dir().join("run/haproxy.pid")) {
+            let _has_ended = run(&["kill", pid.trim()]);
+        }
+    }
+
     /// All that the last `init` or `join` and its agent have printed.
     pub fn log(&self) -> String {
         fs::read_to_string(self.home().join("rutter.log")).unwrap_or_default()
@@ -160,4 +183,10 @@ impl Machine {
 /// The recovery secret in the output of `rutter init`.
 pub fn recovery_secret(output: &str) -> Option<String> {
     output.lines().find_map(|line| line.strip_prefix("Recovery secret: ")).map(str::to_owned)
+}
+
+/// Requires that a command of a machine has ended with code 1, and has named this cause.
+pub fn refused<T>(result: Result<T>, cause: &str) -> Result<()> {
+    let error = result.err().with_context(|| format!("no refusal with {cause:?}"))?;
+    contains(&format!("{error:#}"), &["exit status: 1", cause])
 }

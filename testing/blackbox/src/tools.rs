@@ -75,6 +75,18 @@ impl Dug {
         data.sort_unstable();
         data
     }
+
+    /// Requires exactly this [`data`](Self::data).
+    pub fn has_data(&self, expected: &[&str]) -> Result<()> {
+        ensure!(self.data() == expected, "expected {expected:?}: {self:?}");
+        Ok(())
+    }
+
+    /// Requires this response code.
+    pub fn has_status(&self, expected: &str) -> Result<()> {
+        ensure!(self.status == expected, "expected {expected}: {self:?}");
+        Ok(())
+    }
 }
 
 /// Runs `dig`; `words` are the name, the type and options of its command line.

@@ -1,6 +1,7 @@
 //! The agent's API by `curl`: a registered service is returned by HTTP and `dig` exactly while it is healthy.
 
 use anyhow::{Result, ensure};
+use blackbox::expect::has_field;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::curl;
 use blackbox::wait::{SOON, until};
@@ -226,9 +227,7 @@ fn the_agent_restores_its_own_rows_and_keeps_those_of_others() -> Result<()> {
         server.stop()?;
         server = launch.start()?;
         until(&format!("web as registered with its agent, after {path}"), SOON, || {
-            let rows = server.client().get_json("/v1/catalog/service/web")?;
-            ensure!(rows[0]["ServicePort"] == 1, "{rows}");
-            Ok(())
+            has_field(&server.client().get_json("/v1/catalog/service/web")?, "/0/ServicePort", 1)
         })?;
     }
     let rows = server.client().get_json("/v1/catalog/service/foreign")?;

@@ -2,6 +2,7 @@
 //! another node name.
 
 use anyhow::{Result, ensure};
+use blackbox::expect::has_field;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
 use nix::sys::signal::Signal;
@@ -46,8 +47,7 @@ fn a_script_gets_the_original_limit_of_open_files_and_no_notify_socket() -> Resu
     server.client().register_check(&check)?;
     until("the script's output", SOON, || {
         let check = server.client().get_json("/v1/agent/checks")?["c"].take();
-        ensure!(check["Output"] == "300\nnone\n", "{check}");
-        Ok(())
+        has_field(&check, "/Output", "300\nnone\n")
     })
 }
 

@@ -11,6 +11,7 @@ mod written;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::equals;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
@@ -53,10 +54,7 @@ fn started(launch: &Launch) -> Result<Server> {
 /// Kills the server, and waits until the agent has noticed it.
 fn cut_off(agent: &Server, server: Server) -> Result<()> {
     server.kill()?;
-    eventually("no server", || {
-        ensure!(agent.metric("rutter_replica_connected")? == 0);
-        Ok(())
-    })
+    eventually("no server", || equals(agent.metric("rutter_replica_connected")?, 0))
 }
 
 /// Waits until a node's liveness check has this status; `None` until there is no such check.
@@ -78,9 +76,5 @@ fn nodes_of(at: &Server, service: &str) -> Result<Value> {
 
 /// Waits until a service's instances are on these nodes.
 fn is_on(at: &Server, service: &str, nodes: &[&str]) -> Result<()> {
-    eventually(&format!("{service} on {nodes:?}"), || {
-        let found = nodes_of(at, service)?;
-        ensure!(found == json!(nodes), "{found}");
-        Ok(())
-    })
+    eventually(&format!("{service} on {nodes:?}"), || equals(nodes_of(at, service)?, json!(nodes)))
 }

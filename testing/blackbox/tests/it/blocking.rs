@@ -4,6 +4,7 @@ use std::sync::mpsc::{Receiver, TryRecvError, channel};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use blackbox::expect::has_length;
 use blackbox::http::{Http, Response};
 use blackbox::server::Server;
 use blackbox::wait::{SOON, until};
@@ -118,9 +119,7 @@ fn a_query_may_wait_for_something_that_does_not_exist(server: &Server) -> Result
     let row =
         json!({ "Node": "x", "Address": "10.0.0.1", "Service": { "Service": "later", "Port": 1 } });
     http.register_in_catalog(&row)?;
-    let rows = service.answer()?.json()?;
-    ensure!(rows.as_array().is_some_and(|r| r.len() == 1), "{rows}");
-    Ok(())
+    has_length(&service.answer()?.json()?, 1)
 }
 
 /// Prefixes without keys, each with writes that must not wake a query for it and one that must. The existing keys are

@@ -8,6 +8,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{Cluster, eventually};
 use blackbox::commands::Cli;
 use blackbox::http::Http;
+use blackbox::json::text;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tools::{require, run};
@@ -17,10 +18,6 @@ const ROOTS: &str = "/v1/connect/ca/roots";
 const CONFIGURATION: &str = "/v1/connect/ca/configuration";
 const LEAF: &str = "/v1/agent/connect/ca/leaf";
 const ENABLED: &str = "connect { enabled = true }";
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
 
 /// Checks that a client which trusts only this root accepts a certificate.
 fn verify(leaf: &Value, root: &Value) -> Result<()> {
@@ -93,7 +90,7 @@ fn a_client_agent_gets_certificates_across_a_rotation_and_no_key_of_a_root() -> 
 
     let waited = std::thread::scope(|scope| {
         let waiting = scope.spawn(|| next(&mut agent.client(), &first));
-        Cli::of(agent.http).prints(&["connect", "ca", "rotate"], "Root rotated!\n")?;
+        agent.cli().prints(&["connect", "ca", "rotate"], "Root rotated!\n")?;
         waiting.join().expect("no panic")
     })?;
     let [old, new] = &roots(&mut http)?[..] else { anyhow::bail!("two roots are listed") };
@@ -176,7 +173,7 @@ fn a_given_key_is_not_shown_and_its_loss_is_healed() -> Result<()> {
     fs::remove_dir_all(data.join("ca"))?;
     let server = launch.start()?;
     let mut http = server.client();
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let failed = http.get(&format!("{LEAF}/web"))?.expect_status(500)?.text();
     ensure!(
         failed.contains("is lost") && failed.contains("-force-without-cross-signing"),

@@ -51,8 +51,7 @@ fn join(site: &Site, server: &Machine, name: &str, number: u8, flags: &[&str]) -
 fn a_node_takes_its_new_address_or_is_withdrawn_until_it_can() -> Result<()> {
     require(&["curl", "dig"]);
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
 
     let moving = join(&site, &server, "moving", 2, &[])?;
     let fixed = join(&site, &server, "fixed", 3, &["-advertise=10.0.0.3"])?;
@@ -111,8 +110,7 @@ fn agents_follow_their_only_server_and_an_address_behind_nat_is_not_lost() -> Re
     let mut behind_nat = site.machine("nat", 9)?;
     behind_nat.init(&["-advertise=10.0.0.99"])?;
 
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
     let agent = join(&site, &server, "web", 2, &[])?;
 
     server.change_address(11)?;
@@ -128,8 +126,7 @@ fn agents_follow_their_only_server_and_an_address_behind_nat_is_not_lost() -> Re
 #[ignore = "full tier: namespaces"]
 fn other_datacenters_do_not_take_a_moved_server_for_a_clone() -> Result<()> {
     let site = Site::new()?;
-    let mut primary = site.machine("s1", 1)?;
-    primary.init(&[])?;
+    let primary = site.first_server()?;
 
     let mut moving = site.machine("t1", 2)?;
     moving.join(&primary.rutter(&["invite", "-datacenter=dc2"])?, &[])?;

@@ -121,7 +121,7 @@ fn raft_peers_are_a_table() -> Result<()> {
 fn reload_reloads_the_configuration() -> Result<()> {
     let launch = Launch::dev().config(&json!({ "log_level": "warn" }));
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     cli.prints(&["reload"], "Configuration reload triggered\n")?;
     std::fs::write(launch.dir().join("config.json"), "{\"nonsense\": 1}")?;
     let ran = cli.run(&["reload"])?;

@@ -170,8 +170,7 @@ fn commands_name_an_instance_alike() -> Result<()> {
     cli.prints(&["maint", "-enable", "-service", &first], enabled)?;
     cli.prints(&["services", "deregister", "-id", &first], "Deregistered service: db-1\n")?;
 
-    let elsewhere = cli.run(&["services", "deregister", "-id=db-2@elsewhere"])?;
-    ensure!(elsewhere.code == 1 && elsewhere.err.contains("rutter drain"), "{elsewhere:?}");
+    cli.run(&["services", "deregister", "-id=db-2@elsewhere"])?.has_error(1, &["rutter drain"])?;
 
     cli.output(&["services", "register", "-name=mail", "-id=mail@home"])?;
     cli.prints(&["services", "deregister", "-id=mail@home"], "Deregistered service: mail@home\n")?;

@@ -4,6 +4,7 @@ use std::process::Stdio;
 
 use anyhow::{Result, ensure};
 use blackbox::commands::{Cli, dev_agent};
+use blackbox::expect::equals;
 use blackbox::relay::Relay;
 use blackbox::server::{Process, Server, is_running};
 use blackbox::wait::{SOON, until};
@@ -34,6 +35,15 @@ impl Running {
     }
 }
 
+/// A program that creates `held` when it starts, and `ended` when it gets TERM.
+fn until_term(held: &std::path::Path, ended: &std::path::Path) -> String {
+    format!(
+        "trap 'touch {}; exit 0' TERM; touch {}; while true; do sleep 0.05; done",
+        ended.display(),
+        held.display()
+    )
+}
+
 /// Waits until a file exists.
 fn appears(path: &std::path::Path) -> Result<()> {
     until("a file of the program", SOON, || {
@@ -45,10 +55,8 @@ fn appears(path: &std::path::Path) -> Result<()> {
 #[test]
 fn a_program_runs_with_the_lock_and_leaves_nothing_behind() -> Result<()> {
     let (server, cli) = dev_agent()?;
-    let output = cli.output(&["lock", "a/b", "echo held=$CONSUL_LOCK_HELD"])?;
-    ensure!(output == "held=true\n", "{output}");
-    let output = cli.output(&["lock", "-shell=false", "a/b", "echo", "-n", "$HOME"])?;
-    ensure!(output == "$HOME", "{output}");
+    equals(cli.output(&["lock", "a/b", "echo held=$CONSUL_LOCK_HELD"])?, "held=true\n")?;
+    equals(cli.output(&["lock", "-shell=false", "a/b", "echo", "-n", "$HOME"])?, "$HOME")?;
     ensure!(keys(&server, "a")? == json!([]) && sessions(&server)? == json!([]), "nothing is left");
     let ran = cli.run_with(&["lock", "-pass-stdin", "a", "cat"], "given")?;
     ensure!(ran.out == "given" && ran.code == 0, "{ran:?}");
@@ -154,11 +162,7 @@ fn a_lost_lock_ends_the_program() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let held = dir.path().join("held");
     let ended = dir.path().join("ended");
-    let program = format!(
-        "trap 'touch {}; exit 0' TERM; touch {}; while true; do sleep 0.05; done",
-        ended.display(),
-        held.display()
-    );
+    let program = until_term(&held, &ended);
     for way in ["destroyed", "interrupted"] {
         let _ = std::fs::remove_file(&ended);
         let _ = std::fs::remove_file(&held);
@@ -197,11 +201,7 @@ fn a_lost_agent_ends_the_program() -> Result<()> {
     let dir = tempfile::tempdir()?;
     let held = dir.path().join("held");
     let ended = dir.path().join("ended");
-    let program = format!(
-        "trap 'touch {}; exit 0' TERM; touch {}; while true; do sleep 0.05; done",
-        ended.display(),
-        held.display()
-    );
+    let program = until_term(&held, &ended);
     let mut running = Running::start(&cli, &["lock", "-monitor-retry=1", "a", &program])?;
     appears(&held)?;
     server.kill()?;

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use blackbox::commands::{Cli, Recorder, dev_agent};
+use blackbox::expect::equals;
 use serde_json::{Value, json};
 
 /// Ids and keys with characters that are special in paths and URLs.
@@ -32,8 +33,7 @@ fn a_service_with_any_id_is_removed() -> Result<()> {
         let done = format!("Deregistered service: {id}\n");
         cli.prints(&["services", "deregister", "-id", id], &done)?;
     }
-    let left = server.client().get_json("/v1/agent/services")?;
-    ensure!(left == json!({}), "{left}");
+    equals(server.client().get_json("/v1/agent/services")?, json!({}))?;
     server.stop()
 }
 
@@ -45,8 +45,7 @@ fn any_key_is_written_read_and_removed() -> Result<()> {
         let typed = format!("/{key}");
         cli.prints(&["kv", "put", &typed, key], &format!("Success! Data written to: {key}\n"))?;
         cli.prints(&["kv", "get", &typed], &format!("{key}\n"))?;
-        let keys = server.client().get_json("/v1/kv/?keys")?;
-        ensure!(keys == json!([key]), "{keys}");
+        equals(server.client().get_json("/v1/kv/?keys")?, json!([key]))?;
         cli.prints(&["kv", "delete", &typed], &format!("Success! Deleted key: {key}\n"))?;
     }
     ensure!(server.client().get_json("/v1/kv/?keys")? == json!([]), "all were removed");

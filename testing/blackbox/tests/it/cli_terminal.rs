@@ -7,6 +7,7 @@ use std::process::{Child, Stdio};
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::rutter;
 use blackbox::commands::{Cli, dev_agent};
+use blackbox::expect::contains;
 use blackbox::tools::require;
 use blackbox::wait::{SOON, until};
 
@@ -54,9 +55,7 @@ fn the_draining_of_the_last_instance_can_be_cancelled() -> Result<()> {
     cli.output(&["services", "register", "-name=web"])?;
     let mut drain = start(&cli, directory.path(), "drain web@n1")?;
     until("the warning", SOON, || {
-        let screen = std::fs::read_to_string(directory.path().join("screen"))?;
-        ensure!(screen.contains("Press Ctrl-C"), "{screen}");
-        Ok(())
+        contains(&std::fs::read_to_string(directory.path().join("screen"))?, &["Press Ctrl-C"])
     })?;
     drain.stdin.as_mut().context("it is piped")?.write_all(b"\x03")?;
     ensure!(!succeeds(drain)?);

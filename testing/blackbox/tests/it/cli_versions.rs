@@ -45,8 +45,5 @@ fn the_words_and_fields_of_a_newer_agent_are_printed() -> Result<()> {
 fn a_response_of_another_form_is_not_taken_for_an_empty_list() -> Result<()> {
     let agent = Recorder::start("200 OK", r#"{"Sources": [{"State": "failing"}]}"#)?;
 
-    let ran = Cli::of(agent.addr).run(&["sources"])?;
-
-    ensure!(ran.code == 1 && ran.err.contains("unexpected form"), "{ran:?}");
-    Ok(())
+    Cli::of(agent.addr).run(&["sources"])?.has_error(1, &["unexpected form"])
 }

@@ -74,7 +74,7 @@ fn why_and_find_wait_for_check_results() -> Result<()> {
 fn status_waits_for_readiness_size_or_health() -> Result<()> {
     let launch = Launch::durable();
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
 
     let down = json!({"Name": "db", "Check": {"TTL": "1h"}});
     server.client().put_ok("/v1/agent/service/register", down.to_string())?;
@@ -98,5 +98,5 @@ fn an_agent_without_a_server_is_not_ready() -> Result<()> {
     let launch = Launch::client();
     let agent = launch.listen()?;
 
-    check(&Cli::of(agent.http), "status -ready", 2, "knows no leader")
+    check(&agent.cli(), "status -ready", 2, "knows no leader")
 }

@@ -5,6 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use blackbox::addresses::own_loopback;
 use blackbox::commands::{Cli, dev_agent};
+use blackbox::expect::has_length;
 use blackbox::server::{Launch, Process};
 use blackbox::wait::{SOON, until};
 use nix::sys::signal::Signal;
@@ -56,9 +57,7 @@ fn each_type_is_shown_once() -> Result<()> {
     cli.output(&["kv", "put", "a/b", "x"])?;
     cli.output(&["services", "register", "-name=web", "-port=80", "-tag=v1"])?;
     until("web in the catalog", SOON, || {
-        let rows = server.client().get_json("/v1/health/service/web")?;
-        ensure!(rows.as_array().is_some_and(|r| r.len() == 1), "{rows}");
-        Ok(())
+        has_length(&server.client().get_json("/v1/health/service/web")?, 1)
     })?;
     let output = cli.output(&["watch", "-type=key", "-key=a/b"])?;
     ensure!(
@@ -188,7 +187,7 @@ fn an_error_of_the_agent_ends_the_watch() -> Result<()> {
 fn a_watch_with_a_program_continues_after_a_restart_of_the_agent() -> Result<()> {
     let launch = Launch::dev().args(&["-client", &own_loopback().to_string()]);
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let port = server.http.port().to_string();
     let watching = Watching::start(&cli, &["-type=key", "-key=a"])?;
     watching.ran(1)?;

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::clock::{DAY, WallClock};
+use blackbox::expect::has_length;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Server};
 use blackbox::tools;
@@ -155,9 +156,7 @@ fn a_clock_that_jumps_a_day_expires_nothing_early() -> Result<()> {
 fn what_is_not_renewed_expires(server: &Server, alive: &Alive) -> Result<()> {
     let mut http = server.client();
     until("the TTL check to run out", EXPIRED, || {
-        let rows = http.get_json("/v1/health/state/critical")?;
-        ensure!(rows.as_array().is_some_and(|rows| rows.len() == 1), "{rows}");
-        Ok(())
+        has_length(&http.get_json("/v1/health/state/critical")?, 1)
     })?;
     until("the session to run out, and its lock to be free", EXPIRED, || {
         let held = http.get_json("/v1/kv/held")?;

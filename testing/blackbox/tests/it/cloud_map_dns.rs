@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::aws::{Clients, CloudMap, endpoint, records, text, with_cloud_map};
+use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::require;
 use serde_json::{Value, json};
@@ -120,8 +121,7 @@ fn a_private_zone_exists_only_in_its_vpc_and_a_public_one_everywhere() -> Result
         assert_eq!(dig(INSIDE, "web.both.test")?.data(), ["10.0.0.4"]);
     }
     let explained = rutter(&server, "why", &["-from=127.0.2.5", "web.tutorial"])?;
-    ensure!(explained.contains("its zone is private"), "{explained}");
-    Ok(())
+    contains(&explained, &["its zone is private"])
 }
 
 #[test]
@@ -149,9 +149,7 @@ fn an_alias_has_the_addresses_of_its_load_balancer() -> Result<()> {
     let test = format!(
         "/2013-04-01/testdnsanswer?hostedzoneid={zone}&recordname=front.tutorial&recordtype=A"
     );
-    let answer = server.client().get(&test)?.text();
-    ensure!(answer.contains(">10.0.0.7<") && answer.contains(">10.0.0.8<"), "{answer}");
-    Ok(())
+    contains(&server.client().get(&test)?.text(), &[">10.0.0.7<", ">10.0.0.8<"])
 }
 
 #[test]

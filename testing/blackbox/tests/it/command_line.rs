@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail, ensure};
 use blackbox::binary::rutter;
+use blackbox::expect::has_length;
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
@@ -91,8 +92,7 @@ fn a_single_server_starts_while_another_process_has_the_port_for_gossip() -> Res
         ensure!(first.gossip.port() == 8301, "{}", first.gossip);
         let second = agent("7300").start()?;
         second.process.wait_for_output(&["the port for gossip is in use"])?;
-        let members = second.client().get_json("/v1/agent/members")?;
-        ensure!(members.as_array().is_some_and(|members| members.len() == 1), "{members}");
+        has_length(&second.client().get_json("/v1/agent/members")?, 1)?;
         // Who needs others or has configured the port must know.
         for flag in ["-serf-lan-port=8301", "-retry-join=127.0.0.1"] {
             refused(&agent("6300").args(&[flag]), &["-serf-lan-port", "127.0.0.1:8301", "in use"])?;

@@ -140,7 +140,7 @@ fn a_reload_starts_and_ends_watches_and_keeps_unchanged_ones() -> Result<()> {
     let comes = recorded("comes", json!({ "type": "key", "key": "k" }));
     let launch = Launch::durable().config(&json!({ "watches": [stays, goes] }));
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let pid = last_has(&launch, "goes", "")?.concat();
     last_has(&launch, "stays", "[]")?;
     cli.output(&["event", "-name=first"])?;
@@ -177,7 +177,5 @@ fn an_invalid_watch_fails_validation_but_not_the_start() -> Result<()> {
     server.process.wait_for_output(&["a watch is not run", diagnostic])?;
     last_has(&launch, "seen", "Address")?;
 
-    let ran = Cli::of(server.http).run(&["reload"])?;
-    ensure!(ran.code == 0 && ran.err.contains(diagnostic), "{ran:?}");
-    Ok(())
+    server.cli().run(&["reload"])?.has_error(0, &[diagnostic])
 }

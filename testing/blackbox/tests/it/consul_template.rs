@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
+use blackbox::expect::contains;
 use blackbox::golang;
 use blackbox::server::{Launch, Process, Server};
 use blackbox::wait::{SOON, until};
@@ -164,11 +165,7 @@ fn a_template_waits_for_its_key_and_is_written_once() -> Result<()> {
         "{{ key \"needed\" }}\n{{ with node }}{{ .Node.Node }} {{ len .Services }}{{ end }}\n";
     let mut template = Template::start(&server, text, &["-once"])?;
     let mut http = server.client();
-    until("it runs", SOON, || {
-        let output = template.process.output();
-        ensure!(output.contains("(runner) starting"), "{output}");
-        Ok(())
-    })?;
+    until("it runs", SOON, || contains(&template.process.output(), &["(runner) starting"]))?;
     ensure!(!template.written.exists(), "nothing is written before the key is there");
     http.put_ok("/v1/kv/needed", "here")?;
     let status = template.process.wait_end(SOON)?;

@@ -10,6 +10,7 @@ mod sinks;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
@@ -39,18 +40,12 @@ fn instance(service: &str, address: &str) -> Value {
 
 /// Waits until DNS has exactly this address for a name.
 fn resolves(at: &Server, name: &str, address: &str) -> Result<()> {
-    eventually(name, || {
-        let dug = at.dig(name)?;
-        ensure!(dug.data() == [address], "{dug:?}");
-        Ok(())
-    })
+    eventually(name, || at.dig(name)?.has_data(&[address]))
 }
 
 /// Waits until `operator health` reports something.
 fn reports(at: &Server, words: &str) -> Result<()> {
     eventually(words, || {
-        let findings = at.client().get_json("/v1/rutter/health")?["Findings"].to_string();
-        ensure!(findings.contains(words), "{findings}");
-        Ok(())
+        contains(&at.client().get_json("/v1/rutter/health")?["Findings"].to_string(), &[words])
     })
 }

@@ -200,8 +200,7 @@ fn the_package_is_installed_run_upgraded_with_its_data_removed_and_purged() -> R
     let service = machine.start()?;
     let kept = machine.host.curl(&["http://127.0.0.1:8501/v1/kv/a?raw"])?;
     ensure!(kept == "kept", "{kept}");
-    let at_53 = machine.host.run(&["dig", "@127.0.0.1", "n1.node.consul"])?;
-    ensure!(at_53.contains("flags: qr aa"), "{at_53}");
+    contains(&machine.host.run(&["dig", "@127.0.0.1", "n1.node.consul"])?, &["flags: qr aa"])?;
     service.stop()?;
 
     let there = |path: &str| machine.path(path).exists();
@@ -221,8 +220,5 @@ fn the_package_does_not_take_the_compression_of_the_machine_that_builds_it() -> 
     rules.args(["--dry-run", "--file=packaging/debian/rules", "override_dh_builddeb"]);
     rules.current_dir(workspace()).env_remove("DPKG_DEB_COMPRESSOR_TYPE");
 
-    let commands = printed(rules)?;
-
-    ensure!(commands.contains("dh_builddeb -- -Zxz"), "{commands}");
-    Ok(())
+    contains(&printed(rules)?, &["dh_builddeb -- -Zxz"])
 }

@@ -4,6 +4,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
+use blackbox::expect::equals;
 use blackbox::server::Launch;
 use blackbox::tools::{self, printed};
 use blackbox::wait::{SOON, until};
@@ -156,8 +157,7 @@ fn two_datacenters_answer_for_each_other() -> Result<()> {
 #[test]
 fn no_sample_leaves_the_catalog_empty() -> Result<()> {
     let server = dev(&["-no-sample"]).start()?;
-    let services = server.client().get_json("/v1/catalog/services")?;
-    ensure!(services == json!({ "consul": [] }), "{services}");
+    equals(server.client().get_json("/v1/catalog/services")?, json!({ "consul": [] }))?;
     for line in to_paste(&server.process.output()) {
         ensure!(!line.contains("hello"), "{line}");
     }

@@ -105,8 +105,7 @@ fn elements_under_uwsgi_register_themselves_and_the_client_finds_them() -> Resul
     prints(&host3, &[], |_| both("10.0.77.22"))?;
     prints(&host3, &["--dns", "10.0.77.22:53"], |_| both("10.0.77.22"))?;
     passing(&host3, 2)?;
-    let found = host3.run(&["getent", "hosts", "distributed_app"])?;
-    ensure!(found.contains("10.0.77.22"), "{found}");
+    contains(&host3.run(&["getent", "hosts", "distributed_app"])?, &["10.0.77.22"])?;
 
     let elsewhere = [
         ("CONSUL_HTTP_ADDR", "10.0.77.22:8500"),

@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use blackbox::clock::WallClock;
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
+use blackbox::expect::equals;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
@@ -20,7 +20,7 @@ fn findings(at: &Server, query: &str) -> Result<Vec<String>> {
 #[test]
 fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Result<()> {
     let server = Launch::dev().hcl("dns_config { enable_truncate = false }").start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let mut http = server.client();
     http.register_service(r#"{"Name": "sound", "Port": 80}"#)?;
     cli.prints(&["doctor"], "0 problems, 0 notes\n")?;
@@ -54,11 +54,7 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
         "note dns-name my_app",
         "note port portless n2",
     ];
-    eventually("all findings", || {
-        let found = findings(&server, "")?;
-        ensure!(found == expected, "{found:?}");
-        Ok(())
-    })?;
+    eventually("all findings", || equals(&findings(&server, "")?, &expected))?;
     let ran = cli.run(&["doctor"])?;
     let lines = "note: port\n  portless of portless on n2: it has port 0, to which no client can connect\n  remedy: ";
     ensure!(
@@ -66,9 +62,7 @@ fn each_kind_of_wrong_registration_is_found_and_none_in_a_sound_catalog() -> Res
         "{ran:?}"
     );
 
-    let all = cli.run(&["status", "-all"])?;
-    ensure!(all.code == 2 && all.out.contains(lines) && all.out.contains("Disk free"), "{all:?}");
-    Ok(())
+    cli.run(&["status", "-all"])?.has_output(2, &[lines, "Disk free"])
 }
 
 #[test]
@@ -87,7 +81,7 @@ fn a_host_whose_clock_differs_is_named() -> Result<()> {
     })?;
     clock.set(-90)?;
     eventually("the difference", || {
-        let ran = Cli::of(server.http).run(&["doctor"])?;
+        let ran = server.cli().run(&["doctor"])?;
         ensure!(
             ran.code == 2 && ran.out.contains("node late: its clock is 90 s behind"),
             "{ran:?}"
@@ -104,7 +98,7 @@ fn a_token_gets_only_the_findings_about_what_it_may_read() -> Result<()> {
     eventually("the token", || server.client().put_ok("/v1/catalog/register?token=root", body))?;
     ensure!(findings(&server, "?token=root")?.len() == 3 && findings(&server, "")?.is_empty());
 
-    let ran = Cli::of(server.http).run(&["doctor"])?;
+    let ran = server.cli().run(&["doctor"])?;
     ensure!(ran.code == 2 && ran.out.contains("Clocks were not compared"), "{ran:?}");
     ensure!(ran.out.ends_with("there may be more in what was not examined\n"), "{ran:?}");
     Ok(())

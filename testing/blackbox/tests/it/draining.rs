@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
+use blackbox::expect::{contains, lacks};
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
 use std::path::PathBuf;
@@ -21,7 +22,7 @@ fn start(ttl: &str) -> Result<(Server, Cli, PathBuf)> {
     let written = r#"{"Node":"n2","Address":"10.0.0.6","Service":{"Service":"web","Port":80}}"#;
     client.register_in_catalog(written)?;
     serves(&server, 3)?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     Ok((server, cli, directory))
 }
 
@@ -112,11 +113,9 @@ fn draining_waits_for_clients_that_keep_dns_responses() -> Result<()> {
     ensure!(ran.code == 2 && ran.out.contains(waits) && ran.err.contains(waits), "{ran:?}");
     server.stop()?;
     let (server, cli, _) = start("2s")?;
-    let output = cli.output(&["drain", "web@n1", "-wait"])?;
-    ensure!(output.contains("Waiting:") && output.contains("for 2 more seconds"), "{output}");
+    contains(&cli.output(&["drain", "web@n1", "-wait"])?, &["Waiting:", "for 2 more seconds"])?;
     // When it is repeated, the time has passed already.
-    let output = cli.output(&["drain", "web@n1", "-wait"])?;
-    ensure!(!output.contains("Waiting:"), "{output}");
+    lacks(&cli.output(&["drain", "web@n1", "-wait"])?, "Waiting:")?;
     server.stop()
 }
 

@@ -11,6 +11,7 @@ mod sizes;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::until_at_ease;
 use fakes::Ecs;
@@ -185,8 +186,7 @@ fn each_network_mode_has_its_address_and_its_port() -> Result<()> {
     ensure!(calls == [7, 1], "definitions and machines are read once: {calls:?}");
     ecs.account().host("h1", "i-1")["status"] = json!("DRAINING");
     wait("the host's new status", || {
-        ensure!(server.client().get("/v1/rutter/why/host")?.text().contains("draining"));
-        Ok(())
+        contains(&server.client().get("/v1/rutter/why/host")?.text(), &["draining"])
     })
 }
 

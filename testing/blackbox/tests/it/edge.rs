@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::edge::{
     AS_MARATHON_LB, CONFIG, Edge, NGINX2, ROUTER, Site, TOOLS, end, frontend_of, refuses, serves,
 };
+use blackbox::expect::equals;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tasks::{by_http, by_srv, endpoints};
@@ -50,8 +51,7 @@ fn only_the_app_with_the_label_is_published_at_its_service_port() -> Result<()> 
         for _redeployed in [false, true] {
             let at = endpoints(&nginx1);
             until("nginx1 by Consul's API and DNS", SOON, || {
-                let found = by_http(&site.edge.agent, "nginx1")?;
-                ensure!(found == at, "{found:?}");
+                equals(&by_http(&site.edge.agent, "nginx1")?, &at)?;
                 let dug = site.edge.agent.dig("nginx1.service.consul SRV")?;
                 ensure!(by_srv(&dug)? == at, "{dug:?}");
                 Ok(())
@@ -214,9 +214,7 @@ fn without_the_agent_haproxy_leaves_out_a_dead_task() -> Result<()> {
         site.agent.kill()?;
         traffic.loses(&mut web[0]);
         until("only one server", THREE_CHECKS + FOLLOWED, || {
-            let used = haproxy.servers("web_10000")?;
-            ensure!(used == [web[1].addr.to_string()], "{used:?}");
-            Ok(())
+            equals(haproxy.servers("web_10000")?, [web[1].addr.to_string()])
         })?;
         traffic.comes_to(&web[1..])?;
         traffic.unharmed("the end of a task")?;

@@ -6,6 +6,7 @@ use anyhow::{Context, Result, ensure};
 use blackbox::edge::{
     CONFIG, Edge, NGINX2, NODES, ROUTER, Site, TOOLS, TRUSTS_ALL, refuses, serves,
 };
+use blackbox::expect::{contains, equals, lacks};
 use blackbox::nginx::nginx;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tasks::endpoints;
@@ -20,9 +21,7 @@ fn has_all(site: &Site, app: &str, backend: &str) -> Result<()> {
         let tasks = endpoints(&site.cluster.running(app));
         let expected: Vec<String> = tasks.iter().map(ToString::to_string).collect();
         ensure!(!tasks.is_empty(), "no task runs");
-        let servers = site.edge.haproxy.servers(backend)?;
-        ensure!(servers == expected, "{servers:?} instead of {expected:?}");
-        Ok(())
+        equals(&site.edge.haproxy.servers(backend)?, &expected)
     })
 }
 
@@ -93,8 +92,7 @@ fn only_structure_needs_a_reload_and_each_reload_has_a_reason() -> Result<()> {
         let labels = json!({ "HAPROXY_GROUP": "external", "HAPROXY_0_BALANCE": "leastconn" });
         site.put("nginx2", &json!({ "labels": labels }))?;
         until("the label's effect", FOLLOWED, || {
-            let own = sections("nginx2_10000")?;
-            ensure!(own.contains("balance leastconn"), "{own}");
+            contains(&sections("nginx2_10000")?, &["balance leastconn"])?;
             reason("nginx2_10000")
         })?;
         has_all(&site, "/nginx2", "nginx2_10000")?;
@@ -201,8 +199,7 @@ fn an_app_with_a_bad_label_is_reported_and_harms_no_other() -> Result<()> {
         serves(NGINX2, &moved[0].id)?;
         site.nginx("good", 10002, &json!({}))?;
         serves((ROUTER, 10002).into(), "good.")?;
-        let text = std::fs::read_to_string(CONFIG)?;
-        ensure!(!text.contains("server evil"), "{text}");
+        lacks(&std::fs::read_to_string(CONFIG)?, "server evil")?;
         // A repaired label is used at once.
         let repaired = json!({ "HAPROXY_GROUP": "external", "HAPROXY_0_PORT": "10003" });
         site.put("port", &json!({ "labels": repaired }))?;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use blackbox::edge::{CONFIG, NGINX2, ROUTER, Site, TOOLS, TRUSTS_ALL, end, serves};
+use blackbox::expect::contains;
 use blackbox::own_machine::on_own_machine;
 use blackbox::rng::Rng;
 use blackbox::tasks::endpoints;
@@ -190,8 +191,7 @@ fn a_missing_certificate_costs_only_its_port_until_it_is_there() -> Result<()> {
         let url = format!("https://{ROUTER}:10001/");
         until("the port with its certificate", FOLLOWED, || {
             let page = run(&["curl", "--silent", "--insecure", "--max-time", "5", &url])?;
-            ensure!(page.contains("secure."), "{page}");
-            Ok(())
+            contains(&page, &["secure."])
         })?;
         // An expired or deleted file does not matter to a certificate that is in use.
         std::fs::remove_file("/etc/ssl/missing.pem")?;

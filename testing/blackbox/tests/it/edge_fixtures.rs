@@ -5,6 +5,7 @@ use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::edge::{AS_MARATHON_LB, CONFIG, Edge, TOOLS};
+use blackbox::expect::equals;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::printed;
 use blackbox::traffic::FOLLOWED;
@@ -30,9 +31,7 @@ fn differences(case: &str) -> Result<()> {
     let mut verify = Command::new("python3");
     verify.arg(fixtures::path("haproxy/verify.py")).args([case, CONFIG, "/etc/haproxy"]);
     verify.env("PASSWORDS_IN_BACKENDS", "1");
-    let verdict = printed(verify)?;
-    ensure!(verdict == "same\n", "{verdict}");
-    Ok(())
+    equals(printed(verify)?, "same\n")
 }
 
 #[test]

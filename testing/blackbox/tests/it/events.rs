@@ -5,6 +5,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::cluster::{eventually, three_on_loopback};
+use blackbox::expect::has_field;
 use blackbox::golang;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, printed, require};
@@ -47,8 +48,7 @@ fn an_event_reaches_the_nodes_that_it_is_addressed_to_and_none_that_joins_later(
     let late = Launch::durable().args(&join).listen()?;
     eventually("it has joined", || {
         let stats = &late.client().get_json("/v1/agent/self")?["Stats"]["serf_lan"];
-        ensure!(stats["event_time"] == "7", "{stats}");
-        Ok(())
+        has_field(stats, "/event_time", "7")
     })?;
     fire(&late, "f")?;
     lists(&one, &["d@5", "e@6", "f@7"])?;

@@ -27,7 +27,7 @@ fn run(cli: &Cli, line: &str) -> Result<String> {
 
 /// The command line of a node, with a new token that has `operator:read` and these rules.
 fn viewer(at: &Server, name: &str, rules: &str) -> Result<Cli> {
-    let cli = Cli::of(at.http);
+    let cli = at.cli();
     let rules = format!("operator = \"read\"\n{rules}");
     cli.output(&["acl", "policy", "create", "-name", name, "-rules", &rules])?;
 
@@ -58,14 +58,14 @@ fn the_findings_of_an_agent_are_listed_everywhere_until_their_cause_or_their_nod
     let agent = launch.start()?;
     let bystander = Launch::client_of(&server, "other").hcl(ACLS).start()?;
 
-    let cli = Cli::of(bystander.http);
+    let cli = bystander.cli();
     let stuck = Finding::wait_for(&cli, "failing", &["edge7", "template/out", "check rejected"])?;
     let mistake = Finding::wait_for(&cli, "bad-input", &["file/main", "payroll"])?;
     failures_come_to(&server, 1)?;
 
-    contains(&Cli::of(agent.http).run(&["sinks"])?.out, &["PRINTED"])?;
+    contains(&agent.cli().run(&["sinks"])?.out, &["PRINTED"])?;
     for node in [&server, &agent, &bystander] {
-        let text = health(&Cli::of(node.http))?;
+        let text = health(&node.cli())?;
         ensure!(text.matches("template/out").count() == 1 && !text.contains("PRINTED"), "{text}");
     }
 
@@ -118,7 +118,7 @@ fn a_node_with_the_wrong_gossip_key_is_reported_while_it_keeps_trying() -> Resul
     let launch = Launch::client_of(&server, "c1").args(&[&encrypt()?, "-retry-interval=1s"]);
     let stranger = launch.listen()?;
 
-    Finding::wait_for(&Cli::of(server.http), "join-refused", &["127.0.0.1", "key"])?
+    Finding::wait_for(&server.cli(), "join-refused", &["127.0.0.1", "key"])?
         .ends_by("stop the other node", || stranger.kill())
 }
 
@@ -131,6 +131,6 @@ fn an_agent_that_cannot_save_its_cache_is_reported() -> Result<()> {
     fs::create_dir_all(&in_the_way)?;
     let _agent = launch.start()?;
 
-    Finding::wait_for(&Cli::of(server.http), "storage-failing", &["c1", "cache is not saved"])?
+    Finding::wait_for(&server.cli(), "storage-failing", &["c1", "cache is not saved"])?
         .ends_by("data directory", || Ok(fs::remove_dir(&in_the_way)?))
 }

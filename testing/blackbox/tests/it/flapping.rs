@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use blackbox::aws::{CloudMap, records, with_cloud_map};
 use blackbox::binary::workspace;
 use blackbox::cluster::{eventually, three_on_loopback_with};
-use blackbox::commands::Cli;
 use blackbox::edge::{Edge, TOOLS};
+use blackbox::expect::{contains, equals, has_length};
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
@@ -89,9 +89,7 @@ fn resolves(at: &Server, name: &str, numbers: &[u8]) -> Result<()> {
 fn serves(at: &Server, numbers: &[u8]) -> Result<()> {
     resolves(at, "web.service.consul", numbers)?;
     eventually(&format!("{numbers:?} to pass"), || {
-        let rows = at.client().get_json("/v1/health/service/web?passing")?;
-        ensure!(rows.as_array().map(Vec::len) == Some(numbers.len()), "{rows}");
-        Ok(())
+        has_length(&at.client().get_json("/v1/health/service/web?passing")?, numbers.len())
     })
 }
 
@@ -127,7 +125,7 @@ fn a_flapping_instance_is_withheld_explained_and_released() -> Result<()> {
     register_with_ttl(&server, 1, Value::Null)?;
     has_metric(&server, "rutter_flapping_withheld 1")?;
     serves(&server, &[2])?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     eventually("an explanation", || {
         let why = cli.output(&["why", "web"])?;
         let texts = ["it flapped 3 times, withheld until 2", "`rutter flapping -release web-1@n1`"];
@@ -180,7 +178,7 @@ fn without_the_block_only_metadata_switches_it_on() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn maintenance_and_registrations_are_no_flaps_and_damping_harms_no_lock_or_alias() -> Result<()> {
     let server = Launch::dev().config(&block("1h")).start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let mut http = server.client();
     (1..=4).try_for_each(|number| register_with_ttl(&server, number, Value::Null))?;
     for _ in 0..3 {
@@ -309,7 +307,7 @@ fn haproxy_and_templates_leave_it_out() -> Result<()> {
         has_check(&edge.agent, "_flapping:web-1", "Status", "critical")?;
         edge.is_current()?;
         uses(&backends[1..], "web-2 ")?;
-        Cli::of(edge.agent.http).output(&["flapping", "-release", "web-1@n1"])?;
+        edge.agent.cli().output(&["flapping", "-release", "web-1@n1"])?;
         uses(&backends, "web-1 web-2 ")
     })
 }
@@ -324,8 +322,7 @@ fn py_consul_sees_two_of_ten_failures() -> Result<()> {
     python.arg("-B").arg(workspace().join("testing/clients/python/flapping.py"));
     python.arg(server.http.ip().to_string()).arg(server.http.port().to_string());
     python.env("PYTHONPATH", packages).env_remove("CONSUL_HTTP_TOKEN");
-    let output = printed(python)?;
-    ensure!(output == "a b\nb\na b\nb\nflapped\n", "{output}");
+    equals(printed(python)?, "a b\nb\na b\nb\nflapped\n")?;
     server.stop()
 }
 
@@ -347,9 +344,8 @@ fn all_nodes_agree_and_a_new_leader_continues() -> Result<()> {
     has_check(&agent, "_flapping:web-1", "Output", "3 failures since ")?;
     let rest = [&second, &third, &agent];
     rest.iter().try_for_each(|node| serves(node, &[3, 4]))?;
-    let cli = Cli::of(agent.http);
-    let why = cli.output(&["why", "web"])?;
-    ensure!(why.contains("it flapped 3 times") && why.contains("it flapped 2 times"), "{why}");
+    let cli = agent.cli();
+    contains(&cli.output(&["why", "web"])?, &["it flapped 3 times", "it flapped 2 times"])?;
     cli.prints(&["flapping", "-release", "web-1@c1"], "web-1 on c1 is released\n")?;
     rest.iter().try_for_each(|node| serves(node, &[1, 3, 4]))
 }

@@ -2,7 +2,6 @@
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
@@ -77,7 +76,8 @@ fn a_client_agent_reads_the_past_of_rows_that_it_never_held() -> Result<()> {
     put(&server, "k", "three")?;
     ensure!(agent.client().get_json(&format!("/v1/kv/k?at={first}"))?[0]["ValueSize"] == 3);
     ensure!(
-        Cli::of(agent.http)
+        agent
+            .cli()
             .output(&["history", "k"])?
             .contains("Value: 3 bytes, SHA-256 7692c3ad3540 -> 5 bytes")
     );
@@ -107,7 +107,7 @@ fn a_past_value_that_is_lost_is_never_returned_as_empty() -> Result<()> {
 #[test]
 fn a_point_outside_of_the_history_is_answered_with_its_range() -> Result<()> {
     let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let mut http = server.client();
     let early = put(&server, "k", "first")?;
     let refusal = "Invalid entries: it must be from 1000 to 1000000; nothing changed\n";
@@ -141,7 +141,7 @@ fn a_point_outside_of_the_history_is_answered_with_its_range() -> Result<()> {
 #[test]
 fn the_commands_show_changes_differences_and_authors() -> Result<()> {
     let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http).env("TZ", "ABC-5");
+    let cli = server.cli().env("TZ", "ABC-5");
     let first = register_web(&server, 80, "passing")?;
     let second = register_web(&server, 81, "critical")?;
     let third = register_web(&server, 81, "passing")?;
@@ -190,7 +190,7 @@ fn the_commands_show_changes_differences_and_authors() -> Result<()> {
 #[test]
 fn a_misspelt_name_gets_a_suggestion() -> Result<()> {
     let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     register_web(&server, 80, "passing")?;
     put(&server, "config/database", "x")?;
     put(&server, "config/removed", "x")?;
@@ -239,7 +239,7 @@ fn descriptions_of_authors_and_suggestions_need_the_right_to_read_them() -> Resu
     root("kv/secret", json!(1))?;
     server.client().put_ok("/v1/agent/service/register?token=root", r#"{"Name": "vault"}"#)?;
     let [own, manager] = [token["SecretID"].as_str().context("no secret")?, "root"]
-        .map(|secret| Cli::of(server.http).env("CONSUL_HTTP_TOKEN", secret));
+        .map(|secret| server.cli().env("CONSUL_HTTP_TOKEN", secret));
     own.output(&["kv", "put", "k", "v"])?;
     let author =
         format!("by {} (\"deploys\") through", token["AccessorID"].as_str().context("no id")?);

@@ -9,7 +9,6 @@ mod switching;
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Process, Server};
@@ -41,7 +40,7 @@ impl Move {
         let url = self.consul.url();
         let words =
             Vec::from_iter(["import", "consul", &url].into_iter().chain(flags.split_whitespace()));
-        let ran = Cli::of(self.rutter.http).run(&words)?;
+        let ran = self.rutter.cli().run(&words)?;
         ensure!(ran.code == code, "{flags}: exit code {}\n{}{}", ran.code, ran.out, ran.err);
         Ok((ran.out, ran.err))
     }

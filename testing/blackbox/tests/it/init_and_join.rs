@@ -7,17 +7,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::expect::contains;
-use blackbox::setup::{Machine, Site, recovery_secret};
+use blackbox::setup::{Machine, Site, recovery_secret, refused};
 use blackbox::tools::require;
 use blackbox::wait::{SOON, let_pass};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
-
-/// `init` or `join` has failed with a message that contains this text.
-fn refused(result: Result<()>, cause: &str) -> Result<()> {
-    let error = result.err().with_context(|| format!("no refusal with {cause:?}"))?;
-    contains(&format!("{error:#}"), &["exit status: 1", cause])
-}
 
 fn prints(machine: &Machine, arguments: &[&str], parts: &[&str]) -> Result<()> {
     eventually(&arguments.join(" "), || contains(&machine.rutter(arguments)?, parts))
@@ -161,10 +155,9 @@ fn a_scheduled_backup_and_one_secret_bring_back_the_cluster_and_its_agents() -> 
 #[ignore = "full tier: namespaces"]
 fn a_mistake_costs_neither_the_invitation_nor_the_node() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let mut server = site.first_server()?;
     let mut stranger = site.machine("other", 2)?;
     let mut agent = site.machine("a1", 3)?;
-    server.init(&[])?;
     let invitation = server.rutter(&["invite"])?;
 
     let taken = stranger.host.in_its_network(|| Ok(TcpListener::bind("127.0.0.1:18500")?))?;

@@ -5,17 +5,11 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use blackbox::clock::{DAY, WallClock};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
-use blackbox::own_machine::on_own_machine;
+use blackbox::cluster::{Node, eventually, on_hosts};
+use blackbox::expect::{contains, fails_with};
 use blackbox::server::Launch;
 use blackbox::setup::{Machine, Site};
 use blackbox::tools::{printed, require, run};
-
-fn refused<T>(result: Result<T>, cause: &str) -> Result<()> {
-    let Err(error) = result else { bail!("it has succeeded, instead of failing with {cause:?}") };
-    ensure!(format!("{error:#}").contains(cause), "expected {cause:?} in: {error:#}");
-    Ok(())
-}
 
 /// Runs a Python statement on the `fields` of an invitation. Returns its output, and then the new invitation.
 fn with_fields(invitation: &str, statement: &str) -> Result<String> {
@@ -47,29 +41,32 @@ fn each_bad_invitation_names_its_cause_and_takes_no_use() -> Result<()> {
         ("-address=10.0.0.2", "another cluster"),
         ("-address=10.0.0.1:1", "10.0.0.1:1: Connection refused"),
     ] {
-        refused(laptop.rutter(&["join", &server.rutter(&["invite", "-operator", flag])?]), cause)?;
+        fails_with(
+            laptop.rutter(&["join", &server.rutter(&["invite", "-operator", flag])?]),
+            cause,
+        )?;
     }
     ensure!(!stranger.log().contains("wrong secret"), "the other cluster has received the secret");
 
     let promoted = with_fields(&server.rutter(&["invite"])?, "fields[0] = 3")?;
-    refused(laptop.rutter(&["join", &promoted]), "only for the role agent")?;
+    fails_with(laptop.rutter(&["join", &promoted]), "only for the role agent")?;
 
     let invitation = server.rutter(&["invite", "-operator"])?;
-    refused(laptop.rutter(&["join", &invitation[..70]]), "truncated")?;
+    fails_with(laptop.rutter(&["join", &invitation[..70]]), "truncated")?;
 
     let clock = WallClock::new()?;
     for (days, cause) in [(-9, "9 days behind"), (9, "9 days ahead")] {
         clock.set(days * DAY)?;
         let mut join = laptop.command(&["join", &invitation]);
         join.envs(clock.env()?);
-        refused(printed(join), cause)?;
+        fails_with(printed(join), cause)?;
     }
 
     let wrong = with_fields(&invitation, "fields[10] ^= 1")?;
     for _ in 0..5 {
-        refused(laptop.rutter(&["join", &wrong]), "its secret is wrong")?;
+        fails_with(laptop.rutter(&["join", &wrong]), "its secret is wrong")?;
     }
-    refused(laptop.rutter(&["join", &wrong]), "too many wrong secrets")?;
+    fails_with(laptop.rutter(&["join", &wrong]), "too many wrong secrets")?;
 
     // The right secret passes from the throttled address, and so does a retry.
     for _ in 0..2 {
@@ -77,10 +74,10 @@ fn each_bad_invitation_names_its_cause_and_takes_no_use() -> Result<()> {
     }
     let tokens = laptop.rutter(&["acl", "token", "list"])?;
     ensure!(tokens.matches("by invitation").count() == 1, "{tokens}");
-    refused(stranger.rutter(&["join", &invitation]), "used up: laptop")?;
+    fails_with(stranger.rutter(&["join", &invitation]), "used up: laptop")?;
 
     laptop.rutter(&["invite", "revoke", &invitation])?;
-    refused(laptop.rutter(&["join", &invitation]), "was revoked")?;
+    fails_with(laptop.rutter(&["join", &invitation]), "was revoked")?;
 
     let history = server.rutter(&["history"])?;
     for change in ["+ invitation", "LastUsedBy: (none) -> laptop", "Revoked: (none) -> true"] {
@@ -91,7 +88,7 @@ fn each_bad_invitation_names_its_cause_and_takes_no_use() -> Result<()> {
     fs::write(server.home().join("history"), history)?;
     let secret = with_fields(&invitation, "print(fields[10:26].hex())")?;
     let home = server.home().to_str().context("the path is not UTF-8")?;
-    refused(run(&["grep", "-rilF", secret.trim(), home]), "exit status: 1")
+    fails_with(run(&["grep", "-rilF", secret.trim(), home]), "exit status: 1")
 }
 
 #[test]
@@ -118,7 +115,7 @@ fn a_name_goes_to_one_machine_at_a_time() -> Result<()> {
         eventually(words, || first.rutter(&Vec::from_iter(words.split(' '))))?;
     }
     for words in ["services register -name=db", "invite", "invite list", "keyring -list"] {
-        refused(first.rutter(&Vec::from_iter(words.split(' '))), "denied")?;
+        fails_with(first.rutter(&Vec::from_iter(words.split(' '))), "denied")?;
     }
 
     server.rutter(&["operator", "shut-out", "-force", "stolen"])?;
@@ -127,16 +124,16 @@ fn a_name_goes_to_one_machine_at_a_time() -> Result<()> {
         ("-node=S1", "in use by a server"),
         ("-node=Stolen", "shut it out"),
     ] {
-        refused(second.join(&invitation, &[flag]), cause)?;
+        fails_with(second.join(&invitation, &[flag]), cause)?;
     }
     let as_server = r#"-hcl=auto_encrypt { dns_san = ["server.dc1.consul"] }"#;
-    refused(second.join(&invitation, &["-node=a2", as_server]), "that of a server")?;
+    fails_with(second.join(&invitation, &["-node=a2", as_server]), "that of a server")?;
 
     let old_token = format!("-token={}", first.rutter(&["credentials", "-token"])?);
     server.rutter(&["acl", "token", "read", "-self", &old_token])?;
     first.kill();
     second.join(&invitation, &[])?;
-    refused(server.rutter(&["acl", "token", "read", "-self", &old_token]), "not found")
+    fails_with(server.rutter(&["acl", "token", "read", "-self", &old_token]), "not found")
 }
 
 #[test]
@@ -156,7 +153,7 @@ fn the_other_servers_admit_the_replacement_of_the_first() -> Result<()> {
 
     let mut replacement = site.machine("new", 4)?;
     let for_agent = eventually("a leader", || others[0].rutter(&["invite"]))?;
-    refused(replacement.join(&for_agent, &["-node=s1"]), "in use by a server")?;
+    fails_with(replacement.join(&for_agent, &["-node=s1"]), "in use by a server")?;
     replacement.join(&for_server, &["-node=s1"])?;
     has_three_voters(&replacement, "10.0.0.4:")
 }
@@ -181,8 +178,7 @@ for sent in [b'invited9', b'invited1\xff\xff\xff\xff', b'invited1' + bytes(4), b
 
     require(&["python3"]);
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
 
     let counts = printed(server.host.command(&["python3", "-c", SCRIPT]))?;
     ensure!(counts.trim() == "0 0 1 2", "{counts}");
@@ -210,91 +206,73 @@ fn manage(node: &Node, directory: &Path, words: &str) -> Result<String> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_long_invitation_outlives_its_root_and_the_gossip_key() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(2, |cluster| {
-            let directory = tempfile::tempdir()?;
-            let here = directory.path();
-            let [server, agent] = &mut cluster.nodes[..] else { unreachable!("two hosts") };
-            let clock = server.use_clock()?;
-            server.start_with(&["-bootstrap"])?;
+    on_hosts(2, |cluster| {
+        let directory = tempfile::tempdir()?;
+        let here = directory.path();
+        let [server, agent] = &mut cluster.nodes[..] else { unreachable!("two hosts") };
+        let clock = server.use_clock()?;
+        server.start_with(&["-bootstrap"])?;
 
-            refused(manage(server, here, "invite"), "not secured")?;
-            manage(server, here, "operator secure")?;
-            let invitation = manage(server, here, "invite -uses=unlimited -ttl=unlimited")?;
+        fails_with(manage(server, here, "invite"), "not secured")?;
+        manage(server, here, "operator secure")?;
+        let invitation = manage(server, here, "invite -uses=unlimited -ttl=unlimited")?;
 
-            let old: Vec<String> =
-                serde_json::from_slice(&fs::read(server.data().join("serf/local.keyring"))?)?;
-            let new = manage(server, here, "keygen")?;
-            for (action, key) in [("install", &new), ("use", &new), ("remove", &old[0])] {
-                manage(server, here, &format!("keyring -{action}={key}"))?;
-            }
-            for _ in 0..2 {
-                manage(server, here, "connect ca rotate")?;
-            }
+        let old: Vec<String> =
+            serde_json::from_slice(&fs::read(server.data().join("serf/local.keyring"))?)?;
+        let new = manage(server, here, "keygen")?;
+        for (action, key) in [("install", &new), ("use", &new), ("remove", &old[0])] {
+            manage(server, here, &format!("keyring -{action}={key}"))?;
+        }
+        for _ in 0..2 {
+            manage(server, here, "connect ca rotate")?;
+        }
 
-            server.take().kill()?;
-            clock.set(20 * DAY)?;
-            server.start()?;
-            eventually("the removal of the former roots", || {
-                let own = fs::read_to_string(server.data().join("tls/node.json"))?;
-                ensure!(
-                    own.matches("BEGIN CERTIFICATE").count() == 2,
-                    "more than a root and a leaf"
-                );
-                Ok(())
-            })?;
+        server.take().kill()?;
+        clock.set(20 * DAY)?;
+        server.start()?;
+        eventually("the removal of the former roots", || {
+            let own = fs::read_to_string(server.data().join("tls/node.json"))?;
+            ensure!(own.matches("BEGIN CERTIFICATE").count() == 2, "more than a root and a leaf");
+            Ok(())
+        })?;
 
-            let mut join = Launch::bare(&["join", &invitation, "-dir"]).args(&[here.join("node")]);
-            join = join.env("HOME", here).env("XDG_CONFIG_HOME", here);
-            for (name, value) in clock.env()? {
-                join = join.env(name, value);
-            }
+        let mut join = Launch::bare(&["join", &invitation, "-dir"]).args(&[here.join("node")]);
+        join = join.env("HOME", here).env("XDG_CONFIG_HOME", here);
+        for (name, value) in clock.env()? {
+            join = join.env(name, value);
+        }
 
-            let join = join.under(&agent.host.enter());
-            join.spawn()?.wait_for_output(&[" is ready as "]).map(drop)
-        })
+        let join = join.under(&agent.host.enter());
+        join.spawn()?.wait_for_output(&[" is ready as "]).map(drop)
     })
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_prepared_machine_takes_over_the_name_of_a_lost_agent() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            let directory = tempfile::tempdir()?;
-            let here = directory.path();
-            let [server, agents @ ..] = &mut cluster.nodes[..] else { unreachable!("three hosts") };
-            server.start_with(&["-bootstrap"])?;
-            manage(server, here, "operator secure")?;
+    on_hosts(3, |cluster| {
+        let directory = tempfile::tempdir()?;
+        let here = directory.path();
+        let [server, agents @ ..] = &mut cluster.nodes[..] else { unreachable!("three hosts") };
+        server.start_with(&["-bootstrap"])?;
+        manage(server, here, "operator secure")?;
 
-            for agent in agents {
-                manage(
-                    server,
-                    here,
-                    &format!("operator secure -prepare={}", agent.data().display()),
-                )?;
-                agent.use_client_agent();
-                agent.start_with(&[
-                    "-node=a1",
-                    "-retry-join=10.0.77.1",
-                    "-retry-interval=200ms",
-                ])?;
-                eventually("a write", || agent.http().put_ok("/v1/kv/key", "value"))?;
+        for agent in agents {
+            manage(server, here, &format!("operator secure -prepare={}", agent.data().display()))?;
+            agent.use_client_agent();
+            agent.start_with(&["-node=a1", "-retry-join=10.0.77.1", "-retry-interval=200ms"])?;
+            eventually("a write", || agent.http().put_ok("/v1/kv/key", "value"))?;
 
-                let tokens = manage(server, here, "acl token list")?;
-                ensure!(!tokens.contains("prepared machine"), "the voucher remains: {tokens}");
+            let tokens = manage(server, here, "acl token list")?;
+            ensure!(!tokens.contains("prepared machine"), "the voucher remains: {tokens}");
 
-                agent.take().kill()?;
-                eventually("the failure", || {
-                    ensure!(manage(server, here, "members")?.contains("failed"));
-                    Ok(())
-                })?;
-            }
+            agent.take().kill()?;
+            eventually("the failure", || contains(&manage(server, here, "members")?, &["failed"]))?;
+        }
 
-            refused(
-                manage(server, here, "operator secure -prepare=new -http-addr=10.0.77.1:1"),
-                "rutter invite",
-            )
-        })
+        fails_with(
+            manage(server, here, "operator secure -prepare=new -http-addr=10.0.77.1:1"),
+            "rutter invite",
+        )
     })
 }

@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, fails_with};
 use blackbox::setup::{Machine, Site};
 use blackbox::tools::require;
 use serde_json::{Value, json};
@@ -59,11 +59,6 @@ fn resolves(machine: &Machine, name: &str, address: &str) -> Result<()> {
         .with_context(|| machine.log())
 }
 
-fn refused<T>(result: Result<T>, cause: &str) -> Result<()> {
-    let error = result.err().with_context(|| format!("no refusal with {cause:?}"))?;
-    contains(&format!("{error:#}"), &[cause])
-}
-
 /// Calls the machine's HTTP API with its user's token.
 fn call(machine: &Machine, path: &str, flags: &[&str]) -> Result<Value> {
     let header = format!("X-Consul-Token: {}", machine.rutter(&["credentials", "-token"])?);
@@ -75,7 +70,7 @@ fn call(machine: &Machine, path: &str, flags: &[&str]) -> Result<Value> {
 /// Waits until a machine no longer accepts a token.
 fn rejects(machine: &Machine, token: &str) -> Result<()> {
     eventually("the end of a token", || {
-        refused(machine.rutter(&["acl", "token", "read", "-self", "-token", token]), "not found")
+        fails_with(machine.rutter(&["acl", "token", "read", "-self", "-token", token]), "not found")
     })
 }
 
@@ -137,11 +132,11 @@ fn refuses_mistakes(primary: &Machine, secondary: &Machine) -> Result<()> {
         (primary, "invite -datacenter=dc3 -uses=3", "only its first server"),
         (secondary, "invite -datacenter=dc3", "on a node of dc1"),
     ] {
-        refused(machine.rutter(&Vec::from_iter(command.split(' '))), cause)?;
+        fails_with(machine.rutter(&Vec::from_iter(command.split(' '))), cause)?;
     }
 
     let invitation = primary.rutter(&["invite", "-datacenter=dc3"])?;
-    refused(secondary.rutter(&["join", "-dir=node", &invitation]), "already a node of dc2")?;
+    fails_with(secondary.rutter(&["join", "-dir=node", &invitation]), "already a node of dc2")?;
     prints(primary, &["invite", "list"], "datacenter=dc3  0/1")
 }
 
@@ -225,7 +220,7 @@ fn ca_file_reconnects_a_primary_whose_backup_is_older_than_the_invitation() -> R
 
     let secret = fs::read(pair.primary.dir().join("data/recovery.secret"))?;
     rebuild(&mut pair.primary, &secret)?;
-    refused(pair.primary.rutter(&["join", "-wan", "10.0.0.2"]), "certificate")?;
+    fails_with(pair.primary.rutter(&["join", "-wan", "10.0.0.2"]), "certificate")?;
 
     let roots = pair.primary.home().join("dc2.pem");
     let setting = pair.primary.dir().join("config/reconnect.hcl");
@@ -248,8 +243,8 @@ fn a_third_datacenter_reaches_the_second_until_it_is_shut_out() -> Result<()> {
     let invitation = primary.rutter(&["invite", "-datacenter=dc3"])?;
 
     let mut third = site.machine("u1", 3)?;
-    refused(third.join(&invitation, &["-datacenter=dc4"]), "for the datacenter \"dc3\"")?;
-    refused(third.join(&invitation, &["-serf-wan-port=-1"]), "the invitation was not used")?;
+    fails_with(third.join(&invitation, &["-datacenter=dc4"]), "for the datacenter \"dc3\"")?;
+    fails_with(third.join(&invitation, &["-serf-wan-port=-1"]), "the invitation was not used")?;
     third.join(&invitation, &[])?;
 
     let mut further = site.machine("s2", 4)?;
@@ -259,7 +254,7 @@ fn a_third_datacenter_reaches_the_second_until_it_is_shut_out() -> Result<()> {
 
     let token = third.rutter(&["credentials", "-token"])?;
     third.kill();
-    refused(secondary.rutter(&["operator", "shut-out", "datacenter:dc3"]), "on a node of dc1")?;
+    fails_with(secondary.rutter(&["operator", "shut-out", "datacenter:dc3"]), "on a node of dc1")?;
     primary.rutter(&["operator", "shut-out", "datacenter:dc3"])?;
     rejects(&primary, &token)?;
     rejects(&further, &token)?;
@@ -267,7 +262,7 @@ fn a_third_datacenter_reaches_the_second_until_it_is_shut_out() -> Result<()> {
     restart(&mut third)?;
     for address in ["10.0.0.1", "10.0.0.4"] {
         eventually("a refusal", || {
-            refused(third.rutter(&["join", "-wan", address]), "certificate")
+            fails_with(third.rutter(&["join", "-wan", address]), "certificate")
         })?;
     }
 

@@ -35,7 +35,7 @@ fn play_at_an_agent(configuration: &str, script: &str) -> Result<()> {
     let server = Launch::durable().hcl(configuration).start()?;
     let flags = ["-node=a1", "-join", &server.gossip.to_string()];
     let agent = Launch::client().args(&flags).listen()?;
-    let cli = Cli::of(agent.http);
+    let cli = agent.cli();
 
     eventually("the agent's node", || contains(&cli.output(&["catalog", "nodes"])?, &["a1"]))?;
     play(&cli, script)

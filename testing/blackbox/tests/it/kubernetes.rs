@@ -12,6 +12,7 @@ mod source;
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::example::{PLAY, Play};
+use blackbox::json::{items, text};
 use blackbox::server::{Launch, Server};
 use fakes::kubernetes::{ControlPlane, path_of, programs, service, slice};
 use serde_json::Value;
@@ -39,14 +40,6 @@ fn run_pods(cluster: &ControlPlane, name: &str, numbers: &[u8]) -> Result<()> {
     let pods =
         numbers.iter().map(|it| (format!("{name}-{it}"), Ipv4Addr::new(10, 1, 0, *it), true));
     cluster.put(&path_of("endpointslices", "default"), &slice(name, 8080, pods)).map(drop)
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
 }
 
 /// Waits until the passing instances of a service have these addresses and ports, which spaces separate.

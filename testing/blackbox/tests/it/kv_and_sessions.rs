@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
+use blackbox::expect::has_length;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
@@ -73,8 +74,7 @@ fn a_lock_is_held_by_one_session(server: &Server) -> Result<()> {
         unknown.status,
         unknown.text()
     );
-    let list = http.get_json("/v1/session/list")?;
-    ensure!(list.as_array().is_some_and(|l| l.len() == 2), "{list}");
+    has_length(&http.get_json("/v1/session/list")?, 2)?;
     ensure!(http.get_json(&format!("/v1/session/info/{one}"))?[0]["Name"] == "one", "info");
     Ok(())
 }

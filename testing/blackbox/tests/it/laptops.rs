@@ -4,6 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::equals;
 use blackbox::server::Process;
 use blackbox::setup::{Machine, Site};
 use serde_json::Value;
@@ -25,10 +26,9 @@ fn addresses_after_a_command(laptop: &Machine) -> Result<String> {
 #[ignore = "full tier: namespaces"]
 fn a_laptop_outlives_the_server_and_the_root_that_it_has_joined() -> Result<()> {
     let site = Site::new()?;
-    let mut first = site.machine("s1", 1)?;
+    let first = site.first_server()?;
     let mut second = site.machine("s2", 2)?;
     let laptop = site.machine("laptop", 3)?;
-    first.init(&[])?;
 
     // Nothing answers at the second host, as with a name that is reachable from another network only.
     let invitation =
@@ -38,17 +38,14 @@ fn a_laptop_outlives_the_server_and_the_root_that_it_has_joined() -> Result<()> 
     second.join(&first.rutter(&["invite", "-server"])?, &[])?;
     second.rutter(&["status", "-ready", "-wait", "-servers=2"])?;
     eventually("the new server", || {
-        let addresses = addresses_after_a_command(&laptop)?;
-        ensure!(addresses == "10.0.0.1:8501,10.0.0.9:8501,10.0.0.2:8501", "{addresses}");
-        Ok(())
+        equals(addresses_after_a_command(&laptop)?, "10.0.0.1:8501,10.0.0.9:8501,10.0.0.2:8501")
     })?;
 
     let old_roots = laptop.rutter(&["credentials", "-roots"])?;
     second.rutter(&["connect", "ca", "rotate"])?;
     first.rutter(&["leave"])?;
     eventually("the end of the first server", || {
-        let addresses = addresses_after_a_command(&laptop)?;
-        ensure!(addresses == "10.0.0.2:8501,10.0.0.9:8501", "{addresses}");
+        equals(addresses_after_a_command(&laptop)?, "10.0.0.2:8501,10.0.0.9:8501")?;
         ensure!(laptop.rutter(&["credentials", "-roots"])? != old_roots);
         Ok(())
     })
@@ -58,9 +55,8 @@ fn a_laptop_outlives_the_server_and_the_root_that_it_has_joined() -> Result<()> 
 #[ignore = "full tier: namespaces"]
 fn a_laptop_names_the_cluster_of_a_write_and_the_causes_of_a_lost_token() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let laptop = site.machine("laptop", 2)?;
-    server.init(&[])?;
     laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
 
     // The file as the first version with `join` has written it.
@@ -102,9 +98,8 @@ fn a_laptop_names_the_cluster_of_a_write_and_the_causes_of_a_lost_token() -> Res
 #[ignore = "full tier: namespaces"]
 fn a_users_token_replaces_an_operators_token_only_after_its_end() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let laptop = site.machine("laptop", 2)?;
-    server.init(&[])?;
     laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
 
     let kept = notes(&laptop, &["join", &server.rutter(&["invite", "-user"])?])?;
@@ -121,9 +116,8 @@ fn a_users_token_replaces_an_operators_token_only_after_its_end() -> Result<()> 
 #[ignore = "full tier: namespaces"]
 fn a_laptop_takes_no_server_for_its_own_machine() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let laptop = site.machine("laptop", 2)?;
-    server.init(&[])?;
     laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
 
     for (line, advice) in [
@@ -151,9 +145,8 @@ fn a_laptop_takes_no_server_for_its_own_machine() -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn a_laptop_writes_to_its_cluster_again_only_when_its_user_says_so() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let laptop = site.machine("laptop", 2)?;
-    server.init(&[])?;
     laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
     laptop.rutter(&["kv", "put", "mode", "live"])?;
 

@@ -2,9 +2,9 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, lacks};
 use blackbox::setup::{Machine, Site};
-use blackbox::tools::{require, run};
+use blackbox::tools::require;
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;
@@ -23,8 +23,7 @@ impl Cluster {
     fn start() -> Result<Cluster> {
         require(&["haproxy"]);
         let site = Site::new()?;
-        let mut server = site.machine("s1", 1)?;
-        server.init(&[])?;
+        let server = site.first_server()?;
 
         Ok(Cluster { balancer: site.machine("lb", 5)?, server, site })
     }
@@ -68,19 +67,13 @@ impl Cluster {
         let line = text.lines().find(|line| line.trim_start().starts_with("token"));
         Ok(line.and_then(|line| line.split('"').nth(1)).unwrap_or_default().to_owned())
     }
-
-    fn stop_haproxy(&self) {
-        if let Ok(pid) = fs::read_to_string(self.balancer.dir().join("run/haproxy.pid")) {
-            let _ = run(&["kill", pid.trim()]);
-        }
-    }
 }
 
 impl Drop for Cluster {
     /// HAProxy outlives its agent.
     fn drop(&mut self) {
         self.balancer.kill();
-        self.stop_haproxy();
+        self.balancer.stop_haproxy();
     }
 }
 
@@ -88,26 +81,13 @@ fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }
 
-/// Runs a command, and returns its exit code with all that it has printed.
-fn outcome(machine: &Machine, line: &str) -> Result<String> {
-    let output = machine.command(&words(line)).output()?;
-    let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
-
-    Ok(format!("{}\n{printed}", output.status))
-}
-
 /// Repeats a command until its outcome has all these parts.
 fn comes_to(machine: &Machine, line: &str, parts: &[&str]) -> Result<String> {
     eventually(line, || {
-        let printed = outcome(machine, line)?;
+        let printed = machine.outcome(line)?;
         contains(&printed, parts)?;
         Ok(printed)
     })
-}
-
-fn lacks(text: &str, part: &str) -> Result<()> {
-    ensure!(!text.contains(part), "{part:?} is in:\n{text}");
-    Ok(())
 }
 
 /// Registers an instance, and waits until a proxy serves it without any warning.
@@ -115,7 +95,7 @@ fn publish(machine: &Machine, service: &str, flags: &str) -> Result<()> {
     machine.rutter(&words(&format!("services register -name={service} -port=8080 {flags}")))?;
 
     eventually("a published instance", || {
-        let printed = outcome(machine, &format!("services find {service} -served"))?;
+        let printed = machine.outcome(&format!("services find {service} -served"))?;
         contains(&printed, &["status: 0"])?;
         lacks(&printed, "Warning")
     })
@@ -199,8 +179,8 @@ fn joining_again_keeps_the_edits() -> Result<()> {
     ensure!(fs::read_to_string(cluster.file())? == edited);
 
     comes_to(&cluster.server, "status", &["status: 0", "Nothing needs attention"])?;
-    contains(&outcome(&cluster.balancer, "status")?, &["status: 0"])?;
-    contains(&outcome(&cluster.balancer, "sinks")?, &["status: 0"])?;
+    contains(&cluster.balancer.outcome("status")?, &["status: 0"])?;
+    contains(&cluster.balancer.outcome("sinks")?, &["status: 0"])?;
     lacks(&cluster.balancer.rutter(&["doctor"])?, "haproxy/edge")?;
 
     let old_token = cluster.token()?;
@@ -266,11 +246,11 @@ fn a_refused_service_is_not_served_and_its_own_token_sees_why() -> Result<()> {
     // The owner of another service learns nothing, unless it asks for this service, and then only the cause.
     let token =
         cluster.server.rutter(&words("acl token create -service-identity=web -secret-only"))?;
-    let status = outcome(&app, &format!("status -token={token}"))?;
+    let status = app.outcome(&format!("status -token={token}"))?;
     contains(&status, &["status: 2", "could not see all findings"])?;
     lacks(&status, "blog")?;
-    lacks(&outcome(&app, &format!("why web -token={token}"))?, "reports")?;
-    let found = outcome(&app, &format!("services find blog -served -token={token}"))?;
+    lacks(&app.outcome(&format!("why web -token={token}"))?, "reports")?;
+    let found = app.outcome(&format!("services find blog -served -token={token}"))?;
     contains(&found, &["status: 2", "does not publish it", "service:write"])?;
     lacks(&found, "shop.example")?;
 
@@ -344,9 +324,9 @@ fn an_instance_is_not_served_by_a_load_balancer_that_may_not_read_it_or_does_not
 
     // A deploy from before the reload may still run, and HAProxy's master misses a signal while it loads a file.
     eventually("a load balancer without HAProxy", || {
-        cluster.stop_haproxy();
+        cluster.balancer.stop_haproxy();
 
-        let printed = outcome(&app, "services find web -served")?;
+        let printed = app.outcome("services find web -served")?;
         contains(&printed, &["status: 2", "no working proxy serves it"])
     })
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use blackbox::addresses::own_loopback;
-use blackbox::commands::Cli;
+use blackbox::expect::{equals, lacks};
 use blackbox::server::{Launch, Server};
 use blackbox::tasks::{Apps, by_http, endpoints, found_everywhere};
 use blackbox::tools::{curl, require};
@@ -243,9 +243,7 @@ fn tasks_of_scaled_and_deleted_apps_are_removed_at_once() -> Result<()> {
     live.is_found("nginx1")?;
     curl(live.marathon.http.addr, "/v2/apps/nginx1", &["-X", "DELETE"])?;
     until("no instance of nginx1", SOON, || {
-        let rows = live.server.client().get_json("/v1/catalog/service/nginx1")?;
-        ensure!(rows == json!([]), "{rows}");
-        Ok(())
+        equals(live.server.client().get_json("/v1/catalog/service/nginx1")?, json!([]))
     })?;
     live.is_found("redis")
 }
@@ -295,7 +293,7 @@ fn a_replacement_is_withheld_until_its_own_check_passes_without_an_event() -> Re
 fn task_killing_is_advised_while_it_is_off_without_failing_a_script() -> Result<()> {
     require(TOOLS);
     let live = Live::start(1, From::Marathon)?;
-    let cli = Cli::of(live.server.http);
+    let cli = live.server.cli();
 
     until("the advice", SOON, || {
         ensure!(cli.output(&["doctor"])?.contains("task_killing"));
@@ -306,8 +304,5 @@ fn task_killing_is_advised_while_it_is_off_without_failing_a_script() -> Result<
 
     live.cluster.enable_task_killing();
     live.marathon.hold_election(Duration::from_millis(100));
-    until("the end of the advice", SOON, || {
-        ensure!(!cli.output(&["doctor"])?.contains("task_killing"));
-        Ok(())
-    })
+    until("the end of the advice", SOON, || lacks(&cli.output(&["doctor"])?, "task_killing"))
 }

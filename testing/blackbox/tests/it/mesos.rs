@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
+use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use blackbox::tasks::{by_http, by_srv};
 use blackbox::tools::{printed, require};
@@ -119,9 +120,7 @@ fn answers_match_those_of_dcos_in_flags_counts_ttl_and_size() -> Result<()> {
     let server = Launch::dev().hcl(&blocks).start()?;
     becomes(&server, "redis-tutorial", &["10.0.1.95:24936"])?;
     until("the names of both sources", SOON, || {
-        let text = dig(&server, "redis-tutorial.marathon.mesos")?;
-        ensure!(text.contains("status: NOERROR"), "{text}");
-        Ok(())
+        contains(&dig(&server, "redis-tutorial.marathon.mesos")?, &["status: NOERROR"])
     })?;
     for (question, counts, records, size) in [
         (
@@ -336,11 +335,8 @@ fn frameworks_of_one_name_share_it_and_the_active_one_has_the_address() -> Resul
         });
     })?;
     until("both frameworks' names", SOON, || {
-        let dug = recorded.server.dig("old.marathon.mesos")?;
-        ensure!(dug.data() == ["192.168.59.3"], "{dug:?}");
-        let dug = recorded.server.dig("marathon.mesos")?;
-        ensure!(dug.data() == ["192.168.59.1"], "{dug:?}");
-        Ok(())
+        recorded.server.dig("old.marathon.mesos")?.has_data(&["192.168.59.3"])?;
+        recorded.server.dig("marathon.mesos")?.has_data(&["192.168.59.1"])
     })
 }
 
@@ -379,9 +375,7 @@ fn names_contain_the_configured_framework_name_of_marathon() -> Result<()> {
     let server = Launch::dev().hcl(&blocks(Some(&marathon), &[])).start()?;
     becomes(&server, "redis", &["192.168.59.3:31379"])?;
     until("its name", SOON, || {
-        let dug = server.dig("redis-tutorial.devmarathon-2.mesos")?;
-        ensure!(dug.data() == ["10.0.1.95"], "{dug:?}");
-        Ok(())
+        server.dig("redis-tutorial.devmarathon-2.mesos")?.has_data(&["10.0.1.95"])
     })
 }
 

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 
 use anyhow::{Result, ensure};
 use blackbox::commands::Cli;
+use blackbox::expect::equals;
 use blackbox::server::Launch;
 use blackbox::tools::{curl, require};
 use blackbox::wait::{SOON, until};
@@ -72,8 +73,7 @@ fn mesos_dns_clients_find_all_records_of_a_cluster() -> Result<()> {
     let name = "redis-tutorial.marathon.mesos";
     let host = json!([{ "host": format!("{name}."), "ip": "10.0.1.95" }]);
     ensure!(get(api, &format!("/v1/hosts/{name}"))? == host);
-    let answer = server.dig(&format!("{name} A"))?.answer;
-    ensure!(answer == [format!("{name}. 60 IN A 10.0.1.95")], "{answer:?}");
+    equals(server.dig(&format!("{name} A"))?.answer, [format!("{name}. 60 IN A 10.0.1.95")])?;
     let tasks = get(api, "/v1/enumerate")?;
     let marathon = tasks["frameworks"].as_array().into_iter().flatten();
     let marathon = marathon.filter(|framework| framework["name"] == "marathon");

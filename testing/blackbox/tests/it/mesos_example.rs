@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use blackbox::example::{PLAY, Play, outputs_of};
+use blackbox::expect::contains;
 use blackbox::tools::installed;
 use blackbox::wait::until;
 use nix::sys::signal::Signal;
@@ -27,8 +28,7 @@ fn printed(output: &str, line: &str) -> Result<String> {
 fn the_lines_of_dcos_work_as_printed_and_reach_redis_from_both_machines() -> Result<()> {
     let play = play()?;
     let output = play.finish(PLAY)?;
-    let dug = printed(&output, "dig redis-tutorial.marathon.mesos")?;
-    ensure!(dug.contains(" 60 IN A 10.0.1."), "{dug}");
+    contains(&printed(&output, "dig redis-tutorial.marathon.mesos")?, &[" 60 IN A 10.0.1."])?;
     let dug = printed(&output, "dig srv _redis-tutorial._tcp.marathon.mesos")?;
     ensure!(dug.contains(" 60 IN SRV 0 1 31") && dug.matches("SRV").count() == 1, "{dug}");
     for api in ["curl 127.0.0.1:8123/", "rutter services find"] {

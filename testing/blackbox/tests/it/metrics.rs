@@ -1,6 +1,7 @@
 //! The metrics of a process, and the page of the manual that lists them.
 
 use anyhow::{Context, Result, ensure};
+use blackbox::expect::has_field;
 use blackbox::golden;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{curl, dig};
@@ -27,9 +28,7 @@ pub fn busy() -> Result<Server> {
     let server = launch.hcl(&block).hcl(&sink).hcl(scheduled).start()?;
     let mut http = server.client();
     until("the source is read", SOON, || {
-        let sources = http.get_json("/v1/rutter/sources")?;
-        ensure!(sources[0]["State"] == "current", "{sources}");
-        Ok(())
+        has_field(&http.get_json("/v1/rutter/sources")?, "/0/State", "current")
     })?;
     let check = r#"{"Name":"web","Port":80,"Check":{"TTL":"1m","Status":"passing"}}"#;
     http.register_service(check)?;

@@ -4,7 +4,6 @@ use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
 use serde_json::Value;
@@ -53,7 +52,7 @@ fn monitors_are_limited_and_one_that_disconnects_from_a_quiet_log_makes_room() -
     ensure!(all.iter().all(|(status, _)| status.contains("200")));
     let refusal = "cannot start monitor: Unexpected response code: 429 \
                    (64 clients follow the log already; end one of them)\n";
-    Cli::of(server.http).fails(&["monitor"], 1, refusal)?;
+    server.cli().fails(&["monitor"], 1, refusal)?;
     drop(all);
     until("room for another", SOON, || {
         let (status, _) = follow(&server, "loglevel=err")?;
@@ -66,7 +65,7 @@ fn monitors_are_limited_and_one_that_disconnects_from_a_quiet_log_makes_room() -
 fn the_command_prints_the_log_until_the_agent_ends() -> Result<()> {
     let server = Launch::dev().start()?;
     let refusal = "cannot start monitor: Unexpected response code: 400 (Unknown log level: loud)\n";
-    Cli::of(server.http).fails(&["monitor", "-log-level=loud"], 1, refusal)?;
+    server.cli().fails(&["monitor", "-log-level=loud"], 1, refusal)?;
     let address = format!("-http-addr={}", server.http);
     let mut monitor =
         Launch::bare(&["monitor", &address, "-log-level=debug", "-log-json"]).spawn()?;

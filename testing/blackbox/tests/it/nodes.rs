@@ -11,19 +11,13 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::expect::contains;
-use blackbox::setup::{Machine, Site, recovery_secret};
+use blackbox::expect::{contains, equals};
+use blackbox::setup::{Machine, Site, recovery_secret, refused};
 use serde_json::Value;
 
 const SETTINGS: &str = r#"-rules=key_prefix "settings/" { policy = "write" }"#;
 
 const GRANT_DB: &str = "`rutter nodes grant a1 -service=db`";
-
-/// The command has failed with a message that contains this text.
-fn refused<T>(result: Result<T>, cause: &str) -> Result<()> {
-    let error = result.err().with_context(|| format!("no refusal with {cause:?}"))?;
-    contains(&format!("{error:#}"), &["exit status: 1", cause])
-}
 
 /// Runs `join` beside the machine's running agent.
 fn join_again(machine: &Machine, invitation: &str) -> Result<String> {
@@ -35,8 +29,7 @@ fn has_services(server: &Machine, node: &str, expected: &str) -> Result<()> {
     eventually(&format!("the services {expected:?} on {node}"), || {
         let listed = server.rutter(&["catalog", "services", &format!("-node={node}")])?;
         let listed = Vec::from_iter(listed.lines().filter(|line| !line.contains(' '))).join(" ");
-        ensure!(listed == expected, "{listed}");
-        Ok(())
+        equals(listed, expected)
     })
 }
 
@@ -77,9 +70,8 @@ fn starts(machine: &Machine) -> usize {
 #[ignore = "full tier: namespaces"]
 fn a_running_machine_gains_and_loses_services_and_policies() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
-    server.init(&[])?;
     server.rutter(&["acl", "policy", "create", "-name=settings", SETTINGS])?;
 
     // The machine has no token for services yet, so its agent must fetch one.
@@ -172,9 +164,8 @@ fn removes_only_a_revoked_registration(server: &Machine, agent: &Machine) -> Res
 #[ignore = "full tier: namespaces"]
 fn joining_again_restarts_only_a_machine_that_has_lost_its_admission() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let mut server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
-    server.init(&[])?;
     let secret = recovery_secret(&server.log()).context("no recovery secret")?;
     fs::write(server.home().join("secret"), secret)?;
 
@@ -244,8 +235,7 @@ fn a_user_reads_and_has_what_the_invitation_names_for_a_limited_time() -> Result
 #[ignore = "full tier: namespaces"]
 fn a_repeated_init_keeps_the_token_that_works() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
     let first = saved_token(&server)?;
 
     let delete = |token: &str, by: &str| -> Result<String> {
@@ -290,9 +280,8 @@ fn a_repeated_init_keeps_the_token_that_works() -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn a_backup_does_not_readmit_a_removed_operator() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let laptop = site.machine("pc", 2)?;
-    server.init(&[])?;
     laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
 
     server.rutter(&["snapshot", "save", "backup.snap"])?;

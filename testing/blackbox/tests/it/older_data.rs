@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use blackbox::aws::CloudMap;
+use blackbox::expect::{has_field, lacks};
 use blackbox::files::copy_directory;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
@@ -182,9 +183,7 @@ fn data_of_format_13_is_served_unchanged_with_the_roots_of_its_authority() -> Re
 #[test]
 fn data_of_format_14_is_served_unchanged_with_its_time_set_back() -> Result<()> {
     let server = check(14)?;
-    let findings = server.client().get_json("/v1/rutter/health")?["Findings"].to_string();
-    ensure!(!findings.contains("log-time"), "{findings}");
-    Ok(())
+    lacks(&server.client().get_json("/v1/rutter/health")?["Findings"].to_string(), "log-time")
 }
 
 /// Its agents need tokens. One is shut out, one was admitted again, and one has a certificate.
@@ -207,9 +206,7 @@ fn data_of_format_16_keeps_weights_service_ports_and_drains() -> Result<()> {
     let drained = r#"{"Node": "h3", "Address": "10.1.0.3", "Service": {"Service": "web"}}"#;
     server.client().register_in_catalog(drained)?;
 
-    let checks = server.client().get_json("/v1/health/node/h3")?;
-    ensure!(checks[0]["Status"] == "critical", "{checks}");
-    Ok(())
+    has_field(&server.client().get_json("/v1/health/node/h3")?, "/0/Status", "critical")
 }
 
 /// It is from `rutter init`, without its keys. It has two invitations, an invited operator, and a service port for HTTP.
@@ -294,7 +291,5 @@ fn has_typed_state(fixture: &Path, format: u32) -> Result<()> {
     let blue =
         r#"{"Node": "h4", "Address": "10.1.0.4", "Service": {"Service": "web", "Tags": ["blue"]}}"#;
     http.register_in_catalog(blue)?;
-    let checks = http.get_json("/v1/health/node/h4")?;
-    ensure!(checks[0]["Output"] == "old", "{checks}");
-    Ok(())
+    has_field(&http.get_json("/v1/health/node/h4")?, "/0/Output", "old")
 }

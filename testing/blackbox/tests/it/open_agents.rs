@@ -2,7 +2,6 @@
 
 use anyhow::{Result, ensure};
 use blackbox::binary::rutter;
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
@@ -60,7 +59,7 @@ fn each_way_to_choose_an_open_agent_starts_it_without_a_finding() -> Result<()> 
             Launch::dev().args(&["-client=0.0.0.0"]).env(VARIABLE, ""),
         ] {
             let server = launch.start()?;
-            Cli::of(server.http).output(&["status", "-wait"])?;
+            server.cli().output(&["status", "-wait"])?;
         }
         Ok(())
     })
@@ -74,7 +73,7 @@ fn an_upgraded_open_server_runs_and_is_reported_until_the_choice_is_written_down
         server.stop()?;
         let server = launch.start()?;
 
-        let cli = Cli::of(server.http);
+        let cli = server.cli();
         let finding = Finding::wait_for(&cli, "insecure", &["use the API without a token"])?;
         ensure!(cli.run(&["status"])?.code == 2);
 
@@ -90,15 +89,15 @@ fn an_upgraded_open_server_runs_and_is_reported_until_the_choice_is_written_down
 fn an_upgraded_open_server_is_reported_until_it_is_secured() -> Result<()> {
     on_own_machine(&[], || {
         let (launch, server) = start_upgraded(open_server())?;
-        let finding = Finding::wait_for(&Cli::of(server.http), "insecure", &[])?;
+        let finding = Finding::wait_for(&server.cli(), "insecure", &[])?;
         ensure!(finding.text.contains("rutter operator secure"), "{finding:?}");
 
         let token = launch.dir().join("management.token");
         let output = format!("-token-out={}", token.display());
-        Cli::of(server.http).output(&["operator", "secure", "-no-transition", &output])?;
+        server.cli().output(&["operator", "secure", "-no-transition", &output])?;
 
         let token = fs::read_to_string(token)?;
-        let operator = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", token.trim());
+        let operator = server.cli().env("CONSUL_HTTP_TOKEN", token.trim());
         blackbox::cluster::eventually("the end of the finding", || {
             let status = operator.run(&["status"])?.out;
             ensure!(status.contains("Leader") && !status.contains("insecure"), "{status}");

@@ -2,7 +2,6 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
@@ -61,7 +60,7 @@ fn an_outdated_node_is_refused_and_reported_until_it_is_upgraded() -> Result<()>
     contains(&refusal, &["upgrade other to 0.3 first"])?;
     server.process.wait_for_output(&["refused for its version", "runs rutter 0.2.0"])?;
 
-    Finding::wait_for(&Cli::of(server.http), "version-too-old", &["other", "0.2.0"])?.ends_by(
+    Finding::wait_for(&server.cli(), "version-too-old", &["other", "0.2.0"])?.ends_by(
         "upgrade that node to 0.3 first",
         || {
             member.run_version("0.3.0")?;

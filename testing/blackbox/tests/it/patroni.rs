@@ -45,14 +45,7 @@ fn patroni_keeps_one_leader_through_a_restart_a_kill_and_a_switchover() -> Resul
     let agent = invited.start()?;
 
     let token = invited.services_token()?;
-    let mut pair = Pair {
-        members: [
-            host.member("orders1", agent.http, &token)?,
-            host.member("orders2", agent.http, &token)?,
-        ],
-        server: Some(agent),
-        token: founder.token.clone(),
-    };
+    let mut pair = Pair::at_agent(&host, &founder, agent, &token)?;
     let outcome = live(&mut pair, &invited);
     outcome.with_context(|| pair.output())
 }
@@ -182,6 +175,14 @@ struct Pair {
 }
 
 impl Pair {
+    /// Two members that use this agent of the founder's cluster with `token`.
+    fn at_agent(host: &Host, founder: &Founder, agent: Server, token: &str) -> Result<Pair> {
+        let first = host.member("orders1", agent.http, token)?;
+        let second = host.member("orders2", agent.http, token)?;
+
+        Ok(Pair { members: [first, second], server: Some(agent), token: founder.token.clone() })
+    }
+
     /// Starts both members, and waits until one replicates from the other.
     fn start(&mut self) -> Result<Hold> {
         self.members.iter_mut().try_for_each(Member::start)?;

@@ -14,7 +14,7 @@ use std::process::{Child, ChildStdout, Stdio};
 use anyhow::{Context, Result, bail, ensure};
 use blackbox::binary::{rutter, workspace};
 use blackbox::cluster::eventually;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::manual::Page;
 use blackbox::netns::{Host, Network};
 use blackbox::pebble::{Pebble, Settings};
@@ -426,8 +426,7 @@ fn init_and_join_keep_the_data_and_the_edits_of_the_packaged_server() -> Result<
         let agent = on(machines, "a1")?;
         contains(&agent.run(&format!("rutter join -node=s1 {invitation}"))?, &["(status 1)"])?;
         eventually("the earlier server after a refused join", || {
-            ensure!(agent.run("rutter kv get owner")? == "a1\n");
-            Ok(())
+            equals(agent.run("rutter kv get owner")?, "a1\n")
         })?;
 
         contains(&agent.run(&format!("rutter join {invitation}"))?, &["ready as a client agent"])?;

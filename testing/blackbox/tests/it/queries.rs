@@ -18,7 +18,7 @@ fn start() -> Result<(Server, Cli)> {
         http.register_in_catalog(&row)?;
         place(&server, node, number * number)?;
     }
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     Ok((server, cli))
 }
 
@@ -133,7 +133,7 @@ fn lists_follow_the_coordinates() -> Result<()> {
 #[test]
 fn config_entries_are_written_from_hcl_and_json() -> Result<()> {
     let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let hcl = r#"kind = "service-resolver"
         name = "web"
         connect_timeout = "90s"

@@ -144,10 +144,9 @@ fn a_reset_spares_the_majority_and_needs_no_cluster() -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn a_reset_works_with_dead_tokens_and_continues_after_a_failed_step() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
     let laptop = site.machine("laptop", 3)?;
-    server.init(&[])?;
     agent.join(&server.rutter(&["invite"])?, &[])?;
 
     let token = agent.rutter(&["acl", "token", "read", "-self", "-format=json"])?;

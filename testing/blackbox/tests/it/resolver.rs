@@ -84,8 +84,7 @@ fn a_resolver_queries_its_next_server_for_names_outside_the_zone() -> Result<()>
     let _dnsmasq = dnsmasq(&host, "127.0.0.2", &outside)?;
     host.resolv_conf("nameserver 127.0.0.1\nnameserver 127.0.0.2\nsearch service.consul\n")?;
 
-    let dug = host.run(&["dig", "@127.0.0.1", "known.example"])?;
-    ensure!(dug.contains("status: REFUSED"), "{dug}");
+    contains(&host.run(&["dig", "@127.0.0.1", "known.example"])?, &["status: REFUSED"])?;
     let line = host.run(&["getent", "hosts", "known.example"])?;
     ensure!(line.split_whitespace().eq(["192.0.2.7", "known.example"]), "{line}");
     finds(&host, "web", &["10.0.0.1", "10.0.0.2"])?;
@@ -271,8 +270,7 @@ fn a_host_needs_no_other_name_server_if_there_are_recursors() -> Result<()> {
     finds(&host, "www.example", &["192.0.2.7"])?;
     finds(&host, "www.corp.example", &["192.0.2.8"])?;
     finds(&host, "nothing.example", &[])?;
-    let line = host.run(&["getent", "hosts", "192.0.2.7"])?;
-    ensure!(line.contains("www.example"), "{line}");
+    contains(&host.run(&["getent", "hosts", "192.0.2.7"])?, &["www.example"])?;
     // Too many for UDP: the C library queries again over TCP.
     let many = addresses(&host, "many.example")?;
     ensure!(many.len() == 60, "{many:?}");

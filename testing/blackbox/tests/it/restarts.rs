@@ -16,7 +16,7 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 use blackbox::binary::rutter;
-use blackbox::cluster::{Cluster, TOOLS, eventually};
+use blackbox::cluster::{Cluster, eventually, on_hosts};
 use blackbox::http::{Http, read_response};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Process};
@@ -86,31 +86,29 @@ fn a_restart_applies_changed_addresses_and_refuses_a_broken_configuration() -> R
 #[test]
 #[ignore = "full tier: namespaces"]
 fn an_upgrade_that_outlasts_failure_detection_ends_no_session() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(2, |cluster| {
-            cluster.nodes[0].start_with(&["-bootstrap"])?;
-            let directory = tempfile::tempdir()?;
-            let program = directory.path().join("rutter");
-            symlink(rutter(), &program)?;
+    on_hosts(2, |cluster| {
+        cluster.nodes[0].start_with(&["-bootstrap"])?;
+        let directory = tempfile::tempdir()?;
+        let program = directory.path().join("rutter");
+        symlink(rutter(), &program)?;
 
-            let agent = &mut cluster.nodes[1];
-            agent.use_client_agent();
-            agent.start_by(&agent.launch()?.program(&program))?;
-            let session = eventually("a session", || agent.http().create_session(&json!({})))?;
+        let agent = &mut cluster.nodes[1];
+        agent.use_client_agent();
+        agent.start_by(&agent.launch()?.program(&program))?;
+        let session = eventually("a session", || agent.http().create_session(&json!({})))?;
 
-            // Of two members, one is declared failed within 6 s.
-            let slow = format!(
-                "#!/bin/sh\n[ $1 = version ] || sleep 10\necho upgraded\nexec {:?} \"$@\"\n",
-                rutter()
-            );
-            fs::remove_file(&program)?;
-            fs::write(&program, slow)?;
-            fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
-            restart(&agent.server().process)?;
+        // Of two members, one is declared failed within 6 s.
+        let slow = format!(
+            "#!/bin/sh\n[ $1 = version ] || sleep 10\necho upgraded\nexec {:?} \"$@\"\n",
+            rutter()
+        );
+        fs::remove_file(&program)?;
+        fs::write(&program, slow)?;
+        fs::set_permissions(&program, fs::Permissions::from_mode(0o755))?;
+        restart(&agent.server().process)?;
 
-            agent.server().process.wait_for_output(&["upgraded"])?;
-            agent.http().put_ok(&format!("/v1/session/renew/{session}"), "").map(drop)
-        })
+        agent.server().process.wait_for_output(&["upgraded"])?;
+        agent.http().put_ok(&format!("/v1/session/renew/{session}"), "").map(drop)
     })
 }
 
@@ -145,30 +143,28 @@ fn an_agent_that_has_left_runs_its_checks_at_once_and_keeps_its_maintenance() ->
 #[test]
 #[ignore = "full tier: namespaces"]
 fn a_leader_whose_machine_shuts_down_is_withdrawn_and_keeps_its_vote() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            let directory = tempfile::tempdir()?;
-            let marker = directory.path().join("shutdown");
-            for node in &mut cluster.nodes {
-                // Failure detection would take longer than the test waits.
-                node.flags.push("-hcl=gossip_lan { suspicion_mult = 100 }".to_owned());
-                node.env.push(("RUTTER_SHUTDOWN_MARKER", marker.display().to_string()));
-            }
-            let leader = cluster.start_all()?;
-            let other = cluster.others(leader)[0];
-            cluster.nodes[leader].http().put_ok(REGISTER, r#"{"Name":"web"}"#)?;
-            let serves = |cluster: &Cluster, count: usize| {
-                cluster.nodes[other].passing("web").is_ok_and(|nodes| nodes.len() == count)
-            };
-            until_true("the registration", SOON, || serves(cluster, 1))?;
+    on_hosts(3, |cluster| {
+        let directory = tempfile::tempdir()?;
+        let marker = directory.path().join("shutdown");
+        for node in &mut cluster.nodes {
+            // Failure detection would take longer than the test waits.
+            node.flags.push("-hcl=gossip_lan { suspicion_mult = 100 }".to_owned());
+            node.env.push(("RUTTER_SHUTDOWN_MARKER", marker.display().to_string()));
+        }
+        let leader = cluster.start_all()?;
+        let other = cluster.others(leader)[0];
+        cluster.nodes[leader].http().put_ok(REGISTER, r#"{"Name":"web"}"#)?;
+        let serves = |cluster: &Cluster, count: usize| {
+            cluster.nodes[other].passing("web").is_ok_and(|nodes| nodes.len() == count)
+        };
+        until_true("the registration", SOON, || serves(cluster, 1))?;
 
-            fs::create_dir(&marker)?;
-            cluster.nodes[leader].take().stop()?;
-            until_true("the withdrawal", SOON, || serves(cluster, 0))?;
-            ensure!(cluster.nodes[other].voters()?.len() == 3);
+        fs::create_dir(&marker)?;
+        cluster.nodes[leader].take().stop()?;
+        until_true("the withdrawal", SOON, || serves(cluster, 0))?;
+        ensure!(cluster.nodes[other].voters()?.len() == 3);
 
-            cluster.nodes[leader].start()?;
-            until_true("the return", SOON, || serves(cluster, 1))
-        })
+        cluster.nodes[leader].start()?;
+        until_true("the return", SOON, || serves(cluster, 1))
     })
 }

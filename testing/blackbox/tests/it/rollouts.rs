@@ -55,8 +55,7 @@ struct Cluster {
 impl Cluster {
     fn start(proxy: Proxy) -> Result<Cluster> {
         let site = Site::new()?;
-        let mut server = site.machine("s1", 1)?;
-        server.init(&[])?;
+        let server = site.first_server()?;
 
         let mut app = site.machine("app", 2)?;
         app.join(&server.rutter(&["invite", "-service=web"])?, &[])?;
@@ -89,14 +88,6 @@ impl Cluster {
         Ok(Cluster { app, balancer, _server: server, _site: site })
     }
 
-    /// Runs a command on `app`, and returns its exit code with all that it has printed.
-    fn outcome(&self, line: &str) -> Result<String> {
-        let output = self.app.command(&Vec::from_iter(line.split(' '))).output()?;
-        let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
-
-        Ok(format!("{}\n{printed}", output.status))
-    }
-
     /// Starts a version, and waits until it is served.
     fn deploy(&self, version: usize, program: &[&str]) -> Result<Wrapper> {
         let id = format!("-id=web-v{version}");
@@ -118,10 +109,7 @@ impl Drop for Cluster {
     /// HAProxy outlives its agent.
     fn drop(&mut self) {
         self.balancer.kill();
-
-        if let Ok(pid) = std::fs::read_to_string(self.balancer.dir().join("run/haproxy.pid")) {
-            let _ = run(&["kill", pid.trim()]);
-        }
+        self.balancer.stop_haproxy();
     }
 }
 
@@ -232,24 +220,24 @@ fn a_drain_waits_for_the_proxy_of_another_host_unless_that_host_is_dead() -> Res
 
     eventually("a registration that a proxy serves", || {
         let printed =
-            cluster.outcome("services register -name=web -port=8080 -service-port=10000")?;
+            cluster.app.outcome("services register -name=web -port=8080 -service-port=10000")?;
         ensure!(printed.contains("status: 0") && !printed.contains("no proxy"), "{printed}");
         Ok(())
     })?;
-    contains(&cluster.outcome("services find web -served -wait=30s")?, &["10.0.0.2:8080"])?;
+    contains(&cluster.app.outcome("services find web -served -wait=30s")?, &["10.0.0.2:8080"])?;
 
     let client = host.in_its_network(|| Ok(TcpStream::connect(SERVICE_PORT)?))?;
     let accepted = listener.accept()?;
     eventually("the open connection", || {
-        let printed = cluster.outcome("drain web@app -force -wait -timeout=500ms")?;
+        let printed = cluster.app.outcome("drain web@app -force -wait -timeout=500ms")?;
         contains(&printed, &["status: 2", "vip/tcp on lb has 1 connection"])
     })?;
 
     drop((client, accepted));
-    let printed = cluster.outcome("drain web@app -wait -timeout=40s")?;
+    let printed = cluster.app.outcome("drain web@app -wait -timeout=40s")?;
     ensure!(printed.contains("Nothing uses them") && !printed.contains("Warning"), "{printed}");
 
     cluster.balancer.kill();
-    let printed = cluster.outcome("drain web@app -wait -timeout=50s")?;
+    let printed = cluster.app.outcome("drain web@app -wait -timeout=50s")?;
     contains(&printed, &["status: 0", "Warning: the state of", "on lb is unknown"])
 }

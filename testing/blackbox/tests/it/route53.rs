@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use blackbox::aws::{
     ACCESS_KEY, Clients, CloudMap, SECRET, endpoint, records, text, with_cloud_map,
 };
+use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::require;
 use serde_json::{Value, json};
@@ -217,8 +218,7 @@ fn records_come_and_go_with_instances_and_the_zone_with_its_namespace() -> Resul
     scene.map.call("DeleteNamespace", json!({ "Id": scene.namespace }))?;
     assert_eq!(scene.server.dig("tutorial SOA")?.status, "REFUSED");
     let error = scene.clients.aws_fails(&format!("route53 get-hosted-zone --id {}", scene.zone))?;
-    ensure!(error.contains("(NoSuchHostedZone)"), "{error}");
-    Ok(())
+    contains(&error, &["(NoSuchHostedZone)"])
 }
 
 #[test]
@@ -254,6 +254,5 @@ fn a_signature_over_a_query_with_escapes_is_verified_for_any_region() -> Result<
     let words = r"route53 list-hosted-zones-by-name --dns-name a\057b+c.test --region eu-west-1";
     assert_eq!(clients.aws(words)?["DNSName"], r"a\057b\053c.test.");
     let unsigned = server.client().get("/2013-04-01/hostedzone")?.expect_status(403)?.text();
-    ensure!(unsigned.contains("<Code>MissingAuthenticationToken<"), "{unsigned}");
-    Ok(())
+    contains(&unsigned, &["<Code>MissingAuthenticationToken<"])
 }

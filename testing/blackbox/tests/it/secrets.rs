@@ -38,7 +38,7 @@ fn no_planted_secret_is_reported_when_everything_fails() -> Result<()> {
 
         let launch = agent(&Peer::start("forbidden", Behaviour::Status(403))?)?;
         let server = launch.start()?;
-        let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", MANAGEMENT);
+        let cli = server.cli().env("CONSUL_HTTP_TOKEN", MANAGEMENT);
 
         // The capture begins first, because most failures are logged only once.
         let report = Launch::bare(&["debug", "-duration=1h", "-output=report"]).args(&[

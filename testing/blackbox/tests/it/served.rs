@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::{Cli, dev_agent};
+use blackbox::commands::dev_agent;
 use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
@@ -69,7 +69,7 @@ fn an_agent_without_a_token_for_dns_does_not_call_a_healthy_instance_withheld() 
     let config =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
     let server = Launch::dev().hcl(config).listen()?;
-    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
+    let cli = server.cli().env("CONSUL_HTTP_TOKEN", "root");
     eventually("the token", || cli.output(&["services", "register", "-name=web", "-port=80"]))?;
 
     let table = server.client().get_json("/v1/rutter/instances?service=web&token=root")?;
@@ -116,7 +116,7 @@ fn the_doctor_accepts_a_large_service_whose_clients_are_sent_to_tcp() -> Result<
         server.client().register_in_catalog(&row)?;
     }
 
-    contains(&Cli::of(server.http).output(&["doctor"])?, &["0 problems"])
+    contains(&server.cli().output(&["doctor"])?, &["0 problems"])
 }
 
 #[test]

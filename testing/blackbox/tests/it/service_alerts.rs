@@ -5,7 +5,6 @@ mod receivers;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
@@ -64,7 +63,7 @@ fn an_outage_is_reported_once_over_a_failing_receiver_and_a_takeover() -> Result
     set_status(&servers[0], "web", "critical")?;
     let hanging = Delivery::receive(&receiver)?;
     for server in &servers {
-        Cli::of(server.http).output(&["converge"])?;
+        server.cli().output(&["converge"])?;
     }
     hanging.respond(500)?;
 
@@ -102,7 +101,7 @@ fn a_receiver_that_refuses_alerts_is_a_finding_until_it_accepts_them() -> Result
 
     set_status(&server, "web", "critical")?;
 
-    let finding = Finding::wait_for(&Cli::of(server.http), "failing", &["webhook/ops", "500"])?;
+    let finding = Finding::wait_for(&server.cli(), "failing", &["webhook/ops", "500"])?;
     ensure!(!finding.text.contains("s3cret"), "{finding:?}");
     finding.ends_by("rutter sinks", || {
         receiver.answer(200);
@@ -155,7 +154,6 @@ fn a_stuck_webhook_holds_up_no_drain() -> Result<()> {
     let web = r#"{"Node": "h1", "Address": "10.1.0.1", "Service": {"Service": "web"}}"#;
     eventually("a registration", || server.client().register_in_catalog(web))?;
 
-    let drained =
-        Cli::of(server.http).output(&["drain", "-force", "-wait", "-timeout=20s", "web@h1"])?;
+    let drained = server.cli().output(&["drain", "-force", "-wait", "-timeout=20s", "web@h1"])?;
     contains(&drained, &["Nothing uses"])
 }

@@ -4,10 +4,8 @@
 
 mod targets;
 
-use crate::source_contract::stage::agent_of;
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
@@ -76,7 +74,7 @@ fn interruptions_change_nothing(target: &dyn Target) -> Result<()> {
     let mut expected = Endpoints::new();
 
     Change::Add(1).apply(&server, &mut expected)?;
-    Finding::wait_for(&Cli::of(server.http), "failing", &["w1", "/out"])?
+    Finding::wait_for(&server.cli(), "failing", &["w1", "/out"])?
         .ends_by("rutter sinks", repair)?;
 
     for change in [Change::Add(3), Change::Add(2), Change::Remove(1)] {
@@ -130,9 +128,9 @@ fn a_sink_with_one_writer_keeps_the_rules_of_leases() -> Result<()> {
         target.forbid_writes("first")?;
         Change::Add(2).apply(&server, &mut expected)?;
         eventually("the finding", || {
-            contains(&Cli::of(server.http).run(&["doctor"])?.out, &["kubernetes/out", "w1", "403"])
+            contains(&server.cli().run(&["doctor"])?.out, &["kubernetes/out", "w1", "403"])
         })?;
-        ensure!(Cli::of(server.http).output(&["converge", "-timeout=1s"]).is_err());
+        ensure!(server.cli().output(&["converge", "-timeout=1s"]).is_err());
 
         // A writer that is cut off from its target hands over when another node is ready.
         relay.fall_silent();
@@ -164,19 +162,19 @@ fn a_sink_with_one_writer_keeps_the_rules_of_leases() -> Result<()> {
         // Without a writer nothing converges, until the sink is declared gone.
         third.stop()?;
         is_reported(&server, "w3", "vacant")?;
-        ensure!(Cli::of(server.http).output(&["converge", "-timeout=1s"]).is_err());
-        Cli::of(server.http).output(&["sinks", "remove", "kubernetes/out"])?;
-        Cli::of(server.http).output(&["converge"]).map(drop)
+        ensure!(server.cli().output(&["converge", "-timeout=1s"]).is_err());
+        server.cli().output(&["sinks", "remove", "kubernetes/out"])?;
+        server.cli().output(&["converge"]).map(drop)
     })
 }
 
 fn writer(server: &Server, name: &str, block: &str) -> Launch {
-    agent_of(server, name).hcl(block).env("NO_PROXY", "*")
+    Launch::client_of(server, name).hcl(block).env("NO_PROXY", "*")
 }
 
 /// `converge` is true: when it returns, the target has the endpoints.
 fn converges_to(node: &Server, target: &dyn Target, expected: &Endpoints) -> Result<()> {
-    Cli::of(node.http).output(&["converge"])?;
+    node.cli().output(&["converge"])?;
 
     let found = target.endpoints(node)?;
     ensure!(found == *expected, "{found:?} instead of {expected:?}: {}", node.process.output());

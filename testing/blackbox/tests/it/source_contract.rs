@@ -6,7 +6,6 @@ mod scenarios;
 pub mod stage;
 
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use fakes::systems::State::Ready;
 use fakes::systems::{self, tasks};
@@ -143,7 +142,7 @@ fn an_address_at_which_nothing_can_listen_is_reported() -> Result<()> {
     let server = launch.start()?;
     report(&server, |it| it["Complaints"] != json!([]))?;
     for command in [&["sources"][..], &["doctor"], &["why", "web"]] {
-        let ran = Cli::of(server.http).run(command)?;
+        let ran = server.cli().run(command)?;
         ensure!(ran.out.contains("224.0.0.1 is the address of a group"), "{ran:?}");
     }
     Ok(())
@@ -164,14 +163,14 @@ fn a_container_is_in_the_api_of_its_agent_and_stays_in_maintenance_over_a_restar
     ensure!(server.client().get_json(&format!("/v1/agent/service/{id}"))?["Service"] == "web");
     server.client().put(&format!("/v1/agent/service/deregister/{id}"), "")?.expect_status(404)?;
     health(&server, 200)?;
-    Cli::of(server.http).output(&["maint", "-enable", "-service", id, "-reason=moving"])?;
+    server.cli().output(&["maint", "-enable", "-service", id, "-reason=moving"])?;
     server.kill()?;
 
     system.apply(&tasks("web", 2..3, Ready));
     let server = launch.start()?;
     serves(&server, "web", 1..3)?;
     health(&server, 503)?;
-    ensure!(Cli::of(server.http).output(&["maint"])?.contains("moving"));
-    Cli::of(server.http).output(&["maint", "-disable", "-service", id])?;
+    ensure!(server.cli().output(&["maint"])?.contains("moving"));
+    server.cli().output(&["maint", "-disable", "-service", id])?;
     serves(&server, "web", 0..3)
 }

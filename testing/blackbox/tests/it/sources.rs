@@ -1,7 +1,7 @@
 //! `source "file"`: the catalog follows a directory of files.
 
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
+use blackbox::expect::{contains, equals, has_field, has_length};
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
 use serde_json::Value;
@@ -56,9 +56,7 @@ fn instances(server: &Server, service: &str) -> Result<Vec<String>> {
 #[track_caller]
 fn becomes(server: &Server, service: &str, expected: &[&str]) -> Result<()> {
     until(&format!("{service}: {expected:?}"), SOON, || {
-        let found = instances(server, service)?;
-        ensure!(found == expected, "{found:?}");
-        Ok(())
+        equals(instances(server, service)?, expected)
     })
 }
 
@@ -89,9 +87,7 @@ fn dns_http_and_why_return_the_same_address() -> Result<()> {
     listed.write("db.txt", "db 10.0.0.5:5432 primary\n");
     becomes(&server, "db", &expected[..1])?;
     until("the other node is removed", SOON, || {
-        let nodes = server.client().get_json("/v1/catalog/nodes")?;
-        ensure!(nodes.as_array().is_some_and(|all| all.len() == 2), "{nodes}");
-        Ok(())
+        has_length(&server.client().get_json("/v1/catalog/nodes")?, 2)
     })
 }
 
@@ -102,7 +98,7 @@ fn an_error_in_one_file_affects_no_other_and_is_reported_by_cause() -> Result<()
     let server = listed.start()?;
     let both = ["db-1 on ip-10-0-0-5 at 10.0.0.5:1", "db-1 on ip-10-0-0-6 at 10.0.0.6:1"];
     becomes(&server, "db", &both)?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     cli.output(&["sources"])?;
     listed.write("a.txt", "db 10.0.0.5:1\ndb 10.0.0.6:x\ncache 10.0.0.7:1\n");
     becomes(&server, "cache", &["cache-1 on ip-10-0-0-7 at 10.0.0.7:1"])?;
@@ -111,15 +107,12 @@ fn an_error_in_one_file_affects_no_other_and_is_reported_by_cause() -> Result<()
     let causes = wrong.as_array().into_iter().flatten().map(|one| (&one["Cause"], &one["Count"]));
     let causes: Vec<String> = causes.map(|(cause, count)| format!("{cause} {count}")).collect();
     ensure!(causes == ["\"instances are kept\" 1", "\"line cannot be read\" 1"], "{wrong}");
-    let ran = cli.run(&["sources"])?;
-    ensure!(ran.code == 2 && ran.out.contains("a.txt:2:"), "{ran:?}");
+    cli.run(&["sources"])?.has_output(2, &["a.txt:2:"])?;
     // A missing directory changes nothing.
     let away = listed.directory.with_extension("away");
     std::fs::rename(&listed.directory, &away)?;
     until("the failure is reported", SOON, || {
-        let wrong = report(&server)?["Complaints"].clone();
-        ensure!(wrong[0]["Cause"] == "directory cannot be read", "{wrong}");
-        Ok(())
+        has_field(&report(&server)?, "/Complaints/0/Cause", "directory cannot be read")
     })?;
     becomes(&server, "db", &both)?;
     std::fs::rename(&away, &listed.directory)?;
@@ -140,9 +133,7 @@ fn checks_in_definitions_are_run() -> Result<()> {
     };
     let passing = |expected: usize| {
         until(&format!("{expected} passing"), SOON, || {
-            let rows = server.client().get_json("/v1/health/service/api?passing")?;
-            ensure!(rows.as_array().map(Vec::len) == Some(expected), "{rows}");
-            Ok(())
+            has_length(&server.client().get_json("/v1/health/service/api?passing")?, expected)
         })
     };
     listed.write("api.json", &service(port));
@@ -169,8 +160,7 @@ fn a_mass_loss_is_held_and_a_withdrawal_is_not() -> Result<()> {
     holds(0)?;
     listed.remove("db.txt");
     holds(20)?;
-    let why = Cli::of(server.http).output(&["why", "db"])?;
-    ensure!(why.contains("held"), "{why}");
+    contains(&server.cli().output(&["why", "db"])?, &["held"])?;
     ensure!(server.dig("db.service.consul SRV")?.answer.len() > 2, "held instances are returned");
     listed.write("db.txt", &lines);
     holds(0)?;
@@ -210,7 +200,7 @@ fn a_source_that_is_renamed_keeps_its_instances() -> Result<()> {
     let rows = ["db-1 on ip-10-0-0-5 at 10.0.0.5:1"];
     becomes(&server, "db", &rows)?;
     block("new")?;
-    Cli::of(server.http).output(&["reload"])?;
+    server.cli().output(&["reload"])?;
     until("the source has its new name", SOON, || {
         let report = report(&server)?;
         ensure!(report["Name"] == "new" && report["InCatalog"] == 1, "{report}");

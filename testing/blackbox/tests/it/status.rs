@@ -34,7 +34,7 @@ fn a_client_agent_shows_versions_backups_and_services_and_outlives_its_server() 
     let launch = Launch::durable();
     let server = launch.hcl("snapshot { enabled = false }").start()?;
     let agent = Launch::client_of(&server, "c1").start()?;
-    let cli = Cli::of(agent.http);
+    let cli = agent.cli();
 
     let open = "disabled; anyone who reaches the API can write";
     shows(&cli, 0, &["2 alive", open, "gossip off", "none known", "Nothing needs attention."])?;
@@ -76,7 +76,7 @@ fn a_narrow_token_sees_its_share_and_learns_what_it_lacks() -> Result<()> {
     let narrow = token["SecretID"].as_str().context("no secret")?;
 
     for node in [&server, &agent] {
-        let with = |token| Cli::of(node.http).env("CONSUL_HTTP_TOKEN", token);
+        let with = |token| node.cli().env("CONSUL_HTTP_TOKEN", token);
         let all = shows(&with(ROOT), 2, &["2 alive", "deny by default\n", "down: payroll, web."])?;
         ensure!(!all.contains("Could not see"), "{all}");
 
@@ -94,8 +94,7 @@ fn a_narrow_token_sees_its_share_and_learns_what_it_lacks() -> Result<()> {
             ensure!(ran.code == 2 && !ran.out.contains("Nothing needs"), "{flag}: {ran:?}");
         }
 
-        let unknown = with("unknown").run(&["status"])?;
-        ensure!(unknown.code == 1 && unknown.err.contains("ACL not found"), "{unknown:?}");
+        with("unknown").run(&["status"])?.has_error(1, &["ACL not found"])?;
     }
     Ok(())
 }
@@ -104,10 +103,9 @@ fn a_narrow_token_sees_its_share_and_learns_what_it_lacks() -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn a_machines_token_gets_the_operators_verdict_without_the_details() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
     let laptop = site.machine("laptop", 3)?;
-    server.init(&[])?;
     agent.join(&server.rutter(&["invite"])?, &[])?;
     laptop.rutter(&["join", &server.rutter(&["invite", "-user"])?])?;
 
@@ -142,14 +140,14 @@ fn a_server_that_waits_for_others_does_not_claim_an_empty_registry() -> Result<(
     let server = Launch::client().args(&["-server", "-bootstrap-expect=3"]).listen()?;
 
     let texts = ["Leader:       none", "Services:     not seen", "1 alive", "-bootstrap-expect"];
-    shows(&Cli::of(server.http), 2, &texts).map(drop)
+    shows(&server.cli(), 2, &texts).map(drop)
 }
 
 #[test]
 fn reload_prints_what_it_could_not_apply_until_that_is_undone() -> Result<()> {
     let launch = Launch::durable().config(&json!({}));
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let file = launch.dir().join("config.json");
 
     let sink = json!({"contents": "a", "syntax": "nixy", "destination": launch.dir().join("out"), "listen": "127.0.0.1:9"});
@@ -183,7 +181,7 @@ fn a_changed_gossip_key_needs_no_restart_of_a_node_with_a_keyring() -> Result<()
 
     let changed = json!({"encrypt": "ZmVkY2JhOTg3NjU0MzIxMA=="});
     std::fs::write(launch.dir().join("config.json"), changed.to_string())?;
-    let ran = Cli::of(server.http).run(&["reload"])?;
+    let ran = server.cli().run(&["reload"])?;
 
     ensure!(ran.code == 0 && !ran.err.contains("restart"), "{ran:?}");
     contains(&ran.err, &["encrypt has changed", "rutter keyring"])

@@ -31,7 +31,7 @@ fn is_refused(cli: &Cli, line: &str, cause: &str) -> Result<()> {
 fn a_service_port_is_unique_and_outlives_a_restart() -> Result<()> {
     let launch = Launch::durable();
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
 
     rutter(&cli, "services register -name=old -port=80 -tag=HAPROXY_0_PORT=22000")?;
     contains(
@@ -52,7 +52,7 @@ fn a_service_port_is_unique_and_outlives_a_restart() -> Result<()> {
     rutter(&cli, "services deregister -id=web")?;
     server.kill()?;
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     ensure!(rutter(&cli, "services port db 0")?.trim() == "22002");
     ensure!(rutter(&cli, "services port web 0")?.trim() == "22001");
 
@@ -73,12 +73,12 @@ fn with_a_narrow_token_at_an_agent_weights_and_drains_outlive_the_instance() -> 
     let create = format!(
         "acl token create -token=root -service-identity=web -node-identity=a1:dc1 -secret={TOKEN}"
     );
-    eventually("the token", || rutter(&Cli::of(server.http), &create))?;
+    eventually("the token", || rutter(&server.cli(), &create))?;
 
     let flags =
         ["-node=a1", "-join", &server.gossip.to_string(), &acl(format!(r#"agent = "{TOKEN}""#))];
     let agent = Launch::client().args(&flags).listen()?;
-    let cli = Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", TOKEN);
+    let cli = agent.cli().env("CONSUL_HTTP_TOKEN", TOKEN);
     eventually("the registration", || rutter(&cli, REGISTER))?;
     rutter(&cli, "services find web -wait=30s")?;
 
@@ -129,7 +129,7 @@ fn weights_of_1_and_9_give_that_share_through_each_way_out() -> Result<()> {
                sink "template" "nginx" {{ source = "builtin:nginx-services" destination = "{home}/nginx.conf" }}"#
         );
         let server = launch.hcl(&blocks).start()?;
-        let cli = Cli::of(server.http);
+        let cli = server.cli();
 
         let mut programs = Vec::new();
         for (tag, address) in [("canary", CANARY), ("stable", STABLE)] {

@@ -5,6 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use blackbox::expect::has_length;
 use blackbox::http::read_response;
 use blackbox::server::Launch;
 use blackbox::wait::{SOON, let_pass, until, until_true};
@@ -47,9 +48,7 @@ fn a_report_sent_while_the_process_was_stopped_counts() -> Result<()> {
     // Even a short change of status would change the index.
     ensure!(after.index()? == before, "it was critical for a while: {}", after.text());
     until("the check to expire without reports", 4 * SOON, || {
-        let rows = http.get_json("/v1/health/state/critical")?;
-        ensure!(rows.as_array().is_some_and(|rows| rows.len() == 1), "{rows}");
-        Ok(())
+        has_length(&http.get_json("/v1/health/state/critical")?, 1)
     })
     .context("afterwards")
 }

@@ -9,7 +9,6 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, require};
 use serde_json::{Value, json};
@@ -177,7 +176,7 @@ fn a_stream_that_began_before_acls_ends_with_its_permissions() -> Result<()> {
     let file = launch.dir().join("management.token");
     let mut events = Events::open(&server, "kv/a", None)?;
     events.data()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     cli.output(&["operator", "secure", "-token-out", &file.display().to_string()])?;
     let token = std::fs::read_to_string(file)?;
     let timeouts = || {

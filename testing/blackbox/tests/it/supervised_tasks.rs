@@ -141,7 +141,7 @@ fn reports(task: &str, launch: &Launch) -> Result<()> {
             node.client().put_ok("/v1/agent/reload", "")?;
         }
 
-        let findings = entries(&Cli::of(node.http))?;
+        let findings = entries(&node.cli())?;
         let failed = findings.iter().find(|finding| finding["Kind"] == "task-failed");
         contains(&failed.context("no task has failed")?.to_string(), &[&format!("({task})")])
     });
@@ -153,8 +153,7 @@ fn reports(task: &str, launch: &Launch) -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn the_tasks_of_a_joined_machine_are_reported_when_they_panic() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
 
     for (number, task) in (2..).zip(OF_JOINED_MACHINES) {
         let machine = site.machine(task, number)?;
@@ -201,8 +200,7 @@ fn the_servers_report_the_failed_task_of_a_client_agent_until_it_restarts() -> R
     let launch = Launch::client_of(&server, "c1");
     let agent = launch.clone().env(PANIC, "certificate-files").start()?;
 
-    let finding =
-        Finding::wait_for(&Cli::of(server.http), "task-failed", &["c1", "certificate-files"])?;
+    let finding = Finding::wait_for(&server.cli(), "task-failed", &["c1", "certificate-files"])?;
 
     let _restarted = finding.ends_by("restart that node", || {
         agent.stop()?;

@@ -7,6 +7,7 @@ mod originals;
 mod rollouts;
 
 use anyhow::{Result, ensure};
+use blackbox::expect::{contains, has_field};
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
@@ -22,9 +23,7 @@ fn with_sink(launch: Launch, name: &str, keys: &str) -> Launch {
 /// Waits until a sink has a diagnostic with all these words.
 fn wait_for_diagnostic(server: &Server, words: &[&str]) -> Result<()> {
     until(&format!("a diagnostic with {words:?}"), SOON, || {
-        let sinks = server.client().get("/v1/rutter/sinks")?.text();
-        ensure!(words.iter().all(|word| sinks.contains(word)), "{sinks}");
-        Ok(())
+        contains(&server.client().get("/v1/rutter/sinks")?.text(), words)
     })
 }
 
@@ -39,9 +38,7 @@ fn register(server: &Server, service: &str, port: u16) -> Result<()> {
 
 /// Waits until all sinks match the catalog.
 fn converge(server: &Server) -> Result<()> {
-    let found = server.client().get_json("/v1/rutter/converge?wait=25s")?;
-    ensure!(found["Missing"] == json!([]), "{found}");
-    Ok(())
+    has_field(&server.client().get_json("/v1/rutter/converge?wait=25s")?, "/Missing", json!([]))
 }
 
 fn status(server: &Server, sink: &str) -> Result<Value> {

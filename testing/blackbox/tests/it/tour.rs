@@ -4,7 +4,8 @@ use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::aws::{CloudMap, records};
-use blackbox::commands::{Cli, dev_agent};
+use blackbox::commands::dev_agent;
+use blackbox::expect::{contains, equals};
 use blackbox::http::Http;
 use blackbox::packet;
 use blackbox::server::{Launch, Server};
@@ -25,11 +26,7 @@ fn addresses(server: &Server, name: &str) -> Result<Vec<String>> {
 }
 
 fn resolves(server: &Server, name: &str, expected: &[&str]) -> Result<()> {
-    until(&format!("{name} at {expected:?}"), SOON, || {
-        let found = addresses(server, name)?;
-        ensure!(found == expected, "{found:?}");
-        Ok(())
-    })
+    until(&format!("{name} at {expected:?}"), SOON, || equals(addresses(server, name)?, expected))
 }
 
 const WEB: &str = "web.service.consul";
@@ -60,7 +57,7 @@ fn a_flapping_instance_is_withheld_until_it_is_released() -> Result<()> {
     let block = r#"flap_damping { failures = 2 window = "1h" stable_time = "1h" }"#;
     let server = Launch::dev().hcl(block).start()?;
     register_both(&server)?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     until("the damping", SOON, || {
         server.client().put_ok("/v1/agent/check/fail/service:one", "")?;
         server.client().put_ok("/v1/agent/check/pass/service:one", "")?;
@@ -83,9 +80,7 @@ fn an_instance_of_cloud_map_is_found_by_dns_and_route_53() -> Result<()> {
     let described = map.call("GetNamespace", json!({ "Id": namespace }))?;
     let zone = described["Namespace"]["Properties"]["DnsProperties"]["HostedZoneId"].as_str();
     let path = format!("/2013-04-01/hostedzone/{}/rrset", zone.context("no zone")?);
-    let sets = server.client().get(&path)?.text();
-    ensure!(sets.contains("<Value>10.0.0.1</Value>"), "{sets}");
-    Ok(())
+    contains(&server.client().get(&path)?.text(), &["<Value>10.0.0.1</Value>"])
 }
 
 #[test]

@@ -10,7 +10,6 @@ use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, let_pass, until};
@@ -108,7 +107,7 @@ fn on_path(datapath: &str) -> Launch {
 }
 
 fn converge(server: &Server) -> Result<()> {
-    Cli::of(server.http).output(&["converge"]).map(drop)
+    server.cli().output(&["converge"]).map(drop)
 }
 
 /// The virtual IP `web:80`, once this agent serves all that it knows.
@@ -141,7 +140,7 @@ fn equal_endpoints_get_equal_shares_and_a_slow_one_gets_few() -> Result<()> {
             let shares = shares(vip, 10_000)?;
             let (least, most) = shares.values().min().zip(shares.values().max()).context("none")?;
             ensure!(shares.len() == 3 && most * 10 < least * 11, "{datapath}: {shares:?}");
-            let explained = Cli::of(server.http).output(&["vip", "explain", "web.consul:80"])?;
+            let explained = server.cli().output(&["vip", "explain", "web.consul:80"])?;
             ensure!(explained.contains(datapath) && explained.contains(": 10000\n"), "{explained}");
             if datapath == "user" {
                 let slow = Endpoint::start(Duration::from_millis(100))?;
@@ -256,7 +255,7 @@ fn draining_waits_for_the_connections_of_a_virtual_ip() -> Result<()> {
             let server = on_path(datapath).start()?;
             endpoints::<2>(&server)?;
             let vip = resolve(&server)?;
-            let cli = Cli::of(server.http);
+            let cli = server.cli();
             let mut connection = Connection::open(vip)?;
             let drained = connection.endpoint()?;
             let subject = format!("web@n{}", drained.0);

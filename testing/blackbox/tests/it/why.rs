@@ -488,7 +488,7 @@ fn each_fault_is_explained_correctly() -> Result<()> {
     assert!(FAULTS.len() >= 14);
     let limits = json!({ "dns_config": { "a_record_limit": 4 } });
     let server = Launch::dev().config(&limits).start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let wrong: Vec<String> = FAULTS
         .iter()
         .filter_map(|fault| check(&server, &cli, fault).err())
@@ -501,7 +501,7 @@ fn each_fault_is_explained_correctly() -> Result<()> {
 #[test]
 fn served_names_are_explained_too() -> Result<()> {
     let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let body =
         r#"{"Node":"m1","Address":"10.0.1.1","Service":{"Service":"web","Port":1,"Tags":["v1"]}}"#;
     server.client().put_ok(CATALOG, body)?;
@@ -539,7 +539,7 @@ fn served_names_are_explained_too() -> Result<()> {
 #[ignore = "full tier: other programs"]
 fn extended_errors_need_edns_and_json_has_the_same_reasons() -> Result<()> {
     let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let ran = cli.run(&["why", "-format=json", "nope"])?;
     let response: Value = serde_json::from_str(&ran.out)?;
     ensure!(ran.code == 2 && response["Absence"]["Name"] == "no_such_service", "{response}");

@@ -1,6 +1,7 @@
 //! An agent that listens on a wildcard address serves IPv4 and IPv6, and sees the clients' real addresses.
 
 use anyhow::{Result, ensure};
+use blackbox::expect::lacks;
 use blackbox::netns::Host;
 use blackbox::server::Launch;
 use blackbox::tools::{require, skip};
@@ -41,8 +42,7 @@ fn both_wildcards_serve_both_families() -> Result<()> {
                 ensure!(found.trim() == "127.0.0.1", "{client} {server} {way}: {found}");
             }
         }
-        let output = agent.wait_for_output(&["peer=127.0.0.1:", "peer=[::1]:"])?;
-        ensure!(!output.contains("::ffff:"), "{output}");
+        lacks(&agent.wait_for_output(&["peer=127.0.0.1:", "peer=[::1]:"])?, "::ffff:")?;
     }
     Ok(())
 }

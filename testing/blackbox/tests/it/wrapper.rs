@@ -8,8 +8,8 @@ mod trouble;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::{Cli, dev_agent};
-use blackbox::expect::contains;
+use blackbox::commands::dev_agent;
+use blackbox::expect::{contains, equals};
 use blackbox::invited::Founder;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Process, Server, is_running};
@@ -43,9 +43,7 @@ fn printed(process: &Process, start: &str) -> Result<String> {
 }
 
 fn has_no_instance(server: &Server) -> Result<()> {
-    let found = server.client().get_json("/v1/catalog/service/web?token=root")?;
-    ensure!(found == json!([]), "{found}");
-    Ok(())
+    equals(server.client().get_json("/v1/catalog/service/web?token=root")?, json!([]))
 }
 
 #[test]
@@ -54,7 +52,7 @@ fn a_program_is_served_from_its_first_check_and_drained_before_its_signal() -> R
     let acl =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
     let server = Launch::dev().hcl(acl).listen()?;
-    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", TOKEN);
+    let cli = server.cli().env("CONSUL_HTTP_TOKEN", TOKEN);
     eventually("the token", || {
         cli.output(&[
             "acl",
@@ -73,7 +71,7 @@ fn a_program_is_served_from_its_first_check_and_drained_before_its_signal() -> R
         "{refused:?}"
     );
 
-    let anonymous = Cli::of(server.http).run(&["run", "-name=web", "--", "echo", "ran"])?;
+    let anonymous = server.cli().run(&["run", "-name=web", "--", "echo", "ran"])?;
     ensure!(anonymous.code == 1 && anonymous.out.is_empty(), "{anonymous:?}");
     contains(&anonymous.err, &[r#"'service:write' on "web""#, "-service-identity=web"])?;
 
@@ -130,7 +128,7 @@ fn streams_and_statuses_pass_through_and_no_failure_leaves_an_instance() -> Resu
 #[test]
 fn the_wrapper_warns_of_what_will_get_no_traffic() -> Result<()> {
     let server = Launch::dev().args(&["-node=n1"]).start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     cli.output(&["services", "register", "-name=web", "-id=one"])?;
     ensure!(cli.run(&["drain", "one@n1"])?.code == 0);
 
@@ -256,7 +254,7 @@ fn three_instances_are_replaced_behind_haproxy_and_no_request_fails() -> Result<
                 "exec python3 -m http.server --bind $HOST $PORT 2> /dev/null",
             )
             .spawn()?;
-            Cli::of(server.http).output(&["services", "find", "web", "-wait", "-tag", tag])?;
+            server.cli().output(&["services", "find", "web", "-wait", "-tag", tag])?;
             anyhow::Ok(process)
         };
         let ten_requests = || {

@@ -9,7 +9,6 @@ use std::net::SocketAddr;
 use anyhow::{Context, Result, ensure};
 use blackbox::aws::{CloudMap, records};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use blackbox::setup::{Machine, Site};
@@ -301,7 +300,7 @@ impl Node {
 
     fn reload(&self, text: &str) -> Result<()> {
         fs::write(self.launch.dir().join("zones.hcl"), text)?;
-        Cli::of(self.process.http).output(&["reload"]).map(drop)
+        self.process.cli().output(&["reload"]).map(drop)
     }
 
     fn expect(&self, what: &str, expected: &str) -> Result<()> {

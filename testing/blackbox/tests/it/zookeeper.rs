@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::lacks;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, run};
@@ -82,7 +83,6 @@ fn the_leader_is_followed_when_it_freezes_and_when_zookeeper_restarts() -> Resul
         eventually("the restart", || write(&contend(0, &masters[2])))?;
         leads(&masters[2])?;
         let shown = server.client().get("/v1/agent/self")?.text() + &server.process.output();
-        ensure!(!shown.contains("hush"), "{shown}");
-        Ok(())
+        lacks(&shown, "hush")
     })
 }

@@ -3,7 +3,7 @@
 use super::{Caller, ROOT, agent_of, finds, held_on_disk, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::expect::resolves;
+use blackbox::expect::{contains, resolves};
 use blackbox::server::Launch;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt;
@@ -51,10 +51,7 @@ fn agents_enforce_acls_and_follow_their_down_policy() -> Result<()> {
     eventually("down_policy deny", || {
         app.at(&strict).refused("GET", STALE, &Value::Null, 403, unconfirmed)
     })?;
-    eventually("down_policy allow", || {
-        ensure!(lax.client().get(STALE)?.text().contains("10.0.0.1"));
-        Ok(())
-    })?;
+    eventually("down_policy allow", || contains(&lax.client().get(STALE)?.text(), &["10.0.0.1"]))?;
     // Only a server has the list.
     lax.client().get("/v1/acl/tokens?stale")?.expect_status(500)?;
     plain.stop()?;

@@ -29,11 +29,7 @@ fn configure(launch: &Launch, own: &Caller, dns: &Caller, web: &Caller, port: u1
 }
 
 fn answers(agent: &Server, status: &str) -> Result<()> {
-    eventually(status, || {
-        let dug = agent.dig("web.service.consul")?;
-        ensure!(dug.status == status, "{dug:?}");
-        Ok(())
-    })
+    eventually(status, || agent.dig("web.service.consul")?.has_status(status))
 }
 
 #[test]

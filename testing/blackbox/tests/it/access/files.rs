@@ -2,15 +2,11 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::files::tree;
 use blackbox::server::Launch;
 use std::fs::{self, Permissions};
 use std::os::unix::fs::{MetadataExt, PermissionsExt};
-use std::path::{Path, PathBuf};
-
-fn tree(path: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries.flat_map(|entry| tree(&entry.path())).chain([path.to_owned()]).collect()
-}
+use std::path::Path;
 
 fn is_private(data: &Path) -> Result<()> {
     for path in tree(data) {

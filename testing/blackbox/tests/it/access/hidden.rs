@@ -6,7 +6,6 @@
 use super::{Caller, ROOT, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
@@ -30,17 +29,13 @@ struct Row {
 /// A kind, whether the rule is for a prefix, a name, and an access by its precedence.
 struct Rules(Vec<(&'static str, bool, &'static str, usize)>);
 
-fn pick<T: Copy>(rng: &mut Rng, all: &[T]) -> T {
-    all[rng.below(all.len() as u64) as usize]
-}
-
 impl Rules {
     fn random(rng: &mut Rng) -> Rules {
         let mut rules = Vec::new();
         for kind in KINDS {
             rules.extend((rng.below(4) > 0).then_some((kind, true, "", 0)));
             for _ in 0..rng.below(4) {
-                rules.push((kind, rng.below(2) == 0, pick(rng, &NAMES), pick(rng, &[0, 1, 2, 2])));
+                rules.push((kind, rng.below(2) == 0, rng.pick(&NAMES), rng.pick(&[0, 1, 2, 2])));
             }
         }
         Rules(rules)
@@ -182,7 +177,7 @@ fn by_others(server: &Server, reader: &Caller) -> Result<Vec<(String, String)>> 
     let dig = ["dig", "@127.0.0.1", "-p", &port, "+noall", "+answer", "+additional", "+nottlid"];
     let dig: Vec<&str> = dig.into_iter().chain(names.split_whitespace()).collect();
     let mut all = vec![(blackbox::tools::run(&dig)?, "DNS".to_owned())];
-    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", &reader.secret);
+    let cli = server.cli().env("CONSUL_HTTP_TOKEN", &reader.secret);
     let template = tempfile::NamedTempFile::new()?;
     std::fs::write(&template, TEMPLATE)?;
     let template = template.path().display().to_string();

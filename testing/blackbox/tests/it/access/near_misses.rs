@@ -23,8 +23,7 @@ fn a_rule_without_effect_is_named_when_it_is_written_read_and_loaded() -> Result
     ensure!(refusal.status == 400 && refusal.text().contains(warning), "{refusal:?}");
 
     root.send("PUT", "/v1/acl/policy", &policy)?.expect_status(200)?;
-    let ran = root.cli().run(&["acl", "policy", "read", "-name=nested"])?;
-    ensure!(ran.code == 0 && ran.err.contains(warning), "{ran:?}");
+    root.cli().run(&["acl", "policy", "read", "-name=nested"])?.has_error(0, &[warning])?;
 
     // The command converts the line ends, while the API stores the text as it is.
     let rules = "# note\roperator = \"deny\"\r";

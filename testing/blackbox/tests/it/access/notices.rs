@@ -2,15 +2,15 @@
 
 use super::{Caller, ROOT, protected, start};
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
+use blackbox::expect::contains;
 use blackbox::server::Launch;
 use std::process::Command;
 
 #[test]
 fn commands_say_that_a_token_may_not_see_everything() -> Result<()> {
     let server = start(&protected(Launch::dev(), ""))?;
-    let anonymous = Cli::of(server.http);
-    let root = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT);
+    let anonymous = server.cli();
+    let root = server.cli().env("CONSUL_HTTP_TOKEN", ROOT);
     for line in ["history", "catalog services", "catalog nodes", "members", "kv export"] {
         let words: Vec<_> = line.split(' ').collect();
         let ran = anonymous.run(&words)?;
@@ -43,8 +43,7 @@ fn dns_has_the_same_error_for_hidden_and_absent_names() -> Result<()> {
             let host = format!("@{}", dns.ip());
             let port = dns.port().to_string();
             let out = Command::new("dig").args([&host, "-p", &port, name]).output()?.stdout;
-            let out = String::from_utf8(out)?;
-            ensure!(out.contains("NXDOMAIN") && out.contains("ACLs may hide it"), "{out}");
+            contains(&String::from_utf8(out)?, &["NXDOMAIN", "ACLs may hide it"])?;
         }
     }
     Ok(())

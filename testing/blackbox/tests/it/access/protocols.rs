@@ -4,9 +4,8 @@ use super::{Caller, ROOT, finds, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::aws::{self, ACCESS_KEY, Clients, CloudMap, SECRET};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::edge::{CONFIG, Edge, TOOLS};
-use blackbox::expect::{contains, resolves};
+use blackbox::expect::{contains, lacks, resolves};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use serde_json::json;
@@ -24,11 +23,7 @@ fn comes_to(file: &Path, is_expected: impl Fn(&str) -> bool) -> Result<()> {
 }
 
 fn has_diagnostic(root: &Caller, words: &str) -> Result<()> {
-    eventually(words, || {
-        let sinks = root.get("/v1/rutter/sinks")?.text();
-        ensure!(sinks.contains(words), "{sinks}");
-        Ok(())
-    })
+    eventually(words, || contains(&root.get("/v1/rutter/sinks")?.text(), &[words]))
 }
 
 #[test]
@@ -55,10 +50,7 @@ fn dns_has_the_permissions_of_its_token_or_else_of_the_default_one() -> Result<(
     root.change(&dns, &(finds("db") + &finds("web")))?;
     is_served(true, true)?;
     root.revoke(&dns)?;
-    eventually("DNS to fail openly", || {
-        ensure!(server.dig("web.service.consul")?.status == "SERVFAIL");
-        Ok(())
-    })?;
+    eventually("DNS to fail openly", || server.dig("web.service.consul")?.has_status("SERVFAIL"))?;
     root.ok(
         "POST",
         "/v1/query",
@@ -87,8 +79,7 @@ fn a_template_shows_what_its_token_may_read_and_stays_when_that_is_deleted() -> 
     comes_to(&file, |text| text == "web ")?;
 
     // Most templates are meant to read only a few services, so `why` does not report them.
-    let explained = root.get("/v1/rutter/why/db")?.expect_status(200)?.text();
-    ensure!(!explained.contains("DeniedToProxies"), "{explained}");
+    lacks(&root.get("/v1/rutter/why/db")?.expect_status(200)?.text(), "DeniedToProxies")?;
 
     root.change(&token, &finds("db"))?;
     comes_to(&file, |text| text == "db ")?;
@@ -117,11 +108,10 @@ fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
         root.assign("default", &shop)?;
         comes_to(Path::new(CONFIG), |text| text.contains("shop") && !text.contains("books"))?;
 
-        let operator = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT);
+        let operator = server.cli().env("CONSUL_HTTP_TOKEN", ROOT);
         let hidden = operator.output(&["why", "books"])?;
         contains(&hidden, &["withheld: the token of haproxy/edge lacks service:read: no rule"])?;
-        let routed = operator.output(&["why", "shop"])?;
-        ensure!(!routed.contains("the token of haproxy/edge"), "{routed}");
+        lacks(&operator.output(&["why", "shop"])?, "the token of haproxy/edge")?;
 
         root.assign("default", &books)?;
         comes_to(Path::new(CONFIG), |text| text.contains("books") && !text.contains("shop"))?;

@@ -3,7 +3,6 @@
 use super::{Caller, ROOT, agent_of, protected, start};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::findings::Finding;
 use blackbox::server::Launch;
 use serde_json::json;
@@ -15,17 +14,17 @@ fn a_protected_snapshot_enters_an_open_cluster_only_by_force() -> Result<()> {
     let file = launch.dir().join("backup").display().to_string();
     Caller::new(&old, ROOT).put("/v1/kv/password", &"sesame".into())?;
     for verb in ["save", "restore"] {
-        let ran = Cli::of(old.http).run(&["snapshot", verb, "-token", ROOT, &file])?;
+        let ran = old.cli().run(&["snapshot", verb, "-token", ROOT, &file])?;
         ensure!(ran.code == 0 && ran.err.is_empty(), "{}", ran.err);
     }
     let new = Launch::durable().start()?;
     let agent = start(&Launch::client_of(&new, "a"))?;
     for node in [&new, &agent] {
-        let ran = Cli::of(node.http).run(&["snapshot", "restore", &file])?;
+        let ran = node.cli().run(&["snapshot", "restore", &file])?;
         ensure!(ran.code == 1 && ran.err.contains("was protected by ACLs"), "{}", ran.err);
     }
     new.client().get("/v1/kv/password")?.expect_status(404)?;
-    let ran = Cli::of(agent.http).run(&["snapshot", "restore", "-force", &file])?;
+    let ran = agent.cli().run(&["snapshot", "restore", "-force", &file])?;
     ensure!(ran.code == 0 && ran.err.starts_with("Warning: the snapshot was"), "{}", ran.err);
     eventually("the finding", || {
         for node in [&new, &agent] {
@@ -35,7 +34,7 @@ fn a_protected_snapshot_enters_an_open_cluster_only_by_force() -> Result<()> {
         Ok(())
     })?;
 
-    let with_its_token = Cli::of(new.http).env("CONSUL_HTTP_TOKEN", ROOT);
+    let with_its_token = new.cli().env("CONSUL_HTTP_TOKEN", ROOT);
     Finding::wait_for(&with_its_token, "unprotected", &[])?.ends_by_its_command()
 }
 
@@ -51,7 +50,7 @@ fn a_deleted_token_stays_deleted_unless_the_cluster_keeps_an_older_format() -> R
         let root = Caller::new(&server, ROOT);
         let management = json!({ "Policies": [{ "Name": "global-management" }] });
         let leaked = root.ok("PUT", "/v1/acl/token", &management)?;
-        let cli = Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", ROOT);
+        let cli = agent.cli().env("CONSUL_HTTP_TOKEN", ROOT);
         cli.output(&["snapshot", "save", &file])?;
 
         let successor = root.ok("PUT", "/v1/acl/token", &management)?;

@@ -3,7 +3,7 @@
 use super::{Caller, ROOT, agent_of, protected, start};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::{Cli, Ran};
+use blackbox::commands::Ran;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
@@ -15,7 +15,7 @@ fn the_token_of_another_cluster_is_set_aside_and_the_printed_command_works() -> 
     std::fs::write(&file, ROOT)?;
     let address = server.http.to_string();
     let out = file.display().to_string();
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let ran = cli.run(&["operator", "secure", "-http-addr", &address, "-token-out", &out])?;
     ensure!(ran.code == 0 && ran.err.contains("token.1"), "{}", ran.err);
     ensure!(std::fs::read_to_string(file.with_extension("1"))? == ROOT);
@@ -32,7 +32,7 @@ fn no_step_is_taken_if_the_token_cannot_be_saved() -> Result<()> {
     let file = launch.dir().join("file");
     // Permissions would not stop root.
     std::fs::write(&file, "")?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let out = format!("-token-out={}/token", file.display());
     let ran = cli.run(&["operator", "secure", &out])?;
     ensure!(
@@ -109,8 +109,7 @@ fn an_agent_that_alone_denies_is_not_opened_for_the_clients_of_other_nodes() -> 
     let agent_launch = protected(agent_of(&server, "c2", ""), "");
     let agent = join(&server, &agent_launch)?;
 
-    let ran = secure(&server, &[])?;
-    ensure!(ran.code == 1 && ran.err.contains("c2 denies by default"), "{ran:?}");
+    secure(&server, &[])?.has_error(1, &["c2 denies by default"])?;
     expect_open(&server, &["read", "write", "fire", "discover"])?;
     expect_open(&agent, &[])?;
 
@@ -130,8 +129,7 @@ fn existing_policies_are_neither_overridden_nor_handed_out() -> Result<()> {
     root.put(ANONYMOUS, &json!({"Roles": [{"Name": "guest"}]}))?;
     root.issue("before-acls", r#"acl = "write""#)?;
 
-    let ran = secure(&server, &[])?;
-    ensure!(ran.code == 1 && ran.err.contains("exists with other rules"), "{ran:?}");
+    secure(&server, &[])?.has_error(1, &["exists with other rules"])?;
     Caller::new(&server, "").get("/v1/acl/tokens")?.expect_status(403)?;
 
     root.cli().output(&["acl", "policy", "delete", "-name=before-acls"])?;

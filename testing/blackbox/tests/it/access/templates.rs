@@ -3,8 +3,7 @@
 use super::{Caller, ROOT, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
-use blackbox::expect::comes_to;
+use blackbox::expect::{comes_to, equals};
 use blackbox::server::Launch;
 use serde_json::Value;
 
@@ -28,17 +27,14 @@ fn a_template_reads_single_keys_without_other_permissions_but_lists_none() -> Re
         &source,
         r#"{{ range loop 300 }}{{ keyOrDefault (print "app/" .) "" }}{{ end }}"#,
     )?;
-    let ran = Cli::of(server.http).run(&["template", &source.display().to_string()])?;
+    let ran = server.cli().run(&["template", &source.display().to_string()])?;
     ensure!(ran.out == "live" && ran.err.is_empty(), "{}", ran.err);
     eventually("the diagnostic", || {
         ensure!(root.get("/v1/rutter/sinks")?.text().contains("key:list") && !out.exists());
         Ok(())
     })?;
     root.change(&app, &READS.replace("read", "list"))?;
-    eventually("the file", || {
-        ensure!(std::fs::read_to_string(&out)? == "live");
-        Ok(())
-    })
+    eventually("the file", || equals(std::fs::read_to_string(&out)?, "live"))
 }
 
 #[test]
@@ -152,7 +148,7 @@ fn a_certificate_needs_the_right_for_its_service_and_follows_a_rotation() -> Res
             );
             Ok(text)
         })?;
-        ensure!(Cli::of(server.http).output(&["template", &source.display().to_string()])? == text);
+        ensure!(server.cli().output(&["template", &source.display().to_string()])? == text);
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 use super::{Caller, ROOT, agent_of, finds, held_on_disk, protected, start};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::{contains, lacks};
 use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::until_at_ease;
@@ -241,8 +242,7 @@ fn an_agent_is_not_reported_for_a_service_that_was_registered_with_its_token() -
         root.finds_on("c1", &names[..=at])?;
         // After a read with a confirmation, the server has all that the agent has stated.
         own.at(&agent).ok("GET", "/v1/catalog/node/c1?consistent", &Value::Null)?;
-        let health = root.get("/v1/rutter/health")?.text();
-        ensure!(!health.contains("c1 has no token"), "{health}");
+        lacks(&root.get("/v1/rutter/health")?.text(), "c1 has no token")?;
     }
     Ok(())
 }
@@ -289,11 +289,7 @@ fn a_source_and_scheduled_snapshots_need_their_tokens() -> Result<()> {
 
     root.change(&token, &(writes("web") + r#"acl = "write""#))?;
     root.finds_on("c1", &["web"])?;
-    eventually("no refusal", || {
-        let health = root.get("/v1/rutter/health")?.text();
-        ensure!(!health.contains("gets no snapshot"), "{health}");
-        Ok(())
-    })
+    eventually("no refusal", || lacks(&root.get("/v1/rutter/health")?.text(), "gets no snapshot"))
 }
 
 #[test]
@@ -304,6 +300,5 @@ fn the_author_of_a_write_through_an_agent_is_its_token() -> Result<()> {
     app.put("/v1/kv/a", &Value::Null)?;
     app.put("/v1/agent/service/register", &json!({ "Name": "web" }))?;
     let audit = root.at(&agent).get(&format!("/v1/rutter/audit?accessor={}", app.accessor))?.text();
-    ensure!(audit.contains("key/a") && audit.contains("web"), "{audit}");
-    Ok(())
+    contains(&audit, &["key/a", "web"])
 }

@@ -143,8 +143,7 @@ fn an_operators_token_is_replaced_by_one_token_for_each_service() -> Result<()> 
 #[ignore = "full tier: namespaces"]
 fn saved_credentials_stay_out_of_registrations() -> Result<()> {
     let site = blackbox::setup::Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
     agent.join(&server.rutter(&["invite"])?, &[])?;
 

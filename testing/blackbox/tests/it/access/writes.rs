@@ -2,7 +2,6 @@
 
 use super::{Caller, ROOT, finds, protected, start};
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::http::Http;
 use blackbox::server::Launch;
 use serde_json::{Value, json};
@@ -90,7 +89,7 @@ fn find_does_not_call_a_service_unhealthy_that_the_token_may_not_read() -> Resul
     let root = Caller::new(&server, ROOT);
     root.register("m1", "db", "10.0.0.1")?;
     let app = root.issue("app", &finds("web"))?;
-    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", &app.secret);
+    let cli = server.cli().env("CONSUL_HTTP_TOKEN", &app.secret);
 
     let hidden = cli.run(&["services", "find", "db"])?;
     ensure!(hidden.err.contains("no healthy instance that this token may read;"), "{hidden:?}");
@@ -131,7 +130,7 @@ fn the_deciding_rule_is_named_only_to_those_who_may_read_acls() -> Result<()> {
             text(other)?
         );
     }
-    let operator = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT);
+    let operator = server.cli().env("CONSUL_HTTP_TOKEN", ROOT);
     let token = format!("-token={}", app.secret);
     let denied = operator.run(&["why", &token, "db"])?;
     ensure!(denied.code == 1 && denied.err.contains(rule), "{denied:?}");
@@ -142,7 +141,7 @@ fn the_deciding_rule_is_named_only_to_those_who_may_read_acls() -> Result<()> {
     ] {
         ensure!(explained.contains(line), "{explained}");
     }
-    let own = Cli::of(server.http).output(&["why", &token, "web"])?;
+    let own = server.cli().output(&["why", &token, "web"])?;
     ensure!(own.contains("the token of DNS lacks service:read\n") && !own.contains("m2"), "{own}");
     let anonymous = server.client().get("/v1/kv/a")?.expect_status(403)?;
     ensure!(

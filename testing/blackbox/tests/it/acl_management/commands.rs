@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::commands::{Cli, Recorder};
+use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
@@ -19,9 +20,9 @@ fn json_of(cli: &Cli, line: &str) -> Result<Value> {
 fn bootstrapped() -> Result<(Server, Cli)> {
     const SECRET: &str = "8f3c1b52-7d0e-4a96-b1c4-5e2f9a6d7c30";
     let agent = server(Launch::dev())?;
-    let ran = Cli::of(agent.http).run_with(&words("acl bootstrap -"), &format!("{SECRET}\n"))?;
+    let ran = agent.cli().run_with(&words("acl bootstrap -"), &format!("{SECRET}\n"))?;
     ensure!(ran.out.contains(&format!("\nSecretID:         {SECRET}\n")), "{ran:?}");
-    let cli = Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", SECRET);
+    let cli = agent.cli().env("CONSUL_HTTP_TOKEN", SECRET);
     Ok((agent, cli))
 }
 
@@ -186,8 +187,7 @@ fn unknown_blocks_of_a_policy_are_stored_only_under_the_name_consul() -> Result<
     ] {
         let words = ["acl", "policy", command, "-name=p", "-rules", rules];
         let before = cli.output(&["acl", "policy", "list"])?;
-        let refused = cli.run(&words)?;
-        ensure!(refused.code == 1 && refused.err.contains(expected), "{refused:?}");
+        cli.run(&words)?.has_error(1, &[expected])?;
         cli.prints(&["acl", "policy", "list"], &before)?;
 
         let ran = consul.run(&words)?;
@@ -200,7 +200,5 @@ fn unknown_blocks_of_a_policy_are_stored_only_under_the_name_consul() -> Result<
 #[test]
 fn the_time_of_a_token_is_in_the_zone_of_the_command() -> Result<()> {
     let (_agent, cli) = bootstrapped()?;
-    let token = cli.env("TZ", "ABC-5").output(&words("acl token read -self"))?;
-    ensure!(token.contains(" +0500 ABC\n"), "{token}");
-    Ok(())
+    contains(&cli.env("TZ", "ABC-5").output(&words("acl token read -self"))?, &[" +0500 ABC\n"])
 }

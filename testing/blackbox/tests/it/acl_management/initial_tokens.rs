@@ -20,7 +20,7 @@ fn token_for_key(key: &str) -> String {
 }
 
 fn cli(server: &Server, token: &str) -> Cli {
-    Cli::of(server.http).env("CONSUL_HTTP_TOKEN", token)
+    server.cli().env("CONSUL_HTTP_TOKEN", token)
 }
 
 fn writes_only(server: &Server, allowed: &str, denied: &str) -> Result<()> {

@@ -2,8 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
-use blackbox::expect::resolves;
+use blackbox::expect::{contains, resolves};
 use blackbox::server::{Launch, Server};
 use blackbox::tools::require;
 use serde_json::{Value, json};
@@ -39,9 +38,7 @@ fn targets(at: &Server, name: &str) -> Result<Vec<String>> {
 
 fn explains(at: &Server, words: &[&str], parts: &[&str]) -> Result<()> {
     eventually(&format!("why to print {parts:?}"), || {
-        let text = Cli::of(at.http).output(&[&["why"], words].concat())?;
-        ensure!(parts.iter().all(|part| text.contains(part)), "{text}");
-        Ok(())
+        contains(&at.cli().output(&[&["why"], words].concat())?, parts)
     })
 }
 

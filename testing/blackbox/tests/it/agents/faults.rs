@@ -1,6 +1,7 @@
 //! Agents that are configured wrongly are refused with the reason, and change nothing.
 
 use anyhow::{Result, ensure};
+use blackbox::expect::contains;
 use blackbox::server::Launch;
 
 use super::{client, is_on, lone_client, nodes_of, server, started};
@@ -20,8 +21,7 @@ fn an_agent_that_does_not_fit_is_refused_and_keeps_its_registrations() -> Result
         let agent = launch.listen()?;
         agent.client().register_instance("web", "10.0.0.2")?;
         let path = format!("/v1/agent/join/{}", server.gossip);
-        let refusal = agent.client().put(&path, "")?.expect_status(500)?.text();
-        ensure!(refusal.contains(reason), "{refusal}");
+        contains(&agent.client().put(&path, "")?.expect_status(500)?.text(), &[reason])?;
         ensure!(agent.client().get_json("/v1/agent/services")?["web-10.0.0.2"].is_object());
         ensure!(agent.client().get_json("/v1/status/leader")? == "");
     }

@@ -2,8 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
-use blackbox::expect::resolves;
+use blackbox::expect::{equals, resolves};
 use blackbox::server::{Launch, Server};
 use blackbox::tools::require;
 use serde_json::json;
@@ -13,11 +12,7 @@ use super::{client, is_on, server, started};
 const INSTANCES: &str = r#"rutter_catalog_rows{table="instances"}"#;
 
 fn holds_instances(agent: &Server, count: u64) -> Result<()> {
-    eventually(&format!("{count} instances"), || {
-        let held = agent.metric(INSTANCES)?;
-        ensure!(held == count, "{held}");
-        Ok(())
-    })
+    eventually(&format!("{count} instances"), || equals(agent.metric(INSTANCES)?, count))
 }
 
 #[test]
@@ -80,7 +75,7 @@ fn the_commands_of_an_operator_work_on_an_agent() -> Result<()> {
     let (_, server) = server()?;
     let agent = started(&client("c1", &server))?;
     server.client().register_instance("web", "10.0.0.1")?;
-    let cli = Cli::of(agent.http);
+    let cli = agent.cli();
     for (words, expected) in [
         (&["members"][..], "client"),
         (&["info"], "known_servers = 1"),
@@ -93,8 +88,7 @@ fn the_commands_of_an_operator_work_on_an_agent() -> Result<()> {
     }
     let why = |at: &Server| at.client().get_json("/v1/rutter/why/web");
     ensure!(why(&agent)?["Instances"] == why(&server)?["Instances"], "{}", why(&agent)?);
-    let peers = agent.client().get_json("/v1/status/peers")?;
-    ensure!(peers == json!([server.server.to_string()]), "{peers}");
+    equals(agent.client().get_json("/v1/status/peers")?, json!([server.server.to_string()]))?;
     agent.client().put_ok("/v1/rutter/drain/web@s1", "")?;
     ensure!(server.client().get_json("/v1/health/service/web?passing")? == json!([]));
     Ok(())

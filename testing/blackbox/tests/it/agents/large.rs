@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::equals;
 use blackbox::server::Server;
 use serde_json::json;
 
@@ -126,10 +127,7 @@ fn a_query_for_the_list_of_services_returns_after_a_change_of_an_instance() -> R
     let path = format!("/v1/catalog/services?index={}&wait=10m", before.index()?);
     let mut http = agent.client();
     let waiting = std::thread::spawn(move || http.get(&path));
-    eventually("the wait", || {
-        ensure!(agent.metric("rutter_http_blocked_queries")? == 1);
-        Ok(())
-    })?;
+    eventually("the wait", || equals(agent.metric("rutter_http_blocked_queries")?, 1))?;
     server.client().register_instance("web", "10.0.0.2")?;
 
     let after = waiting.join().expect("it does not panic")?;

@@ -2,7 +2,6 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::SOON;
 use nix::sys::signal::Signal;
@@ -29,7 +28,7 @@ fn an_agent_that_leaves_is_removed_and_returns_only_with_rejoin() -> Result<()> 
 
     let mut agent = launch.clone().args(&["-rejoin"]).listen()?;
     is_on(&server, "web", &["c1"])?;
-    Cli::of(agent.http).output(&["leave"])?;
+    agent.cli().output(&["leave"])?;
     ensure!(agent.process.wait_end(SOON)?.success());
     is_on(&server, "web", &[])?;
 

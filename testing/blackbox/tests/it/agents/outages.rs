@@ -1,9 +1,8 @@
 //! Agents while their servers fail, restart or are cut off.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::{Cluster, TOOLS, eventually, three_on_loopback_with};
-use blackbox::expect::resolves;
-use blackbox::own_machine::on_own_machine;
+use blackbox::cluster::{eventually, on_hosts, three_on_loopback_with};
+use blackbox::expect::{lacks, resolves};
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{require, run};
 use blackbox::wait::{SOON, until_true};
@@ -75,10 +74,7 @@ fn without_servers_an_agent_serves_what_it_served_and_loses_no_registration() ->
     is_on(&server, "late", &["c1"])?;
     server.client().register_instance("web", "10.0.0.4")?;
     resolves(&agent, "web", &["10.0.0.1", "10.0.0.4"])?;
-    eventually("no age", || {
-        ensure!(!dig(&agent, "web")?.contains("EDE"));
-        Ok(())
-    })?;
+    eventually("no age", || lacks(&dig(&agent, "web")?, "EDE"))?;
     ensure!(agent.client().get("/v1/kv/motto?raw")?.text() == "onward");
     Ok(())
 }
@@ -171,30 +167,28 @@ fn checks_sessions_locks_and_blocking_queries_go_on_when_a_server_falls_silent()
 #[test]
 #[ignore = "full tier: other programs"]
 fn an_agent_that_was_cut_off_is_critical_and_returns_with_what_has_changed() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(2, |cluster| {
-            cluster.nodes[0].start_with(&["-bootstrap", "-hcl", QUICK_GOSSIP])?;
-            cluster.nodes[1].start_with(&[
-                "-server=false",
-                "-retry-join=10.0.77.1",
-                "-hcl",
-                QUICK_GOSSIP,
-            ])?;
-            let server = cluster.nodes[0].server();
-            let agent = cluster.nodes[1].server();
-            has_liveness(agent, "n2", Some("passing"))?;
-            agent.client().register_instance("near", "10.0.0.1")?;
-            server.client().register_instance("web", "10.0.0.2")?;
-            resolves(agent, "web", &["10.0.0.2"])?;
-            resolves(server, "near", &["10.0.0.1"])?;
-            cluster.cut(0, 1).and(cluster.cut(1, 0))?;
-            resolves(server, "near", &[])?;
-            server.client().register_instance("web", "10.0.0.3")?;
-            agent.client().register_instance("near", "10.0.0.4")?;
-            ensure!(agent.dig("web.service.consul")?.data() == ["10.0.0.2"]);
-            cluster.heal()?;
-            resolves(agent, "web", &["10.0.0.2", "10.0.0.3"])?;
-            resolves(server, "near", &["10.0.0.1", "10.0.0.4"])
-        })
+    on_hosts(2, |cluster| {
+        cluster.nodes[0].start_with(&["-bootstrap", "-hcl", QUICK_GOSSIP])?;
+        cluster.nodes[1].start_with(&[
+            "-server=false",
+            "-retry-join=10.0.77.1",
+            "-hcl",
+            QUICK_GOSSIP,
+        ])?;
+        let server = cluster.nodes[0].server();
+        let agent = cluster.nodes[1].server();
+        has_liveness(agent, "n2", Some("passing"))?;
+        agent.client().register_instance("near", "10.0.0.1")?;
+        server.client().register_instance("web", "10.0.0.2")?;
+        resolves(agent, "web", &["10.0.0.2"])?;
+        resolves(server, "near", &["10.0.0.1"])?;
+        cluster.cut(0, 1).and(cluster.cut(1, 0))?;
+        resolves(server, "near", &[])?;
+        server.client().register_instance("web", "10.0.0.3")?;
+        agent.client().register_instance("near", "10.0.0.4")?;
+        ensure!(agent.dig("web.service.consul")?.data() == ["10.0.0.2"]);
+        cluster.heal()?;
+        resolves(agent, "web", &["10.0.0.2", "10.0.0.3"])?;
+        resolves(server, "near", &["10.0.0.1", "10.0.0.4"])
     })
 }

@@ -2,8 +2,8 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::{Cli, dev_agent};
-use blackbox::expect::contains;
+use blackbox::commands::dev_agent;
+use blackbox::expect::{contains, equals};
 use blackbox::invited::Founder;
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
@@ -112,7 +112,7 @@ fn without_servers_an_agent_explains_what_it_knows() -> Result<()> {
     agent.client().register_instance("web", "10.0.0.2")?;
     is_on(&server, "web", &["c1", "s1"])?;
 
-    let cli = Cli::of(agent.http);
+    let cli = agent.cli();
     cli.output(&["why", "db"])?;
     let history = cli.output(&["history", "db"])?;
     cut_off(&agent, server)?;
@@ -143,7 +143,7 @@ fn an_agent_fetches_the_rows_if_its_server_refuses_to_answer() -> Result<()> {
     server.client().register_instance("web", "10.0.0.1")?;
     let agent = started(&client("c1", &server))?;
 
-    let cli = Cli::of(agent.http);
+    let cli = agent.cli();
     contains(&cli.output(&["why", "web"])?, &["serves 1 of 1", "by anonymous"])?;
     contains(&cli.output(&["history", "web"])?, &["+ instance"])
 }
@@ -156,11 +156,7 @@ fn why_requests_the_explanation_of_a_dotted_name_once() -> Result<()> {
     cli.output(&["why", "web.service.consul"])?;
     cli.run(&["why", "no.such.name"])?;
 
-    eventually("two requests", || {
-        let requests = requests_for_why(&agent)?;
-        ensure!(requests == 2, "{requests}");
-        Ok(())
-    })
+    eventually("two requests", || equals(requests_for_why(&agent)?, 2))
 }
 
 fn requests_for_why(agent: &Server) -> Result<u64> {

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::edge::{Edge, Haproxy};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Process, Server};
@@ -107,7 +106,7 @@ fn a_load_balancer_writes_within_its_budget_at_one_change_a_second() -> Result<(
 fn an_agent_with_an_idle_wrapper_writes_within_its_budget() -> Result<()> {
     let (_, server) = server()?;
     let agent = started(&client("c1", &server))?;
-    let mut run = Cli::of(agent.http).command(&["run", "-name=web", "--", "sleep", "600"]);
+    let mut run = agent.cli().command(&["run", "-name=web", "--", "sleep", "600"]);
     let _wrapper = Process::capture(&mut run)?;
     is_on(&server, "web", &["c1"])?;
 

@@ -23,11 +23,11 @@ fn only_its_secret_or_its_own_cluster_opens_a_snapshot() -> Result<()> {
     let path = |name: &str| launch.dir().join(name).display().to_string();
     let server = launch.clone().start()?;
     let agent = Launch::client_of(&server, "c1").start()?;
-    let cli = Cli::of(agent.http);
+    let cli = agent.cli();
 
     cli.output(&["kv", "put", "password", "open-sesame"])?;
     cli.output(&["snapshot", "save", &path("plain")])?;
-    let secret = recovery_secret(&Cli::of(server.http).output(&REPLACE)?).context("no secret")?;
+    let secret = recovery_secret(&server.cli().output(&REPLACE)?).context("no secret")?;
     fs::write(path("secret"), secret)?;
     fs::write(path("chosen"), "a secret of my own")?;
     let with_secret = format!("-secret-file={}", path("secret"));
@@ -42,7 +42,7 @@ fn only_its_secret_or_its_own_cluster_opens_a_snapshot() -> Result<()> {
     contains(&cli.output(&["snapshot", "inspect", &with_secret, &path("saved")])?, &["Kv"])?;
 
     // Neither a new secret nor the loss of its file locks the cluster out, or ends the encryption.
-    Cli::of(server.http).output(&REPLACE)?;
+    server.cli().output(&REPLACE)?;
     cli.output(&["snapshot", "save", &path("later")])?;
     fs::remove_file(path("data/recovery.secret"))?;
     cli.output(&["snapshot", "save", &path("last")])?;
@@ -55,7 +55,7 @@ fn only_its_secret_or_its_own_cluster_opens_a_snapshot() -> Result<()> {
     }
 
     let other = Launch::durable().start()?;
-    let cli = Cli::of(other.http);
+    let cli = other.cli();
     for (flag, cause) in
         [("-force", "does not have its key"), (&with_chosen, "the secret is not the one")]
     {
@@ -89,8 +89,7 @@ fn restores(server: &Machine, file: &str, colour: &str) -> Result<()> {
 fn a_later_server_and_a_rebuilt_cluster_restore_what_an_earlier_secret_has_encrypted() -> Result<()>
 {
     let site = Site::new()?;
-    let mut first = site.machine("s1", 1)?;
-    first.init(&[])?;
+    let mut first = site.first_server()?;
 
     let red = save_colour(&first, "red")?;
     let secret = recovery_secret(&first.rutter(&REPLACE)?).context("no secret")?;

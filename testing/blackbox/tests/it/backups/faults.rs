@@ -106,11 +106,11 @@ fn the_archive_of_another_cluster_replaces_data_only_by_force() -> Result<()> {
     let launch = Launch::in_trio(1);
     put(&other, "colour", "red")?;
     let path = launch.dir().join("other.snap").display().to_string();
-    Cli::of(other.http).output(&["snapshot", "save", "-append-filename=node,dc", &path])?;
+    other.cli().output(&["snapshot", "save", "-append-filename=node,dc", &path])?;
     let path = path.replace("other.snap", "other-dc1-n1.snap");
     let agent = launch.start()?;
     put(&agent, "colour", "blue")?;
-    let cli = Cli::of(agent.http);
+    let cli = agent.cli();
     let refused = cli.run(&["snapshot", "restore", &path])?;
     ensure!(
         refused.code == 1 && refused.err.contains("this cluster has keys of its own"),

@@ -2,19 +2,13 @@
 
 use std::fs;
 use std::os::unix::fs::{MetadataExt, chown};
-use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use blackbox::files::tree;
 use blackbox::setup::Site;
 use blackbox::tools::skip;
 
 const USER: u32 = 65534;
-
-/// A path and everything below it.
-fn tree(path: &Path) -> Vec<PathBuf> {
-    let entries = fs::read_dir(path).into_iter().flatten().flatten();
-    entries.flat_map(|entry| tree(&entry.path())).chain([path.to_owned()]).collect()
-}
 
 #[test]
 #[ignore = "full tier: root"]
@@ -24,8 +18,7 @@ fn root_leaves_no_file_that_the_owner_cannot_read() -> Result<()> {
     }
 
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let mut server = site.first_server()?;
 
     let prepared = server.home().join("prepared");
     fs::create_dir(&prepared)?;

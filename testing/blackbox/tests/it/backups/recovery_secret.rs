@@ -5,7 +5,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::server::Launch;
@@ -106,9 +105,8 @@ fn servers_get_the_secret_whatever_their_settings_and_after_their_return() -> Re
 #[ignore = "full tier: namespaces"]
 fn servers_with_different_secrets_are_reported_until_a_replacement() -> Result<()> {
     let site = Site::new()?;
-    let mut first = site.machine("s1", 1)?;
+    let first = site.first_server()?;
     let mut second = site.machine("s2", 2)?;
-    first.init(&[])?;
     second.join(&first.rutter(&["invite", "-server"])?, &[])?;
 
     second.kill();
@@ -135,7 +133,7 @@ fn servers_with_different_secrets_are_reported_until_a_replacement() -> Result<(
 fn a_backup_without_the_key_of_the_ca_is_reported_until_there_is_a_secret() -> Result<()> {
     let launch = Launch::durable().hcl(r#"connect { enabled = true }"#);
     let server = launch.clone().start()?;
-    Cli::of(server.http).output(&["connect", "ca", "get-config"])?;
+    server.cli().output(&["connect", "ca", "get-config"])?;
     server.client().get("/v1/agent/connect/ca/roots")?.expect_status(200)?;
     server.stop()?;
 
@@ -146,6 +144,5 @@ fn a_backup_without_the_key_of_the_ca_is_reported_until_there_is_a_secret() -> R
     server.stop()?;
 
     let server = launch.start()?;
-    Finding::wait_for(&Cli::of(server.http), "backup-failing", &["cannot rebuild"])?
-        .ends_by_its_command()
+    Finding::wait_for(&server.cli(), "backup-failing", &["cannot rebuild"])?.ends_by_its_command()
 }

@@ -3,9 +3,8 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use blackbox::cluster::{Cluster, TOOLS, eventually, three_on_loopback_with, while_reading};
+use blackbox::cluster::{eventually, on_three_servers, three_on_loopback_with, while_reading};
 use blackbox::expect::{comes_to, resolves};
-use blackbox::own_machine::on_own_machine;
 use blackbox::rng::Rng;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::require;
@@ -120,28 +119,26 @@ fn queries_dns_sinks_sources_sessions_and_agents_follow_a_restore() -> Result<()
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_restore_under_load_fails_no_request_and_survives_a_power_failure() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_three(|cluster| {
-            let leader = cluster.settled()?;
-            let [follower, other] = cluster.others(leader);
-            register_web(cluster.nodes[0].server(), "10.0.0.1")?;
-            put(cluster.nodes[0].server(), "colour", "red")?;
-            cluster.settled()?;
-            while_reading(cluster, &[0, 1, 2], "stale", |cluster| {
-                while_writing(cluster, &[0, 1, 2], |cluster| {
-                    let at = cluster.nodes[follower].server();
-                    let archive = save(at)?;
-                    put(at, "colour", "blue")?;
-                    at.client().put_ok("/v1/snapshot", archive).map(drop)
-                })
-            })?;
-            let index = cluster.nodes[0].http().get("/v1/kv/colour")?.index()?;
-            (0..3).try_for_each(|nth| cluster.nodes[nth].lose_power(0))?;
-            cluster.start_all()?;
-            has(cluster.nodes[other].server(), "colour", Some("red"))?;
-            ensure!(cluster.nodes[other].http().get("/v1/kv/colour")?.index()? == index);
-            Ok(())
-        })
+    on_three_servers(|cluster| {
+        let leader = cluster.settled()?;
+        let [follower, other] = cluster.others(leader);
+        register_web(cluster.nodes[0].server(), "10.0.0.1")?;
+        put(cluster.nodes[0].server(), "colour", "red")?;
+        cluster.settled()?;
+        while_reading(cluster, &[0, 1, 2], "stale", |cluster| {
+            while_writing(cluster, &[0, 1, 2], |cluster| {
+                let at = cluster.nodes[follower].server();
+                let archive = save(at)?;
+                put(at, "colour", "blue")?;
+                at.client().put_ok("/v1/snapshot", archive).map(drop)
+            })
+        })?;
+        let index = cluster.nodes[0].http().get("/v1/kv/colour")?.index()?;
+        (0..3).try_for_each(|nth| cluster.nodes[nth].lose_power(0))?;
+        cluster.start_all()?;
+        has(cluster.nodes[other].server(), "colour", Some("red"))?;
+        ensure!(cluster.nodes[other].http().get("/v1/kv/colour")?.index()? == index);
+        Ok(())
     })
 }
 

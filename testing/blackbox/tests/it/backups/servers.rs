@@ -6,9 +6,7 @@
 use std::fs;
 
 use anyhow::{Result, ensure};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
-use blackbox::commands::Cli;
-use blackbox::own_machine::on_own_machine;
+use blackbox::cluster::{Node, eventually, on_hosts, on_three_servers};
 use blackbox::server::{Launch, Server};
 use serde_json::{Value, json};
 
@@ -24,33 +22,33 @@ fn write_peers(node: &Node, peers: &[Value]) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn the_servers_of_peers_json_go_on_with_the_data_of_the_first() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_three(|cluster| {
-            put(cluster.nodes[0].server(), "colour", "red")?;
-            cluster.settled()?;
-            let mut peers = Vec::new();
-            for node in &cluster.nodes[..2] {
-                let id = fs::read_to_string(node.data().join("node-id"))?;
-                peers.push(json!({ "id": id.trim(), "address": node.server_address(), "non_voter": false }));
-            }
-            cluster.nodes[2].wipe()?;
-            (0..2).try_for_each(|nth| cluster.nodes[nth].take().stop())?;
+    on_three_servers(|cluster| {
+        put(cluster.nodes[0].server(), "colour", "red")?;
+        cluster.settled()?;
+        let mut peers = Vec::new();
+        for node in &cluster.nodes[..2] {
+            let id = fs::read_to_string(node.data().join("node-id"))?;
+            peers.push(
+                json!({ "id": id.trim(), "address": node.server_address(), "non_voter": false }),
+            );
+        }
+        cluster.nodes[2].wipe()?;
+        (0..2).try_for_each(|nth| cluster.nodes[nth].take().stop())?;
 
-            write_peers(&cluster.nodes[0], &peers[1..])?;
-            let (status, output) = cluster.nodes[0].launch()?.run()?;
-            ensure!(!status.success() && output.contains("does not list this server"), "{output}");
-            (0..2).try_for_each(|nth| write_peers(&cluster.nodes[nth], &peers))?;
-            // The second one creates no empty cluster, although it starts first and may create one alone.
-            cluster.nodes[1].start_with(&["-bootstrap-expect=1"])?;
-            cluster.nodes[0].start()?;
-            cluster.start_all()?;
-            for node in &cluster.nodes {
-                has(node.server(), "colour", Some("red"))?;
-                ensure!(!node.data().join("raft/peers.json").exists(), "the file is left");
-            }
-            ensure!(cluster.nodes[1].data().join("raft/before-recovery-1/identity").exists());
-            put(cluster.nodes[2].server(), "colour", "blue")
-        })
+        write_peers(&cluster.nodes[0], &peers[1..])?;
+        let (status, output) = cluster.nodes[0].launch()?.run()?;
+        ensure!(!status.success() && output.contains("does not list this server"), "{output}");
+        (0..2).try_for_each(|nth| write_peers(&cluster.nodes[nth], &peers))?;
+        // The second one creates no empty cluster, although it starts first and may create one alone.
+        cluster.nodes[1].start_with(&["-bootstrap-expect=1"])?;
+        cluster.nodes[0].start()?;
+        cluster.start_all()?;
+        for node in &cluster.nodes {
+            has(node.server(), "colour", Some("red"))?;
+            ensure!(!node.data().join("raft/peers.json").exists(), "the file is left");
+        }
+        ensure!(cluster.nodes[1].data().join("raft/before-recovery-1/identity").exists());
+        put(cluster.nodes[2].server(), "colour", "blue")
     })
 }
 
@@ -65,7 +63,7 @@ const PINNED: &str = "max_format = 21";
 fn restores_in_format_22(server: &Server) -> Result<bool> {
     let directory = tempfile::tempdir()?;
     let file = directory.path().join("backup").display().to_string();
-    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
+    let cli = server.cli().env("CONSUL_HTTP_TOKEN", "root");
 
     eventually("a snapshot", || cli.output(&["snapshot", "save", &file]))?;
     let ran = cli.run(&["snapshot", "restore", &file])?;
@@ -76,17 +74,15 @@ fn restores_in_format_22(server: &Server) -> Result<bool> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn the_leader_writes_no_format_that_another_server_cannot_read() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            for (node, setting) in cluster.nodes.iter_mut().zip(["", "", PINNED]) {
-                node.start_by(&node.launch()?.hcl(ACLS).hcl(setting))?;
-            }
-            cluster.settled()?;
-            make_leader(&cluster.nodes[0])?;
+    on_hosts(3, |cluster| {
+        for (node, setting) in cluster.nodes.iter_mut().zip(["", "", PINNED]) {
+            node.start_by(&node.launch()?.hcl(ACLS).hcl(setting))?;
+        }
+        cluster.settled()?;
+        make_leader(&cluster.nodes[0])?;
 
-            ensure!(!restores_in_format_22(cluster.nodes[0].server())?);
-            cluster.settled().map(drop)
-        })
+        ensure!(!restores_in_format_22(cluster.nodes[0].server())?);
+        cluster.settled().map(drop)
     })
 }
 

@@ -8,7 +8,8 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::{self, rutter};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Cluster, Node, TOOLS, eventually, on_hosts};
+use blackbox::expect::equals;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Process};
 use flate2::read::GzDecoder;
@@ -79,27 +80,25 @@ fn three_servers_give_the_lead_to_one_of_0_3_with_a_lower_max_format() -> Result
         blackbox::tools::skip("RUTTER_OLDER_BIN is not set; `cargo xtask soak upgrade` sets it");
     };
 
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            for node in &mut cluster.nodes {
-                node.start_by(&node.launch()?.program(&older).hcl("max_format = 17"))?;
-            }
-            cluster.settled()?;
-            let mut services = Services::default();
-            services.register(&cluster.nodes[0], &older)?;
+    on_hosts(3, |cluster| {
+        for node in &mut cluster.nodes {
+            node.start_by(&node.launch()?.program(&older).hcl("max_format = 17"))?;
+        }
+        cluster.settled()?;
+        let mut services = Services::default();
+        services.register(&cluster.nodes[0], &older)?;
 
-            restart(cluster, 0, rutter())?;
-            restart(cluster, 1, rutter())?;
-            make_leader(&cluster.nodes[0])?;
+        restart(cluster, 0, rutter())?;
+        restart(cluster, 1, rutter())?;
+        make_leader(&cluster.nodes[0])?;
 
-            cluster.nodes[0].http().put_ok("/v1/kv/colour", "red")?;
-            ensure!(cluster.settled()? == 2, "a new server leads");
-            has(cluster.nodes[2].server(), "colour", Some("red"))?;
+        cluster.nodes[0].http().put_ok("/v1/kv/colour", "red")?;
+        ensure!(cluster.settled()? == 2, "a new server leads");
+        has(cluster.nodes[2].server(), "colour", Some("red"))?;
 
-            restart(cluster, 2, rutter())?;
-            put(cluster.nodes[2].server(), "colour", "blue")?;
-            services.verify(cluster)
-        })
+        restart(cluster, 2, rutter())?;
+        put(cluster.nodes[2].server(), "colour", "blue")?;
+        services.verify(cluster)
     })
 }
 
@@ -260,9 +259,7 @@ impl Services {
         for node in &cluster.nodes {
             for name in &self.names {
                 eventually(&format!("the state of {name} at {}", node.name), || {
-                    let state = state(node, name)?;
-                    ensure!(state == *expected, "{state}");
-                    Ok(())
+                    equals(&state(node, name)?, expected)
                 })?;
             }
         }

@@ -9,7 +9,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::{self, rutter};
-use blackbox::cluster::{CLIENT, Cluster, Node, TOOLS, eventually, while_reading};
+use blackbox::cluster::{CLIENT, Cluster, Node, TOOLS, eventually, on_hosts, while_reading};
+use blackbox::expect::has_field;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use fakes::Marathon;
@@ -94,8 +95,7 @@ fn three_servers_and_an_agent_follow_marathon_throughout_the_upgrade() -> Result
                 if nth == AGENT {
                     eventually("a lease that is renewed", || {
                         let report = cluster.nodes[0].http().get_json("/v1/rutter/sources")?;
-                        ensure!(report[0]["HolderState"] == "working", "{report}");
-                        Ok(())
+                        has_field(&report, "/0/HolderState", "working")
                     })?;
                 }
                 follows_a_new_version(cluster, &marathon, nth)?;
@@ -135,19 +135,17 @@ fn follows_a_new_version(cluster: &Cluster, marathon: &Marathon, number: usize) 
 #[test]
 #[ignore = "full tier: other programs"]
 fn no_write_at_an_agent_fails_while_its_servers_restart() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(4, |cluster| {
-            cluster.nodes[AGENT].use_client_agent();
+    on_hosts(4, |cluster| {
+        cluster.nodes[AGENT].use_client_agent();
+        cluster.start_all()?;
+        put(cluster.nodes[AGENT].server(), "ready", "")?;
+        for nth in [0, 1, 2].repeat(scheduled::size(1, 3)) {
+            let stop = |cluster: &mut Cluster| cluster.nodes[nth].take().stop();
+            let written = while_writing(cluster, &[AGENT; 16], stop)?;
             cluster.start_all()?;
-            put(cluster.nodes[AGENT].server(), "ready", "")?;
-            for nth in [0, 1, 2].repeat(scheduled::size(1, 3)) {
-                let stop = |cluster: &mut Cluster| cluster.nodes[nth].take().stop();
-                let written = while_writing(cluster, &[AGENT; 16], stop)?;
-                cluster.start_all()?;
-                has_keys(&cluster.nodes[nth], &written)?;
-            }
-            Ok(())
-        })
+            has_keys(&cluster.nodes[nth], &written)?;
+        }
+        Ok(())
     })
 }
 

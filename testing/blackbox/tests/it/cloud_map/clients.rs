@@ -3,7 +3,6 @@
 use anyhow::{Result, ensure};
 use blackbox::aws::{ACCESS_KEY, Clients, SECRET, endpoint, text};
 use blackbox::binary::workspace;
-use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, printed, require};
 use serde_json::json;
@@ -129,7 +128,7 @@ fn a_reload_replaces_the_access_keys() -> Result<()> {
     let message = clients.aws_fails("servicediscovery list-services")?;
     ensure!(message.contains("(UnrecognizedClientException)"), "{message}");
     drop(launch.config(&config(ACCESS_KEY)));
-    Cli::of(server.http).output(&["reload"])?;
+    server.cli().output(&["reload"])?;
     ensure!(clients.aws("servicediscovery list-services")? == json!({ "Services": [] }));
     let shown = server.client().get("/v1/agent/self")?.text() + &server.process.output();
     ensure!(

@@ -2,7 +2,6 @@
 
 use anyhow::{Result, ensure};
 use blackbox::aws::{CloudMap, records};
-use blackbox::commands::Cli;
 use blackbox::findings::Finding;
 use blackbox::server::Launch;
 use blackbox::web::Web;
@@ -16,7 +15,7 @@ fn a_zone_that_another_hides_is_reported_until_its_vpc_has_a_network() -> Result
     let file = launch.dir().join("cloud_map.hcl");
     std::fs::write(&file, "cloud_map { port = -1 }")?;
     let server = launch.args(&["-config-file"]).args(&[&file]).start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
 
     let mut api = CloudMap::new(server.http);
     let public = api.namespace("PublicDns", "shop.example")?;
@@ -35,7 +34,7 @@ fn a_zone_whose_vpc_has_no_clients_is_reported() -> Result<()> {
     let (server, mut api) = start(r#"vpc_default = "none""#)?;
     api.namespace("PrivateDns", "tutorial")?;
 
-    let finding = Finding::wait_for(&Cli::of(server.http), "zone-hidden", &["tutorial"])?;
+    let finding = Finding::wait_for(&server.cli(), "zone-hidden", &["tutorial"])?;
     ensure!(finding.text.contains("none of its VPCs has a network"), "{}", finding.text);
     Ok(())
 }
@@ -54,7 +53,7 @@ fn an_instance_that_cannot_be_probed_is_reported_until_it_has_a_port() -> Result
     api.call("UpdateService", json!({ "Id": web, "Service": checked }))?;
 
     let finding =
-        Finding::wait_for(&Cli::of(server.http), "not-probed", &["web.shop.example", "portless"])?;
+        Finding::wait_for(&server.cli(), "not-probed", &["web.shop.example", "portless"])?;
     finding.ends_by("AWS_INSTANCE_PORT", || {
         api.register(&web, "portless", at(&ip, program.addr.port()))
     })

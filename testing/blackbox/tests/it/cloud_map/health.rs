@@ -3,7 +3,7 @@
 use anyhow::{Result, ensure};
 use blackbox::addresses::ClosedPort;
 use blackbox::aws::{CloudMap, records};
-use blackbox::commands::Cli;
+use blackbox::expect::equals;
 use blackbox::wait::until;
 use blackbox::web::Web;
 use serde_json::{Value, json};
@@ -12,11 +12,7 @@ use std::time::Duration;
 use super::{at, both, custom, set_health, start, statuses};
 
 pub(super) fn becomes(api: &mut CloudMap, service: &str, expected: Value) -> Result<()> {
-    until("the statuses", Duration::from_secs(60), || {
-        let found = statuses(api, service)?;
-        ensure!(found == expected, "{found} instead of {expected}");
-        Ok(())
-    })
+    until("the statuses", Duration::from_secs(60), || equals(&statuses(api, service)?, &expected))
 }
 
 #[test]
@@ -33,7 +29,7 @@ fn an_unhealthy_instance_is_marked_and_withheld() -> Result<()> {
     for name in ["web.tutorial", "web.service.consul"] {
         ensure!(server.dig(name)?.data() == ["10.0.0.2"], "{name}");
     }
-    let why = Cli::of(server.http).output(&["why", "web"])?;
+    let why = server.cli().output(&["why", "web"])?;
     ensure!(
         why.contains(&format!("-status --service-id {web} --instance-id a --status HEALTHY")),
         "{why}"

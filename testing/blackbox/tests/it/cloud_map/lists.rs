@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::aws::{CloudMap, text};
+use blackbox::expect::has_field;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
@@ -49,8 +50,7 @@ fn a_token_stays_valid_while_items_come_and_go() -> Result<()> {
     ensure!(token.is_null() && paged.len() == 8, "{token} {paged:?}");
     ensure!(paged == column(&mut api, "ListOperations", json!({}), "Id")?);
     let oldest = api.call("GetOperation", json!({ "OperationId": paged[7] }))?;
-    ensure!(oldest["Operation"]["Type"] == "CREATE_NAMESPACE", "{oldest}");
-    Ok(())
+    has_field(&oldest, "/Operation/Type", "CREATE_NAMESPACE")
 }
 
 #[test]

@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 use blackbox::aws::{CloudMap, endpoint, text, with_cloud_map};
 use blackbox::cluster::{eventually, three_on_loopback_with};
-use blackbox::commands::Cli;
 use blackbox::edge::{Edge, NGINX2, TOOLS, serves};
+use blackbox::expect::{contains, equals, has_field};
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
@@ -75,14 +75,11 @@ fn its_instances_are_services_of_consul_and_can_be_drained() -> Result<()> {
     ensure!(*node == web && service["Address"] == "10.0.0.1" && service["Port"] == 80, "{found}");
     ensure!(service["Meta"]["version"] == "2", "{found}");
     ensure!(api.discover("shop.local", "web", json!({}))? == ["a", "b"]);
-    let why = Cli::of(server.http).output(&["why", "web-shop-local"])?;
-    ensure!(why.contains("owner: cloud_map/shop.local"), "{why}");
-    Cli::of(server.http).output(&["drain", &format!("a@{web}")])?;
+    contains(&server.cli().output(&["why", "web-shop-local"])?, &["owner: cloud_map/shop.local"])?;
+    server.cli().output(&["drain", &format!("a@{web}")])?;
     ensure!(api.discover("shop.local", "web", json!({}))? == ["b"]);
     server.client().deregister_from_catalog(json!({ "Node": web, "ServiceID": "b" }))?;
-    let service = api.call("GetService", json!({ "Id": web }))?;
-    ensure!(service["Service"]["InstanceCount"] == 1, "{service}");
-    Ok(())
+    has_field(&api.call("GetService", json!({ "Id": web }))?, "/Service/InstanceCount", 1)
 }
 
 #[test]
@@ -120,9 +117,7 @@ fn haproxy_balances_over_its_healthy_instances() -> Result<()> {
         serves(NGINX2, "two")?;
         set_health(&mut api, &service, "one", "UNHEALTHY")?;
         until("only the healthy instance", FOLLOWED, || {
-            let used = edge.haproxy.servers("web_10000")?;
-            ensure!(used == [web[1].addr.to_string()], "{used:?}");
-            Ok(())
+            equals(edge.haproxy.servers("web_10000")?, [web[1].addr.to_string()])
         })
     })
 }

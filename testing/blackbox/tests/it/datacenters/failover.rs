@@ -4,7 +4,6 @@ use super::requests::join;
 use super::{instance, knows, resolves, server_in};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::let_pass;
@@ -36,10 +35,8 @@ fn why_agrees_with_dns(at: &Server) -> Result<()> {
         ("none.query.consul", "NXDOMAIN", "NXDOMAIN with 0 records"),
     ] {
         eventually(name, || {
-            contains(&Cli::of(at.http).run(&["why", name])?.out, &[explanation])?;
-            let dug = at.dig(name)?;
-            ensure!(dug.status == status, "{dug:?}");
-            Ok(())
+            contains(&at.cli().run(&["why", name])?.out, &[explanation])?;
+            at.dig(name)?.has_status(status)
         })?;
     }
     Ok(())
@@ -65,7 +62,7 @@ fn a_failover_is_explained_and_is_never_denied_for_lack_of_a_server() -> Result<
     far.kill()?;
     never_denies(&home)?;
     home.client().get("/v1/query/db/execute")?.expect_status(500)?;
-    let why = |name| Cli::of(home.http).run(&["why", name]);
+    let why = |name| home.cli().run(&["why", name]);
     contains(&why("db.query.consul")?.out, &["the last known instances of dc2"])?;
     contains(&why("none.query.consul")?.out, &["SERVFAIL", "dc2, which does not respond"])?;
 
@@ -89,11 +86,8 @@ fn a_new_agent_denies_no_datacenter_before_it_has_learned_them() -> Result<()> {
     let name = "db.service.dc2.consul";
     ensure!(agent.dig(name)?.status == "SERVFAIL");
 
-    Cli::of(agent.http).output(&["join", &home.gossip.to_string()])?;
-    eventually("a denial", || {
-        ensure!(agent.dig(name)?.status == "NXDOMAIN");
-        Ok(())
-    })
+    agent.cli().output(&["join", &home.gossip.to_string()])?;
+    eventually("a denial", || agent.dig(name)?.has_status("NXDOMAIN"))
 }
 
 #[test]
@@ -103,21 +97,17 @@ fn a_new_server_knows_a_datacenter_that_is_down_until_it_is_given_up() -> Result
     let far = server_in("dc2", "f1").start()?;
     join(&home, &far)?;
     far.kill()?;
-    eventually("the failure", || {
-        contains(&Cli::of(home.http).output(&["members", "-wan"])?, &["failed"])
-    })?;
+    eventually("the failure", || contains(&home.cli().output(&["members", "-wan"])?, &["failed"]))?;
 
     let flags = ["-bootstrap-expect=2", "-join", &home.gossip.to_string()];
     let new = server_in("dc1", "n2").args(&flags).start()?;
-    eventually("the join", || {
-        contains(&Cli::of(new.http).output(&["members", "-wan"])?, &["n1.dc1"])
-    })?;
+    eventually("the join", || contains(&new.cli().output(&["members", "-wan"])?, &["n1.dc1"]))?;
 
     // A server revises what it has borrowed a quarter of a second after it has joined.
     let_pass(Duration::from_secs(1));
     knows(&new, &["dc1", "dc2"])?;
     ensure!(new.dig("db.service.dc2.consul")?.status == "SERVFAIL");
 
-    Cli::of(home.http).output(&["force-leave", "-wan", "f1.dc2"])?;
+    home.cli().output(&["force-leave", "-wan", "f1.dc2"])?;
     knows(&new, &["dc1"])
 }

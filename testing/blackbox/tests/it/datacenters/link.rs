@@ -2,9 +2,8 @@
 
 use super::{FAST, instance, knows, reports, resolves};
 use anyhow::{Result, ensure};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Node, eventually, on_hosts};
 use blackbox::http::Http;
-use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tools::run;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -89,59 +88,57 @@ fn cut_and_heal(nodes: &[Node]) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn two_datacenters_go_on_while_their_link_is_cut_and_heals() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(5, |cluster| {
-            for node in &mut cluster.nodes[..AGENT] {
-                node.flags.push(FAST.to_owned());
-                node.start()?;
-            }
-            cluster.settled()?;
-            // Only servers reach the other datacenter.
-            cluster.cut(FAR, AGENT)?;
-            let agent = &mut cluster.nodes[AGENT];
-            let launch =
-                Launch::bare(&["agent", "-client=0.0.0.0", "-retry-join=10.0.77.1", "-data-dir"]);
-            agent.start_by(&launch.args(&[agent.data()]).under(&agent.host.enter()))?;
-            cluster.nodes[FAR].start_with(&[
-                "-bootstrap",
-                "-datacenter=dc2",
-                "-join-wan=10.0.77.1",
-                FAST,
-            ])?;
-            let nodes = &cluster.nodes;
-            nodes[FAR].http().register_in_catalog(instance("redis", "10.2.0.1"))?;
-            for node in [&nodes[1], &nodes[AGENT]] {
-                knows(node.server(), &["dc1", "dc2"])?;
-                resolves(node.server(), "redis.service.dc2.consul", "10.2.0.1")?;
-                node.http().get_json("/v1/health/service/redis?dc=dc2")?;
-            }
-            eventually("all servers in the pool", || {
-                let listed = nodes[FAR].cli().output(&["members", "-wan"])?;
-                let rows = [
-                    "n1.dc1  10.0.77.1",
-                    "n2.dc1  10.0.77.2",
-                    "n3.dc1  10.0.77.3",
-                    "n5.dc2  10.0.77.5",
-                ];
-                ensure!(
-                    rows.iter().all(|row| listed.contains(&format!("{row}:8302  alive   server"))),
-                    "{listed}"
-                );
-                Ok(())
-            })?;
-            let is_over = AtomicBool::new(false);
-            std::thread::scope(|scope| {
-                let is_over = &is_over;
-                let loads = [AGENT, FAR]
-                    .map(|nth| nodes[nth].http())
-                    .map(|http| scope.spawn(move || use_locally(http, "own", is_over)));
-                let done = cut_and_heal(nodes);
-                is_over.store(true, SeqCst);
-                loads
-                    .into_iter()
-                    .try_for_each(|load| load.join().expect("a client does not panic"))
-                    .and(done)
-            })
+    on_hosts(5, |cluster| {
+        for node in &mut cluster.nodes[..AGENT] {
+            node.flags.push(FAST.to_owned());
+            node.start()?;
+        }
+        cluster.settled()?;
+        // Only servers reach the other datacenter.
+        cluster.cut(FAR, AGENT)?;
+        let agent = &mut cluster.nodes[AGENT];
+        let launch =
+            Launch::bare(&["agent", "-client=0.0.0.0", "-retry-join=10.0.77.1", "-data-dir"]);
+        agent.start_by(&launch.args(&[agent.data()]).under(&agent.host.enter()))?;
+        cluster.nodes[FAR].start_with(&[
+            "-bootstrap",
+            "-datacenter=dc2",
+            "-join-wan=10.0.77.1",
+            FAST,
+        ])?;
+        let nodes = &cluster.nodes;
+        nodes[FAR].http().register_in_catalog(instance("redis", "10.2.0.1"))?;
+        for node in [&nodes[1], &nodes[AGENT]] {
+            knows(node.server(), &["dc1", "dc2"])?;
+            resolves(node.server(), "redis.service.dc2.consul", "10.2.0.1")?;
+            node.http().get_json("/v1/health/service/redis?dc=dc2")?;
+        }
+        eventually("all servers in the pool", || {
+            let listed = nodes[FAR].cli().output(&["members", "-wan"])?;
+            let rows = [
+                "n1.dc1  10.0.77.1",
+                "n2.dc1  10.0.77.2",
+                "n3.dc1  10.0.77.3",
+                "n5.dc2  10.0.77.5",
+            ];
+            ensure!(
+                rows.iter().all(|row| listed.contains(&format!("{row}:8302  alive   server"))),
+                "{listed}"
+            );
+            Ok(())
+        })?;
+        let is_over = AtomicBool::new(false);
+        std::thread::scope(|scope| {
+            let is_over = &is_over;
+            let loads = [AGENT, FAR]
+                .map(|nth| nodes[nth].http())
+                .map(|http| scope.spawn(move || use_locally(http, "own", is_over)));
+            let done = cut_and_heal(nodes);
+            is_over.store(true, SeqCst);
+            loads
+                .into_iter()
+                .try_for_each(|load| load.join().expect("a client does not panic"))
+                .and(done)
         })
     })
 }

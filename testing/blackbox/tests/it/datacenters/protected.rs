@@ -16,7 +16,7 @@ const OLD: &str = "i0P+gFTkLPg0h53eNYjydg==";
 const NEW: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
 
 pub fn with_token(at: &Server, secret: &str) -> Cli {
-    Cli::of(at.http).env("CONSUL_HTTP_TOKEN", secret)
+    at.cli().env("CONSUL_HTTP_TOKEN", secret)
 }
 
 pub fn field(output: &str, name: &str) -> Result<String> {
@@ -81,8 +81,7 @@ fn a_template_that_is_denied_a_service_of_another_datacenter_keeps_its_file() ->
     ensure!(std::fs::read_to_string(&out)? == "10.0.0.7");
 
     let ran = with_token(&agent, secret).run(&["template", &source.display().to_string()])?;
-    ensure!(ran.code == 1 && ran.err.contains("lacks permission 'service:read'"), "{ran:?}");
-    Ok(())
+    ran.has_error(1, &["lacks permission 'service:read'"])
 }
 
 #[test]
@@ -134,11 +133,7 @@ fn a_failover_to_a_datacenter_that_lacks_the_dns_token_fails_and_is_not_denied()
 
     for (secret, status) in [(ROOT, "NOERROR"), (local_secret.as_str(), "SERVFAIL")] {
         operator.output(&["acl", "set-agent-token", "dns", secret])?;
-        eventually(status, || {
-            let dug = primary.dig("q.query.consul")?;
-            ensure!(dug.status == status, "{dug:?}");
-            Ok(())
-        })?;
+        eventually(status, || primary.dig("q.query.consul")?.has_status(status))?;
     }
     Ok(())
 }
@@ -151,9 +146,7 @@ fn the_first_query_for_another_datacenter_fails_too_if_the_dns_token_is_unknown(
     secondary.client().put_ok(&format!("/v1/catalog/register?token={ROOT}"), registration)?;
     with_token(&primary, ROOT).output(&["acl", "set-agent-token", "dns", "deleted"])?;
 
-    let dug = primary.dig("db.service.dc2.consul")?;
-    ensure!(dug.status == "SERVFAIL", "{dug:?}");
-    Ok(())
+    primary.dig("db.service.dc2.consul")?.has_status("SERVFAIL")
 }
 
 #[test]
@@ -191,8 +184,7 @@ fn the_primary_has_the_acls_of_all_and_each_datacenter_applies_them() -> Result<
         &format!("-accessor-id={}", field(&global, "AccessorID:")?),
     ])?;
     eventually("the deletion", || {
-        ensure!(put(&secondary, &secret, &[])?.err.contains("ACL not found"));
-        Ok(())
+        contains(&put(&secondary, &secret, &[])?.err, &["ACL not found"])
     })?;
     let state = secondary.client().get_json("/v1/acl/replication")?;
     ensure!(
@@ -240,14 +232,13 @@ fn the_key_is_replaced_in_all_datacenters_over_tls() -> Result<()> {
         .args(&["-retry-join-wan", &one.address_of("wan")?.to_string()])
         .start()?;
     knows(&one, &["dc1", "dc2"])?;
-    let cli = Cli::of(one.http);
-    let early = cli.run(&["keyring", "-use", NEW])?;
-    ensure!(early.code == 1 && early.err.contains("nothing was changed"), "{early:?}");
+    let cli = one.cli();
+    cli.run(&["keyring", "-use", NEW])?.has_error(1, &["nothing was changed"])?;
     for change in [["-install", NEW], ["-use", NEW], ["-remove", OLD]] {
         cli.output(&["keyring", change[0], change[1]])?;
         one.client().put_ok("/v1/kv/key?dc=dc2", change[0])?;
     }
-    let listed = Cli::of(two.http).output(&["keyring", "-list"])?;
+    let listed = two.cli().output(&["keyring", "-list"])?;
     let parts = [
         format!("WAN:\n  {NEW} [2/2]"),
         format!("dc1 (LAN):\n  {NEW} [1/1]"),
@@ -256,8 +247,7 @@ fn the_key_is_replaced_in_all_datacenters_over_tls() -> Result<()> {
     ensure!(parts.iter().all(|part| listed.contains(part)) && !listed.contains(OLD), "{listed}");
     let unprotected = server_in("dc3", "x1").start()?;
     ensure!(
-        Cli::of(unprotected.http).run(&["join", "-wan", &one.address_of("wan")?.to_string()])?.code
-            == 1
+        unprotected.cli().run(&["join", "-wan", &one.address_of("wan")?.to_string()])?.code == 1
     );
     knows(&one, &["dc1", "dc2"])
 }

@@ -4,12 +4,11 @@ use super::{instance, knows, reports, resolves, server_in};
 use anyhow::{Result, ensure};
 use blackbox::clock::WallClock;
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::server::{Launch, Server};
 use serde_json::json;
 
 pub fn join(from: &Server, to: &Server) -> Result<()> {
-    Cli::of(from.http).output(&["join", "-wan", &to.address_of("wan")?.to_string()]).map(drop)
+    from.cli().output(&["join", "-wan", &to.address_of("wan")?.to_string()]).map(drop)
 }
 
 /// `why` has the responses to the names in dc2 of a service and its node.
@@ -30,7 +29,7 @@ fn explains_far(at: &Server, key: &str) -> Result<()> {
 fn use_far(at: &Server, far: &Server, key: &str) -> Result<()> {
     let mut http = at.client();
     let mut there = far.client();
-    let cli = Cli::of(at.http);
+    let cli = at.cli();
     cli.output(&["kv", "put", "-datacenter=dc2", key, "far"])?;
     ensure!(there.get(&format!("/v1/kv/{key}?raw"))?.text() == "far");
     ensure!(http.get(&format!("/v1/kv/{key}"))?.status == 404, "it was written here");
@@ -90,7 +89,7 @@ fn use_far(at: &Server, far: &Server, key: &str) -> Result<()> {
     let file = directory.path().join("far.snap").display().to_string();
     cli.output(&["snapshot", "save", "-datacenter=dc2", &file])?;
     // Only its own snapshots are accepted by a cluster that has data.
-    Cli::of(far.http).output(&["snapshot", "restore", &file])?;
+    far.cli().output(&["snapshot", "restore", &file])?;
     ensure!(cli.output(&["why", "-datacenter=dc2", key])?.contains("10.2.0.7"));
     explains_far(at, key)?;
     ensure!(http.get("/v1/kv/a?dc=dc9")?.expect_status(500)?.text() == "No path to datacenter");
@@ -107,26 +106,24 @@ fn every_kind_of_request_reaches_another_datacenter() -> Result<()> {
     for (at, key) in [(&near, "by-server"), (&agent, "by-agent")] {
         knows(at, &["dc1", "dc2"])?;
         use_far(at, &far, key)?;
-        eventually("coordinates", || {
-            Cli::of(at.http).output(&["rtt", "-wan", "n1.dc1", "f1.dc2"])
-        })?;
+        eventually("coordinates", || at.cli().output(&["rtt", "-wan", "n1.dc1", "f1.dc2"]))?;
     }
     resolves(&far, "c1.node.dc1.consul", "127.0.0.1")?;
     ensure!(
-        Cli::of(agent.http)
+        agent
+            .cli()
             .run(&["join", "-wan", &far.address_of("wan")?.to_string()])?
             .err
             .contains("Must be a server")
     );
 
     far.kill()?;
-    let cli = Cli::of(near.http);
+    let cli = near.cli();
     eventually("its failure", || cli.output(&["members", "-wan", "-status=failed"]))?;
     cli.output(&["force-leave", "-wan", "f1.dc2"])?;
     [&near, &agent].into_iter().try_for_each(|at| knows(at, &["dc1"]))?;
     eventually("its names to end", || {
-        ensure!(agent.dig("by-agent.service.dc2.consul")?.status == "NXDOMAIN");
-        Ok(())
+        agent.dig("by-agent.service.dc2.consul")?.has_status("NXDOMAIN")
     })
 }
 
@@ -223,7 +220,7 @@ fn changes_of_intentions_and_config_entries_warn_that_they_stay_in_one_datacente
                 "Config entry deleted: service-defaults/web\n",
             ),
         ] {
-            let ran = Cli::of(own.http).run(&[&command, flags, arguments].concat())?;
+            let ran = own.cli().run(&[&command, flags, arguments].concat())?;
             ensure!(ran.code == 0 && ran.out == printed, "{ran:?}");
             ensure!(
                 ran.err.contains(warning) && ran.err.is_empty() == warning.is_empty(),

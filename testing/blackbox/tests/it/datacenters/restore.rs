@@ -4,7 +4,6 @@ use super::protected::{ACL, ROOT, field, with_token};
 use super::server_in;
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::findings::Finding;
 use blackbox::server::Server;
 
@@ -160,7 +159,7 @@ fn two_primaries_are_reported_until_one_follows_the_other() -> Result<()> {
     let primary = primary()?;
     let launch = server_in("dc2", "f1").hcl("acl { enabled = true }");
     let rival = launch.listen()?;
-    eventually("the bootstrap", || Cli::of(rival.http).output(&["acl", "bootstrap"]))?;
+    eventually("the bootstrap", || rival.cli().output(&["acl", "bootstrap"]))?;
     join(&primary, &rival)?;
 
     let finding =

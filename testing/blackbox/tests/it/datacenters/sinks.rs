@@ -3,8 +3,8 @@
 use super::{instance, knows, server_in};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::edge::{Edge, serves};
+use blackbox::expect::{contains, equals, has_field};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Server;
 use blackbox::traffic::Backend;
@@ -29,22 +29,16 @@ fn a_template_follows_another_datacenter_and_outlives_it() -> Result<()> {
     let near = launch
         .hcl(&format!("sink \"template\" \"t\" {{ source = {source:?} destination = {out:?} }}"))
         .start()?;
-    let becomes = |expected: &str| {
-        eventually(expected, || {
-            let text = std::fs::read_to_string(&out)?;
-            ensure!(text == expected, "{text}");
-            Ok(())
-        })
-    };
+    let becomes =
+        |expected: &str| eventually(expected, || equals(std::fs::read_to_string(&out)?, expected));
     becomes("- dc1")?;
     let far = far_from(&near)?;
     for address in ["10.2.0.1", "10.2.0.2"] {
         far.client().register_in_catalog(instance("redis", address))?;
         becomes(&format!("- dc1 dc2={address}/passing"))?;
     }
-    becomes(&Cli::of(near.http).output(&["template", &source.display().to_string()])?)?;
-    let unknown =
-        Cli::of(near.http).run(&["template", "-set=datacenter=dc9", "builtin:nginx-services"])?;
+    becomes(&near.cli().output(&["template", &source.display().to_string()])?)?;
+    let unknown = near.cli().run(&["template", "-set=datacenter=dc9", "builtin:nginx-services"])?;
     ensure!(
         unknown.out.is_empty() && unknown.err.contains("no path to the datacenter"),
         "{}",
@@ -54,8 +48,7 @@ fn a_template_follows_another_datacenter_and_outlives_it() -> Result<()> {
     far.kill()?;
     eventually("the age", || {
         let sinks = near.client().get("/v1/rutter/sinks")?.text();
-        ensure!(sinks.contains("dc2: no server responds; its rows of 20"), "{sinks}");
-        Ok(())
+        contains(&sinks, &["dc2: no server responds; its rows of 20"])
     })?;
     near.client().put_ok("/v1/kv/a", "new")?;
     becomes("new dc1 dc2=10.2.0.2/passing")?;
@@ -83,8 +76,7 @@ fn haproxy_takes_a_service_from_the_first_datacenter_that_has_it() -> Result<()>
         serves(port, "far")?;
         eventually("the server in why", || {
             let why = near.client().get_json("/v1/rutter/why/web?dc=dc2")?;
-            ensure!(why["Instances"][0]["Edges"][0]["Served"] == true, "{why}");
-            Ok(())
+            has_field(&why, "/Instances/0/Edges/0/Served", true)
         })?;
         far.kill()?;
         edge.wait_for_diagnostic(&["dc2: no server responds"])?;

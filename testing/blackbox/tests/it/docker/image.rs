@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::docker::{Docker, NAME_SERVER, TOOLS, eventually, require_docker};
+use blackbox::expect::lacks;
 use blackbox::own_machine::on_own_machine;
 
 const CURL: &str = "curl --noproxy '*' --silent --show-error --max-time 10";
@@ -46,8 +47,7 @@ fn settings(docker: &Docker) -> Result<()> {
         docker.prints("dig @172.17.0.2 -p 8600 +tries=1 node2.node.east.consul", "ANSWER: 1")?;
     ensure!(dug.contains("flags: qr aa rd;"), "{dug}");
     docker.prints("docker exec two consul members", "connection refused")?;
-    let log = docker.sh("docker logs two 2>&1; docker rm -f two")?;
-    ensure!(!log.contains(NO_VOLUME), "{log}");
+    lacks(&docker.sh("docker logs two 2>&1; docker rm -f two")?, NO_VOLUME)?;
     docker.sh(run)?;
     docker.prints(&format!("{CURL} 172.17.0.2:8500/v1/kv/a?raw"), "kept")?;
     docker.sh("docker rm -f two")?;

@@ -8,7 +8,7 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use blackbox::binary::rutter;
 use blackbox::docker::{Docker, NAME_SERVER, TOOLS, eventually, require_docker};
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Process;
 use blackbox::setup::{Machine, Site};
@@ -20,8 +20,7 @@ const WEB: &str = "--user 1234 busybox sh -c 'echo hello > /tmp/index.html; exec
 
 /// Starts a cluster, and returns its server with an invitation for the service web.
 fn cluster(site: &Site) -> Result<(Machine, String)> {
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
 
     let invitation = server.rutter(&["invite", "-service=web"])?;
     Ok((server, invitation))
@@ -60,8 +59,7 @@ fn registration(container: &str, service: &str) -> String {
 /// Waits until another machine gets a response from the only healthy instance of a service.
 fn is_served(client: &Machine, service: &str, endpoint: &str) -> Result<()> {
     eventually(&format!("{service} at {endpoint}"), || {
-        let found = client.rutter(&["services", "find", service])?;
-        ensure!(found == endpoint, "{found}");
+        equals(client.rutter(&["services", "find", service])?, endpoint)?;
 
         contains(&client.host.curl(&[endpoint])?, &["hello"])
     })

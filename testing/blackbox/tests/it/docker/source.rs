@@ -1,8 +1,8 @@
 //! `source "docker"`: the catalog follows the containers of a daemon.
 
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::docker::{Docker, TOOLS, eventually, require_docker};
+use blackbox::expect::contains;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{installed, run};
@@ -37,9 +37,7 @@ fn serves(server: &Server, service: &str, expected: &[&str]) -> Result<Value> {
 /// Waits until `rutter sources` prints all these texts.
 fn reports(server: &Server, texts: &[&str]) -> Result<()> {
     eventually(&format!("the report {texts:?}"), || {
-        let report = Cli::of(server.http).run(&["sources"])?.out;
-        ensure!(texts.iter().all(|text| report.contains(text)), "{report}");
-        Ok(())
+        contains(&server.cli().run(&["sources"])?.out, texts)
     })
 }
 

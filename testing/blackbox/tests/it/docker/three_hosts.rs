@@ -5,6 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use blackbox::docker::{TOOLS, require_docker};
 use blackbox::example::Play;
+use blackbox::expect::contains;
 use blackbox::tools::clients;
 
 /// How long the script may take on a busy machine.
@@ -114,8 +115,7 @@ impl Played {
         ensure!(self.after(&format!("{get} motd"))? == "acknowledged");
         ensure!(self.after(&format!("{get} after"))? == "again");
         let log = self.after("host3$ docker logs --tail 4")?;
-        ensure!(log.contains(&format!("distributed_app resolves to {address}.")), "{log}");
-        Ok(())
+        contains(&log, &[&format!("distributed_app resolves to {address}.")])
     }
 }
 

@@ -1,6 +1,6 @@
 //! All three commands in the states of a deployment that the recordings of Marathon show.
 
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::wait::{SOON, until, until_true};
 use fakes::marathon::recorded::{Recording, Replay};
 
@@ -62,9 +62,7 @@ fn all_commands_serve(site: &Site, expected: &[u16]) -> Result<()> {
 
 fn comes_to(site: &Site, expected: &[u16]) -> Result<()> {
     until(&format!("the servers {expected:?}"), SOON, || {
-        let found = public_servers(&site.config()?);
-        ensure!(found == expected, "{found:?}");
-        Ok(())
+        equals(public_servers(&site.config()?), expected)
     })
 }
 

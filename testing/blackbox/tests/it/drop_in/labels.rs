@@ -4,7 +4,6 @@ mod properties;
 
 use super::{Site, ends};
 use anyhow::{Context, Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::edge::{AS_MARATHON_LB, Edge};
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
@@ -225,7 +224,7 @@ fn why_has_the_state_and_the_last_check_of_haproxy() -> Result<()> {
             ("out", ["haproxy/edge: not published", "label HAPROXY_0_BIND_OPTIONS"]),
         ] {
             until(name, FOLLOWED, || {
-                let text = Cli::of(edge.agent.http).output(&["why", name])?;
+                let text = edge.agent.cli().output(&["why", name])?;
                 ensure!(words.iter().all(|it| text.contains(it)), "{text}");
                 Ok(())
             })?;

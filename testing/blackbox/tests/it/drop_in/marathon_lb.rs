@@ -2,7 +2,7 @@
 
 use blackbox::addresses::ClosedPort;
 use blackbox::edge::{NGINX2, ROUTER, end, serves};
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::run;
@@ -106,9 +106,7 @@ fn one_run_keeps_the_files_of_marathon_lb() -> Result<()> {
     contains(&read("hap_cfg.2")?, &[":31001"])?;
     ensure!(read("etc/haproxy/app2backend.map")?.is_empty());
     let format = ["--dry", "--log-format", "%(levelname)s %(name)s %(message)s"];
-    let dry = ends(&lb.args(&format), 0)?;
-    ensure!(dry == "INFO marathon_lb configuration unchanged\n", "{dry}");
-    Ok(())
+    equals(ends(&lb.args(&format), 0)?, "INFO marathon_lb configuration unchanged\n")
 }
 
 #[test]

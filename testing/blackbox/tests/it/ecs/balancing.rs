@@ -1,6 +1,7 @@
 //! Tasks as the back ends of a real HAProxy.
 
 use blackbox::edge::{Edge, Haproxy, NGINX2, TOOLS, serves};
+use blackbox::expect::equals;
 use blackbox::own_machine::on_own_machine;
 use blackbox::traffic::Backend;
 
@@ -42,9 +43,7 @@ fn haproxy_balances_over_the_tasks_that_have_its_labels() -> Result<()> {
 
         ecs.account().change("one", "desiredStatus", "STOPPED");
         wait("only the task that runs", || {
-            let used = edge.haproxy.servers("web_10000")?;
-            ensure!(used == [two.addr.to_string()], "{used:?}");
-            Ok(())
+            equals(edge.haproxy.servers("web_10000")?, [two.addr.to_string()])
         })
     })
 }

@@ -1,5 +1,6 @@
 //! Events of EventBridge, from a queue and by HTTP.
 
+use blackbox::expect::has_field;
 use blackbox::tools::curl;
 use fakes::ecs::CallFault;
 
@@ -138,9 +139,5 @@ fn a_message_that_cannot_be_parsed_is_deleted_and_a_broken_queue_is_replaced_by_
     wait_for_diagnostic(&server, &["queue cannot be read", "ServerException"])?;
     web_has(&server, &[1, 2])?;
     ecs.account().faults.clear();
-    wait("no diagnostic", || {
-        let report = report(&server)?;
-        ensure!(report["Complaints"] == json!([]), "{report}");
-        Ok(())
-    })
+    wait("no diagnostic", || has_field(&report(&server)?, "/Complaints", json!([])))
 }

@@ -1,6 +1,7 @@
 //! Polls that fail or lose much, and servers that end.
 
 use blackbox::cluster::eventually;
+use blackbox::expect::lacks;
 use fakes::Fault;
 use fakes::ecs::CallFault;
 
@@ -153,10 +154,7 @@ fn an_unreadable_task_or_service_is_named_and_holds_up_no_other() -> Result<()> 
     wait_for_diagnostic(&server, &["task t1 in cluster prod", "task t4 in", "service odd in"])?;
 
     ecs.account().task("web", "t1", "10.0.0.1");
-    wait("the end of the finding", || {
-        ensure!(!report(&server)?.to_string().contains("task t1"));
-        Ok(())
-    })
+    wait("the end of the finding", || lacks(&report(&server)?.to_string(), "task t1"))
 }
 
 #[test]

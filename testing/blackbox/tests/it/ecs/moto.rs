@@ -6,6 +6,7 @@ use anyhow::Context;
 use blackbox::aws::{Clients, CloudMap, endpoint, text, with_cloud_map};
 use blackbox::binary::workspace;
 use blackbox::example::Play;
+use blackbox::expect::equals;
 use blackbox::server::Process;
 use blackbox::tools::installed;
 
@@ -106,8 +107,7 @@ fn the_tasks_of_moto_are_records_in_dns_and_route_53() -> Result<()> {
         .iter()
         .map(|task| Ok((id(task)?, address(task)?)))
         .collect::<Result<BTreeSet<_>>>()?;
-    let listed = listed.collect::<Result<BTreeSet<_>>>()?;
-    ensure!(listed == expected, "{listed:?} instead of {expected:?}");
+    equals(&listed.collect::<Result<BTreeSet<_>>>()?, &expected)?;
     let filter = json!({ "QueryParameters": { "ECS_CLUSTER_NAME": "tutorial" } });
     let discovered = cloud_map.discover("tutorial.local", "ecs-service-discovery", filter)?;
     ensure!(discovered.iter().eq(expected.iter().map(|(id, _)| id)), "{discovered:?}");

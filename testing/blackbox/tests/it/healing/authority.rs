@@ -2,8 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
-use blackbox::commands::Cli;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, lacks};
 use blackbox::findings::{self, Finding};
 use blackbox::server::{Launch, Server};
 use serde_json::json;
@@ -36,7 +35,7 @@ fn new_server() -> Result<Server> {
 fn a_restore_into_a_running_cluster_keeps_its_roots() -> Result<()> {
     let launch = Launch::durable().args(&[WITH_AUTHORITY]);
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let backup = launch.dir().join("backup").display().to_string();
     let old_root = active_root(&server)?;
     run(&cli, "kv put colour red")?;
@@ -62,11 +61,11 @@ fn a_key_that_a_restore_lacks_is_reported_at_once_and_one_command_repairs_that()
     let directory = tempfile::tempdir()?;
     let backup = directory.path().join("backup").display().to_string();
     let lost = new_server()?;
-    run(&Cli::of(lost.http), &format!("snapshot save {backup}"))?;
+    run(&lost.cli(), &format!("snapshot save {backup}"))?;
     lost.kill()?;
 
     let server = new_server()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let restored = cli.run(&["snapshot", "restore", &backup])?;
     ensure!(restored.code == 0, "{restored:?}");
     contains(&restored.err, &["Warning", "no server has the key"])?;
@@ -91,7 +90,7 @@ fn a_complete_backup_brings_the_key_to_a_majority_but_only_with_its_secret() -> 
 
     let lost = new_server()?;
     let root = active_root(&lost)?;
-    let cli = Cli::of(lost.http);
+    let cli = lost.cli();
     run(&cli, "kv put colour red")?;
     run(&cli, &format!("snapshot save -secret-file={} {}", path("secret"), path("backup")))?;
     let inspected = run(&cli, &format!("snapshot inspect -format=json {}", path("backup")))?;
@@ -100,15 +99,14 @@ fn a_complete_backup_brings_the_key_to_a_majority_but_only_with_its_secret() -> 
     );
     lost.kill()?;
 
-    let content = blackbox::tools::run(&["tar", "-xzOf", &path("backup"), "meta.json"])?;
-    ensure!(!content.contains("PRIVATE KEY"), "{content}");
+    lacks(&blackbox::tools::run(&["tar", "-xzOf", &path("backup"), "meta.json"])?, "PRIVATE KEY")?;
 
     // The restore passes through a client agent.
     let [leader, follower, _third] =
         three_on_loopback_with(|launch| launch.args(&[WITH_AUTHORITY]))?;
     let join = ["-node=c1", "-retry-join", &leader.gossip.to_string()];
     let agent = Launch::client().args(&join).start()?;
-    let cli = Cli::of(agent.http);
+    let cli = agent.cli();
     let restore = |secret: &str| {
         cli.run(&[
             "snapshot",
@@ -129,7 +127,7 @@ fn a_complete_backup_brings_the_key_to_a_majority_but_only_with_its_secret() -> 
 
     signs(&follower, "web")?;
     ensure!(active_root(&follower)? == root);
-    let entries = findings::entries(&Cli::of(follower.http))?;
+    let entries = findings::entries(&follower.cli())?;
     ensure!(!entries.iter().any(|entry| entry["Kind"] == "root-key-missing"), "{entries:?}");
     Ok(())
 }

@@ -2,8 +2,9 @@
 
 use anyhow::{Result, ensure};
 use blackbox::clock::{DAY, WallClock};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Cluster, Node, TOOLS, eventually, on_hosts};
 use blackbox::commands::Cli;
+use blackbox::expect::lacks;
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use tempfile::TempDir;
@@ -148,9 +149,7 @@ fn an_ended_certificate_admits_members_but_no_server_from_outside_the_log() -> R
                 "it has a key"
             );
 
-            let peers = run(&secured.cli(&cluster.nodes[0]), "operator raft list-peers")?;
-            ensure!(!peers.contains("n5"), "{peers}");
-            Ok(())
+            lacks(&run(&secured.cli(&cluster.nodes[0]), "operator raft list-peers")?, "n5")
         })
     })
 }
@@ -158,13 +157,11 @@ fn an_ended_certificate_admits_members_but_no_server_from_outside_the_log() -> R
 #[test]
 #[ignore = "full tier: other programs"]
 fn acls_without_tls_are_reported_until_the_cluster_is_secured() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(1, |cluster| {
-            let acls = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
-            cluster.nodes[0].start_with(&["-bootstrap", acls])?;
+    on_hosts(1, |cluster| {
+        let acls = r#"-hcl=acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
+        cluster.nodes[0].start_with(&["-bootstrap", acls])?;
 
-            let cli = cluster.nodes[0].cli().env("CONSUL_HTTP_TOKEN", "root");
-            Finding::wait_for(&cli, "unverified-tls", &["n1"])?.ends_by_its_command()
-        })
+        let cli = cluster.nodes[0].cli().env("CONSUL_HTTP_TOKEN", "root");
+        Finding::wait_for(&cli, "unverified-tls", &["n1"])?.ends_by_its_command()
     })
 }

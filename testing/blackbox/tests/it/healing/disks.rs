@@ -2,8 +2,7 @@
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, has_length};
 use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
 use blackbox::tmpfs::Tmpfs;
@@ -64,7 +63,7 @@ fn an_agent_withdraws_on_a_full_disk_and_stores_that_when_it_has_room() -> Resul
     serves(&server, 1)?;
     ensure!(register_web(&agent, 40).is_err(), "a restart would lose this registration");
 
-    let finding = Finding::wait_for(&Cli::of(server.http), "agent-disk", &["c1"])?;
+    let finding = Finding::wait_for(&server.cli(), "agent-disk", &["c1"])?;
     finding.ends_by("free space on the file system of its data directory", || disk.empty())?;
 
     agent.kill()?;
@@ -89,7 +88,7 @@ fn an_agent_starts_serves_and_withdraws_on_a_read_only_disk() -> Result<()> {
     withdraw(&agent, 0)?;
     blackbox::expect::resolves(&agent, "web", &["10.1.0.1"])?;
 
-    let finding = Finding::wait_for(&Cli::of(server.http), "agent-disk", &["c1", "ead-only"])?;
+    let finding = Finding::wait_for(&server.cli(), "agent-disk", &["c1", "ead-only"])?;
     finding.ends_by("mount that for writing", || disk.remount("rw"))?;
     register_web(&agent, 2)?;
     serves(&server, 2)
@@ -119,9 +118,7 @@ fn a_server_accepts_withdrawals_within_its_reserve() -> Result<()> {
     }
     serves(&server, 3)?;
     eventually("the removal of their nodes", || {
-        let nodes = server.client().get_json("/v1/catalog/nodes")?;
-        ensure!(nodes.as_array().is_some_and(|nodes| nodes.len() == 2), "{nodes}");
-        Ok(())
+        has_length(&server.client().get_json("/v1/catalog/nodes")?, 2)
     })?;
 
     withdraw(&agent, 0)?;
@@ -131,7 +128,7 @@ fn a_server_accepts_withdrawals_within_its_reserve() -> Result<()> {
     agent.kill()?;
     serves(&server, 0)?;
 
-    let finding = Finding::wait_for(&Cli::of(server.http), "disk-full", &["n1"])?;
+    let finding = Finding::wait_for(&server.cli(), "disk-full", &["n1"])?;
     finding
         .ends_by("free space on the file system of the data directory of n1", || disk.empty())?;
     eventually("a write", || server.client().put_ok("/v1/kv/key", "1").map(drop))
@@ -144,7 +141,7 @@ fn a_disk_is_reported_a_gibibyte_before_its_reserve() -> Result<()> {
     let server = server_on(&disk).start()?;
 
     disk.fill(1024 * MIB + RESERVE - MIB)?;
-    let finding = Finding::wait_for(&Cli::of(server.http), "disk-low", &["n1"])?;
+    let finding = Finding::wait_for(&server.cli(), "disk-low", &["n1"])?;
     finding.ends_by("free space", || disk.empty())
 }
 

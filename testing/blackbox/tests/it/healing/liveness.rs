@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually, while_reading};
-use blackbox::expect::contains;
+use blackbox::cluster::{Cluster, Node, TOOLS, eventually, on_hosts, while_reading};
+use blackbox::expect::{contains, equals};
 use blackbox::findings::{Finding, entries};
 use blackbox::own_machine::on_own_machine;
 use blackbox::wait::let_pass;
@@ -123,32 +123,30 @@ fn neither_side_of_a_closed_gossip_port_can_change_the_primary_key() -> Result<(
 #[test]
 #[ignore = "full tier: other programs"]
 fn another_datacenter_cannot_lock_out_a_node_without_gossip() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            let gossip = &format!("{QUICK_GOSSIP} encrypt = {OLD_KEY:?}");
-            cluster.nodes[0].start_with(&[gossip, "-bootstrap"])?;
-            cluster.nodes[1].use_client_agent();
-            cluster.nodes[1].start_with(&[gossip, JOIN, WEB])?;
-            cluster.nodes[2].start_with(&[
-                gossip,
-                "-bootstrap",
-                "-datacenter=dc2",
-                "-retry-join-wan=10.0.77.1",
-            ])?;
-            serves(&cluster.nodes[0], 1)?;
+    on_hosts(3, |cluster| {
+        let gossip = &format!("{QUICK_GOSSIP} encrypt = {OLD_KEY:?}");
+        cluster.nodes[0].start_with(&[gossip, "-bootstrap"])?;
+        cluster.nodes[1].use_client_agent();
+        cluster.nodes[1].start_with(&[gossip, JOIN, WEB])?;
+        cluster.nodes[2].start_with(&[
+            gossip,
+            "-bootstrap",
+            "-datacenter=dc2",
+            "-retry-join-wan=10.0.77.1",
+        ])?;
+        serves(&cluster.nodes[0], 1)?;
 
-            let far = cluster.nodes[2].cli();
-            eventually("the join", || far.output(&["catalog", "nodes", "-datacenter=dc1"]))?;
-            far.output(&["keyring", "-install", NEW_KEY])?;
+        let far = cluster.nodes[2].cli();
+        eventually("the join", || far.output(&["catalog", "nodes", "-datacenter=dc1"]))?;
+        far.output(&["keyring", "-install", NEW_KEY])?;
 
-            close(cluster, 1, GOSSIP)?;
-            eventually("a failed member", || {
-                contains(&cluster.nodes[0].cli().output(&["members"])?, &["failed"])
-            })?;
+        close(cluster, 1, GOSSIP)?;
+        eventually("a failed member", || {
+            contains(&cluster.nodes[0].cli().output(&["members"])?, &["failed"])
+        })?;
 
-            let refused = far.run(&["keyring", "-use", NEW_KEY])?;
-            contains(&refused.err, &["dc1", "does not reach n2", "another datacenter has made"])
-        })
+        let refused = far.run(&["keyring", "-use", NEW_KEY])?;
+        contains(&refused.err, &["dc1", "does not reach n2", "another datacenter has made"])
     })
 }
 
@@ -228,9 +226,7 @@ fn the_leader_finds_dead_machines_without_waiting_for_gossip() -> Result<()> {
             }
 
             blackbox::wait::until("the survivor alone", Duration::from_secs(25), || {
-                let passing = cluster.nodes[1].passing("web")?;
-                ensure!(passing == ["n2"], "{passing:?}");
-                Ok(())
+                equals(cluster.nodes[1].passing("web")?, ["n2"])
             })
         })
     })

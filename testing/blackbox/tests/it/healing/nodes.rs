@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 
@@ -24,11 +24,7 @@ fn with_agent(
 }
 
 fn passes(server: &Node, service: &str, nodes: &[&str]) -> Result<()> {
-    eventually(&format!("{service} on {nodes:?}"), || {
-        let passing = server.passing(service)?;
-        ensure!(passing == nodes, "{passing:?}");
-        Ok(())
-    })
+    eventually(&format!("{service} on {nodes:?}"), || equals(server.passing(service)?, nodes))
 }
 
 #[test]

@@ -1,11 +1,10 @@
 //! The findings that a node publishes about itself. Each test makes several mistakes at once, so that their delays overlap.
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::{Cluster, TOOLS};
+use blackbox::cluster::on_hosts;
 use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::{Finding, entries};
-use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tools::printed;
 use blackbox::wait::until_at_ease;
@@ -51,8 +50,8 @@ fn a_server_reports_the_configuration_that_its_client_agent_does_not_apply() -> 
     fs::create_dir_all(launch.dir().join("data/services"))?;
     fs::write(launch.dir().join("data/services/web"), "{")?;
     let agent = launch.start()?;
-    let cli = Cli::of(server.http);
-    let reload = |config| reload(&launch, &Cli::of(agent.http), &config);
+    let cli = server.cli();
+    let reload = |config| reload(&launch, &agent.cli(), &config);
 
     let lost = Finding::wait_for(&cli, "not-adopted", &["c1"])?;
     let invalid = Finding::wait_for(&cli, "config-not-applied", &["c1", "watch"])?;
@@ -83,7 +82,7 @@ fn failing_backups_logs_watches_and_recursors_are_reported_until_they_work() -> 
     fs::create_dir(path("logs"))?;
 
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     fs::rename(path("logs"), path("moved"))?;
     server.client().put_ok("/v1/kv/payroll", "1")?;
     let query = b"\0\x01\x01\0\0\x01\0\0\0\0\0\0\x07example\0\0\x01\0\x01";
@@ -138,7 +137,7 @@ fn certificates_are_reported_until_their_files_are_replaced() -> Result<()> {
     fs::set_permissions(path(KEY), Permissions::from_mode(0o644))?;
 
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     sit_out_delay(&cli, "certificate-expired", || Ok(()))?;
 
     let expired = Finding::wait_for(&cli, "certificate-expired", &["ca.pem", "2020-01-02"])?;
@@ -171,7 +170,7 @@ fn missing_tokens_of_dns_of_a_service_and_of_a_watch_are_reported() -> Result<()
     });
     let launch = Launch::durable().config(&config);
     let server = launch.start_until_leader()?;
-    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", ROOT);
+    let cli = server.cli().env("CONSUL_HTTP_TOKEN", ROOT);
     sit_out_delay(&cli, "registration-refused", || Ok(()))?;
 
     let dns = Finding::wait_for(&cli, "dns-token", &["has no token"])?;
@@ -193,15 +192,14 @@ fn missing_tokens_of_dns_of_a_service_and_of_a_watch_are_reported() -> Result<()
 fn the_transition_of_operator_secure_is_a_problem_until_it_ends() -> Result<()> {
     let launch = Launch::durable();
     let server = launch.start()?;
-    run_in(launch.dir(), &Cli::of(server.http), &["operator", "secure"])?;
+    run_in(launch.dir(), &server.cli(), &["operator", "secure"])?;
 
     let token = fs::read_to_string(launch.dir().join("management.token")).context("no token")?;
-    let cli = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", token.trim());
+    let cli = server.cli().env("CONSUL_HTTP_TOKEN", token.trim());
 
     // A script may ask at once, and without a token.
-    for asker in [&cli, &Cli::of(server.http)] {
-        let status = asker.run(&["status"])?;
-        ensure!(status.code == 2 && status.out.contains("before-acls"), "{status:?}");
+    for asker in [&cli, &server.cli()] {
+        asker.run(&["status"])?.has_output(2, &["before-acls"])?;
     }
     let finding = Finding::wait_for(&cli, "anonymous-writes", &["keys"])?;
     ensure!(cli.run(&["operator", "health"])?.code == 0, "a rolling restart would halt");
@@ -220,7 +218,7 @@ fn limits_are_reported_while_clients_keep_exceeding_them() -> Result<()> {
     let agent = Launch::client_of(&server, "c1")
         .hcl("limits { http_max_conns_per_client = 4 }")
         .listen()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
 
     sit_out_delay(&cli, "limit-reached", || {
         server.client().put("/v1/kv/a", "")?;
@@ -237,17 +235,15 @@ fn limits_are_reported_while_clients_keep_exceeding_them() -> Result<()> {
 #[test]
 #[ignore = "full tier: needs root for network namespaces"]
 fn a_server_that_could_not_bind_a_port_says_so_until_its_restart() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(1, |cluster| {
-            let node = &mut cluster.nodes[0];
-            // The host does not have this address.
-            node.start_with(&["-bootstrap", "-serf-wan-bind=192.0.2.1"])?;
+    on_hosts(1, |cluster| {
+        let node = &mut cluster.nodes[0];
+        // The host does not have this address.
+        node.start_with(&["-bootstrap", "-serf-wan-bind=192.0.2.1"])?;
 
-            let finding = Finding::wait_for(&node.cli(), "port-unavailable", &["192.0.2.1"])?;
-            finding.ends_by("restart that node", || {
-                node.take().stop()?;
-                node.start_with(&["-bootstrap"])
-            })
+        let finding = Finding::wait_for(&node.cli(), "port-unavailable", &["192.0.2.1"])?;
+        finding.ends_by("restart that node", || {
+            node.take().stop()?;
+            node.start_with(&["-bootstrap"])
         })
     })
 }

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::server::Launch;
 use blackbox::wait::until_true;
@@ -189,10 +188,10 @@ fn names_are_compared_in_dns() -> Result<()> {
         &ours,
         &url,
     ];
-    contains(&Cli::of(target.http).output(&words)?, &["Compared 11 answers: all are the same"])?;
+    contains(&target.cli().output(&words)?, &["Compared 11 answers: all are the same"])?;
     target.client().register_in_catalog(api("d", 81, "passing"))?;
     let record = "DNS api.service.consul SRV\n  SRV 1 1 80 d.node.dc1.consul.: present in Consul, missing in rutter";
-    contains(&Cli::of(target.http).run(&words)?.out, &[record])
+    contains(&target.cli().run(&words)?.out, &[record])
 }
 
 #[test]

@@ -178,8 +178,8 @@ fn the_record_needs_a_management_token() -> Result<()> {
         .put("/v1/rutter/import/record?token=root&known=old", "{}")?
         .expect_status(409)?;
     let forget = ["import", "consul", "-forget", "-token=root"];
-    Cli::of(both.rutter.http).prints(&forget, "The import is forgotten; its data stays\n")?;
-    Cli::of(both.rutter.http).prints(&forget, "There is no import\n")
+    both.rutter.cli().prints(&forget, "The import is forgotten; its data stays\n")?;
+    both.rutter.cli().prints(&forget, "There is no import\n")
 }
 
 #[test]
@@ -191,7 +191,7 @@ fn protected_keys_reach_an_open_cluster_only_by_force() -> Result<()> {
 
     let without_acls = Launch::dev().start()?;
     let in_transition = Launch::dev().config(&acl).start_until_leader()?;
-    let operator = |target: &Server| Cli::of(target.http).env("CONSUL_HTTP_TOKEN", "root");
+    let operator = |target: &Server| target.cli().env("CONSUL_HTTP_TOKEN", "root");
     let rules = r#"-rules=key_prefix "" { policy = "read" }"#;
     let in_target = operator(&in_transition);
     eventually("the token", || in_target.output(&["acl", "policy", "create", "-name=all", rules]))?;

@@ -9,7 +9,7 @@ use anyhow::Context;
 use blackbox::binary::workspace;
 use blackbox::cluster::CLIENT;
 use blackbox::commands::Cli;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, fails_with};
 use blackbox::netns::Host;
 use blackbox::own_machine::on_own_machine;
 use blackbox::tools::{installed, printed};
@@ -142,13 +142,6 @@ impl Exported {
             uid: text(&service["metadata"]["uid"]).to_owned(),
             cluster_ip: text(&service["spec"]["clusterIP"]).parse()?,
         })
-    }
-}
-
-fn fails_with(result: Result<String>, cause: &str) -> Result<()> {
-    match result {
-        Ok(output) => anyhow::bail!("it succeeded instead of failing with {cause:?}: {output}"),
-        Err(error) => contains(&format!("{error:#}"), &[cause]),
     }
 }
 
@@ -435,7 +428,7 @@ fn start_external_server(cluster: &ControlPlane) -> Result<Server> {
     fs::copy(launch.dir().join("consul-agent-ca.pem"), cluster.file("consul-agent-ca.pem"))?;
 
     launch.start_until("a leader", |server| {
-        let root = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
+        let root = server.cli().env("CONSUL_HTTP_TOKEN", "root");
         root.output(&["operator", "agents", "-require-tokens=true"])
     })
 }

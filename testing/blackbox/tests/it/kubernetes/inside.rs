@@ -236,7 +236,7 @@ fn a_pod_logs_in_with_the_token_of_its_account_as_the_manual_says() -> Result<()
     let acl =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
     let server = Launch::dev().hcl(acl).env("NO_PROXY", "*").listen()?;
-    let root = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
+    let root = server.cli().env("CONSUL_HTTP_TOKEN", "root");
     let page = std::fs::read_to_string(workspace().join("docs/manual/kubernetes.md"))?;
     let mut config: Value = serde_json::from_str(
         page.split("```json").nth(1).and_then(|it| it.split("```").next()).context("no JSON")?,
@@ -277,10 +277,11 @@ fn a_pod_logs_in_with_the_token_of_its_account_as_the_manual_says() -> Result<()
         )?;
         let files = [("bearer-token", "jwt"), ("token-sink", "token")]
             .map(|(flag, name)| format!("-{flag}-file={}", cluster.file(name).display()));
-        let ran = Cli::of(server.http).run(&["login", "-method=pods", &files[0], &files[1]])?;
+        let ran = server.cli().run(&["login", "-method=pods", &files[0], &files[1]])?;
         ensure!((ran.code == 0) == is_accepted, "{namespace} {audience}: {ran:?}");
     }
-    let pod = Cli::of(server.http)
+    let pod = server
+        .cli()
         .env("CONSUL_HTTP_TOKEN", std::fs::read_to_string(cluster.file("token"))?.trim());
     pod.output(&["services", "register", "-name=web"])?;
     blackbox::expect::contains(

@@ -2,7 +2,7 @@
 
 use super::*;
 use blackbox::cluster::three_on_loopback_with;
-use blackbox::commands::Cli;
+use blackbox::expect::lacks;
 use blackbox::relay::Relay;
 use serde_json::json;
 
@@ -56,8 +56,7 @@ fn a_restart_and_an_expired_version_write_nothing() -> Result<()> {
     cluster.restart()?;
     is_current(&server)?;
 
-    let first_output = server.process.output();
-    ensure!(!first_output.contains("source synced"), "{first_output}");
+    lacks(&server.process.output(), "source synced")?;
 
     server.kill()?;
     let relay = Relay::start(cluster.address)?;
@@ -123,17 +122,14 @@ fn two_clusters_with_equal_names_change_only_their_own_rows_and_a_removed_block_
     agent.stop()?;
 
     configure(&launch, &west)?;
-    Cli::of(server.http).output(&["reload"])?;
+    server.cli().output(&["reload"])?;
     serves(&server, "web-default", BOTH)?;
     ensure!(items(&rows(&server)?).all(|it| text(&it["Service"]["ID"]).starts_with("west:")));
     server.kill()?;
     configure(&launch, "")?;
     let server = launch.start()?;
     serves(&server, "web-default", "")?;
-    eventually("no node", || {
-        ensure!(!server.client().get("/v1/catalog/nodes")?.text().contains("k8s-sync"));
-        Ok(())
-    })
+    eventually("no node", || lacks(&server.client().get("/v1/catalog/nodes")?.text(), "k8s-sync"))
 }
 
 /// 1214, 102, 3898. No interval ends during the test, so only the event can bring the change.

@@ -3,6 +3,7 @@
 use super::*;
 use blackbox::cluster::three_on_loopback_with;
 use blackbox::commands::Cli;
+use blackbox::expect::equals;
 use serde_json::json;
 
 const VERBS: &[&str] = &["list", "watch", "create", "update", "delete"];
@@ -66,7 +67,7 @@ fn versions(cluster: &ControlPlane) -> Result<Vec<String>> {
 }
 
 fn converge(server: &Server) -> Result<()> {
-    Cli::of(server.http).output(&["converge"]).map(drop)
+    server.cli().output(&["converge"]).map(drop)
 }
 
 #[test]
@@ -104,7 +105,7 @@ fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Resu
     )?;
     cluster
         .kubectl("delete -n out endpointslices -l kubernetes.io/service-name=web --wait=false")?;
-    Cli::of(server.http).output(&["drain", "-wait", "web-10.2.0.1@m1"])?;
+    server.cli().output(&["drain", "-wait", "web-10.2.0.1@m1"])?;
     has(&cluster, "web", "10.2.0.1:80~ fd00::2:81")?;
     deregister(&server, "web-10.2.0.1")?;
     converge(&server)?;
@@ -136,7 +137,7 @@ fn services_follow_the_catalog_without_a_loop_and_foreign_objects_stay() -> Resu
     server.client().deregister_from_catalog(r#"{"Node":"m1"}"#)?;
     reports(&server, "sinks", &["endpoints are held", "Service many: many instances"])?;
     ensure!(versions(&cluster)? == after);
-    Cli::of(server.http).output(&["converge", "-timeout=2m"])?;
+    server.cli().output(&["converge", "-timeout=2m"])?;
     ensure!(
         versions(&cluster)? == [format!("taken {}", text(&foreign["metadata"]["resourceVersion"]))],
         "{:?}",
@@ -156,7 +157,7 @@ fn a_partial_loss_is_not_held(cluster: &ControlPlane, server: &Server) -> Result
 
     // A hold would last longer than this timeout.
     server.client().deregister_from_catalog(r#"{"Node":"m2"}"#)?;
-    Cli::of(server.http).output(&["converge", "-timeout=25s"])?;
+    server.cli().output(&["converge", "-timeout=25s"])?;
     has(cluster, "web", "fd00::2:81")
 }
 
@@ -183,7 +184,7 @@ fn a_missing_permission_and_an_outage_are_reported_and_the_type_can_change() -> 
         ("ExternalName", "externalName", "web.service.consul", ""),
     ] {
         configure(&launch, &sink.replace("namespace =", &format!("type = {kind:?} namespace =")))?;
-        Cli::of(server.http).output(&["reload"])?;
+        server.cli().output(&["reload"])?;
         eventually(kind, || {
             ensure!(cluster.get(&web)?["spec"][field] == value);
             Ok(())
@@ -229,11 +230,7 @@ fn a_service_keeps_its_address_and_port_over_edits_absence_and_a_new_cluster() -
     has(&cluster, "web", "10.2.0.1:80")?;
 
     let original = cluster.get(&web)?["spec"].take();
-    let is_original = || {
-        let spec = cluster.get(&web)?["spec"].take();
-        ensure!(spec == original, "{spec}");
-        Ok(())
-    };
+    let is_original = || equals(&cluster.get(&web)?["spec"].take(), &original);
 
     for edit in [
         json!({ "type": "LoadBalancer" }),

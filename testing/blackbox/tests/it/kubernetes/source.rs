@@ -1,7 +1,6 @@
 //! What becomes of Services and Pods, with the real controller for EndpointSlices.
 
 use super::*;
-use blackbox::commands::Cli;
 use serde_json::json;
 
 fn add_pod(cluster: &ControlPlane, number: u8, port: u16, is_ready: bool) -> Result<()> {
@@ -33,9 +32,7 @@ fn pods_become_instances_under_the_names_of_consul_k8s() -> Result<()> {
     }
     serves(&server, "web-default", "10.1.0.1:8080 10.1.0.3:9090")?;
     eventually("both families", || {
-        let dug = server.dig("k8s.web-default.service.consul AAAA")?;
-        ensure!(dug.data() == ["fd00::1", "fd00::3"], "{dug:?}");
-        Ok(())
+        server.dig("k8s.web-default.service.consul AAAA")?.has_data(&["fd00::1", "fd00::3"])
     })?;
     let rows = server.client().get_json("/v1/health/service/web-default")?;
     let meta = json!({
@@ -66,7 +63,7 @@ fn pods_become_instances_under_the_names_of_consul_k8s() -> Result<()> {
     cluster.delete(&path_of("pods/web-1", "default"))?;
     serves(&server, "web-default", "10.1.0.3:9090")?;
     blackbox::expect::contains(
-        &Cli::of(server.http).run(&["why", "web-default"])?.out,
+        &server.cli().run(&["why", "web-default"])?.out,
         &["terminating", "not ready"],
     )?;
 
@@ -120,7 +117,7 @@ fn a_token_limits_a_source_on_a_server() -> Result<()> {
     let server = launch.start()?;
     serves(&server, "old-default", POD)?;
 
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     cli.output(&["acl", "token", "create", "-service-identity=shop-default", "-secret", SECRET])?;
     configure(&launch, &block(&format!("token = {SECRET:?}")))?;
     cli.output(&["reload"])?;

@@ -10,6 +10,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 use blackbox::aws::text;
 use blackbox::http::Http;
+use blackbox::json::items;
 use blackbox::tasks::by_srv;
 use blackbox::tools::printed;
 use serde_json::{Value, json};
@@ -79,10 +80,6 @@ const fn with_tokens(
 /// The response; null if the request was refused.
 fn unless_refused(response: Result<Value>) -> Result<Value> {
     response.or_else(|error| if error.is::<Refused>() { Ok(Value::Null) } else { Err(error) })
-}
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
 }
 
 /// The first address that is not empty, with a port that is a number or a text.

@@ -47,9 +47,7 @@ fn an_app_without_ports_and_a_host_without_an_address_do_not_affect_other_tasks(
     wait_for_diagnostic(&server, "marathon", &[host, "/nginx2"])?;
     // DNS may follow the HTTP API a moment later.
     until("the address without a port", SOON, || {
-        let dug = server.dig("redis-tutorial.marathon.mesos")?;
-        ensure!(dug.data() == ["10.0.1.95"], "{dug:?}");
-        Ok(())
+        server.dig("redis-tutorial.marathon.mesos")?.has_data(&["10.0.1.95"])
     })?;
     ensure!(server.dig("_redis-tutorial._tcp.marathon.mesos SRV")?.answer.is_empty(), "no port");
     Ok(())

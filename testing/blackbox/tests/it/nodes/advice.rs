@@ -8,9 +8,8 @@ use blackbox::setup::Site;
 #[ignore = "full tier: namespaces"]
 fn no_refusal_advises_a_grant_of_power_over_others() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
-    server.init(&[])?;
     server.rutter(&["route", "set", "bank.example", "bank"])?;
     agent.join(&server.rutter(&["invite", "-service=web"])?, &[])?;
 

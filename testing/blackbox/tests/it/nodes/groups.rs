@@ -14,8 +14,7 @@ use super::{listed, refused, shows};
 fn a_load_balancer_is_granted_and_serves_the_group_of_its_invitation() -> Result<()> {
     blackbox::tools::require(&["haproxy"]);
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
     refused(server.rutter(&["invite", "-group=inner"]), "add -load-balancer")?;
     refused(server.rutter(&["invite", "-load-balancer", "-group=*"]), "group")?;
 

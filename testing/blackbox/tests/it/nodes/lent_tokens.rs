@@ -4,7 +4,7 @@ use std::fs;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::setup::{Machine, Site};
 
 use super::has_services;
@@ -29,9 +29,7 @@ fn render(machine: &Machine, name: &str, template: &str, keys: &str) -> Result<(
 
 fn is_rendered(machine: &Machine, name: &str, expected: &str) -> Result<()> {
     eventually(&format!("{expected:?} in {name}.txt"), || {
-        let text = fs::read_to_string(machine.home().join(format!("{name}.txt")))?;
-        ensure!(text == expected, "{text:?}");
-        Ok(())
+        equals(fs::read_to_string(machine.home().join(format!("{name}.txt")))?, expected)
     })
 }
 
@@ -57,9 +55,8 @@ fn follow_advice(server: &Machine, agent: &Machine, command: &[&str]) -> Result<
 #[ignore = "full tier: namespaces"]
 fn each_refusal_prints_the_grant_that_ends_it() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
-    server.init(&[])?;
     server.rutter(&["kv", "put", "app/it's", "live"])?;
     agent.join(&server.rutter(&["invite"])?, &[])?;
 
@@ -125,9 +122,8 @@ fn create_policy(server: &Machine, name: &str, rules: &str) -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn no_permission_of_others_and_no_grant_hides_a_service_from_a_machine() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
-    server.init(&[])?;
     server.rutter(&["services", "register", "-name=db", "-port=5432"])?;
     server.rutter(&["kv", "put", "app/mode", "live"])?;
 
@@ -158,8 +154,7 @@ fn no_permission_of_others_and_no_grant_hides_a_service_from_a_machine() -> Resu
 #[ignore = "full tier: namespaces"]
 fn the_readers_of_a_server_get_its_grants_and_not_its_rights() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
     server.rutter(&["kv", "put", "app/mode", "live"])?;
 
     watch(&server, "servers", r#"type = "service", service = "consul""#)?;

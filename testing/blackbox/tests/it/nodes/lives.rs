@@ -217,8 +217,7 @@ fn happen(
 fn live(seed: u64) -> Result<()> {
     let mut rng = Rng::new(seed);
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
-    server.init(&[])?;
+    let server = site.first_server()?;
     server.rutter(&["acl", "policy", "create", "-name=settings", SETTINGS])?;
 
     let mut subjects = Vec::new();

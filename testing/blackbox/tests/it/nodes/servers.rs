@@ -32,10 +32,9 @@ fn has_failed(server: &Machine, name: &str) -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn a_removed_server_stays_out_also_when_its_name_is_used_again() -> Result<()> {
     let site = Site::new()?;
-    let mut first = site.machine("s1", 1)?;
+    let first = site.first_server()?;
     let mut second = site.machine("s2", 2)?;
     let mut third = site.machine("s3", 3)?;
-    first.init(&[])?;
     refused(first.rutter(&["nodes", "remove", "-force", "s1"]), "the only server")?;
 
     let invitation = first.rutter(&["invite", "-server", "-uses=2"])?;
@@ -81,10 +80,9 @@ fn a_removed_server_stays_out_also_when_its_name_is_used_again() -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn an_agent_finds_a_rebuilt_cluster_at_a_server_that_has_joined_after_it() -> Result<()> {
     let site = Site::new()?;
-    let mut first = site.machine("s1", 1)?;
+    let mut first = site.first_server()?;
     let mut second = site.machine("s2", 2)?;
     let mut agent = site.machine("a1", 3)?;
-    first.init(&[])?;
     fs::write(
         second.home().join("secret"),
         recovery_secret(&first.log()).context("no recovery secret")?,

@@ -173,7 +173,7 @@ impl Comparison {
             narrow: narrow.into_iter().collect::<Result<_>>()?,
             broad: stage.issue_for(Rights::Broad)?,
             changing: stage.issue("changing", "")?,
-            query: super::stage::text(&queries[0]["ID"])?,
+            query: blackbox::aws::text(&queries[0]["ID"])?,
             differences: Vec::new(),
             stage,
         })

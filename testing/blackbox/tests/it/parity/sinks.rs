@@ -1,8 +1,9 @@
 //! The sinks other than templates, on the server and on both agents, while the catalog and their token's rights change.
 
-use super::stage::{Node, Rights, Stage, Token, text};
+use super::stage::{Node, Rights, Stage, Token};
 use crate::sink_contract::sink_kinds;
 use anyhow::{Context, Result, ensure};
+use blackbox::aws::text;
 use blackbox::edge::Haproxy;
 use blackbox::expect::contains;
 use blackbox::own_machine::on_own_machine;

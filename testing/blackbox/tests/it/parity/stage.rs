@@ -3,6 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use blackbox::aws::text;
 use blackbox::cluster::eventually;
 use blackbox::http::{Http, Response};
 use blackbox::setup::{Machine, Site};
@@ -366,8 +367,4 @@ fn address_of(node: &str) -> &'static str {
         "app-2" => "10.1.0.2",
         _ => "10.2.0.1",
     }
-}
-
-pub fn text(value: &Value) -> Result<String> {
-    Ok(value.as_str().with_context(|| format!("{value} is no text"))?.to_owned())
 }

@@ -5,7 +5,7 @@ use Rights::{Broad, OneService, SomeNodes, Unrelated};
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::commands::Cli;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::own_machine::on_own_machine;
 use blackbox::wait::{SOON, until};
 use regex::Regex;
@@ -267,9 +267,7 @@ impl Sink<'_> {
 
         for agent in stage.agents().into_iter().filter(|agent| self.runs_on(agent)) {
             until(&format!("the sink of the agent `{}`", agent.name), SOON, || {
-                let outcome = self.outcome(stage, agent)?;
-                ensure!(outcome == expected, "{outcome:?} instead of {expected:?}");
-                Ok(())
+                equals(&self.outcome(stage, agent)?, &expected)
             })?;
         }
 

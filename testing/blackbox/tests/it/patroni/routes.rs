@@ -37,15 +37,8 @@ fn a_port_follows_a_switchover_of_patroni_at_both_proxies() -> Result<()> {
         let agent = invited.start()?;
         let token = invited.services_token()?;
 
-        let own = Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", &token);
-        let mut pair = Pair {
-            members: [
-                host.member("orders1", agent.http, &token)?,
-                host.member("orders2", agent.http, &token)?,
-            ],
-            server: Some(agent),
-            token: founder.token.clone(),
-        };
+        let own = agent.cli().env("CONSUL_HTTP_TOKEN", &token);
+        let mut pair = Pair::at_agent(&host, &founder, agent, &token)?;
         let outcome = follow_at_both_proxies(&mut pair, &founder, &own);
         outcome.with_context(|| pair.output())
     })

@@ -6,6 +6,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::{self, workspace};
+use blackbox::expect::contains;
 use blackbox::netns::Host;
 use blackbox::server::{Launch, Process};
 use blackbox::tools::{find, installed, require, skip};
@@ -60,8 +61,7 @@ fn programs_find_services(host: &Host, resolver: &Process) -> Result<()> {
     finds(host, "web", &["10.0.0.1", "10.0.0.2"])?;
     finds(host, "data_base", &["10.0.0.3"])?;
     finds(host, "late.service.consul", &[])?;
-    let line = host.run(&["getent", "hosts", "10.0.0.3"])?;
-    ensure!(line.contains("data_base.service.dc1.consul"), "{line}");
+    contains(&host.run(&["getent", "hosts", "10.0.0.3"])?, &["data_base.service.dc1.consul"])?;
     let srv = host.run(&["dig", "+short", "web.service.consul", "SRV"])?;
     ensure!(srv.lines().count() == 2 && srv.contains("0a000001.addr.dc1.consul."), "{srv}");
     // Without validation, since the network's resolver signs nothing.
@@ -87,20 +87,16 @@ fn check(words: &[&str], configuration: &str) -> Result<()> {
     programs_find_services(&host, &resolver)
 }
 
-#[test]
-#[ignore = "full tier: other programs"]
-fn dnsmasq_forwards_as_printed() -> Result<()> {
+/// The configuration of dnsmasq, with the lines of the page.
+fn dnsmasq_configuration() -> Result<String> {
     let ours = printed("/etc/dnsmasq.d/consul.conf")?;
-    let configuration =
-        format!("no-resolv\nbind-interfaces\nlisten-address=127.0.0.1\nserver={UPSTREAM}\n{ours}");
-    check(&["dnsmasq", "--no-daemon", "-C"], &configuration)
+    Ok(format!("no-resolv\nbind-interfaces\nlisten-address=127.0.0.1\nserver={UPSTREAM}\n{ours}"))
 }
 
-#[test]
-#[ignore = "full tier: other programs"]
-fn a_validating_unbound_forwards_as_printed() -> Result<()> {
+/// The configuration of Unbound, with these settings of its modules and the lines of the page.
+fn unbound_configuration(modules: &str) -> Result<String> {
     let ours = printed("/etc/unbound/unbound.conf.d/consul.conf")?;
-    let configuration = format!(
+    Ok(format!(
         r#"server:
             directory: ""
             chroot: ""
@@ -109,16 +105,30 @@ fn a_validating_unbound_forwards_as_printed() -> Result<()> {
             use-syslog: no
             interface: 127.0.0.1
             do-ip6: no
-            module-config: "validator iterator"
-            trust-anchor: ". DS 1 8 2 {ANCHOR}"
+            {modules}
         remote-control:
             control-enable: no
         forward-zone:
             name: "."
             forward-addr: {UPSTREAM}
         {ours}"#
+    ))
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn dnsmasq_forwards_as_printed() -> Result<()> {
+    check(&["dnsmasq", "--no-daemon", "-C"], &dnsmasq_configuration()?)
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_validating_unbound_forwards_as_printed() -> Result<()> {
+    let modules = format!(
+        r#"module-config: "validator iterator"
+            trust-anchor: ". DS 1 8 2 {ANCHOR}""#
     );
-    check(&["unbound", "-d", "-c"], &configuration)
+    check(&["unbound", "-d", "-c"], &unbound_configuration(&modules)?)
 }
 
 #[test]

@@ -3,7 +3,6 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::server::Launch;
 use blackbox::setup::{Machine, Site};
@@ -17,7 +16,7 @@ fn an_agent_without_a_data_directory_refuses_to_restart() -> Result<()> {
     let server = Launch::dev().start()?;
 
     let cause = "cannot restart: the agent has refused, and keeps running: an agent without data_dir would lose its data\n";
-    Cli::of(server.http).fails(&["restart"], 1, cause)?;
+    server.cli().fails(&["restart"], 1, cause)?;
     server.still_responds()
 }
 
@@ -25,9 +24,8 @@ fn an_agent_without_a_data_directory_refuses_to_restart() -> Result<()> {
 #[ignore = "full tier: namespaces"]
 fn a_joined_agent_restarts_with_its_own_token_or_says_why_not() -> Result<()> {
     let site = Site::new()?;
-    let mut server = site.machine("s1", 1)?;
+    let mut server = site.first_server()?;
     let mut agent = site.machine("a1", 2)?;
-    server.init(&[])?;
     agent.join(&server.rutter(&["invite", "-service=web"])?, &[])?;
 
     let file = agent.dir().join("config/own.hcl");

@@ -18,15 +18,14 @@ fn validate_checks_a_running_agent_with_its_own_flags_and_directory() -> Result<
     let data = format!("-data-dir={}", launch.dir().join("data").display());
     let validate = || Cli::new().run(&["validate", "-running", &data, "/dev/null"]);
 
-    let ran = validate()?;
-    ensure!(ran.code == 0 && ran.err.contains("No agent"), "{ran:?}");
+    validate()?.has_error(0, &["No agent"])?;
 
     let server = launch.start()?;
     let ran = validate()?;
     ensure!(ran.code == 0 && ran.out.contains("valid"), "{ran:?}");
 
     fs::write(launch.dir().join("relative.hcl"), RETIRED)?;
-    for ran in [validate()?, Cli::of(server.http).run(&["restart"])?] {
+    for ran in [validate()?, server.cli().run(&["restart"])?] {
         ensure!(ran.code == 1, "{ran:?}");
         contains(&ran.err, &["relative.hcl:1: enforce_permissions cannot be turned off"])?;
     }

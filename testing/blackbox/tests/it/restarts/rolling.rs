@@ -5,9 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Node, eventually, on_hosts};
 use blackbox::http::Http;
-use blackbox::own_machine::on_own_machine;
 use blackbox::packet;
 use blackbox::server::{Launch, Process};
 use blackbox::wait::{SOON, let_pass};
@@ -120,33 +119,30 @@ fn restart_under_load(restarted: &Node, agent: &Node) -> Result<()> {
 #[test]
 #[ignore = "full tier: namespaces"]
 fn every_node_restarts_under_load_with_a_lock_held_and_nothing_fails() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(NODES, |cluster| {
-            cluster.nodes[3].use_client_agent();
-            for node in &mut cluster.nodes {
-                node.flags.push(format!("-hcl={SETTINGS}"));
-            }
-            let leader = cluster.start_all()?;
+    on_hosts(NODES, |cluster| {
+        cluster.nodes[3].use_client_agent();
+        for node in &mut cluster.nodes {
+            node.flags.push(format!("-hcl={SETTINGS}"));
+        }
+        let leader = cluster.start_all()?;
 
-            let holders = cluster.nodes.iter().map(occupy).collect::<Result<Vec<_>>>()?;
-            for node in &cluster.nodes {
-                eventually("all instances", || resolve_by_udp(node, &mut node.http()))?;
-            }
-            let agent = &cluster.nodes[3];
-            let locks = agent.http().get_json("/v1/kv/locks?recurse")?;
+        let holders = cluster.nodes.iter().map(occupy).collect::<Result<Vec<_>>>()?;
+        for node in &cluster.nodes {
+            eventually("all instances", || resolve_by_udp(node, &mut node.http()))?;
+        }
+        let agent = &cluster.nodes[3];
+        let locks = agent.http().get_json("/v1/kv/locks?recurse")?;
 
-            for nth in [leader, 3].into_iter().chain(cluster.others(leader)) {
-                let node = &cluster.nodes[nth];
-                restart_under_load(node, agent)
-                    .with_context(|| format!("restart of {}", node.name))?;
-                cluster.whole()?;
-            }
+        for nth in [leader, 3].into_iter().chain(cluster.others(leader)) {
+            let node = &cluster.nodes[nth];
+            restart_under_load(node, agent).with_context(|| format!("restart of {}", node.name))?;
+            cluster.whole()?;
+        }
 
-            ensure!(agent.http().get_json("/v1/kv/locks?recurse")? == locks);
-            for mut holder in holders {
-                ensure!(holder.ended()?.is_none(), "{}", holder.output());
-            }
-            Ok(())
-        })
+        ensure!(agent.http().get_json("/v1/kv/locks?recurse")? == locks);
+        for mut holder in holders {
+            ensure!(holder.ended()?.is_none(), "{}", holder.output());
+        }
+        Ok(())
     })
 }

@@ -64,7 +64,7 @@ fn a_service_port_is_a_route_for_both_commands() -> Result<()> {
     let server = Launch::dev().hcl("service_ports { min_port = 5000 max_port = 5999 }").start()?;
 
     play(
-        &Cli::of(server.http),
+        &server.cli(),
         "services port pg 5432                  | 0 | 5432
          route list                             | 0 | :5432 pg * 0/0 pg -
          route set :5432 pg -tag=primary -force | 0 | before, it led to pg
@@ -90,7 +90,7 @@ fn routes_outlive_a_crash_and_return_with_a_backup() -> Result<()> {
     let backup = launch.dir().join("backup.snap").display().to_string();
     let server = launch.start()?;
     play(
-        &Cli::of(server.http),
+        &server.cli(),
         &format!(
             "route set shop.example web -tag=blue -sticky | 0 | leads to
              route allow shop.example web                 | 0
@@ -103,7 +103,7 @@ fn routes_outlive_a_crash_and_return_with_a_backup() -> Result<()> {
     server.kill()?;
     let server = launch.start()?;
     play(
-        &Cli::of(server.http),
+        &server.cli(),
         &format!(
             "route list                | 0 | shop.example web green 0/0 web -sticky
              snapshot restore {backup} | 0 | Restored
@@ -139,7 +139,7 @@ fn a_blocking_list_returns_after_a_switch() -> Result<()> {
 #[test]
 fn a_route_does_not_open_a_site_that_labels_protect() -> Result<()> {
     let server = Launch::dev().start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
 
     for (name, protection) in [
         ("password", "-meta=HAPROXY_0_AUTH=realm:user:hash"),

@@ -4,7 +4,6 @@ use anyhow::Result;
 use blackbox::cluster::eventually;
 use blackbox::expect::contains;
 use blackbox::setup::{Machine, Site};
-use blackbox::tools::run;
 use blackbox::traffic::Backend;
 use std::net::{Ipv4Addr, SocketAddr};
 
@@ -28,8 +27,7 @@ impl Cluster {
         let site = Site::new()?;
         let own_address = site.connect_this_process(9)?;
 
-        let mut server = site.machine("s1", 1)?;
-        server.init(&[])?;
+        let server = site.first_server()?;
         let mut job = site.machine("ci", 2)?;
         job.join(&server.rutter(&["invite", "-service=web"])?, &[])?;
 
@@ -62,7 +60,7 @@ impl Cluster {
 
     /// Runs a command of the job, and returns its exit code with all that it has printed.
     pub fn outcome(&self, line: &str) -> Result<String> {
-        outcome_on(&self.job, line)
+        self.job.outcome(line)
     }
 
     pub fn succeeds(&self, line: &str) -> Result<()> {
@@ -81,19 +79,8 @@ impl Drop for Cluster {
     }
 }
 
-/// Runs a command, and returns its exit code with all that it has printed.
-pub(super) fn outcome_on(machine: &Machine, line: &str) -> Result<String> {
-    let output = machine.command(&Vec::from_iter(line.split_whitespace())).output()?;
-    let printed = String::from_utf8([output.stdout, output.stderr].concat())?;
-
-    Ok(format!("{}\n{printed}", output.status))
-}
-
 /// Ends the agent of a load balancer, and also its HAProxy, which would outlive it.
 pub(super) fn power_off(balancer: &mut Machine) {
     balancer.kill();
-
-    if let Ok(pid) = std::fs::read_to_string(balancer.dir().join("run/haproxy.pid")) {
-        let _has_ended = run(&["kill", pid.trim()]);
-    }
+    balancer.stop_haproxy();
 }

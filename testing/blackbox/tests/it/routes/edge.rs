@@ -4,6 +4,7 @@ use super::api::play;
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::edge::{self, CONFIG, Haproxy};
+use blackbox::expect::contains;
 use blackbox::http::Http;
 use blackbox::invited::Founder;
 use blackbox::own_machine::on_own_machine;
@@ -85,9 +86,7 @@ fn a_hidden_route_keeps_its_name_and_a_drain_waits_for_a_routes_connections() ->
 
         let connection = TcpStream::connect(("127.0.0.1", 7000))?;
         eventually("a connection at the instance", || {
-            let streams = haproxy.command("show sess")?;
-            ensure!(streams.contains("fe=web_7000"), "{streams}");
-            Ok(())
+            contains(&haproxy.command("show sess")?, &["fe=web_7000"])
         })?;
 
         let waited =

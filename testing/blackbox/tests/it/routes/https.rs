@@ -4,7 +4,7 @@ mod failures;
 mod orders;
 mod uploads;
 
-use super::cluster::{Cluster, outcome_on};
+use super::cluster::Cluster;
 use anyhow::{Context, Result};
 use blackbox::expect::contains;
 use blackbox::pebble::{Pebble, Settings};
@@ -39,7 +39,7 @@ fn serial(balancer: u8, root: &Path, host: &str) -> Result<String> {
 impl Cluster {
     /// Runs a command of the operator that must succeed.
     fn operate(&self, line: &str) -> Result<String> {
-        let outcome = outcome_on(&self.server, line)?;
+        let outcome = self.server.outcome(line)?;
 
         contains(&outcome, &["status: 0"])?;
         Ok(outcome)

@@ -3,7 +3,6 @@
 use super::api::play;
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::invited::Founder;
 
 const TEAM: &str = "0b0c0d0e-0000-4000-8000-000000000020";
@@ -15,12 +14,12 @@ fn a_team_at_a_joined_agent_changes_only_its_own_names() -> Result<()> {
         r#"service "web" { policy = "write" } service "api" { policy = "read" } node_prefix "" { policy = "read" }"#,
     )?;
     let agent = invited.start()?;
-    let machine = Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", &invited.services_token()?);
+    let machine = agent.cli().env("CONSUL_HTTP_TOKEN", &invited.services_token()?);
 
     // The machine's token may read all services, and this one only those of the policy.
     let secret = format!("-secret={TEAM}");
     founder.operator.output(&["acl", "token", "create", "-policy-name=program", &secret])?;
-    let team = Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", TEAM);
+    let team = agent.cli().env("CONSUL_HTTP_TOKEN", TEAM);
 
     // The label's instance is gone before the cluster has its first route.
     founder.client().register_in_catalog(

@@ -179,12 +179,11 @@ fn switches_between_services_fail_no_connection_and_a_local_instance_keeps_its_p
         }
         first.reaches("pg")?;
 
-        let local = Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", &invited.services_token()?);
+        let local = agent.cli().env("CONSUL_HTTP_TOKEN", &invited.services_token()?);
         rutter(&local, "services register -name=pg -id=local -port=5432 -tag=replica")?;
         becomes_closed()?;
         eventually("the reason", || {
-            let sinks =
-                Cli::of(agent.http).env("CONSUL_HTTP_TOKEN", &founder.token).run(&["sinks"])?;
+            let sinks = agent.cli().env("CONSUL_HTTP_TOKEN", &founder.token).run(&["sinks"])?;
 
             contains(&sinks.out, &["port 5432 belongs to an instance of the service pg"])
         })

@@ -3,6 +3,7 @@
 use anyhow::{Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
 use blackbox::commands::Cli;
+use blackbox::expect::has_field;
 use blackbox::findings::Finding;
 use blackbox::server::{Launch, Server};
 use serde_json::json;
@@ -12,11 +13,7 @@ const FAST: &str = r#"-hcl=gossip_lan { probe_interval = "250ms" probe_timeout =
 
 /// Waits until `operator health` exits with 2 and has this text.
 fn reports(cli: &Cli, text: &str) -> Result<()> {
-    eventually(text, || {
-        let ran = cli.run(&["operator", "health"])?;
-        ensure!(ran.code == 2 && ran.out.contains(text), "{ran:?}");
-        Ok(())
-    })
+    eventually(text, || cli.run(&["operator", "health"])?.has_output(2, &[text]))
 }
 
 /// Waits until the log has so many servers with a vote and without one.
@@ -35,7 +32,7 @@ fn votes(at: &Server, voters: usize, non_voters: usize) -> Result<()> {
 fn a_failed_server_is_replaced_and_no_removal_loses_the_majority() -> Result<()> {
     let slow = r#"-hcl=autopilot { server_stabilization_time = "1h" }"#;
     let [first, second, third] = three_on_loopback_with(|launch| launch.args(&[FAST, slow]))?;
-    let cli = Cli::of(second.http);
+    let cli = second.cli();
     let name = first.client().get_json("/v1/agent/self")?["Config"]["NodeName"].take();
     let name = name.as_str().unwrap_or_default();
     let address = first.server.to_string();
@@ -53,8 +50,7 @@ fn a_failed_server_is_replaced_and_no_removal_loses_the_majority() -> Result<()>
             );
             cli.output(&["members", "-status=failed"])
         })?;
-        let ran = cli.run(words)?;
-        ensure!(ran.code == 1 && ran.err.contains("would not be a majority"), "{ran:?}");
+        cli.run(words)?.has_error(1, &["would not be a majority"])?;
     }
     votes(&second, 3, 0)?;
 
@@ -67,8 +63,7 @@ fn a_failed_server_is_replaced_and_no_removal_loses_the_majority() -> Result<()>
     votes(&second, 3, 0)?;
     eventually("a healthy cluster", || {
         let health = second.client().get_json("/v1/operator/autopilot/health")?;
-        ensure!(health["FailureTolerance"] == 1, "{health}");
-        Ok(())
+        has_field(&health, "/FailureTolerance", 1)
     })
 }
 
@@ -85,7 +80,7 @@ fn five_servers_that_have_shrunk_are_reported_with_min_quorum() -> Result<()> {
     votes(&first, 5, 0)?;
 
     last.kill()?;
-    let cli = Cli::of(first.http);
+    let cli = first.cli();
     Finding::wait_for(&cli, "voters-removed", &["4 of 5 servers"])?
         .ends_by("-min-quorum=5", || cli.output(&["force-leave", "n5"]).map(drop))
 }
@@ -98,8 +93,6 @@ fn the_limit_of_an_agents_check_is_not_shown_in_the_catalog() -> Result<()> {
     let mut http = server.client();
     http.register_service(json!({ "Name": "db", "Check": check }))?;
     eventually("the check", || {
-        let checks = http.get_json("/v1/health/checks/db")?;
-        ensure!(checks[0]["Definition"] == json!({}), "{checks}");
-        Ok(())
+        has_field(&http.get_json("/v1/health/checks/db")?, "/0/Definition", json!({}))
     })
 }

@@ -10,8 +10,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::{Cluster, TOOLS, eventually};
-use blackbox::own_machine::on_own_machine;
+use blackbox::cluster::{Cluster, eventually, on_three_servers};
 
 /// What all three servers may spend on an idle second.
 const IDLE_SECOND: Counts = Counts { messages: 52.0, wake_ups: 165.0 };
@@ -131,18 +130,16 @@ fn check(
 #[test]
 #[ignore = "full tier: other programs"]
 fn idle_servers_and_lone_writes_keep_their_budgets() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_three(|cluster| {
-            // The start of the cluster or an election may fall into a run. A step too many is in every run.
-            eventually("idle servers within their budget", || {
-                check(cluster, Counts::default(), 3, Duration::from_secs(1), |_| Ok(()))
-            })?;
+    on_three_servers(|cluster| {
+        // The start of the cluster or an election may fall into a run. A step too many is in every run.
+        eventually("idle servers within their budget", || {
+            check(cluster, Counts::default(), 3, Duration::from_secs(1), |_| Ok(()))
+        })?;
 
-            eventually("lone writes within their budget", || {
-                let mut leader = cluster.nodes[cluster.leader_of(&[0, 1, 2])?].http();
-                check(cluster, LONE_WRITE, WRITES, WRITE_PERIOD, |number| {
-                    leader.put_ok("/v1/kv/counted", number.to_string()).map(drop)
-                })
+        eventually("lone writes within their budget", || {
+            let mut leader = cluster.nodes[cluster.leader_of(&[0, 1, 2])?].http();
+            check(cluster, LONE_WRITE, WRITES, WRITE_PERIOD, |number| {
+                leader.put_ok("/v1/kv/counted", number.to_string()).map(drop)
             })
         })
     })

@@ -3,7 +3,8 @@
 use std::net::SocketAddr;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::{CLIENT, Cluster, TOOLS, eventually};
+use blackbox::cluster::{CLIENT, Cluster, TOOLS, eventually, on_three_servers};
+use blackbox::expect::{equals, has_field};
 use blackbox::golang;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Process};
@@ -15,44 +16,39 @@ use serde_json::json;
 #[ignore = "full tier: other programs"]
 fn a_lock_of_the_go_client_stays_with_a_new_leader_and_moves_with_a_dead_holder() -> Result<()> {
     let program = golang::program("api")?;
-    on_own_machine(TOOLS, || {
-        Cluster::with_three(|cluster| {
-            let contender = |cluster: &Cluster, nth: usize| {
-                let address = cluster.nodes[nth].server().http.to_string();
-                Launch::bare(&["lead", &address, "lock"]).program(&program).spawn()
-            };
-            let has_printed = |process: &Process, expected: &str| {
-                ensure!(process.output() == expected, "{:?}", process.output());
-                Ok(())
-            };
-            let leader = cluster.settled()?;
-            let [one, other] = cluster.others(leader);
-            let first = contender(cluster, one)?;
-            eventually("the first to hold", || has_printed(&first, "held\n"))?;
-            let second = contender(cluster, other)?;
-            let mut http = cluster.nodes[other].http();
-            let held = http.get_json("/v1/kv/lock")?;
-
-            // A session with the same TTL that is not renewed shows when that of the holder would have ended.
-            cluster.nodes[leader].lose_power(0)?;
-            let made =
-                eventually("a session", || http.put_ok("/v1/session/create", TTL))?.json()?;
-            let path = format!("/v1/session/info/{}", made["ID"].as_str().context("no ID")?);
-            cluster.start_all()?;
-            eventually("that session to expire", || {
-                ensure!(http.get_json(&path)?[0].is_null());
-                Ok(())
-            })?;
-            ensure!(http.get_json("/v1/kv/lock")? == held, "the lock has changed");
-            has_printed(&first, "held\n").and(has_printed(&second, ""))?;
-
-            cluster.nodes[one].lose_power(0)?;
-            eventually("the second to hold", || has_printed(&second, "held\n"))?;
-            has_printed(&first, "held\nlost\n")?;
-            let moved = http.get_json("/v1/kv/lock")?;
-            ensure!(moved[0]["LockIndex"] == 2, "{moved}");
+    on_three_servers(|cluster| {
+        let contender = |cluster: &Cluster, nth: usize| {
+            let address = cluster.nodes[nth].server().http.to_string();
+            Launch::bare(&["lead", &address, "lock"]).program(&program).spawn()
+        };
+        let has_printed = |process: &Process, expected: &str| {
+            ensure!(process.output() == expected, "{:?}", process.output());
             Ok(())
-        })
+        };
+        let leader = cluster.settled()?;
+        let [one, other] = cluster.others(leader);
+        let first = contender(cluster, one)?;
+        eventually("the first to hold", || has_printed(&first, "held\n"))?;
+        let second = contender(cluster, other)?;
+        let mut http = cluster.nodes[other].http();
+        let held = http.get_json("/v1/kv/lock")?;
+
+        // A session with the same TTL that is not renewed shows when that of the holder would have ended.
+        cluster.nodes[leader].lose_power(0)?;
+        let made = eventually("a session", || http.put_ok("/v1/session/create", TTL))?.json()?;
+        let path = format!("/v1/session/info/{}", made["ID"].as_str().context("no ID")?);
+        cluster.start_all()?;
+        eventually("that session to expire", || {
+            ensure!(http.get_json(&path)?[0].is_null());
+            Ok(())
+        })?;
+        ensure!(http.get_json("/v1/kv/lock")? == held, "the lock has changed");
+        has_printed(&first, "held\n").and(has_printed(&second, ""))?;
+
+        cluster.nodes[one].lose_power(0)?;
+        eventually("the second to hold", || has_printed(&second, "held\n"))?;
+        has_printed(&first, "held\nlost\n")?;
+        has_field(&http.get_json("/v1/kv/lock")?, "/0/LockIndex", 2)
     })
 }
 
@@ -86,8 +82,7 @@ fn another_server_takes_marathon_over_without_a_change_of_its_rows() -> Result<(
             let is_found = |cluster: &Cluster, nth: usize, count: usize| {
                 let tasks = endpoints(&apps.new_tasks("/nginx1", count, &[])?);
                 eventually("the tasks", || {
-                    ensure!(by_http(cluster.nodes[nth].server(), "nginx1")? == tasks);
-                    Ok(())
+                    equals(&by_http(cluster.nodes[nth].server(), "nginx1")?, &tasks)
                 })
             };
             apps.example("nginx1.json")?;

@@ -4,9 +4,8 @@ use std::time::UNIX_EPOCH;
 
 use anyhow::{Context, Result, ensure};
 use blackbox::clock::{DAY, WallClock};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Cluster, Node, eventually, on_hosts};
 use blackbox::findings::Finding;
-use blackbox::own_machine::on_own_machine;
 use serde_json::{Value, json};
 
 use super::{logs, write};
@@ -78,34 +77,32 @@ fn make_leader(cluster: &Cluster, nth: usize) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_leader_and_an_agent_with_wrong_clocks_use_the_time_of_the_others() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(4, |cluster| {
-            let clocks = prepare(cluster, [30, 0, 0, -30])?;
-            cluster.start_all()?;
-            let token = token_for_an_hour(&cluster.nodes[1])?;
-            for (round, (days, restarts)) in
-                [(30, false), (-30, false), (-400, true), (400, true)].into_iter().enumerate()
-            {
-                clocks[0].set(days * DAY)?;
-                clocks[3].set(-days * DAY)?;
-                if restarts {
-                    cluster.nodes[0].take().stop()?;
-                    cluster.start_all()?;
-                }
-                make_leader(cluster, 0)?;
-                for node in [&cluster.nodes[0], &cluster.nodes[3]] {
-                    has_right_time(node, &format!("web{round}"))?;
-                    read_self(node, &token)?;
-                }
+    on_hosts(4, |cluster| {
+        let clocks = prepare(cluster, [30, 0, 0, -30])?;
+        cluster.start_all()?;
+        let token = token_for_an_hour(&cluster.nodes[1])?;
+        for (round, (days, restarts)) in
+            [(30, false), (-30, false), (-400, true), (400, true)].into_iter().enumerate()
+        {
+            clocks[0].set(days * DAY)?;
+            clocks[3].set(-days * DAY)?;
+            if restarts {
+                cluster.nodes[0].take().stop()?;
+                cluster.start_all()?;
             }
-            logs(&cluster.nodes[0], &["this clock differs"])?;
-            let finding =
-                Finding::wait_for(&cluster.nodes[1].cli(), "clock", &["n1", "34560000 s ahead"])?;
-            // An agent's clock is reported at the servers too.
-            drop(Finding::wait_for(&cluster.nodes[1].cli(), "clock", &["clock of n4"])?);
-            finding.ends_by("synchronize the clocks of all hosts", || {
-                clocks.iter().try_for_each(|clock| clock.set(0))
-            })
+            make_leader(cluster, 0)?;
+            for node in [&cluster.nodes[0], &cluster.nodes[3]] {
+                has_right_time(node, &format!("web{round}"))?;
+                read_self(node, &token)?;
+            }
+        }
+        logs(&cluster.nodes[0], &["this clock differs"])?;
+        let finding =
+            Finding::wait_for(&cluster.nodes[1].cli(), "clock", &["n1", "34560000 s ahead"])?;
+        // An agent's clock is reported at the servers too.
+        drop(Finding::wait_for(&cluster.nodes[1].cli(), "clock", &["clock of n4"])?);
+        finding.ends_by("synchronize the clocks of all hosts", || {
+            clocks.iter().try_for_each(|clock| clock.set(0))
         })
     })
 }
@@ -113,32 +110,30 @@ fn a_leader_and_an_agent_with_wrong_clocks_use_the_time_of_the_others() -> Resul
 #[test]
 #[ignore = "full tier: other programs"]
 fn an_operator_brings_the_time_of_a_cluster_back_from_the_future() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(4, |cluster| {
-            let clocks = prepare(cluster, [30; 4])?;
-            cluster.start_all()?;
-            let token = token_for_an_hour(&cluster.nodes[3])?;
-            clocks.iter().try_for_each(|clock| clock.set(0))?;
-            let cli = cluster.nodes[3].cli();
-            let finding = Finding::wait_for(&cli, "log-time", &["cluster's time is 259"])?;
-            std::thread::scope(|scope| {
-                let reset = scope.spawn(|| finding.ends_by_its_command());
-                while !reset.is_finished() {
-                    cluster
-                        .nodes
-                        .iter()
-                        .try_for_each(|it| it.http().put_ok("/v1/kv/load", "1").map(drop))?;
-                }
-                reset.join().expect("it does not panic")
-            })?;
-            is_in(&read_self(&cluster.nodes[3], &token)?["ExpirationTime"], 3600)?;
-            for nth in 0..3 {
-                make_leader(cluster, nth)?;
-                has_right_time(&cluster.nodes[nth], "web")?;
+    on_hosts(4, |cluster| {
+        let clocks = prepare(cluster, [30; 4])?;
+        cluster.start_all()?;
+        let token = token_for_an_hour(&cluster.nodes[3])?;
+        clocks.iter().try_for_each(|clock| clock.set(0))?;
+        let cli = cluster.nodes[3].cli();
+        let finding = Finding::wait_for(&cli, "log-time", &["cluster's time is 259"])?;
+        std::thread::scope(|scope| {
+            let reset = scope.spawn(|| finding.ends_by_its_command());
+            while !reset.is_finished() {
+                cluster
+                    .nodes
+                    .iter()
+                    .try_for_each(|it| it.http().put_ok("/v1/kv/load", "1").map(drop))?;
             }
-            (0..3).try_for_each(|nth| cluster.nodes[nth].take().kill())?;
-            cluster.start_all()?;
-            has_right_time(&cluster.nodes[3], "db")
-        })
+            reset.join().expect("it does not panic")
+        })?;
+        is_in(&read_self(&cluster.nodes[3], &token)?["ExpirationTime"], 3600)?;
+        for nth in 0..3 {
+            make_leader(cluster, nth)?;
+            has_right_time(&cluster.nodes[nth], "web")?;
+        }
+        (0..3).try_for_each(|nth| cluster.nodes[nth].take().kill())?;
+        cluster.start_all()?;
+        has_right_time(&cluster.nodes[3], "db")
     })
 }

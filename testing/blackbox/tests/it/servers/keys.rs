@@ -5,7 +5,6 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use blackbox::binary::workspace;
 use blackbox::cluster::{eventually, three_on_loopback_with};
-use blackbox::commands::Cli;
 use blackbox::expect::replicates;
 use blackbox::golang;
 use blackbox::server::{Launch, Server};
@@ -66,7 +65,7 @@ fn consuls_clients_replace_the_key_of_servers_and_agents() -> Result<()> {
 fn an_agent_that_was_down_catches_up_and_keeps_the_new_key() -> Result<()> {
     let server = Launch::durable().args(&["-encrypt", OLD, FAST]).start()?;
     let launch = agent("c1", &server);
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let kill = |agent: Server| {
         agent.kill()?;
         eventually("its failure", || cli.output(&["members", "-status=failed"]))

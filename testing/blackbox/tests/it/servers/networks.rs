@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use blackbox::clock::DAY;
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Cluster, Node, eventually, on_hosts};
 use blackbox::commands::Cli;
+use blackbox::expect::lacks;
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::{Launch, Process};
@@ -59,19 +60,17 @@ fn certificates<const N: usize>(directory: &Path, days: [u32; N]) -> Result<[Str
 #[test]
 #[ignore = "full tier: other programs"]
 fn an_agent_without_udp_stays_alive_and_is_named() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(2, |cluster| {
-            cluster.cut_matching(0, 1, "meta l4proto udp")?;
-            cluster.cut_matching(1, 0, "meta l4proto udp")?;
-            cluster.nodes[0].start_with(&["-bootstrap", KEY])?;
-            cluster.nodes[1].use_client_agent();
-            cluster.nodes[1].start_with(&[JOIN, KEY])?;
-            nobody_has_failed(cluster)?;
-            logs(&cluster.nodes[0], &["over TCP but not over UDP"])?;
-            let finding =
-                Finding::wait_for(&cluster.nodes[0].cli(), "no-udp", &["n2 at 10.0.77.2:8301"])?;
-            finding.ends_by("allow UDP", || cluster.heal())
-        })
+    on_hosts(2, |cluster| {
+        cluster.cut_matching(0, 1, "meta l4proto udp")?;
+        cluster.cut_matching(1, 0, "meta l4proto udp")?;
+        cluster.nodes[0].start_with(&["-bootstrap", KEY])?;
+        cluster.nodes[1].use_client_agent();
+        cluster.nodes[1].start_with(&[JOIN, KEY])?;
+        nobody_has_failed(cluster)?;
+        logs(&cluster.nodes[0], &["over TCP but not over UDP"])?;
+        let finding =
+            Finding::wait_for(&cluster.nodes[0].cli(), "no-udp", &["n2 at 10.0.77.2:8301"])?;
+        finding.ends_by("allow UDP", || cluster.heal())
     })
 }
 
@@ -137,22 +136,20 @@ fn servers_work_with_round_trips_of_a_second_by_the_remedy() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_loopback_address_does_not_reach_another_machine() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(2, |cluster| {
-            let [server, agent] = &mut cluster.nodes[..] else { unreachable!() };
-            server.start_with(&["-bootstrap"])?;
-            agent.use_client_agent();
-            agent.start_with(&[JOIN, "-advertise=127.0.0.1"])?;
-            logs(agent, &["n2 advertises the loopback address"])?;
-            let finding =
-                Finding::wait_for(&server.cli(), "loopback-advertised", &["n2 at 127.0.0.1:8301"])?;
-            ensure!(!server.cli().output(&["members"])?.contains("n2"), "it is a member");
+    on_hosts(2, |cluster| {
+        let [server, agent] = &mut cluster.nodes[..] else { unreachable!() };
+        server.start_with(&["-bootstrap"])?;
+        agent.use_client_agent();
+        agent.start_with(&[JOIN, "-advertise=127.0.0.1"])?;
+        logs(agent, &["n2 advertises the loopback address"])?;
+        let finding =
+            Finding::wait_for(&server.cli(), "loopback-advertised", &["n2 at 127.0.0.1:8301"])?;
+        ensure!(!server.cli().output(&["members"])?.contains("n2"), "it is a member");
 
-            finding.ends_by("start it with -advertise", || {
-                agent.take().stop()?;
-                agent.start_with(&[JOIN, "-advertise=10.0.77.2"])?;
-                write(agent, "key", "1")
-            })
+        finding.ends_by("start it with -advertise", || {
+            agent.take().stop()?;
+            agent.start_with(&[JOIN, "-advertise=10.0.77.2"])?;
+            write(agent, "key", "1")
         })
     })
 }
@@ -160,31 +157,29 @@ fn a_loopback_address_does_not_reach_another_machine() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn checks_follow_their_node_to_a_new_address() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(2, |cluster| {
-            let [server, agent] = &mut cluster.nodes[..] else { unreachable!() };
-            server.start_with(&["-bootstrap"])?;
-            agent.use_client_agent();
-            agent.start_with(&[JOIN])?;
+    on_hosts(2, |cluster| {
+        let [server, agent] = &mut cluster.nodes[..] else { unreachable!() };
+        server.start_with(&["-bootstrap"])?;
+        agent.use_client_agent();
+        agent.start_with(&[JOIN])?;
 
-            // The agent's own HTTP API stands in for an application that listens on all addresses.
-            let instance = ["services", "register", "-name=web", "-port=8500"];
-            let checks = ["-check-tcp", "-check-http=/v1/status/leader"];
-            agent.cli().output(&[&instance[..], &checks].concat())?;
-            both_checks_pass_at(server, "10.0.77.2:8500")?;
+        // The agent's own HTTP API stands in for an application that listens on all addresses.
+        let instance = ["services", "register", "-name=web", "-port=8500"];
+        let checks = ["-check-tcp", "-check-http=/v1/status/leader"];
+        agent.cli().output(&[&instance[..], &checks].concat())?;
+        both_checks_pass_at(server, "10.0.77.2:8500")?;
 
-            for address in ["10.0.77.12", "10.0.77.22"] {
-                let network = format!("{address}/24");
+        for address in ["10.0.77.12", "10.0.77.22"] {
+            let network = format!("{address}/24");
 
-                agent.take().stop()?;
-                agent.host.run(&["ip", "-4", "address", "flush", "dev", "eth0"])?;
-                agent.host.run(&["ip", "address", "add", &network, "dev", "eth0"])?;
-                agent.start()?;
+            agent.take().stop()?;
+            agent.host.run(&["ip", "-4", "address", "flush", "dev", "eth0"])?;
+            agent.host.run(&["ip", "address", "add", &network, "dev", "eth0"])?;
+            agent.start()?;
 
-                both_checks_pass_at(server, &format!("{address}:8500"))?;
-            }
-            Ok(())
-        })
+            both_checks_pass_at(server, &format!("{address}:8500"))?;
+        }
+        Ok(())
     })
 }
 
@@ -203,33 +198,30 @@ fn both_checks_pass_at(server: &Node, endpoint: &str) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn an_expired_certificate_is_named_and_no_recovery_is_advised() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            let directory = tempfile::tempdir()?;
-            let [ending, renewed] = certificates(directory.path(), [1, 30])?;
-            let clocks: Vec<_> =
-                cluster.nodes.iter_mut().map(Node::use_clock).collect::<Result<_>>()?;
-            cluster.nodes.iter_mut().for_each(|node| node.flags.push(ending.clone()));
-            cluster.start_all()?;
-            // One clock alone ends no certificate, also on new connections.
-            clocks[0].set(2 * DAY)?;
-            (1..3).try_for_each(|nth| cluster.nodes[nth].take().stop())?;
-            cluster.start_all()?;
+    on_hosts(3, |cluster| {
+        let directory = tempfile::tempdir()?;
+        let [ending, renewed] = certificates(directory.path(), [1, 30])?;
+        let clocks: Vec<_> =
+            cluster.nodes.iter_mut().map(Node::use_clock).collect::<Result<_>>()?;
+        cluster.nodes.iter_mut().for_each(|node| node.flags.push(ending.clone()));
+        cluster.start_all()?;
+        // One clock alone ends no certificate, also on new connections.
+        clocks[0].set(2 * DAY)?;
+        (1..3).try_for_each(|nth| cluster.nodes[nth].take().stop())?;
+        cluster.start_all()?;
 
-            cluster.nodes.iter_mut().try_for_each(|node| node.take().stop())?;
-            clocks.iter().try_for_each(|clock| clock.set(2 * DAY))?;
-            (0..2).try_for_each(|nth| cluster.nodes[nth].start())?;
-            let cli = cluster.nodes[0].cli();
-            let finding =
-                Finding::wait_for(&cli, "connection-rejected", &["its certificate has expired"])?;
-            let health = cli.run(&["operator", "health"])?.out;
-            ensure!(!health.contains("recover"), "{health}");
+        cluster.nodes.iter_mut().try_for_each(|node| node.take().stop())?;
+        clocks.iter().try_for_each(|clock| clock.set(2 * DAY))?;
+        (0..2).try_for_each(|nth| cluster.nodes[nth].start())?;
+        let cli = cluster.nodes[0].cli();
+        let finding =
+            Finding::wait_for(&cli, "connection-rejected", &["its certificate has expired"])?;
+        lacks(&cli.run(&["operator", "health"])?.out, "recover")?;
 
-            finding.ends_by("correct the key, certificate or clock", || {
-                (0..2).try_for_each(|nth| cluster.nodes[nth].take().stop())?;
-                cluster.nodes.iter_mut().for_each(|node| node.flags.push(renewed.clone()));
-                cluster.start_all().map(drop)
-            })
+        finding.ends_by("correct the key, certificate or clock", || {
+            (0..2).try_for_each(|nth| cluster.nodes[nth].take().stop())?;
+            cluster.nodes.iter_mut().for_each(|node| node.flags.push(renewed.clone()));
+            cluster.start_all().map(drop)
         })
     })
 }
@@ -237,23 +229,20 @@ fn an_expired_certificate_is_named_and_no_recovery_is_advised() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_connected_majority_replaces_a_leader_that_reaches_only_one_of_them() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(5, |cluster| {
-            let leader = cluster.start_all()?;
-            let [near, one, other, dead] = [1, 2, 3, 4].map(|step| (leader + step) % 5);
-            cluster.nodes[dead].take().kill()?;
-            cluster.cut(leader, one)?;
-            cluster.cut(leader, other)?;
-            eventually("a write", || cluster.nodes[one].http().put_ok("/v1/kv/key", "1"))?;
-            let cause =
-                format!("cannot connect to {}: Connection refused", cluster.nodes[dead].name);
-            let cli = cluster.nodes[near].cli();
-            let down = Finding::wait_for(&cli, "server-down", &[&cause])?;
-            let link_down = Finding::wait_for(&cli, "link-down", &[])?;
+    on_hosts(5, |cluster| {
+        let leader = cluster.start_all()?;
+        let [near, one, other, dead] = [1, 2, 3, 4].map(|step| (leader + step) % 5);
+        cluster.nodes[dead].take().kill()?;
+        cluster.cut(leader, one)?;
+        cluster.cut(leader, other)?;
+        eventually("a write", || cluster.nodes[one].http().put_ok("/v1/kv/key", "1"))?;
+        let cause = format!("cannot connect to {}: Connection refused", cluster.nodes[dead].name);
+        let cli = cluster.nodes[near].cli();
+        let down = Finding::wait_for(&cli, "server-down", &[&cause])?;
+        let link_down = Finding::wait_for(&cli, "link-down", &[])?;
 
-            down.ends_by("start it", || cluster.nodes[dead].start())?;
-            link_down.ends_by("allow TCP between the server ports", || cluster.heal())?;
-            cluster.settled().map(drop)
-        })
+        down.ends_by("start it", || cluster.nodes[dead].start())?;
+        link_down.ends_by("allow TCP between the server ports", || cluster.heal())?;
+        cluster.settled().map(drop)
     })
 }

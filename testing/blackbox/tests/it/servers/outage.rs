@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Cluster, Node, eventually, on_three_servers};
 use blackbox::http::Http;
-use blackbox::own_machine::on_own_machine;
 use blackbox::wait::let_pass;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -112,15 +111,13 @@ fn renew(cluster: &Cluster, paths: &[Vec<String>]) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn nothing_expires_because_all_servers_were_paused_or_shut_down() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_three(|cluster| {
-            let paths = clients(cluster, create)?;
-            renew(cluster, &paths)?;
-            let before = eventually("all checks", || index_of_checks(&cluster.nodes[0]))?;
-            pause(cluster)?;
-            is_unchanged(cluster, &paths, before).context("after the pause")?;
-            shut_down(cluster)?;
-            is_unchanged(cluster, &paths, before).context("after the shutdown")
-        })
+    on_three_servers(|cluster| {
+        let paths = clients(cluster, create)?;
+        renew(cluster, &paths)?;
+        let before = eventually("all checks", || index_of_checks(&cluster.nodes[0]))?;
+        pause(cluster)?;
+        is_unchanged(cluster, &paths, before).context("after the pause")?;
+        shut_down(cluster)?;
+        is_unchanged(cluster, &paths, before).context("after the shutdown")
     })
 }

@@ -1,7 +1,7 @@
 //! Packets between servers are dropped, in both directions or in one.
 
 use anyhow::{Result, ensure};
-use blackbox::cluster::{Cluster, TOOLS, eventually, while_reading};
+use blackbox::cluster::{Cluster, TOOLS, eventually, on_three_servers, while_reading};
 use blackbox::own_machine::on_own_machine;
 
 use super::{has, has_no_leader, register_web, write};
@@ -62,22 +62,20 @@ fn a_leader_that_reaches_nobody_is_replaced() -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn one_broken_link_stops_no_writes_at_the_third_server() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_three(|cluster| {
-            let leader = cluster.settled()?;
-            let [cut_off, third] = cluster.others(leader);
-            cluster.cut(leader, cut_off)?;
-            let mut http = cluster.nodes[third].http();
-            // Long enough for many elections, and for gossip to declare a node failed.
-            for round in 0..100 {
-                http.put_ok("/v1/kv/key", round.to_string())?;
-                let passing = cluster.nodes[third].passing("consul")?;
-                ensure!(passing.len() == 3, "the third server reaches both, but: {passing:?}");
-                blackbox::wait::let_pass(std::time::Duration::from_millis(100));
-            }
-            cluster.heal()?;
-            cluster.settled()?;
-            has(&cluster.nodes[cut_off], "key", "99")
-        })
+    on_three_servers(|cluster| {
+        let leader = cluster.settled()?;
+        let [cut_off, third] = cluster.others(leader);
+        cluster.cut(leader, cut_off)?;
+        let mut http = cluster.nodes[third].http();
+        // Long enough for many elections, and for gossip to declare a node failed.
+        for round in 0..100 {
+            http.put_ok("/v1/kv/key", round.to_string())?;
+            let passing = cluster.nodes[third].passing("consul")?;
+            ensure!(passing.len() == 3, "the third server reaches both, but: {passing:?}");
+            blackbox::wait::let_pass(std::time::Duration::from_millis(100));
+        }
+        cluster.heal()?;
+        cluster.settled()?;
+        has(&cluster.nodes[cut_off], "key", "99")
     })
 }

@@ -3,9 +3,8 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Node, eventually, on_hosts};
 use blackbox::findings::Finding;
-use blackbox::own_machine::on_own_machine;
 use blackbox::sync_delay::SyncDelay;
 use serde_json::json;
 
@@ -35,35 +34,33 @@ fn leader_changes(node: &Node) -> usize {
 #[test]
 #[ignore = "full tier: other programs"]
 fn slow_disks_are_reported_while_the_leader_stays_and_sessions_expire() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            let delay = SyncDelay::new()?;
-            for node in &mut cluster.nodes {
-                subject_to(node, &delay)?;
-            }
+    on_hosts(3, |cluster| {
+        let delay = SyncDelay::new()?;
+        for node in &mut cluster.nodes {
+            subject_to(node, &delay)?;
+        }
 
-            let leader = cluster.start_all()?;
-            let leader = &cluster.nodes[leader];
-            let session = json!({ "TTL": "3s" }).to_string();
-            leader.http().put_ok("/v1/session/create", &session)?;
-            let changes = leader_changes(leader);
+        let leader = cluster.start_all()?;
+        let leader = &cluster.nodes[leader];
+        let session = json!({ "TTL": "3s" }).to_string();
+        leader.http().put_ok("/v1/session/create", &session)?;
+        let changes = leader_changes(leader);
 
-            delay.set(SLOW)?;
-            fill_a_file_of_the_log(leader)?;
+        delay.set(SLOW)?;
+        fill_a_file_of_the_log(leader)?;
 
-            eventually("the end of the session", || {
-                let sessions = leader.http().get_json("/v1/session/list")?;
-                ensure!(sessions.as_array().context("no list")?.is_empty(), "{sessions}");
-                Ok(())
-            })?;
+        eventually("the end of the session", || {
+            let sessions = leader.http().get_json("/v1/session/list")?;
+            ensure!(sessions.as_array().context("no list")?.is_empty(), "{sessions}");
+            Ok(())
+        })?;
 
-            let finding = Finding::wait_for(&leader.cli(), "disk-slow", &[&leader.name])?;
-            ensure!(leader_changes(leader) == changes, "the leader was deposed");
+        let finding = Finding::wait_for(&leader.cli(), "disk-slow", &[&leader.name])?;
+        ensure!(leader_changes(leader) == changes, "the leader was deposed");
 
-            finding.ends_by("faster disk", || {
-                delay.set(Duration::ZERO)?;
-                write(leader, "small", "x")
-            })
+        finding.ends_by("faster disk", || {
+            delay.set(Duration::ZERO)?;
+            write(leader, "small", "x")
         })
     })
 }
@@ -71,18 +68,16 @@ fn slow_disks_are_reported_while_the_leader_stays_and_sessions_expire() -> Resul
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_leader_whose_disk_hangs_while_it_starts_a_file_is_replaced() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            let delays = [SyncDelay::new()?, SyncDelay::new()?, SyncDelay::new()?];
-            for (node, delay) in cluster.nodes.iter_mut().zip(&delays) {
-                subject_to(node, delay)?;
-            }
+    on_hosts(3, |cluster| {
+        let delays = [SyncDelay::new()?, SyncDelay::new()?, SyncDelay::new()?];
+        for (node, delay) in cluster.nodes.iter_mut().zip(&delays) {
+            subject_to(node, delay)?;
+        }
 
-            let leader = cluster.start_all()?;
-            let [follower, _] = cluster.others(leader);
-            delays[leader].set(Duration::from_secs(600))?;
+        let leader = cluster.start_all()?;
+        let [follower, _] = cluster.others(leader);
+        delays[leader].set(Duration::from_secs(600))?;
 
-            fill_a_file_of_the_log(&cluster.nodes[follower])
-        })
+        fill_a_file_of_the_log(&cluster.nodes[follower])
     })
 }

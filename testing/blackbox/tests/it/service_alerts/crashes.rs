@@ -3,7 +3,7 @@
 use super::{Delivery, receiver};
 use anyhow::{Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
-use blackbox::commands::{Cli, dev_agent};
+use blackbox::commands::dev_agent;
 use blackbox::expect::contains;
 use blackbox::server::{Launch, Process, Server};
 use nix::sys::signal::Signal;
@@ -31,7 +31,7 @@ fn end(mut wrapper: Process, signal: Signal) -> Result<()> {
 }
 
 fn says(agent: &Server, command: &[&str], parts: &[&str]) -> Result<()> {
-    eventually("the output", || contains(&Cli::of(agent.http).run(command)?.out, parts))
+    eventually("the output", || contains(&agent.cli().run(command)?.out, parts))
 }
 
 #[test]
@@ -98,7 +98,7 @@ fn a_minimum_outlives_its_instances_until_it_is_withdrawn() -> Result<()> {
     let metrics = agent.client().get("/v1/rutter/service-metrics")?.text();
     contains(&metrics, &[r#"min_healthy{service="web"} 3"#, r#""web",status="passing"} 0"#])?;
 
-    Cli::of(agent.http).output(&["services", "min-healthy", "web", "0"])?;
+    agent.cli().output(&["services", "min-healthy", "web", "0"])?;
     says(&agent, &["status"], &["0 down, 0 degraded"])
 }
 
@@ -129,7 +129,7 @@ fn causes_and_minimums_need_the_permission_for_their_service() -> Result<()> {
     let acl =
         r#"acl { enabled = true default_policy = "deny" tokens { initial_management = "root" } }"#;
     let server = Launch::dev().hcl(acl).hcl(&block).listen()?;
-    let root = Cli::of(server.http).env("CONSUL_HTTP_TOKEN", "root");
+    let root = server.cli().env("CONSUL_HTTP_TOKEN", "root");
     let mut http = server.client();
 
     let rules = r#"service "web" { policy = "read" } node_prefix "" { policy = "read" }"#;

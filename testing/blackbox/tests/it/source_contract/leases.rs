@@ -1,9 +1,8 @@
 //! The rules for a source that one node reads for the whole cluster. The server has no block for it.
 
-use super::stage::{agent_of, numbers, report, serves, with_source};
+use super::stage::{numbers, report, serves, with_source};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::findings::Finding;
 use blackbox::relay::Relay;
@@ -14,7 +13,7 @@ use std::net::SocketAddr;
 
 /// Waits until the output of a command has these texts.
 fn says(node: &Server, command: &[&str], texts: &[&str]) -> Result<()> {
-    eventually(command[0], || contains(&Cli::of(node.http).run(command)?.out, texts))
+    eventually(command[0], || contains(&node.cli().run(command)?.out, texts))
 }
 
 /// The systems of two agents, of which only the first one fails.
@@ -77,7 +76,8 @@ pub fn a_failing_holder_is_reported_everywhere_and_hands_over(kind: &str) -> Res
     let mut systems = Systems::start(kind)?;
 
     let server = Launch::durable().start()?;
-    let first = with_source(agent_of(&server, "r1"), kind, &systems.keys_of_first()).start()?;
+    let first =
+        with_source(Launch::client_of(&server, "r1"), kind, &systems.keys_of_first()).start()?;
     serves(&server, "web", 0..2)?;
 
     // Nobody could do better, so the holder keeps the lease.
@@ -85,12 +85,12 @@ pub fn a_failing_holder_is_reported_everywhere_and_hands_over(kind: &str) -> Res
     systems.second().apply(&tasks("web", 0..3, Ready));
     report(&server, |report| report["Holder"] == "r1" && report["HolderState"] == "failing")?;
     says(&server, &["doctor"], &[&name, "its holder fails"])?;
-    let finding = Finding::wait_for(&Cli::of(server.http), "failing", &[&name, "r1"])?;
+    let finding = Finding::wait_for(&server.cli(), "failing", &[&name, "r1"])?;
     serves(&server, "web", 0..2)?;
 
     let second = finding.ends_by("see `rutter sources`", || {
         says(&server, &["sources"], &[&name, "its holder fails", "r1"])?;
-        with_source(agent_of(&server, "r2"), kind, &systems.second().keys(1)).start()
+        with_source(Launch::client_of(&server, "r2"), kind, &systems.second().keys(1)).start()
     })?;
     serves(&server, "web", 0..3)?;
     for node in [&server, &first, &second] {
@@ -109,16 +109,16 @@ pub fn rows_without_a_holder_age_and_can_be_removed(kind: &str) -> Result<()> {
 
     let server = Launch::durable().start()?;
     let keys = format!(r#"{} stale_after = "3s""#, system.keys(1));
-    let launch = with_source(agent_of(&server, "r1"), kind, &keys);
+    let launch = with_source(Launch::client_of(&server, "r1"), kind, &keys);
     let reader = launch.start()?;
     serves(&server, "web", 0..2)?;
-    contains(&Cli::of(server.http).run(&remove)?.err, &["runs on r1, so nothing was removed"])?;
+    contains(&server.cli().run(&remove)?.err, &["runs on r1, so nothing was removed"])?;
 
     reader.stop()?;
     serves(&server, "web", 0..0)?;
     ensure!(numbers(&server, "web")? == [0, 1], "rows that have aged stay in the catalog");
 
-    let abandoned = || Finding::wait_for(&Cli::of(server.http), "abandoned", &[&name]);
+    let abandoned = || Finding::wait_for(&server.cli(), "abandoned", &[&name]);
     let reader = abandoned()?.ends_by("start a node with its block", || launch.start())?;
     serves(&server, "web", 0..2)?;
 

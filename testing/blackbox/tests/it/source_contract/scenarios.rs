@@ -3,7 +3,7 @@
 use super::stage::{Stage, numbers};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
+use blackbox::expect::lacks;
 use blackbox::findings::Finding;
 use blackbox::wait::{SOON, until_true};
 use fakes::systems::State::{Ready, Starting, Stopped};
@@ -51,7 +51,7 @@ pub fn a_source_that_hangs_is_not_current_and_recovers(stage: &mut Stage) -> Res
 
     // If an agent reads the source, the finding must travel to the server.
     let source = format!("{}/main", stage.kind);
-    let finding = Finding::wait_for(&Cli::of(stage.catalog().http), "failing", &[&source])?;
+    let finding = Finding::wait_for(&stage.catalog().cli(), "failing", &[&source])?;
 
     finding.ends_by("rutter sources", || {
         let system = stage.next_step()?;
@@ -78,9 +78,7 @@ pub fn a_confirmed_end_is_not_held_even_if_its_event_is_lost(stage: &mut Stage) 
     stage.step_unobserved(|system| system.apply(&tasks("web", 15..28, Stopped)))?;
     stage.serves("web", 28..30)?;
 
-    let output = stage.output();
-    ensure!(!output.contains("mass loss"), "{output}");
-    Ok(())
+    lacks(&stage.output(), "mass loss")
 }
 
 /// No periodic read helps, so what has no event must be read because tasks wait for it.
@@ -175,7 +173,7 @@ pub fn two_things_with_one_name_are_reported(stage: &mut Stage) -> Result<()> {
     let names_both = |line: &str| [one, other, "this one name"].iter().all(|it| line.contains(it));
     for command in [&["sources"][..], &["doctor"], &["why", service]] {
         eventually(command[0], || {
-            let ran = Cli::of(stage.reader().http).run(command)?;
+            let ran = stage.reader().cli().run(command)?;
             ensure!(ran.out.lines().any(names_both) == (one != other), "{ran:?}");
             Ok(())
         })?;

@@ -63,7 +63,7 @@ impl Stage {
         } else {
             let server = self.server.insert(Launch::durable().start()?);
             self.launches = ["r1", "r2"]
-                .map(|name| with_source(agent_of(server, name), self.kind, &keys))
+                .map(|name| with_source(Launch::client_of(server, name), self.kind, &keys))
                 .into();
         }
 
@@ -204,11 +204,6 @@ impl Stage {
     pub fn report(&self, holds: impl Fn(&Value) -> bool) -> Result<Value> {
         report(self.reader(), holds).with_context(|| self.output())
     }
-}
-
-/// A client agent of a server.
-pub fn agent_of(server: &Server, name: &str) -> Launch {
-    Launch::client_of(server, name)
 }
 
 /// Adds the source `main`, and keeps its clients away from anything but the system.

@@ -49,7 +49,7 @@ fn is_free(cli: &Cli, port: u16) -> Result<()> {
 
 fn yields_to_a_local_instance(launch: &Launch) -> Result<()> {
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     let _blog = site("blog", 8001)?;
     rutter(&cli, "services register -name=blog -port=8001 -service-port=8080")?;
     leads_to(8080, "blog")?;
@@ -67,7 +67,7 @@ fn yields_to_a_local_instance(launch: &Launch) -> Result<()> {
     rutter(&cli, "services deregister -id=pay")?;
     server.stop()?;
     let server = launch.start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     shows(&cli, &["why", "blog"], "a stopped instance of the service pay")?;
     is_free(&cli, 8080)
 }
@@ -91,7 +91,7 @@ fn a_label_gets_a_reserved_port_only_after_its_release() -> Result<()> {
         let server = Launch::durable().start()?;
         let launch = with_haproxy(Launch::client_of(&server, "lb"));
         let proxy = launch.start()?;
-        let cli = Cli::of(server.http);
+        let cli = server.cli();
         let _blog = site("blog", 8001)?;
 
         rutter(&cli, "services port shop 10000")?;
@@ -101,7 +101,7 @@ fn a_label_gets_a_reserved_port_only_after_its_release() -> Result<()> {
         )?;
         shows(&cli, &["status"], "port 10000 is reserved for the service shop")?;
         shows(&cli, &["why", "blog"], "port 10000 is reserved for the service shop")?;
-        is_free(&Cli::of(proxy.http), 10000)?;
+        is_free(&proxy.cli(), 10000)?;
 
         rutter(&cli, "services port shop -release")?;
         leads_to(10000, "blog")
@@ -114,7 +114,7 @@ fn a_kept_connection_to_an_http_port_outlives_its_instance_and_a_reload() -> Res
     on_own_machine(&["haproxy"], || {
         let launch = with_haproxy(Launch::dev());
         let server = launch.start()?;
-        let cli = Cli::of(server.http);
+        let cli = server.cli();
         let _sites = [site("old", 8001)?, site("new", 8002)?];
         rutter(
             &cli,
@@ -145,7 +145,7 @@ fn a_kept_connection_to_an_http_port_outlives_its_instance_and_a_reload() -> Res
 #[test]
 fn a_reservation_needs_an_allowed_port_and_a_known_protocol() -> Result<()> {
     let server = Launch::dev().hcl("service_ports { min_port = 9000 max_port = 9001 }").start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
 
     is_refused(&cli, "services register -name=web -port=80 -service-port=22", "from 9000 to 9001")?;
     is_refused(&cli, "services register -name=web -port=80 -protocol=http", "service-port")?;

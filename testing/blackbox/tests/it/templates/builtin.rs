@@ -1,7 +1,6 @@
 //! The built-in templates for nginx.
 
 use super::*;
-use blackbox::commands::Cli;
 
 #[test]
 fn a_built_in_template_listens_on_loopback_unless_it_is_given_an_address() -> Result<()> {
@@ -24,7 +23,7 @@ fn a_built_in_template_listens_on_loopback_unless_it_is_given_an_address() -> Re
         arguments.push(format!("builtin:nginx-{name}"));
 
         let arguments = Vec::from_iter(arguments.iter().map(String::as_str));
-        let text = Cli::of(server.http).output(&arguments)?;
+        let text = server.cli().output(&arguments)?;
 
         let listeners = text.lines().filter_map(|line| line.trim().strip_prefix("listen "));
         let mut addresses = Vec::from_iter(

@@ -1,7 +1,6 @@
 //! After any failure the last good file stays, and the cause is reported.
 
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::expect::comes_to;
 use blackbox::server::Launch;
 
@@ -105,7 +104,7 @@ fn templates_are_read_as_editors_save_them_or_refused_with_their_line() -> Resul
     let path = launch.dir().join("in").display().to_string();
     let run = |bytes: &[u8]| {
         std::fs::write(&path, bytes)?;
-        Cli::of(server.http).run(&["template", &path])
+        server.cli().run(&["template", &path])
     };
     let go = "\u{feff}a\r\n{{- if\r\n true }} é{{ end }}\r\n";
     ensure!(run(go.as_bytes())?.out == "a é\r\n");

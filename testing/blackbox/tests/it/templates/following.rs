@@ -3,7 +3,6 @@
 use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Result, ensure};
-use blackbox::commands::Cli;
 use blackbox::expect::comes_to;
 use blackbox::server::Launch;
 use blackbox::wait::{SOON, until};
@@ -129,7 +128,7 @@ fn a_client_agent_holds_only_what_its_templates_read() -> Result<()> {
     let [source, once] =
         ["in.ctmpl", "once"].map(|name| launch.dir().join(name).display().to_string());
     std::fs::write(&source, format!("{text}{{{{ env `WHO` }}}}"))?;
-    let cli = Cli::of(agent.http).env("WHO", "caller");
+    let cli = agent.cli().env("WHO", "caller");
     ensure!(cli.output(&["template", &source, &once])?.starts_with("Wrote"));
     ensure!(cli.output(&["template", "-reload=false", &source, &once])?.contains("unchanged"));
     comes_to(once.as_ref(), "1 2 3 caller")

@@ -7,7 +7,7 @@ use std::sync::Mutex;
 use anyhow::{Context, Result, ensure};
 use blackbox::addresses::own_loopback;
 use blackbox::binary::workspace;
-use blackbox::commands::Cli;
+use blackbox::expect::has_field;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Process, Server};
 use blackbox::stand_in::{ANY_PORT, Background, response};
@@ -46,9 +46,7 @@ fn with_marathon(launch: Launch, host: Option<&str>) -> Result<Launch> {
 
 fn has_apps(server: &Server) -> Result<()> {
     until("all tasks", SOON, || {
-        let sources = server.client().get_json("/v1/rutter/sources")?;
-        ensure!(sources[0]["InCatalog"] == 8, "{sources}");
-        Ok(())
+        has_field(&server.client().get_json("/v1/rutter/sources")?, "/0/InCatalog", 8)
     })
 }
 
@@ -59,7 +57,8 @@ fn gives_the_original_texts(server: &Server, program: &str, flags: &[&str]) -> R
     for entry in std::fs::read_dir(fixture(program))? {
         let path = entry?.path();
         if path.extension().is_some_and(|extension| extension == "tmpl") {
-            let ran = Cli::of(server.http)
+            let ran = server
+                .cli()
                 .run(&[&["template", "-dry"], flags, &[&path.display().to_string()]].concat())?;
             let expected = std::fs::read_to_string(path.with_extension("out"))?;
             wrong.extend((ran.out != expected).then(|| {
@@ -180,7 +179,7 @@ fn nginx_serves_a_template_of_nixy_and_the_built_in_ones() -> Result<()> {
         &server,
         &["invalid subdomain label", "bad_name", "duplicate subdomain label", "/other-blog"],
     )?;
-    let streams = Cli::of(server.http).run(&["template", "builtin:nginx-streams"])?.out;
+    let streams = server.cli().run(&["template", "builtin:nginx-streams"])?.out;
     ensure!(
         streams.contains("listen 127.0.0.1:10053 udp;")
             && streams.contains("listen 127.0.0.1:10003;"),

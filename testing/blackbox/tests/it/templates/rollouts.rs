@@ -2,14 +2,13 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::expect::contains;
 use blackbox::server::Launch;
 
 #[test]
 fn a_wait_covers_the_reload_of_a_template_that_reads_the_service() -> Result<()> {
     let server = Launch::durable().args(&["-node=s1"]).start()?;
-    let cli = Cli::of(server.http);
+    let cli = server.cli();
     for name in ["web", "db"] {
         cli.output(&["services", "register", "-name", name, "-port=80"])?;
     }

@@ -4,7 +4,6 @@ use super::Authority;
 use super::nodes::{KEY, STRICT, agent};
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::commands::Cli;
 use blackbox::expect::replicates;
 use blackbox::server::{Launch, Server};
 
@@ -51,7 +50,7 @@ impl Issuer {
     }
 
     fn run(&self, line: &str) -> Result<String> {
-        Cli::of(self.1.http).output(&line.split(' ').collect::<Vec<_>>())
+        self.1.cli().output(&line.split(' ').collect::<Vec<_>>())
     }
 }
 

@@ -3,7 +3,6 @@
 use super::{Authority, curl};
 use anyhow::{Result, ensure};
 use blackbox::cluster::{eventually, three_on_loopback_with};
-use blackbox::commands::Cli;
 use blackbox::expect::replicates;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::require;
@@ -83,7 +82,7 @@ fn an_agent_without_a_certificate_is_reached_by_the_gossip_key() -> Result<()> {
     let trusting = format!("-hcl=ca_file = {:?} verify_server_hostname = true", authority.file());
     let client = agent("c1", &server).args(&KEY).args(&[trusting]).listen()?;
     replicates(&client, &server, "no certificate")?;
-    ensure!(Cli::of(server.http).output(&["keyring", "-list"])?.contains("[2/2]"));
+    ensure!(server.cli().output(&["keyring", "-list"])?.contains("[2/2]"));
     Ok(())
 }
 
@@ -126,7 +125,7 @@ fn auto_encrypt_gives_an_agent_a_certificate_and_one_of_each_new_root() -> Resul
     replicates(&client, &server, "first")?;
     serves(&client)?;
     ensure!(std::fs::metadata(&file)?.permissions().mode() & 0o777 == 0o600);
-    Cli::of(server.http).output(&["connect", "ca", "rotate"])?;
+    server.cli().output(&["connect", "ca", "rotate"])?;
     serves(&client)?;
     replicates(&client, &server, "rotated")?;
     client.kill()?;

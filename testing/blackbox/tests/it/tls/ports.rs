@@ -4,6 +4,7 @@ use super::{Authority, Pair, curl, does_not_start};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::Cli;
+use blackbox::expect::equals;
 use blackbox::http::Http;
 use blackbox::server::{Launch, Server};
 use blackbox::tools::{dig, require, run};
@@ -116,8 +117,7 @@ fn clients_need_a_certificate_a_version_and_a_suite_as_configured() -> Result<()
             .is_err()
     );
     eventually("the refusal", || {
-        ensure!(server.metric(r#"rutter_tls_refused_connections_total{port="dns"}"#)? == 1);
-        Ok(())
+        equals(server.metric(r#"rutter_tls_refused_connections_total{port="dns"}"#)?, 1)
     })?;
 
     // The cluster's own authority gives a certificate to every service.
@@ -163,7 +163,7 @@ fn a_certificate_that_ends_is_reported_and_replaced_without_a_dropped_connection
             Ok(())
         })?;
         fs::copy(&new.cert, &old.cert)?;
-        let reload = Cli::of(server.http).run(&["reload"])?;
+        let reload = server.cli().run(&["reload"])?;
         ensure!(
             reload.code == 1 && reload.err.contains("key_file is not the key of"),
             "{reload:?}"

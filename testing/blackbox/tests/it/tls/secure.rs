@@ -3,11 +3,11 @@
 use super::curl;
 use anyhow::{Context, Result, ensure};
 use blackbox::binary::workspace;
-use blackbox::cluster::{Cluster, Node, TOOLS, eventually};
+use blackbox::cluster::{Node, eventually, on_hosts};
 use blackbox::commands::Cli;
+use blackbox::expect::contains;
 use blackbox::http::Http;
 use blackbox::manual::{Example, Page};
-use blackbox::own_machine::on_own_machine;
 use blackbox::server::Launch;
 use blackbox::tools::{dig, printed};
 use std::net::SocketAddr;
@@ -35,8 +35,7 @@ fn use_once(http: &mut Http, dns: SocketAddr, round: usize) -> Result<()> {
     http.register_service(format!(r#"{{"Name":"web","Port":{}}}"#, round % 1000 + 1))?;
     ensure!(http.get_json("/v1/catalog/service/consul")?[0].is_object(), "servers are missing");
     if round.is_multiple_of(8) {
-        let dug = dig(dns, "n1.node.consul")?;
-        ensure!(dug.data() == ["10.0.77.1"], "{dug:?}");
+        dig(dns, "n1.node.consul")?.has_data(&["10.0.77.1"])?;
     }
     Ok(())
 }
@@ -100,33 +99,31 @@ fn works(node: &Node) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn the_manual_protects_a_cluster_under_load_without_a_failed_request() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(5, |cluster| {
-            let directory = tempfile::tempdir()?;
-            let here = directory.path();
-            let examples = examples()?;
-            let [secure, end_of_transition] = &examples[..] else { anyhow::bail!("{examples:?}") };
-            cluster.nodes[..3].iter_mut().try_for_each(Node::start)?;
-            cluster.settled()?;
-            start_agent(&mut cluster.nodes[3])?;
-            cluster.nodes[..4].iter().try_for_each(works)?;
-            let cli = cluster.nodes[0].cli();
-            under_load(&cluster.nodes[..4], || play(here, &cli, secure))?;
+    on_hosts(5, |cluster| {
+        let directory = tempfile::tempdir()?;
+        let here = directory.path();
+        let examples = examples()?;
+        let [secure, end_of_transition] = &examples[..] else { anyhow::bail!("{examples:?}") };
+        cluster.nodes[..3].iter_mut().try_for_each(Node::start)?;
+        cluster.settled()?;
+        start_agent(&mut cluster.nodes[3])?;
+        cluster.nodes[..4].iter().try_for_each(works)?;
+        let cli = cluster.nodes[0].cli();
+        under_load(&cluster.nodes[..4], || play(here, &cli, secure))?;
 
-            let newcomer = &mut cluster.nodes[4];
-            start_agent(newcomer)?;
-            newcomer.server().process.wait_for_output(&["join", "gossip keys"])?;
-            newcomer.wipe()?;
-            run_in(here, &cli, &format!("operator secure -prepare={}", newcomer.data().display()))?;
-            start_agent(newcomer)?;
-            works(newcomer)?;
+        let newcomer = &mut cluster.nodes[4];
+        start_agent(newcomer)?;
+        newcomer.server().process.wait_for_output(&["join", "gossip keys"])?;
+        newcomer.wipe()?;
+        run_in(here, &cli, &format!("operator secure -prepare={}", newcomer.data().display()))?;
+        start_agent(newcomer)?;
+        works(newcomer)?;
 
-            cluster.nodes[..3].iter_mut().try_for_each(|node| node.take().kill())?;
-            cluster.nodes[..3].iter_mut().try_for_each(Node::start)?;
-            cluster.nodes[..4].iter().try_for_each(works)?;
-            play(here, &cli, end_of_transition)?;
-            cluster.nodes[..4].iter().try_for_each(|node| is_protected(node, here))
-        })
+        cluster.nodes[..3].iter_mut().try_for_each(|node| node.take().kill())?;
+        cluster.nodes[..3].iter_mut().try_for_each(Node::start)?;
+        cluster.nodes[..4].iter().try_for_each(works)?;
+        play(here, &cli, end_of_transition)?;
+        cluster.nodes[..4].iter().try_for_each(|node| is_protected(node, here))
     })
 }
 
@@ -139,66 +136,58 @@ fn is_protected(node: &Node, directory: &Path) -> Result<()> {
     let args =
         ["--fail", "--cacert", &roots.display().to_string(), "--oauth2-bearer", token.trim()];
     let own = curl(&format!("https://{}/v1/agent/self", node.server().http), &args)?;
-    ensure!(own.contains(r#""encrypted":"true""#), "{own}");
-    Ok(())
+    contains(&own, &[r#""encrypted":"true""#])
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
 fn a_run_goes_on_after_each_step_also_if_nodes_restart() -> Result<()> {
-    on_own_machine(TOOLS, || {
-        Cluster::with_hosts(3, |cluster| {
-            let directory = tempfile::tempdir()?;
-            let here = directory.path();
-            let [server, agent, newcomer] = &mut cluster.nodes[..] else {
-                unreachable!("three hosts")
-            };
-            server.start_with(&["-bootstrap"])?;
-            start_agent(agent)?;
-            works(agent)?;
+    on_hosts(3, |cluster| {
+        let directory = tempfile::tempdir()?;
+        let here = directory.path();
+        let [server, agent, newcomer] = &mut cluster.nodes[..] else { unreachable!("three hosts") };
+        server.start_with(&["-bootstrap"])?;
+        start_agent(agent)?;
+        works(agent)?;
+        ensure!(
+            run_in(here, &agent.cli(), "operator secure -dry-run")?.contains("left:\n  authority:")
+        );
+        for step in ["certificates", "use-tls", "accept-key", "use-key", "open-acls"] {
+            let output = run_in(here, &agent.cli(), &format!("operator secure -until={step}"))?;
             ensure!(
-                run_in(here, &agent.cli(), "operator secure -dry-run")?
-                    .contains("left:\n  authority:")
+                output.contains(&format!("\n{step}: ")) || output.starts_with(step),
+                "{output}"
             );
-            for step in ["certificates", "use-tls", "accept-key", "use-key", "open-acls"] {
-                let output = run_in(here, &agent.cli(), &format!("operator secure -until={step}"))?;
-                ensure!(
-                    output.contains(&format!("\n{step}: ")) || output.starts_with(step),
-                    "{output}"
-                );
-                agent.take().kill()?;
-                start_agent(agent)?;
-                works(agent)?;
-            }
             agent.take().kill()?;
-            let refused = server.cli().run(&[
-                "operator",
-                "secure",
-                "-token-out",
-                &here.join("management.token").display().to_string(),
-            ])?;
-            ensure!(refused.code == 1 && refused.err.contains("n2: "), "{refused:?}");
             start_agent(agent)?;
             works(agent)?;
-            let output =
-                eventually("the last step", || run_in(here, &server.cli(), "operator secure"))?;
-            ensure!(output.starts_with("deny-by-default: "), "{output}");
-            ensure!(
-                run_in(here, &agent.cli(), "operator secure")?.trim()
-                    == "The cluster has TLS, a gossip key and ACLs."
-            );
+        }
+        agent.take().kill()?;
+        let refused = server.cli().run(&[
+            "operator",
+            "secure",
+            "-token-out",
+            &here.join("management.token").display().to_string(),
+        ])?;
+        ensure!(refused.code == 1 && refused.err.contains("n2: "), "{refused:?}");
+        start_agent(agent)?;
+        works(agent)?;
+        let output =
+            eventually("the last step", || run_in(here, &server.cli(), "operator secure"))?;
+        ensure!(output.starts_with("deny-by-default: "), "{output}");
+        ensure!(
+            run_in(here, &agent.cli(), "operator secure")?.trim()
+                == "The cluster has TLS, a gossip key and ACLs."
+        );
 
-            let prepare = format!("operator secure -server -prepare={}", newcomer.data().display());
-            ensure!(
-                run_in(here, &agent.cli(), &prepare)
-                    .is_err_and(|error| error.to_string().contains("only a server has"))
-            );
-            run_in(here, &server.cli(), &prepare)?;
-            newcomer.start_with(&["-retry-join=10.0.77.1"])?;
-            eventually("a write at the new server", || {
-                newcomer.http().put_ok("/v1/kv/new", "server")
-            })
+        let prepare = format!("operator secure -server -prepare={}", newcomer.data().display());
+        ensure!(
+            run_in(here, &agent.cli(), &prepare)
+                .is_err_and(|error| error.to_string().contains("only a server has"))
+        );
+        run_in(here, &server.cli(), &prepare)?;
+        newcomer.start_with(&["-retry-join=10.0.77.1"])?;
+        eventually("a write at the new server", || newcomer.http().put_ok("/v1/kv/new", "server"))
             .map(drop)
-        })
     })
 }

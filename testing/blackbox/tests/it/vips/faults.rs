@@ -9,9 +9,7 @@ const EXPLICIT_RANGES: &str = r#"explicit_ranges = ["127.9.0.0/16"]"#;
 /// Waits until `rutter sinks` has all these words.
 pub fn wait_for_diagnostic(server: &Server, words: &[&str]) -> Result<()> {
     until(&format!("a diagnostic of {words:?}"), SOON, || {
-        let ran = Cli::of(server.http).run(&["sinks"])?;
-        ensure!(ran.code == 2 && words.iter().all(|word| ran.out.contains(word)), "{ran:?}");
-        Ok(())
+        server.cli().run(&["sinks"])?.has_output(2, words)
     })
 }
 
@@ -58,8 +56,7 @@ fn without_permissions_only_loopback_addresses_are_served_and_the_cause_is_repor
             endpoint.register(&server, "local", "127.9.0.1:80")?;
             wait_for_diagnostic(&server, &[cause, "CAP_NET_ADMIN", "127.0.0.0/8"])?;
             until(keys, SOON, || Connection::open("127.9.0.1:80".parse()?)?.endpoint())?;
-            let tested = Cli::of(server.http).run(&["vip", "test", NAME])?;
-            ensure!(tested.code == 2 && tested.out.contains("not served"), "{tested:?}");
+            server.cli().run(&["vip", "test", NAME])?.has_output(2, &["not served"])?;
             server.stop()?;
         }
         let server =
@@ -88,20 +85,18 @@ fn bad_labels_ports_in_use_and_dead_endpoints_cost_only_themselves() -> Result<(
         )?;
         let vip = resolve(&server)?;
         ensure!(shares(vip, 200)?.keys().eq([&endpoint]), "clients notice no refusal");
-        let cli = Cli::of(server.http);
+        let cli = server.cli();
         let explained = cli.output(&["vip", "explain", &vip.to_string()])?;
         ensure!(explained.contains("left out because connections failed"), "{explained}");
         let tested = cli.run(&["vip", "test", "web.consul"])?;
         let lines = [format!("VIP {vip}: connected"), "endpoint 192.168.59.2:2: failed".to_owned()];
         ensure!(tested.code == 2 && lines.iter().all(|it| tested.out.contains(it)), "{tested:?}");
-        let unknown = cli.run(&["vip", "explain", "wep.consul"])?;
-        ensure!(unknown.code == 1 && unknown.err.contains("did you mean"), "{unknown:?}");
+        cli.run(&["vip", "explain", "wep.consul"])?.has_error(1, &["did you mean"])?;
         let named =
             json!({ "Name": "db", "Address": "db.example", "Port": 1, "Meta": { "vip": "db:1" } });
         server.client().register_service(&named)?;
         wait_for_diagnostic(&server, &["instance has no address"])?;
-        let why = cli.run(&["why", "db.consul.l4lb.thisdcos.directory"])?;
-        ensure!(why.code == 2 && why.out.contains("db on "), "{why:?}");
+        cli.run(&["why", "db.consul.l4lb.thisdcos.directory"])?.has_output(2, &["db on "])?;
         let address = taken.local_addr()?;
         drop(taken);
         ensure!(until("the freed port", SOON, || Connection::open(address)?.endpoint())? == later);

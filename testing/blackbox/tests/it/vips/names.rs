@@ -1,18 +1,12 @@
 //! The virtual IPs and the directory zones of the recorded cluster. No datapath runs, so nothing connects to it.
 
+use blackbox::json::{items, text};
+
 use super::*;
 use blackbox::wait::until_true;
 use fakes::{Marathon, Mesos, fixtures};
 use serde_json::Value;
 use std::collections::BTreeSet;
-
-fn items(list: &Value) -> impl Iterator<Item = &Value> {
-    list.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
 
 fn has_vips(server: &Server, golden: &Value) -> Result<()> {
     let row = |vip: &Value, protocol: &Value, addresses: &Value, endpoints: BTreeSet<String>| {

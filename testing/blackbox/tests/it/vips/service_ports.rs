@@ -1,6 +1,7 @@
 //! The static service ports of Marathon's apps on `localhost`.
 
 use super::*;
+use blackbox::expect::contains;
 use blackbox::tasks::Apps;
 use blackbox::tools::run;
 use fakes::Agent;
@@ -33,11 +34,7 @@ fn page(port: u64) -> Result<String> {
 }
 
 fn serves(port: u64, task: &str) -> Result<()> {
-    until(&format!("{task} at {port}"), SOON, || {
-        let page = page(port)?;
-        ensure!(page.contains(task), "{page}");
-        Ok(())
-    })
+    until(&format!("{task} at {port}"), SOON, || contains(&page(port)?, &[task]))
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 use anyhow::{Result, ensure};
 use blackbox::cluster::eventually;
+use blackbox::expect::lacks;
 use blackbox::server::Process;
 use blackbox::setup::{Machine, Site};
 use nix::sys::signal::Signal;
@@ -20,8 +21,7 @@ impl Crowd {
     /// Starts the wrappers at once, and waits until all are served.
     fn start(count: usize, join_flags: &[&str]) -> Result<Crowd> {
         let site = Site::new()?;
-        let mut server = site.machine("s1", 1)?;
-        server.init(&[])?;
+        let server = site.first_server()?;
         let mut host = site.machine("a1", 2)?;
         host.join(&server.rutter(&["invite", "-service=web"])?, join_flags)?;
 
@@ -60,9 +60,7 @@ impl Crowd {
         }
 
         // An instance that was left behind would stay for more than a minute.
-        let services = self.server.rutter(&["catalog", "services"])?;
-        ensure!(!services.contains("web"), "{services}");
-        Ok(())
+        lacks(&self.server.rutter(&["catalog", "services"])?, "web")
     }
 }
 

@@ -34,8 +34,7 @@ impl Cluster {
         let site = Site::new()?;
         site.connect_this_process(9)?;
 
-        let mut server = site.machine("s1", 1)?;
-        server.init(&[])?;
+        let server = site.first_server()?;
         let mut host = site.machine("a1", 2)?;
         host.join(&server.rutter(&["invite", "-service=shop"])?, &[])?;
 

@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::commands::dev_agent;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::http::Http;
 use blackbox::own_machine::on_own_machine;
 use blackbox::server::Process;
@@ -71,8 +71,7 @@ fn a_route_and_prometheus_each_select_a_port() -> Result<()> {
     on_own_machine(&["haproxy", "prometheus", "python3", "curl", "nsenter"], || {
         let site = Site::new()?;
         site.connect_this_process(9)?;
-        let mut server = site.machine("s1", 1)?;
-        server.init(&[])?;
+        let server = site.first_server()?;
         let mut host = site.machine("a1", 2)?;
         host.join(&server.rutter(&["invite", "-service=web", "-proxy"])?, &["-dns-port=53"])?;
         let mut edge = site.machine("edge", 5)?;
@@ -98,8 +97,7 @@ fn a_route_and_prometheus_each_select_a_port() -> Result<()> {
         ] {
             eventually(name, || {
                 let page = Http::new(([10, 0, 0, 5], port).into()).host(name).get("/")?.text();
-                ensure!(page == expected, "{page}");
-                Ok(())
+                equals(&page, &expected)
             })?;
         }
         ensure!(host.host.curl(&["http://127.0.0.1:7000/"])?.trim() == "metrics");

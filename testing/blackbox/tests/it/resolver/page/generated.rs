@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
+use blackbox::expect::contains;
 use blackbox::netns::Host;
 use blackbox::rng::Rng;
 use blackbox::tools::require;
@@ -13,7 +14,7 @@ use blackbox::wait::{SOON, until};
 use serde_json::{Value, json};
 
 use super::super::{dnsmasq, host, put, rutter};
-use super::{UPSTREAM, printed, start};
+use super::{UPSTREAM, dnsmasq_configuration, printed, start, unbound_configuration};
 
 /// The names outside our zones: with an address of each family, with both, and behind two aliases.
 const HOSTS: [&str; 4] = ["four.example", "six.example", "both.example", "cluster.example"];
@@ -119,8 +120,7 @@ fn check(seed: u64, words: &[&str], configuration: &str) -> Result<()> {
 
     let _resolver = start(&host, words, configuration)?;
     until("the resolver", SOON, || {
-        ensure!(host.run(&["dig", "@127.0.0.1", "+short", "known.example"])?.contains("192.0.2.7"));
-        Ok(())
+        contains(&host.run(&["dig", "@127.0.0.1", "+short", "known.example"])?, &["192.0.2.7"])
     })?;
 
     // The second round finds most responses in the cache.
@@ -146,36 +146,13 @@ fn check(seed: u64, words: &[&str], configuration: &str) -> Result<()> {
 #[test]
 #[ignore = "full tier: other programs"]
 fn dnsmasq_returns_what_the_agent_does() -> Result<()> {
-    let ours = printed("/etc/dnsmasq.d/consul.conf")?;
-    let configuration =
-        format!("no-resolv\nbind-interfaces\nlisten-address=127.0.0.1\nserver={UPSTREAM}\n{ours}");
-
-    check(1, &["dnsmasq", "--no-daemon", "-C"], &configuration)
+    check(1, &["dnsmasq", "--no-daemon", "-C"], &dnsmasq_configuration()?)
 }
 
 #[test]
 #[ignore = "full tier: other programs"]
 fn unbound_returns_what_the_agent_does() -> Result<()> {
-    let ours = printed("/etc/unbound/unbound.conf.d/consul.conf")?;
-    let configuration = format!(
-        r#"server:
-            directory: ""
-            chroot: ""
-            username: ""
-            pidfile: ""
-            use-syslog: no
-            interface: 127.0.0.1
-            do-ip6: no
-            module-config: "iterator"
-        remote-control:
-            control-enable: no
-        forward-zone:
-            name: "."
-            forward-addr: {UPSTREAM}
-        {ours}"#
-    );
-
-    check(2, &["unbound", "-d", "-c"], &configuration)
+    check(2, &["unbound", "-d", "-c"], &unbound_configuration(r#"module-config: "iterator""#)?)
 }
 
 #[test]

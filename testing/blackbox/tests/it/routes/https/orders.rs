@@ -1,10 +1,10 @@
 //! Orders and renewals that succeed, also while their server dies.
 
 use super::{CA, address, curl, serial};
-use crate::routes::cluster::{Cluster, TOOLS, WAIT, outcome_on, power_off};
+use crate::routes::cluster::{Cluster, TOOLS, WAIT, power_off};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
-use blackbox::expect::contains;
+use blackbox::expect::{contains, equals};
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use blackbox::pebble::{EAB_HMAC_KEY, EAB_KEY_ID, Pebble, Settings};
@@ -69,7 +69,7 @@ fn order_first_certificate(cluster: &Cluster, pebble: &Pebble) -> Result<()> {
     let unbound = format!("route acme -agree-tos {}", pebble.flags());
     contains(&cluster.outcome(&unbound)?, &["status: 1", "operator:write"])?;
     eventually("the refusal", || {
-        contains(&outcome_on(&cluster.server, &unbound)?, &["status: 1", "-eab-key-id"])
+        contains(&cluster.server.outcome(&unbound)?, &["status: 1", "-eab-key-id"])
     })?;
 
     pebble.set_rules(json!({ "hold_before": "/chalZ/" }))?;
@@ -93,8 +93,7 @@ fn order_first_certificate(cluster: &Cluster, pebble: &Pebble) -> Result<()> {
     pebble.set_rules(json!({}))?;
     cluster.succeeds(&format!("route set shop.example web -https {WAIT}"))?;
     eventually("the end of the challenge", || {
-        ensure!(curl(6, root, &format!("{CHALLENGES}/{token}"), &[])? == "blue");
-        Ok(())
+        equals(curl(6, root, &format!("{CHALLENGES}/{token}"), &[])?, "blue")
     })
 }
 
@@ -175,10 +174,7 @@ fn two_load_balancers_share_a_certificate_that_renews_under_load_and_outlasts_th
         eventually("the end of HAProxy", || serial(5, root, SHOP).err().context("it runs"))?;
         cluster.balancers[0].spawn(&["join", &invitation])?;
 
-        eventually("HTTPS without servers", || {
-            ensure!(serial(5, root, SHOP)? == last);
-            Ok(())
-        })
+        eventually("HTTPS without servers", || equals(&serial(5, root, SHOP)?, &last))
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::serial;
 use crate::routes::api::play;
-use crate::routes::cluster::{Cluster, TOOLS, WAIT, outcome_on};
+use crate::routes::cluster::{Cluster, TOOLS, WAIT};
 use anyhow::{Context, Result, ensure};
 use blackbox::cluster::eventually;
 use blackbox::expect::contains;
@@ -159,7 +159,7 @@ fn a_key_reaches_only_load_balancers_that_trust_no_service_and_were_granted_its_
             &settings,
             fs::read_to_string(&settings)?.replace(r#"["external"]"#, r#"["*"]"#),
         )?;
-        contains(&outcome_on(&cluster.balancers[0], "reload")?, &["status: 0"])?;
+        contains(&cluster.balancers[0].outcome("reload")?, &["status: 0"])?;
 
         cluster.succeeds("route set shop.example web -https")?;
         cluster.succeeds("route set office.example web -https -group=internal")?;

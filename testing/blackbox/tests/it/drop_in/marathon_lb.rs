@@ -312,6 +312,11 @@ fn in_the_modes_of_the_image_haproxy_runs_with_its_variables() -> Result<()> {
         )?;
         site.list(&listed(&tasks[1]));
         serves(NGINX2, "two")?;
+        // The new worker serves before its reload has ended, and would then be missing among the pids.
+        until("the end of the second reload", SOON, || {
+            ensure!(lb.output().matches("HAProxy reloaded").count() >= 2, "{}", lb.output());
+            Ok(())
+        })?;
         lb.wait_for_output(&["configuration unchanged"])?;
         let pids = until("the processes", SOON, || admin("/_haproxy_getpids"))?;
         for pid in pids.split_whitespace().rev() {

@@ -92,7 +92,11 @@ impl Suite {
             };
         };
         // Most of the long tests wait for other processes. At full size they compute more, and would starve each other.
-        let per_processor = if self.scheduled { 2 } else { 3 };
+        let per_processor = match (self.scheduled, self.full) {
+            (true, _) => 2,
+            (false, true) => 4,
+            (false, false) => 3,
+        };
         let threads = std::thread::available_parallelism().map_or(1, usize::from) * per_processor;
         match NEXTEST.find()? {
             Some(program) => {

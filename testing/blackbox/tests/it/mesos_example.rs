@@ -66,7 +66,11 @@ fn nothing_is_left_of_a_play_that_is_interrupted() -> Result<()> {
         let all = std::fs::read_dir("/proc")?.flatten();
         Ok(all.filter(|one| one.file_name().to_str().is_some_and(marked)).count())
     };
-    play.process.wait_for_output(&["$ curl"])?;
+    until("its first request", PLAY, || {
+        let output = play.process.output();
+        ensure!(output.contains("$ curl"), "{output}");
+        Ok(())
+    })?;
     ensure!(running()? > 3, "rutter, the stand-in and the script run");
     play.process.signal(Signal::SIGTERM)?;
     play.process.wait_end(PLAY)?;

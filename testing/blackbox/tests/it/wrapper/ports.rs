@@ -97,7 +97,7 @@ fn a_route_and_prometheus_each_select_a_port() -> Result<()> {
         ] {
             eventually(name, || {
                 let page = Http::new(([10, 0, 0, 5], port).into()).host(name).get("/")?.text();
-                equals(&page, &expected)
+                equals(&page, expected)
             })?;
         }
         ensure!(host.host.curl(&["http://127.0.0.1:7000/"])?.trim() == "metrics");

@@ -3,9 +3,6 @@
 //! Each HAProxy has a network namespace and an nginx of its own, so that it listens at the default addresses and ports.
 //! Only HAProxy's CPU time counts, so a debug build of rutter gives the same figures as an optimised one.
 
-pub mod certificates;
-pub mod routes;
-
 use std::process::Command;
 use std::time::Duration;
 
@@ -74,7 +71,7 @@ impl Balancer {
     /// A HAProxy that a sink with its defaults controls.
     fn of_sink() -> Result<Balancer> {
         Balancer::start(|origin_port| {
-            let router = Router::at_default_ports("")?;
+            let router = Router::start()?;
 
             let service_port = format!("-service-port={SERVICE_PORT}");
             register(&router, origin_port, &["-name=by-port", &service_port, "-protocol=http"])?;

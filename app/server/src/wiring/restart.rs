@@ -6,6 +6,7 @@
 use crate::nofile;
 use crate::notify::Manager;
 use anyhow::{Context, ensure};
+use catalog::format::PREVIOUS_FORMAT;
 use config::{Config, Inputs};
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal::{SIGHUP, SIGUSR1, SIGUSR2};
@@ -24,9 +25,8 @@ const EXIT_STATUS: i32 = 75;
 /// How long the next program may take to print its version.
 const TRIAL_LIMIT: Duration = Duration::from_secs(10);
 
-/// What the previous release prints as its version, and the newest format that it reads. It cannot refuse a trial itself.
+/// What the previous release prints as its version. It cannot refuse a trial itself.
 const PREVIOUS_VERSION: &str = "rutter v0.3.";
-const PREVIOUS_FORMAT: u32 = 21;
 
 /// Makes the service manager close the sockets of the previous process. An agent that cannot start must call this, so that
 /// clients are refused and turn elsewhere instead of waiting.

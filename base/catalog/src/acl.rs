@@ -67,6 +67,8 @@ pub enum Change {
     Create(Object, Option<Secret>),
     /// Replaces an object that exists. Its name must not be that of another, and a token keeps its secret.
     Update(Object),
+    /// The same, but only if the object was last changed at this index.
+    UpdateUnchanged(Object, Index),
     /// Removes an object that exists and is not built in; with an auth method, its binding rules and tokens.
     /// An admission is removed with its tokens.
     Remove(Key),
@@ -87,7 +89,9 @@ impl Change {
     /// The key of the object.
     pub fn key(&self) -> Key {
         match self {
-            Change::Create(object, _) | Change::Update(object) => object.key(),
+            Change::Create(object, _)
+            | Change::Update(object)
+            | Change::UpdateUnchanged(object, _) => object.key(),
             Change::Remove(key) => key.clone(),
             Change::Invitation(change) => change.key(),
             Change::Bootstrap { token, .. } => acl::Kind::Token.key(token.accessor),

@@ -16,7 +16,8 @@
 //! lookups of AWS Cloud Map's namespaces, services and operations, which `tables/cloud_map` applies (decision 0020).
 //! `query` finds and executes a prepared query, for DNS and HTTP alike. `ending` reads how a program has ended, and
 //! `min_healthy` how many healthy instances a service needs (decision 0056). `departures` decides which failed machines
-//! need no attention. `fact_texts` has the texts that show the fact of a check (decision 0087).
+//! need no attention. `names` is the table of what serves each host, and `routes` has who may change it (decision 0096).
+//! `fact_texts` has the texts that show the fact of a check (decision 0087).
 //!
 //! Decisions 0000, 0004, 0006, 0015, 0020, 0024, 0026, 0032, 0034, 0088.
 
@@ -37,6 +38,7 @@ mod interest;
 mod keys;
 pub mod mesh;
 pub mod min_healthy;
+pub mod names;
 mod past;
 pub mod query;
 mod rejection;

@@ -10,6 +10,7 @@
 //! | leases, outcomes of requests, the time | as before: they belong to the running servers |
 //! | objects about nodes; from format 15 on, the settings of ACLs | those of the running cluster, where it has them |
 //! | tokens, policies, roles and auth methods | as the entry says: see [`RestoredAccess`] |
+//! | from format 23 on, the tasks of Marathon and Mesos | those of the running cluster, for each source that has any |
 //! | certificates of sites, and the account at their CA | those of the running cluster, where it has them |
 //! | the certificate authority | as the entry says: see [`RestoredAuthority`] |
 //! | history | empty, so client agents get all their rows again |
@@ -17,6 +18,7 @@
 //! Decision 0026.
 
 mod access;
+pub(crate) mod tasks;
 
 use crate::acl::Stored;
 use crate::acl::templates::built_in_policies;
@@ -83,6 +85,9 @@ impl Restore {
 
     /// The format from which a restore also keeps the present tokens of laptops, and not only those of nodes.
     pub const KEEPS_LAPTOPS: u32 = 19;
+
+    /// The format from which a restore keeps the present tasks of Marathon and Mesos.
+    pub const KEEPS_TASKS: u32 = 23;
 }
 
 /// What a step of a restore does.
@@ -266,6 +271,9 @@ impl State {
                 access::restore(self, &mut backup, *access, *id, *origin);
                 TABLES.iter().for_each(|table| (table.keep)(self, &mut backup, *format));
                 crate::tables::authority::restore(self, &mut backup, *authority);
+                if *format >= Restore::KEEPS_TASKS {
+                    tasks::keep(self, &mut backup)?;
+                }
                 self.replace_by(backup, *origin);
                 Ok(true)
             }
@@ -306,6 +314,8 @@ impl TableIndexes {
             // Readers take an index of 0 to mean that the cluster has never had such a row.
             routes: if self.routes > Index(0) { index } else { Index(0) },
             sites: if self.sites > Index(0) { index } else { Index(0) },
+            names: if self.names > Index(0) { index } else { Index(0) },
+            service_ports: if self.service_ports > Index(0) { index } else { Index(0) },
             nodes: index,
             node_removed: index,
             services: index,

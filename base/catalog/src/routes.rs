@@ -1,22 +1,27 @@
 //! Routes: which service a host name or a port leads to, and who may change that.
 //!
-//! Readers see one list. A plain service port is stored with its service's settings (`steering`); every other route is a
-//! row of `tables/routes`. `ownership` has the rules for changes. Decision 0096.
+//! Each is a row of `tables/routes`. `ownership` has the rules for changes. `aliases`, `passwords` and `service_ports`
+//! have what is particular to those. Decision 0096.
 
+mod aliases;
 mod ownership;
+mod passwords;
+mod service_ports;
 
+pub use aliases::AliasConflict;
 pub use ownership::Requirement;
+pub use passwords::fingerprint_of;
 
+use crate::names::{Hold, ProtectedTarget};
 use crate::state::State;
-use crate::steering::{self, Steer, Steering};
 use crate::{Command, IfCached, Interest, ServiceKey, View};
-use model::route::{Host, Options, Route, RouteName};
+use model::route::{Host, Route, RouteName, SiteOptions, SwitchWatch, Users};
 use model::{Folded, Index, Nanos, Row, ServiceName, Tenant};
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-/// The most routes in all, without plain service ports.
+/// The most routes in all.
 pub const MAX_ROUTES: usize = 50_000;
 
 /// The most routes that lead to one service.
@@ -37,15 +42,17 @@ pub const LABEL_MEMORY: Nanos = Nanos(600 * 1_000_000_000);
 /// The most ends of labels that are remembered. Further ones protect their names only as long as the history has them.
 pub const MAX_LABEL_ENDS: usize = 100_000;
 
-/// A route as readers see it.
+/// A route as readers see it. That of a path has what it inherits from its site.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct StoredRoute {
     /// The route.
     pub route: Route,
-    /// The entry that wrote it last. For a service port, a change of the service's weights or drains counts too.
+    /// The entry that wrote it last.
     pub modified: Index,
     /// Whether it is the service's plain service port, which its instances also carry in `steered`.
     pub is_service_port: bool,
+    /// The watch of its last switch.
+    pub watch: Option<Box<SwitchWatch>>,
 }
 
 /// The service that owns a host. It is empty if the reader may not read that service.
@@ -59,21 +66,33 @@ pub struct HostOwner(pub ServiceName);
 pub struct DomainRule {
     /// The domain.
     pub domain: Host,
-    /// The services. Without any, the domain is left to operators.
+    /// The services, or prefixes such as `pr-*`. Without any, the domain is left to operators.
     pub services: BTreeSet<Folded>,
     /// The hosts that the labels of other services had before the rule applied to them, by service.
     pub exempt: BTreeSet<(Folded, Host)>,
 }
 
 impl DomainRule {
-    /// Whether a label of a service may have a host for which this rule decides.
-    pub fn admits_label(&self, service: &Folded, host: &Host) -> bool {
-        self.services.contains(service) || self.exempt.contains(&(service.clone(), host.clone()))
+    /// Whether it lists a service, by its name or by a prefix.
+    pub fn lists(&self, service: &Folded) -> bool {
+        let mut prefixes = self.services.iter().filter_map(|it| it.as_str().strip_suffix('*'));
+
+        self.services.contains(service) || prefixes.any(|it| service.as_str().starts_with(it))
     }
 
-    /// Removes every mention of the other services.
+    /// Whether a label of a service may have a host for which this rule decides.
+    pub fn admits_label(&self, service: &Folded, host: &Host) -> bool {
+        self.lists(service) || self.is_exempt(service, host)
+    }
+
+    fn is_exempt(&self, service: &Folded, host: &Host) -> bool {
+        self.exempt.contains(&(service.clone(), host.clone()))
+    }
+
+    /// Removes every mention of the other services. Prefixes stay, because they can match a service that is kept.
     pub(crate) fn retain_services(&mut self, is_kept: impl Fn(&str) -> bool) {
-        self.services.retain(|service| is_kept(service.as_str()));
+        self.services
+            .retain(|service| service.as_str().ends_with('*') || is_kept(service.as_str()));
         self.exempt.retain(|(service, _)| is_kept(service.as_str()));
     }
 }
@@ -89,6 +108,7 @@ pub struct Request {
 
 /// What changes. The condition of the command also fails if the change would exceed a limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[expect(clippy::large_enum_variant, reason = "a command has it in a box")]
 pub enum Change {
     /// Writes a route. With an index, the condition fails unless it was last changed at that index (0: never).
     Set(Route, Option<Index>),
@@ -100,6 +120,48 @@ pub enum Change {
     Disallow(Host, BTreeSet<Folded>),
     /// Removes the rule for a domain.
     RemoveRule(Host),
+    /// Lets services serve a path of another service's host. The condition fails if the host has no owner.
+    Hand(RouteName, BTreeSet<Folded>),
+    /// Undoes that.
+    TakeBack(RouteName, BTreeSet<Folded>),
+    /// Records which labels hold a port or the names of a host, and which protect its routes. The leader sends this and
+    /// the next two.
+    Hold(RouteName, Vec<Hold>, Vec<ProtectedTarget>),
+    /// From here on the records of holds are complete, and paths follow their sites.
+    KeepNames,
+    /// Moves the service ports from the settings of their services into the table of routes.
+    MoveServicePorts,
+    /// Makes all these changes, or none.
+    Batch(Batch),
+}
+
+/// Several changes of routes. Each needs the rights that it would need alone, after those before it.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Batch {
+    /// In their order.
+    pub steps: Vec<Step>,
+    /// The password files that the routes may name besides the stored ones. One that no route names is dropped.
+    pub passwords: Vec<Users>,
+    /// The condition fails unless the table of routes was last changed at this index.
+    pub unchanged: Index,
+}
+
+/// A change in a [`Batch`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Step {
+    /// Writes a route.
+    Set(Box<Route>),
+    /// Removes a route, if it exists.
+    Remove(RouteName),
+}
+
+impl From<Step> for Change {
+    fn from(step: Step) -> Change {
+        match step {
+            Step::Set(route) => Change::Set(*route, None),
+            Step::Remove(name) => Change::Remove(name),
+        }
+    }
 }
 
 /// The permissions that the author of a change claims to have. `acl/permit` checks the claim.
@@ -112,6 +174,29 @@ pub struct Rights {
 }
 
 impl Change {
+    /// Whether only servers that [keep names](View::keeps_names) can apply it.
+    pub fn needs_kept_names(&self) -> bool {
+        match self {
+            Change::Set(Route { options, watch, .. }, _) => {
+                watch.is_some()
+                    || !options.exceptions.is_empty()
+                    || options.never_ejects
+                    || options.is_grpc
+                    || options.site != SiteOptions::default()
+            }
+            Change::Remove(_)
+            | Change::Allow(..)
+            | Change::Disallow(..)
+            | Change::RemoveRule(_) => false,
+            Change::Hand(..)
+            | Change::TakeBack(..)
+            | Change::Hold(..)
+            | Change::KeepNames
+            | Change::MoveServicePorts
+            | Change::Batch(_) => true,
+        }
+    }
+
     /// The command by which an operator makes this change.
     pub fn by_operator(self) -> Command {
         Command::Route(Box::new(Request { change: self, rights: Rights::OPERATOR }))
@@ -120,14 +205,11 @@ impl Change {
 
 impl StoredRoute {
     fn of_row(row: &Arc<Row<Route>>) -> StoredRoute {
-        StoredRoute { route: row.claim.clone(), modified: row.modified, is_service_port: false }
-    }
+        // A route that is read, changed and written again must compare equal to one that a user has typed.
+        let mut route = Route { is_service_port: false, ..row.claim.clone() };
+        let watch = route.watch.take();
 
-    pub(crate) fn of_steering(key: &ServiceKey, row: &Row<Steering>) -> Option<StoredRoute> {
-        let mut route = Route::new(RouteName::Port(row.port?), key.service.as_str().into());
-        route.options.is_http = row.is_http;
-
-        Some(StoredRoute { route, modified: row.modified, is_service_port: true })
+        StoredRoute { route, modified: row.modified, is_service_port: row.is_service_port, watch }
     }
 }
 
@@ -135,12 +217,38 @@ impl StoredRoute {
 impl View {
     /// All routes, by name.
     pub fn routes(&self, tenant: Tenant) -> IfCached<Vec<StoredRoute>> {
+        let ports = self.routes_of_ports(tenant)?;
+
+        let state = self.state();
+        let rows = state
+            .routes
+            .by_name
+            .iter()
+            .filter(|((of, name), _)| *of == tenant && name.host().is_some());
+        Ok(rows.map(|(_, row)| state.as_read(tenant, row)).chain(ports).collect())
+    }
+
+    /// The routes with a watch that still runs.
+    pub fn watched_routes(&self, tenant: Tenant) -> IfCached<Vec<StoredRoute>> {
         self.holds(|| Interest::Services(tenant))?;
 
         let state = self.state();
-        let rows = state.routes.by_name.iter().filter(|((of, _), _)| *of == tenant);
-        let mut routes: Vec<_> = rows.map(|(_, row)| StoredRoute::of_row(row)).collect();
-        routes.extend(state.service_ports(tenant));
+        let rows = state.routes.by_name.iter().filter(|((of, _), row)| {
+            *of == tenant && row.watch.as_ref().is_some_and(|watch| watch.verdict.is_none())
+        });
+        Ok(rows.map(|(_, row)| state.as_read(tenant, row)).collect())
+    }
+
+    /// The routes of ports, by port.
+    pub fn routes_of_ports(&self, tenant: Tenant) -> IfCached<Vec<StoredRoute>> {
+        self.holds(|| Interest::Services(tenant))?;
+
+        let state = self.state();
+        let rows = state.routes.by_name.range((tenant, RouteName::Port(NonZeroU16::MIN))..);
+        let own =
+            rows.take_while(|((of, _), _)| *of == tenant).map(|(_, row)| StoredRoute::of_row(row));
+
+        let mut routes = Vec::from_iter(own.chain(state.unmoved_service_ports(tenant)));
         routes.sort_by(|one, other| one.route.name.cmp(&other.route.name));
         Ok(routes)
     }
@@ -149,14 +257,20 @@ impl View {
     pub fn route(&self, tenant: Tenant, name: &RouteName) -> IfCached<Option<StoredRoute>> {
         self.holds(|| Interest::Services(tenant))?;
 
-        Ok(self.state().route(tenant, name))
+        let state = self.state();
+        let inheriting = |stored: StoredRoute| StoredRoute {
+            route: state.effective(tenant, &stored.route),
+            ..stored
+        };
+        Ok(state.route(tenant, name).map(inheriting))
     }
 
     /// The routes of exactly this host or wildcard, by path.
     pub fn routes_of_host(&self, tenant: Tenant, host: &Host) -> IfCached<Vec<StoredRoute>> {
         self.holds(|| Interest::Services(tenant))?;
 
-        Ok(self.state().routes.of_host(tenant, host).map(StoredRoute::of_row).collect())
+        let state = self.state();
+        Ok(state.routes.of_host(tenant, host).map(|row| state.as_read(tenant, row)).collect())
     }
 
     /// The routes that lead to a service, by name.
@@ -164,8 +278,9 @@ impl View {
         self.holds(|| Interest::Services(key.tenant))?;
 
         let state = self.state();
-        let mut routes: Vec<_> = state.routes.of_service(key).map(StoredRoute::of_row).collect();
-        routes.extend(state.steering.get(key).and_then(|row| StoredRoute::of_steering(key, row)));
+        let mut routes =
+            Vec::from_iter(state.routes.of_service(key).map(|row| state.as_read(key.tenant, row)));
+        routes.extend(state.unmoved_service_port(key));
         routes.sort_by(|one, other| one.route.name.cmp(&other.route.name));
         Ok(routes)
     }
@@ -175,21 +290,6 @@ impl View {
         self.holds(|| Interest::Services(tenant))?;
 
         Ok(self.state().routes.owners.get(&(tenant, host.clone())).map(|row| &row.claim))
-    }
-
-    /// The route that a request takes. `path` is that of the request, without its query.
-    ///
-    /// The longest path wins. A wildcard never captures a host that has an owner, even if none of its paths match.
-    pub fn lookup(&self, tenant: Tenant, host: &Host, path: &str) -> IfCached<Option<StoredRoute>> {
-        let is_owned = self.host_owner(tenant, host)?.is_some();
-        let Some(host) = (if is_owned { Some(host.clone()) } else { host.wildcard() }) else {
-            return Ok(None);
-        };
-
-        // A path sorts after each of its prefixes, so the last match is the longest.
-        let routes = self.state().routes.of_host(tenant, &host);
-        let matching = routes.filter(|row| row.name.path().is_some_and(|own| own.matches(path)));
-        Ok(matching.last().map(StoredRoute::of_row))
     }
 
     /// Whether the host or port of a name has no route at all.
@@ -214,7 +314,7 @@ impl View {
         Ok(own.map(|(_, row)| &row.claim))
     }
 
-    /// The command for a request. For a plain service port it changes the settings of the service.
+    /// The command for a request. A plain route to a port becomes the service port, if the service has none.
     pub fn route_command(&self, tenant: Tenant, request: Request) -> IfCached<Command> {
         self.holds(|| Interest::Services(tenant))?;
 
@@ -224,7 +324,7 @@ impl View {
         })
     }
 
-    /// Whether the routes are certainly the same as in another view.
+    /// Whether the routes of ports are certainly the same as in another view.
     pub fn has_routes_of(&self, other: &View) -> bool {
         let own = self.state();
         let other = other.state();
@@ -234,54 +334,35 @@ impl View {
 }
 
 impl State {
+    fn as_read(&self, tenant: Tenant, row: &Arc<Row<Route>>) -> StoredRoute {
+        let stored = StoredRoute::of_row(row);
+
+        StoredRoute { route: self.effective(tenant, &stored.route), ..stored }
+    }
+
+    /// [`DomainRule::lists`] for `apply`. Servers of 0.3 take a prefix for a name.
+    pub(crate) fn lists(&self, rule: &DomainRule, service: &Folded) -> bool {
+        if self.keeps_names() { rule.lists(service) } else { rule.services.contains(service) }
+    }
+
+    /// [`DomainRule::admits_label`] for `apply`.
+    pub(crate) fn rule_admits_label(
+        &self,
+        rule: &DomainRule,
+        service: &Folded,
+        host: &Host,
+    ) -> bool {
+        self.lists(rule, service) || rule.is_exempt(service, host)
+    }
+
+    /// A route as it is stored.
     pub(crate) fn route(&self, tenant: Tenant, name: &RouteName) -> Option<StoredRoute> {
         match self.routes.by_name.get(&(tenant, name.clone())) {
             Some(row) => Some(StoredRoute::of_row(row)),
-            None => self.service_port(tenant, name.port()?),
-        }
-    }
-
-    fn as_service_port(&self, tenant: Tenant, request: &Request) -> Option<Steer> {
-        match &request.change {
-            Change::Set(route, _) => {
-                let port = route.name.port()?;
-                let plain = Options { is_http: route.options.is_http, ..Options::default() };
-                if route.tag.is_some() || route.options != plain {
-                    return None;
-                }
-
-                // A service has one such port, and its settings cannot take a port from another route.
-                let key = ServiceKey::new(tenant, &route.service);
-                let fits = match self.steering.get(&key).and_then(|row| row.port) {
-                    Some(own) => own == port,
-                    None => self.is_free(tenant, &route.name),
-                };
-                let change = if plain.is_http {
-                    steering::Change::SetHttpPort(port)
-                } else {
-                    steering::Change::SetPort(Some(port))
-                };
-                fits.then(|| Steer { service: route.service.clone(), change })
+            None if name.port().is_some() => {
+                self.unmoved_service_ports(tenant).find(|stored| stored.route.name == *name)
             }
-            // A change of the settings needs the right to the service, which an operator may lack.
-            Change::Remove(name) if !request.rights.is_operator => {
-                let service = self.service_port(tenant, name.port()?)?.route.service;
-                Some(Steer { service, change: steering::Change::SetPort(None) })
-            }
-            _ => None,
+            None => None,
         }
-    }
-
-    fn service_port(&self, tenant: Tenant, port: NonZeroU16) -> Option<StoredRoute> {
-        let mut rows = self.steering.iter();
-        let (key, row) = rows.find(|(key, row)| key.tenant == tenant && row.port == Some(port))?;
-
-        StoredRoute::of_steering(key, row)
-    }
-
-    fn service_ports(&self, tenant: Tenant) -> impl Iterator<Item = StoredRoute> {
-        let own = self.steering.iter().filter(move |(key, _)| key.tenant == tenant);
-
-        own.filter_map(|(key, row)| StoredRoute::of_steering(key, row))
     }
 }

@@ -130,6 +130,10 @@ pub struct TableIndexes {
     pub routes: Index,
     /// The last change of a certificate or an order, or of a route with HTTPS or a named port; 0 if there was none.
     pub sites: Index,
+    /// The entry since which the servers record who holds the names of labels; 0 before it.
+    pub names: Index,
+    /// The entry since which service ports are rows of the routes; 0 before it.
+    pub service_ports: Index,
     /// The last restore of a backup.
     pub restored: Index,
 }

@@ -10,7 +10,6 @@ pub use version::Version;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, RowKey};
 use crate::{HistoryEntry, IfCached, InstanceKey, Interest, KvRowKey, NodeKey, ServiceKey, View};
-use model::acl::Kind;
 use model::route::RouteName;
 use model::{Folded, Index, Instance, NodeName, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +18,8 @@ use std::sync::Arc;
 /// The rows whose changes are wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Subject {
-    /// Nodes, instances, checks, keys, sessions, prepared queries, config entries, invitations, routes and rules for domains.
+    /// Nodes, instances, checks, keys, sessions, prepared queries, config entries, tokens, policies, roles, invitations,
+    /// routes and rules for domains.
     Everything(Tenant),
     /// Nodes, instances and checks.
     Registry(Tenant),
@@ -111,8 +111,8 @@ impl Subject {
             (Subject::Sessions(requested), PastRow::Row(Before::Session((of, _), _))) => {
                 of == requested
             }
-            (Subject::Everything(requested), PastRow::Row(Before::Acl((of, key), _))) => {
-                of == requested && key.is_of(Kind::Invitation)
+            (Subject::Everything(requested), PastRow::Row(Before::Acl((of, _), _))) => {
+                of == requested
             }
             (Subject::Everything(requested), PastRow::Kv(key, _)) => key.tenant == *requested,
             (Subject::Everything(requested), PastRow::Row(Before::ConfigEntry(key, _))) => {
@@ -244,11 +244,11 @@ impl View {
             Subject::Route(tenant, name) => {
                 let routes = self.routes(*tenant)?.into_iter();
                 for stored in routes.filter(|stored| name.includes(&stored.route.name)) {
-                    keys.push(if stored.is_service_port {
-                        RowKey::Steering(ServiceKey::new(*tenant, &stored.route.service))
-                    } else {
-                        RowKey::Route((*tenant, stored.route.name))
-                    });
+                    if stored.is_service_port {
+                        let service = ServiceKey::new(*tenant, &stored.route.service);
+                        keys.push(RowKey::Steering(service));
+                    }
+                    keys.push(RowKey::Route((*tenant, stored.route.name)));
                 }
             }
             Subject::Everything(_) | Subject::Registry(_) => {}
@@ -336,7 +336,8 @@ impl<'v> Walk<'v> {
             Subject::Route(_, name) => {
                 before.iter().chain(&after).any(|it| name.includes(&it.name))
             }
-            _ => true,
+            // The copies for aliases would repeat each change.
+            _ => after.or(before).is_none_or(|it| it.alias_of.is_none()),
         }
     }
 

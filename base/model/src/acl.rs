@@ -53,6 +53,18 @@ pub struct Token {
     pub created: Timestamp,
     /// When it stops being valid.
     pub expires: Option<Timestamp>,
+    /// The accessor ID of the token that has created it through the API. Copies in other datacenters lack it.
+    pub creator: Option<Uuid>,
+}
+
+impl Token {
+    /// How the description of a token ends with which the command line registers for an operator (decision 0072).
+    pub const STAND_IN: &str = "in place of an operator's token";
+
+    /// The accessor ID of the operator's token, if this one stands in for it.
+    pub fn stands_in_for(&self) -> Option<Uuid> {
+        if self.description.ends_with(Token::STAND_IN) { self.creator } else { None }
+    }
 }
 
 /// Where the permissions of a token or a role come from. A link to an object that was deleted has no effect.

@@ -16,7 +16,7 @@ pub struct Authority {
     /// The other datacenters whose CAs the servers know (decision 0076).
     pub peers: Vec<PeerAuthority>,
     /// The latest roots as PEM, the oldest first, each signed by its predecessor for its whole lifetime.
-    /// A peer that has missed rotations verifies the servers by them. Empty without peers.
+    /// A laptop or a peer that has missed rotations verifies the servers by them.
     pub bridges: Vec<Text>,
 }
 

@@ -66,6 +66,9 @@ pub struct InstanceDetails {
     pub mesos: Option<Arc<Mesos>>,
     /// What an operator has set for it. Only the catalog fills this in, whatever a registration says.
     pub steered: Steered,
+    /// The accessor ID of the token that has last registered it through the API. A node's own tokens are not recorded at
+    /// its client agent, where the node tells as much.
+    pub author: Option<uuid::Uuid>,
 }
 
 /// The settings of a service that apply to one of its instances (decision 0056).
@@ -99,6 +102,7 @@ impl Fields for InstanceDetails {
         ports: Vec::new(),
         mesos: None,
         steered: Steered::NONE,
+        author: None,
     };
 }
 
@@ -109,6 +113,24 @@ impl Default for InstanceDetails {
 }
 
 impl Instance {
+    /// Records who has registered it. An instance without an author or other rare fields needs no memory for them.
+    pub fn set_author(&mut self, author: Option<uuid::Uuid>) {
+        if self.author != author {
+            self.author = author;
+        }
+    }
+
+    /// Whether readers cannot tell both apart, because at most their authors differ.
+    pub fn looks_like(&self, other: &Instance) -> bool {
+        if self.author == other.author {
+            return self == other;
+        }
+
+        let mut same_author = other.clone();
+        same_author.set_author(self.author);
+        *self == same_author
+    }
+
     /// Shares the memory of fields that are equal in another instance of the service, such as tags.
     pub fn share(&mut self, sibling: &Instance) {
         self.service.share_with(&sibling.service);

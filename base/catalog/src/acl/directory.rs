@@ -87,6 +87,20 @@ impl<'v> Directory<'v> {
         rows.map_while(|(_, row)| row.admission().filter(|it| it.grant.role.is_remote()))
     }
 
+    /// The accessor ID of the operator's token for which this one stands in, or else its own.
+    pub fn principal(self, accessor: Uuid) -> Uuid {
+        let token = self.get(Kind::Token.key(accessor)).and_then(|row| row.token());
+
+        token.and_then(|token| token.stands_in_for()).unwrap_or(accessor)
+    }
+
+    /// Whether this is the token of a laptop, or stands in for an operator's. Programs have other tokens.
+    pub fn is_of_person(self, accessor: Uuid) -> bool {
+        let mut of_laptops = self.remote_admissions().flat_map(|record| &record.tokens);
+
+        self.principal(accessor) != accessor || of_laptops.any(|issued| issued.accessor == accessor)
+    }
+
     /// The record of a node, whose access may have ended.
     pub fn admission(self, node: &str) -> Option<&'v Admission> {
         self.get(Admission::key_of_node(node))?.admission()

@@ -240,6 +240,13 @@ impl Decision<'_> {
         if let routes::Change::Set(route, _) = &request.change {
             self.require_write(Resource::Service, route.service.as_str())?;
         }
+        if let routes::Change::Batch(batch) = &request.change {
+            for step in &batch.steps {
+                if let routes::Step::Set(route) = step {
+                    self.require_write(Resource::Service, route.service.as_str())?;
+                }
+            }
+        }
         if request.rights.is_operator {
             self.require_write(Resource::Operator, "")?;
         }

@@ -10,7 +10,7 @@ use crate::state::State;
 use crate::tables::history::History;
 use crate::tables::{Listed, Rows};
 use crate::tables::{
-    apps, checks, coordinates, holds, kv, labels, nodes, routes, services, steering, vips,
+    apps, checks, coordinates, holds, kv, labels, names, nodes, routes, services, steering, vips,
 };
 use crate::{AnyRow, Holdings, Interest, Interests, KvRowKey, View};
 use model::{Instance, ServiceName, Tenant};
@@ -165,6 +165,11 @@ fn hide_routes(whole: &State, permissions: &Authorizer, state: &mut State) {
             Arc::make_mut(&mut row).claim = HostOwner(ServiceName::default());
             routes::HostOwners::put(state, &key, Some(row));
         }
+    }
+
+    for (key, mut row) in names::NameRecords::all(whole) {
+        Arc::make_mut(&mut row).claim.hide_unless(|service| permissions.service_read(service));
+        names::NameRecords::put(state, &key, Some(row));
     }
 
     for (key, mut row) in routes::DomainRules::all(whole) {

@@ -211,9 +211,11 @@ fn haproxy(reason: Reason, workload: Workload) -> Treatment {
         // Marathon-LB keeps an unreachable task, which usually goes on, and knows only Marathon's health checks.
         Unreachable | NoAddress if workload == Workload::MesosTask => Omit,
         Unreachable | NoAddress | UnhealthyInMesos => Serve,
-        // A task has health checks of its own, and outlives the agent of its node.
-        AgentDown | Unconfirmed | NodeCritical if workload.is_task() => LastResort,
-        AgentDown | Unconfirmed | NodeCritical => Omit,
+        // A program outlives the agent of its node, and the load balancer checks by itself whether it still reaches it.
+        AgentDown | Unconfirmed => LastResort,
+        // A task has health checks of its own.
+        NodeCritical if workload.is_task() => LastResort,
+        NodeCritical => Omit,
         // Only Marathon knows which service port leads to which port of the task.
         UnconfirmedByMarathon => Omit,
         Flapping | SourceStale | Critical | PartlyCritical | NotReady => Omit,

@@ -4,7 +4,7 @@ mod invitations;
 
 use super::error::Fault;
 use super::wire::acl::{self as wire, Kind};
-use super::wire::{strings, text_list, uuid, uuid_bytes};
+use super::wire::{optional_uuid, strings, text_list, uuid, uuid_bytes};
 use crate::acl::Change;
 use model::acl::{
     AgentRules, AuthMethod, BindingRule, Enabled, Enrolment, Exclusion, Identity, Key, Links,
@@ -24,6 +24,9 @@ impl From<&Change> for wire::Change {
         match change {
             Change::Create(object, secret) => of(1, object, secret.as_ref()),
             Change::Update(object) => of(2, object, None),
+            Change::UpdateUnchanged(object, index) => {
+                wire::Change { unchanged: index.0, ..of(6, object, None) }
+            }
             Change::Remove(key) => {
                 wire::Change { verb: 3, key: key.0.to_string(), ..wire::Change::default() }
             }
@@ -31,7 +34,7 @@ impl From<&Change> for wire::Change {
                 wire::Change { verb: 5, invitation: Some(change.into()), ..wire::Change::default() }
             }
             Change::Bootstrap { token, secret, reset } => wire::Change {
-                reset: reset.0,
+                unchanged: reset.0,
                 ..of(4, &Object::Token(token.clone()), Some(secret))
             },
         }
@@ -48,12 +51,13 @@ impl TryFrom<wire::Change> for Change {
             (2, Some(object), _) => Change::Update(object),
             (3, ..) => Change::Remove(Key(change.key.into())),
             (4, Some(Object::Token(token)), Some(secret)) => {
-                Change::Bootstrap { token, secret, reset: Index(change.reset) }
+                Change::Bootstrap { token, secret, reset: Index(change.unchanged) }
             }
             (5, ..) => {
                 let change = change.invitation.ok_or(Fault::Unknown("change of invitations"))?;
                 Change::Invitation(change.try_into()?)
             }
+            (6, Some(object), _) => Change::UpdateUnchanged(object, Index(change.unchanged)),
             _ => return Err(Fault::Unknown("change of ACLs")),
         })
     }
@@ -101,6 +105,7 @@ fn kind_of(object: &Object) -> Kind {
             auth_method: it.auth_method.to_string(),
             created: it.created.0,
             expires: it.expires.map(|time| time.0),
+            creator: it.creator.as_ref().map(uuid_bytes),
         }),
         Object::Policy(it) => Kind::Policy(wire::Policy {
             rules: it.rules.to_string(),
@@ -155,6 +160,7 @@ impl TryFrom<wire::Object> for Object {
                 auth_method: it.auth_method.into(),
                 created: Timestamp(it.created),
                 expires: it.expires.map(Timestamp),
+                creator: optional_uuid(it.creator.as_ref())?,
             }),
             Kind::Policy(it) => Object::Policy(Policy {
                 id: id?,

@@ -143,6 +143,7 @@ impl From<&Instance> for wire::Instance {
             operator_weight: wire::steering::write_number(instance.steered.weight),
             service_port: wire::steering::write_number(instance.steered.service_port),
             is_http: instance.steered.is_http,
+            author: instance.author.as_ref().map(uuid_bytes),
         }
     }
 }
@@ -192,6 +193,7 @@ impl TryFrom<wire::Instance> for Instance {
                     service_port: wire::steering::read_number(instance.service_port)?,
                     is_http: instance.is_http,
                 },
+                author: optional_uuid(instance.author.as_ref())?,
             }
             .into(),
         })

@@ -3,7 +3,7 @@
 use super::error::{Fault, FormatError};
 use super::frame::snapshot_format;
 use super::wire::{self, CommandKind, OutcomeKind, RejectionKind, optional_uuid, uuid, uuid_bytes};
-use super::{FORMAT, KEPT_ACCESS, PREVIOUS_FORMAT, normalize};
+use super::{FORMAT, KEPT_ACCESS, KEPT_NAMES, PREVIOUS_FORMAT, normalize};
 use crate::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Rejection, Reply,
     RestoredAccess, TakeLease,
@@ -41,6 +41,10 @@ fn format_of_command(command: &Command) -> u32 {
     match command {
         Command::Restore(restore) if restore.access == RestoredAccess::Unrecorded => restore.format,
         Command::Restore(restore) => restore.format.max(KEPT_ACCESS),
+        Command::Route(request) if request.change.needs_kept_names() => KEPT_NAMES,
+        Command::Acl(change) if matches!(**change, crate::acl::Change::UpdateUnchanged(..)) => {
+            KEPT_NAMES
+        }
         _ => PREVIOUS_FORMAT,
     }
 }

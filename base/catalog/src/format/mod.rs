@@ -41,10 +41,13 @@ pub use wire::authority::{decode_authority_settings, encode_authority_settings};
 pub use wire::autopilot::{decode_autopilot, encode_autopilot};
 
 /// The newest format that this version reads. `docs/durability.md` lists the changes of each format.
-pub const FORMAT: u32 = 22;
+pub const FORMAT: u32 = 23;
 
 /// The newest format that the previous release reads. Everything is written in it, unless it needs a newer one.
 pub const PREVIOUS_FORMAT: u32 = 21;
 
 /// The format since which a restore can keep the tokens of the running cluster, and records when it replaces them.
 const KEPT_ACCESS: u32 = 22;
+
+/// The format since which the servers record who holds the names of labels, and paths follow their sites.
+const KEPT_NAMES: u32 = 23;

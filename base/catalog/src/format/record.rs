@@ -361,6 +361,8 @@ impl From<&TableIndexes> for wire::TableIndexes {
             restored: tables.restored.0,
             routes: tables.routes.0,
             sites: tables.sites.0,
+            names: tables.names.0,
+            service_ports: tables.service_ports.0,
         }
     }
 }
@@ -383,6 +385,8 @@ impl From<wire::TableIndexes> for TableIndexes {
             restored: Index(tables.restored),
             routes: Index(tables.routes),
             sites: Index(tables.sites),
+            names: Index(tables.names),
+            service_ports: Index(tables.service_ports),
         }
     }
 }

@@ -6,7 +6,7 @@
 use super::error::{Fault, SnapshotError};
 use super::frame::{FrameReader, FrameWriter, Table, WHAT, damaged, next_record};
 use super::record::{Owners, past_record_of, past_row_of, record_of, row_of};
-use super::{KEPT_ACCESS, PREVIOUS_FORMAT, wire};
+use super::{KEPT_ACCESS, KEPT_NAMES, PREVIOUS_FORMAT, wire};
 use crate::restore::Upload;
 use crate::state::State;
 use crate::tables::Before;
@@ -19,7 +19,15 @@ use std::sync::Arc;
 
 /// The format in which [`write_snapshot`] writes this view. It depends only on the state, so it is equal on all servers.
 pub fn format_of_view(view: &View) -> u32 {
-    if view.state().restores.access.is_some() { KEPT_ACCESS } else { PREVIOUS_FORMAT }
+    let state = view.state();
+
+    if state.keeps_names() || state.has_moved_service_ports() || !state.routes.records.is_empty() {
+        KEPT_NAMES
+    } else if state.restores.access.is_some() {
+        KEPT_ACCESS
+    } else {
+        PREVIOUS_FORMAT
+    }
 }
 
 /// Writes a snapshot of a view. After an error, `out` has an incomplete snapshot.

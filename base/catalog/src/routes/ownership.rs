@@ -4,7 +4,10 @@
 //! |---|---|
 //! | another tag or other options | nothing |
 //! | another service, a further path, a removal | the owner of the host, or the service of the port |
-//! | the first route of a host or port | each service whose labels serve it, or did so in the last ten minutes |
+//! | a path that was handed to the route's service | nothing |
+//! | a path that becomes less strict than its site, a handover | the owner of the host |
+//! | the first route of a host or port | each service whose labels hold it, or else the owner of the wildcard above it |
+//! | an alias | what a route of that name would need |
 //! | a new owner in a domain with a rule | that the rule lists the service |
 //! | a new owner of a wildcard | a rule that lists the service |
 //! | a rule | `operator:write`, which also replaces all of the above |
@@ -13,6 +16,7 @@
 //! suffice. So neither a racing writer nor the incomplete view of a client agent can change the decision.
 
 use super::{Change, Rights};
+use crate::names::Exposure;
 use crate::state::State;
 use crate::{IfCached, Interest, View};
 use model::route::{Host, Route, RouteName};
@@ -26,6 +30,15 @@ pub enum Requirement {
     Owner(Folded),
     /// `service:write` on this service, whose labels serve the host or port, or did so recently.
     Label(Folded),
+    /// `service:write` on the service that owns the host, or on the service to which it has handed the path.
+    OwnerOrGuest {
+        /// The owner of the host.
+        owner: Folded,
+        /// The service of the path.
+        guest: Folded,
+    },
+    /// `service:write` on this service, whose wildcard reserves the host.
+    UnderWildcard(Folded),
     /// `operator:write`, because no rule allows the service a wildcard.
     Wildcard,
     /// `operator:write`, because the rule for this domain does not list the service.
@@ -35,11 +48,14 @@ pub enum Requirement {
 }
 
 impl Requirement {
-    /// The service whose right meets it; `None` if only an operator does.
-    pub fn service(&self) -> Option<&Folded> {
+    /// The services of which any one meets it; none if only an operator does.
+    pub fn services(&self) -> Vec<&Folded> {
         match self {
-            Requirement::Owner(service) | Requirement::Label(service) => Some(service),
-            Requirement::Wildcard | Requirement::Domain(_) | Requirement::Rule => None,
+            Requirement::Owner(service)
+            | Requirement::Label(service)
+            | Requirement::UnderWildcard(service) => vec![service],
+            Requirement::OwnerOrGuest { owner, guest } => vec![owner, guest],
+            Requirement::Wildcard | Requirement::Domain(_) | Requirement::Rule => Vec::new(),
         }
     }
 }
@@ -50,7 +66,7 @@ impl Rights {
 
     /// Whether they meet a requirement.
     pub fn meet(&self, requirement: &Requirement) -> bool {
-        self.is_operator || requirement.service().is_some_and(|it| self.services.contains(it))
+        self.is_operator || requirement.services().iter().any(|it| self.services.contains(it))
     }
 }
 
@@ -67,13 +83,17 @@ impl View {
         let state = self.state();
         let mut requirements = state.requirements(tenant, change, now);
 
-        // The ends of labels are stored only once a cluster uses routes, so the history protects against its first
-        // routes. `apply` must not read the history, whose reach can differ between versions.
-        if let Change::Set(route, _) = change
-            && state.is_free(tenant, &route.name)
-        {
-            let services = state.labelled_in_history(tenant, &route.name.root(), now);
-            for requirement in of_labels(route, services) {
+        // `apply` cannot know all labels. The leader may not have recorded a hold yet, and ends are stored only once a
+        // cluster uses routes. It must not read the history either, whose reach can differ between versions.
+        let Change::Set(route, _) = change else { return Ok(requirements) };
+
+        for route in with_aliases(route) {
+            if !state.is_free(tenant, &route.name) || state.is_handed_route(tenant, &route) {
+                continue;
+            }
+
+            let services = state.label_holders_with_history(tenant, &route.name.root(), now);
+            for requirement in of_labels(&route, services) {
                 if !requirements.contains(&requirement) {
                     requirements.push(requirement);
                 }
@@ -91,15 +111,51 @@ impl State {
         now: Timestamp,
     ) -> Vec<Requirement> {
         match change {
-            Change::Set(route, _) => self.requirements_to_set(tenant, route, now),
-            Change::Remove(name) if self.route(tenant, name).is_none() => Vec::new(),
-            Change::Remove(name) => {
-                Vec::from_iter(self.owner(tenant, name).map(Requirement::Owner))
+            Change::Set(route, _) => with_aliases(route)
+                .flat_map(|it| self.requirements_to_set(tenant, &it, now))
+                .collect(),
+            // Its steps are checked one by one.
+            Change::Batch(_) => Vec::new(),
+            Change::Remove(name) => Vec::from_iter(self.requirement_to_remove(tenant, name)),
+            Change::Hand(name, _) | Change::TakeBack(name, _) => {
+                let owner = name.host().and_then(|host| self.site_owner(tenant, host));
+                vec![owner.map_or(Requirement::Rule, Requirement::Owner)]
             }
-            Change::Allow(..) | Change::Disallow(..) | Change::RemoveRule(_) => {
-                vec![Requirement::Rule]
+            Change::Allow(..)
+            | Change::Disallow(..)
+            | Change::RemoveRule(_)
+            | Change::Hold(..)
+            | Change::KeepNames
+            | Change::MoveServicePorts => vec![Requirement::Rule],
+        }
+    }
+
+    /// The history knows the labels that ended before a hold was recorded, but not whether they were refused.
+    fn label_holders_with_history(
+        &self,
+        tenant: Tenant,
+        root: &RouteName,
+        now: Timestamp,
+    ) -> BTreeSet<Folded> {
+        if let Some(host) = root.host().filter(|_| self.keeps_names()) {
+            let holders = self.label_holders(tenant, host);
+            if !holders.is_empty() || self.site_owner(tenant, host).is_some() {
+                return holders;
             }
         }
+
+        self.labelled_in_history(tenant, root, now)
+    }
+
+    fn requirement_to_remove(&self, tenant: Tenant, name: &RouteName) -> Option<Requirement> {
+        let route = self.route(tenant, name)?.route;
+        let owner = self.owner(tenant, name)?;
+
+        Some(if self.is_handed_route(tenant, &route) {
+            Requirement::OwnerOrGuest { owner, guest: route.service.fold() }
+        } else {
+            Requirement::Owner(owner)
+        })
     }
 
     fn requirements_to_set(
@@ -109,24 +165,30 @@ impl State {
         now: Timestamp,
     ) -> Vec<Requirement> {
         let target = route.service.fold();
-        let before = self.route(tenant, &route.name);
+        let before = self.route(tenant, &route.name).map(|before| before.route);
 
-        // A service that was given a path deploys without the owner of the host.
-        if before.is_some_and(|before| before.route.service.fold() == target) {
-            return Vec::new();
+        // A service that was given a path deploys without the owner of the host, but cannot open the owner's site.
+        let has_path = before.as_ref().is_some_and(|before| before.service.fold() == target);
+        if has_path || self.is_handed_route(tenant, route) {
+            let owner = self.owner_to_loosen(tenant, before.as_ref(), route);
+            return Vec::from_iter(owner.filter(|owner| *owner != target).map(Requirement::Owner));
         }
 
         let mut requirements = Vec::new();
+        let is_root = route.name.parent().is_none();
         let takes_name = match self.owner(tenant, &route.name) {
             Some(owner) if owner == target => false,
             Some(owner) => {
                 requirements.push(Requirement::Owner(owner));
-                route.name == route.name.root()
+                is_root
             }
             None => {
-                let services = self.recently_labelled(tenant, &route.name.root(), now);
-                requirements.extend(of_labels(route, services));
-                true
+                requirements.extend(self.requirements_of_first_route(tenant, route, now));
+
+                // A path leaves the host with its labels or its wildcard.
+                let keeps_owner =
+                    |host| self.keeps_names() && self.site_owner(tenant, host).is_some();
+                is_root || !route.name.host().is_some_and(keeps_owner)
             }
         };
 
@@ -136,6 +198,63 @@ impl State {
         requirements
     }
 
+    /// What the first route of a host or port takes from others.
+    fn requirements_of_first_route(
+        &self,
+        tenant: Tenant,
+        route: &Route,
+        now: Timestamp,
+    ) -> Vec<Requirement> {
+        let Some(host) = route.name.host().filter(|_| self.keeps_names()) else {
+            return of_labels(route, self.recently_labelled(tenant, &route.name.root(), now))
+                .collect();
+        };
+
+        let holds = self.recorded_holds(tenant, host);
+        if !holds.is_empty() {
+            return of_labels(route, holds.iter().map(|it| it.label.service.clone()).collect())
+                .collect();
+        }
+
+        let wildcard = self.reserving_wildcard(tenant, host, &route.service.fold());
+        Vec::from_iter(wildcard.map(|(_, owner)| Requirement::UnderWildcard(owner)))
+    }
+
+    /// The owner of the host, if a change makes a path less strict than its site in a further way.
+    fn owner_to_loosen(
+        &self,
+        tenant: Tenant,
+        before: Option<&Route>,
+        route: &Route,
+    ) -> Option<Folded> {
+        if !self.keeps_names() || route.name.parent().is_none() {
+            return None;
+        }
+
+        let site = self.exposure_around(tenant, &route.name).unwrap_or_default();
+        let old =
+            before.map_or(site.clone(), |before| Exposure::of(&self.effective(tenant, before)));
+        let new = Exposure::of(&self.effective(tenant, route));
+        let was_unprotected = before.is_some_and(|before| before.options.exceptions.is_unprotected);
+
+        // A password of its own replaces that of the site. Whoever has one may change it.
+        let has_new_password = route.options.site.password.is_some()
+            && before.is_none_or(|before| before.options.site.password.is_none());
+
+        let is_looser = (has_new_password && site.is_guarded)
+            || (new.group != old.group && new.reaches_beyond(&site))
+            || (old.is_https && site.is_https && !new.is_https)
+            || (route.options.exceptions.is_unprotected && !was_unprotected);
+        if is_looser { self.site_owner(tenant, route.name.host()?) } else { None }
+    }
+
+    /// Whether the owner of the host has handed the route's path to the route's service.
+    fn is_handed_route(&self, tenant: Tenant, route: &Route) -> bool {
+        let RouteName::Host(host, path) = &route.name else { return false };
+
+        self.is_handed(tenant, host, path.as_str(), &route.service.fold())
+    }
+
     fn requirement_of_domain(
         &self,
         tenant: Tenant,
@@ -143,7 +262,7 @@ impl State {
         service: &Folded,
     ) -> Option<Requirement> {
         match self.routes.rule_for(tenant, host) {
-            Some(rule) if rule.services.contains(service) => None,
+            Some(rule) if self.lists(rule, service) => None,
             Some(rule) => Some(Requirement::Domain(rule.domain.clone())),
             None if host.is_wildcard() => Some(Requirement::Wildcard),
             None => None,
@@ -162,6 +281,13 @@ impl State {
     pub(crate) fn is_free(&self, tenant: Tenant, name: &RouteName) -> bool {
         self.owner(tenant, name).is_none()
     }
+}
+
+/// A route, and its copies for its own aliases.
+fn with_aliases(route: &Route) -> impl Iterator<Item = Route> {
+    let copies = route.options.site.aliases.iter().map(|alias| route.for_alias(alias));
+
+    std::iter::once(route.clone()).chain(copies)
 }
 
 /// The right to the route's own service is checked for every route, so it is not repeated here.

@@ -64,13 +64,21 @@ impl View {
 
         for ((of, name), route) in &state.routes.by_name {
             let Some(host) = name.host() else { continue };
-            if *of != tenant || !serves(route.options.group.as_ref()) {
+            if *of != tenant || !serves(state.effective(tenant, route).options.group.as_ref()) {
                 continue;
             }
 
             served.hosts.insert(host.clone());
             if state.sites.of_name(tenant, host).is_none() {
                 served.wildcards_above.extend(host.wildcard());
+            }
+        }
+
+        // The rest of a host that has only paths is served by its wildcard.
+        for (_, host) in state.routes.owners.keys().filter(|(of, _)| *of == tenant) {
+            let has_root = state.routes.by_name.contains_key(&(tenant, host.clone().into()));
+            if !has_root && host.wildcard().is_some_and(|it| served.hosts.contains(&it)) {
+                served.hosts.insert(host.clone());
             }
         }
         served
@@ -86,7 +94,10 @@ impl View {
     ) -> bool {
         let has_route =
             |host: &Host| self.state().routes.owners.contains_key(&(tenant, host.clone()));
-        if has_route(name) {
+
+        // The routes of paths leave the rest of the host with its labels.
+        let has_root = self.state().routes.by_name.contains_key(&(tenant, name.clone().into()));
+        if has_route(name) && (has_root || self.state().recorded_holds(tenant, name).is_empty()) {
             return false;
         }
 

@@ -251,6 +251,7 @@ impl Tx<'_> {
         let done = match change {
             Change::Create(object, secret) => self.create_object(object, secret),
             Change::Update(object) => self.update_object(object),
+            Change::UpdateUnchanged(object, index) => self.update_unchanged(object, index),
             Change::Remove(key) => self.remove_object(key),
             Change::Bootstrap { token, secret, reset } => self.bootstrap(token, secret, reset),
             Change::Invitation(change) => self.change_invitation(change),
@@ -296,9 +297,17 @@ impl Tx<'_> {
 
         if let (Object::Token(new), Some(old)) = (&mut object, old.token()) {
             new.digest = old.digest;
+            new.creator = old.creator;
         }
         self.write_object(object.key(), Some(object));
         Some(())
+    }
+
+    fn update_unchanged(&mut self, object: Object, index: Index) -> Option<()> {
+        if self.object(object.key())?.modified != index {
+            return None;
+        }
+        self.update_object(object)
     }
 
     fn remove_object(&mut self, key: Key) -> Option<()> {

@@ -39,8 +39,7 @@ impl Rows for Apps {
     fn put(state: &mut State, key: &AppKey, row: Option<Self::Row>) {
         let old = super::rows::replace(&mut state.apps, key, row.clone());
 
-        let [old_claim, new_claim] = [&old, &row].map(|row| row.as_ref().map(|row| &row.claim));
-        state.follow_labels(key.0.0, old_claim, new_claim);
+        state.follow_labels(key.0.0, old.as_deref(), row.as_deref());
 
         if let Some(old) = old {
             state.follow_app(&service_of(key, &old), key, None);

@@ -1,17 +1,19 @@
 //! The hosts and ports that labels for HAProxy ask for, now and recently. A route must not take these from their services.
 //!
-//! The present ones are an index of the instances and apps. Their ends are rows, because a service must keep its host
-//! while all its instances restart, whatever happens to the servers meanwhile.
+//! The present ones are an index of the instances and apps. Their ends are rows, because a service must keep its port
+//! while all its instances restart, whatever happens to the servers meanwhile. Hosts have holds instead, once the cluster
+//! keeps names.
 
 use super::Before;
 use super::history::PastRow;
 use super::rows::{Needed, Rows, Visible, replace, stored_in};
+use crate::names::label::{Declared, Label, hosts_of_label};
 use crate::routes::{LABEL_MEMORY, MAX_LABEL_ENDS};
 use crate::state::{State, Tx};
-use crate::{IfCached, Interest, View};
+use crate::{IfCached, Interest, ServiceKey, View};
 use imbl::{OrdMap, OrdSet};
 use model::route::{Host, RouteName};
-use model::{DefinedApp, Folded, Index, Instance, Tenant, Timestamp, is_haproxy_label};
+use model::{DefinedApp, Folded, Index, Instance, Owner, Row, Tenant, Timestamp, is_haproxy_label};
 use std::collections::BTreeSet;
 use std::num::NonZeroU16;
 use std::sync::Arc;
@@ -34,6 +36,46 @@ pub(crate) struct Labels {
     /// When the last of them went.
     ends: OrdMap<UseKey, Timestamp>,
     ends_by_time: OrdSet<(Timestamp, UseKey)>,
+    /// What the present labels ask for each host and port.
+    pub by_name: OrdMap<(Tenant, RouteName), OrdMap<Arc<Label>, Askers>>,
+    /// The number of instances of each service whose default port is protected.
+    pub protected: OrdMap<ServiceKey, usize>,
+}
+
+/// The rows that have a label, counted by the index of their creation and by their writer.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Askers(OrdMap<(Index, Owner), usize>);
+
+impl Askers {
+    /// When the oldest of them was created.
+    pub fn oldest(&self) -> Index {
+        self.0.get_min().map_or(Index(0), |((created, _), _)| *created)
+    }
+
+    /// Whether one agent or source has written rows of both. All clients of the HTTP API share an owner, which is neither.
+    pub fn share_a_writer(&self, other: &Askers) -> bool {
+        let writers = BTreeSet::from_iter(self.0.keys().map(|(_, owner)| owner));
+
+        other.0.keys().any(|(_, owner)| owner.reconciles() && writers.contains(owner))
+    }
+}
+
+/// Whether a row comes or goes.
+#[derive(Clone, Copy)]
+enum Step {
+    Add,
+    Remove,
+}
+
+/// Counts a row, and keeps no key without rows.
+fn count<K: Ord + Clone>(counts: &mut OrdMap<K, usize>, key: &K, step: Step) {
+    let before = counts.get(key).copied().unwrap_or(0);
+    let after = match step {
+        Step::Add => before + 1,
+        Step::Remove => before.saturating_sub(1),
+    };
+
+    replace(counts, key, Some(after).filter(|after| *after > 0));
 }
 
 /// When the labels of a service stopped asking for a name.
@@ -62,9 +104,19 @@ impl Rows for LabelEnds {
 /// A row that can have labels.
 pub(super) trait Labelled {
     fn label_uses(&self) -> Vec<LabelUse>;
+    fn declared(&self) -> Declared;
+    fn service(&self) -> Folded;
 }
 
 impl Labelled for Instance {
+    fn declared(&self) -> Declared {
+        Declared::by_instance(self)
+    }
+
+    fn service(&self) -> Folded {
+        self.service.fold()
+    }
+
     fn label_uses(&self) -> Vec<LabelUse> {
         let meta = self.meta.iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()));
         let tags = self.tags.iter().filter_map(|tag| tag.split_once('='));
@@ -75,6 +127,14 @@ impl Labelled for Instance {
 }
 
 impl Labelled for DefinedApp {
+    fn declared(&self) -> Declared {
+        Declared::by_app(self)
+    }
+
+    fn service(&self) -> Folded {
+        self.service.fold()
+    }
+
     fn label_uses(&self) -> Vec<LabelUse> {
         let labelled = self.labels.iter().flat_map(|(name, value)| names_in_label(name, value));
         let ports = self.app.service_ports.iter().copied().filter_map(NonZeroU16::new);
@@ -99,16 +159,7 @@ fn names_in_label(label: &str, value: &str) -> Vec<RouteName> {
         return Vec::new();
     }
 
-    let words = value.split(|found: char| found == ',' || found.is_whitespace());
-    let without_ports = words.filter_map(|word| word.split(':').next());
-    let hosts = without_ports.filter_map(|word| word.parse::<Host>().ok());
-
-    // A label has no wildcards, so one that looks like a wildcard serves nothing.
-    hosts.filter(|host| !host.is_wildcard()).map(RouteName::from).collect()
-}
-
-fn uses_of(row: Option<&impl Labelled>) -> Vec<LabelUse> {
-    row.map(Labelled::label_uses).unwrap_or_default()
+    hosts_of_label(value).map(RouteName::from).collect()
 }
 
 /// The entries of a map for one name.
@@ -125,7 +176,7 @@ fn of_name<'m, V: Clone>(
 }
 
 impl View {
-    /// The services whose labels ask for this host or port now.
+    /// The services whose labels ask for this host or port now, whether or not they get it.
     pub fn labelled(&self, tenant: Tenant, name: &RouteName) -> IfCached<BTreeSet<Folded>> {
         self.holds(|| Interest::Services(tenant))?;
 
@@ -146,23 +197,46 @@ impl View {
     }
 }
 
+impl Labels {
+    fn count_row<T: Labelled>(&mut self, tenant: Tenant, row: &Row<T>, step: Step) {
+        for found in row.claim.label_uses() {
+            count(&mut self.present, &(tenant, Arc::new(found)), step);
+        }
+
+        let declared = row.claim.declared();
+        if declared.is_protected {
+            count(&mut self.protected, &ServiceKey { tenant, service: row.claim.service() }, step);
+        }
+
+        for (name, label) in declared.names {
+            let key = (tenant, name);
+            let label = Arc::new(label);
+            let mut labels = self.by_name.remove(&key).unwrap_or_default();
+            let mut askers = labels.remove(&label).unwrap_or_default();
+
+            count(&mut askers.0, &(row.created, row.owner.clone()), step);
+            if !askers.0.is_empty() {
+                labels.insert(label, askers);
+            }
+            if !labels.is_empty() {
+                self.by_name.insert(key, labels);
+            }
+        }
+    }
+}
+
 impl State {
-    /// Updates the index for a row that is replaced.
+    /// Updates the indexes for a row that is replaced.
     pub(super) fn follow_labels<T: Labelled>(
         &mut self,
         tenant: Tenant,
-        old: Option<&T>,
-        new: Option<&T>,
+        old: Option<&Row<T>>,
+        new: Option<&Row<T>>,
     ) {
-        let present = &mut self.labels.present;
-
-        for added in uses_of(new) {
-            *present.entry((tenant, Arc::new(added))).or_default() += 1;
-        }
-        for removed in uses_of(old) {
-            let key = (tenant, Arc::new(removed));
-            let left = present.get(&key).map(|count| count - 1).filter(|left| *left > 0);
-            replace(present, &key, left);
+        for (row, step) in [(new, Step::Add), (old, Step::Remove)] {
+            if let Some(row) = row {
+                self.labels.count_row(tenant, row, step);
+            }
         }
     }
 
@@ -176,7 +250,9 @@ impl State {
     fn admits_label(&self, tenant: Tenant, service: &Folded, name: &RouteName) -> bool {
         let Some(host) = name.host() else { return true };
 
-        self.routes.rule_for(tenant, host).is_none_or(|rule| rule.admits_label(service, host))
+        self.routes
+            .rule_for(tenant, host)
+            .is_none_or(|rule| self.rule_admits_label(rule, service, host))
     }
 
     /// The services whose labels ask for a host or port, or did so within [`LABEL_MEMORY`].

@@ -49,6 +49,8 @@ macro_rules! each_table {
             41 CertifiedName: crate::tables::sites::CertifiedNames;
             42 AcmeAccount: crate::tables::sites::Accounts;
             43 Orders: crate::tables::sites::HostOrders;
+            44 NameRecord: crate::tables::names::NameRecords;
+            45 Password: crate::tables::sites::Passwords;
         }
     };
 }
@@ -71,6 +73,7 @@ pub(crate) mod kv;
 pub(crate) mod labels;
 pub(crate) mod leases;
 pub(crate) mod minimums;
+pub(crate) mod names;
 pub(crate) mod nodes;
 pub(crate) mod owners;
 pub(crate) mod queries;

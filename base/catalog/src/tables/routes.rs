@@ -1,12 +1,13 @@
 //! The tables of routes, of the owners of hosts, and of the rules for domains. `routes` has the lookups.
 //!
-//! They belong to the interest in all services, like the service ports. So a load balancer gets a route in the same step
+//! They belong to the interest in all services. So a load balancer gets a route in the same step
 //! as the instances.
 
 use super::rows::{Name, Rows, Touch, Visible, replace, stored_in};
 use crate::acl::{Access, Resource};
+use crate::names::{Exposure, NameRecord};
 use crate::replica::Readable;
-use crate::routes::{Change, DomainRule, HostOwner, MAX_EXEMPT_LABELS, Request};
+use crate::routes::{Batch, Change, DomainRule, HostOwner, MAX_EXEMPT_LABELS, Request, Rights};
 use crate::routes::{MAX_DOMAIN_RULES, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, MAX_SERVICES_OF_DOMAIN};
 use crate::state::{State, Tx};
 use crate::steering::{self, Steer};
@@ -15,6 +16,7 @@ use imbl::{OrdMap, OrdSet};
 use model::route::{Host, Route, RouteName};
 use model::{Folded, Index, Row, ServiceName, Tenant};
 use std::collections::BTreeSet;
+use std::num::NonZeroU16;
 use std::sync::Arc;
 
 /// The rows of all tables in this file.
@@ -24,6 +26,7 @@ pub(crate) struct Tables {
     by_service: OrdMap<ServiceKey, OrdSet<RouteName>>,
     pub owners: OrdMap<(Tenant, Host), Arc<Row<HostOwner>>>,
     pub rules: OrdMap<(Tenant, Host), Arc<Row<DomainRule>>>,
+    pub records: OrdMap<(Tenant, RouteName), Arc<Row<NameRecord>>>,
 }
 
 /// The routes by name; maintains their index by service.
@@ -71,11 +74,15 @@ impl Rows for Routes {
         }
     }
 
-    fn weight((_, name): &Self::Key, _: Option<&Self::Row>) -> u64 {
+    fn weight((_, name): &Self::Key, row: Option<&Self::Row>) -> u64 {
         let host = name.host().map_or(0, |host| host.as_str().len());
         let path = name.path().map_or(0, |path| path.as_str().len());
+        let of_site = row.map(|row| &row.options.site).map_or(0, |site| {
+            64 * (site.aliases.len() + site.networks.len())
+                + site.page.as_ref().map_or(0, |it| it.len())
+        });
 
-        (128 + host + path) as u64
+        (128 + host + path + of_site) as u64
     }
 }
 
@@ -121,11 +128,11 @@ impl Rows for DomainRules {
 }
 
 /// An agent that may read any service can run a load balancer, which must not give a taken name to that service's labels.
-fn may_know_names(by: Readable) -> bool {
+pub(super) fn may_know_names(by: Readable) -> bool {
     by.any(|permissions| permissions.allows_any(Resource::Service, Access::Read))
 }
 
-fn may_read(by: Readable, service: &str) -> bool {
+pub(super) fn may_read(by: Readable, service: &str) -> bool {
     by.any(|permissions| permissions.service_read(service))
 }
 
@@ -154,36 +161,83 @@ impl Tables {
         names.filter_map(|name| self.by_name.get(&(key.tenant, name.clone())))
     }
 
+    /// The routes of a service that are ports, without looking at its hosts.
+    pub fn ports_of_service<'t>(
+        &'t self,
+        key: &ServiceKey,
+    ) -> impl Iterator<Item = &'t Route> + use<'t> {
+        let tenant = key.tenant;
+        let names = self.by_service.get(key).into_iter();
+        let ports = names.flat_map(|names| names.range(RouteName::Port(NonZeroU16::MIN)..));
+
+        ports.filter_map(move |name| Some(&self.by_name.get(&(tenant, name.clone()))?.claim))
+    }
+
     /// The rule for the longest domain decides alone, so that an operator can give a subdomain to another team.
     pub fn rule_for(&self, tenant: Tenant, host: &Host) -> Option<&DomainRule> {
         host.domains().find_map(|domain| Some(&self.rules.get(&(tenant, domain))?.claim))
     }
 
-    /// Whether writing a route stays within the limits.
+    /// Whether writing a route stays within the limits. The copies for aliases count as routes.
     pub fn has_room_for(&self, tenant: Tenant, route: &Route) -> bool {
-        let own = self.by_service.get(&ServiceKey::new(tenant, &route.service));
-        let fits_service =
-            own.is_none_or(|own| own.len() < MAX_ROUTES_OF_SERVICE || own.contains(&route.name));
-        let fits_table = self.by_name.len() < MAX_ROUTES
-            || self.by_name.contains_key(&(tenant, route.name.clone()));
+        let before = self.by_name.get(&(tenant, route.name.clone()));
+        let root = self.by_name.get(&(tenant, route.name.root()));
+        let old_aliases = root.map_or(0, |root| root.options.site.aliases.len());
 
-        fits_service && fits_table
+        let copies = match route.name.host() {
+            Some(host) if route.name.parent().is_none() => {
+                match route.options.site.aliases.len().saturating_sub(old_aliases) {
+                    0 => 0,
+                    added => added * self.of_host(tenant, host).count().max(1),
+                }
+            }
+            _ if before.is_none() => old_aliases,
+            _ => 0,
+        };
+
+        let own = self.by_service.get(&ServiceKey::new(tenant, &route.service));
+        let fits_service = own.is_none_or(|own| {
+            let added = copies + usize::from(!own.contains(&route.name));
+            added == 0 || own.len() + added <= MAX_ROUTES_OF_SERVICE
+        });
+        let added = copies + usize::from(before.is_none());
+
+        fits_service && (added == 0 || self.by_name.len() + added <= MAX_ROUTES)
     }
 }
 
 impl Tx<'_> {
     /// Changes the routes, if the rights of the author suffice for the state as it is now.
     pub fn change_routes(&mut self, Request { change, rights }: Request) -> Reply {
+        let may_leave_password = self.state.may_drop_password(self.tenant, &change);
+
+        let reply = self.change_with_rights(change, &rights);
+        if may_leave_password {
+            self.drop_unused_passwords();
+        }
+        reply
+    }
+
+    fn change_with_rights(&mut self, change: Change, rights: &Rights) -> Reply {
         let requirements = self.state.requirements(self.tenant, &change, self.time);
         if !requirements.iter().all(|requirement| rights.meet(requirement)) {
             return Reply::ConditionFailed;
         }
 
         match change {
+            Change::Set(..) if change.needs_kept_names() && !self.state.keeps_names() => {
+                Reply::ConditionFailed
+            }
             Change::Set(route, unchanged) => self.set_route(route, unchanged),
-            Change::Remove(name) => {
-                self.remove_route(&name);
-                Reply::Done
+            Change::Remove(name) => self.remove_route(&name),
+            Change::Batch(batch) => {
+                let (kept, tables) = (self.before.len(), self.state.tables);
+                let reply = self.change_each(batch, rights);
+
+                if reply != Reply::Done {
+                    self.roll_back(kept, tables);
+                }
+                reply
             }
             Change::Allow(domain, added) => {
                 let before = self.allowed_in(&domain).unwrap_or_default();
@@ -194,7 +248,59 @@ impl Tx<'_> {
                 self.set_domain_rule(domain, left)
             }
             Change::RemoveRule(domain) => self.set_domain_rule(domain, None),
+            Change::Hand(name, services) => self.hand_over(name, services),
+            Change::TakeBack(name, services) => {
+                self.take_back(&name, &services);
+                Reply::Done
+            }
+            Change::Hold(name, holds, targets) => {
+                self.set_holds(&name, holds, targets);
+                Reply::Done
+            }
+            Change::KeepNames => {
+                self.keep_names();
+                Reply::Done
+            }
+            Change::MoveServicePorts => {
+                self.move_service_ports();
+                Reply::Done
+            }
         }
+    }
+
+    /// Stops at the first step that fails.
+    fn change_each(
+        &mut self,
+        Batch { steps, passwords, unchanged }: Batch,
+        rights: &Rights,
+    ) -> Reply {
+        if self.state.tables.routes != unchanged || !self.state.can_keep_names() {
+            return Reply::ConditionFailed;
+        }
+        self.keep_names();
+
+        let mut may_leave_password = !passwords.is_empty();
+        for users in passwords {
+            self.store_password(users);
+        }
+
+        for step in steps {
+            let request = Request { change: step.into(), rights: rights.clone() };
+            may_leave_password |= self.state.may_drop_password(self.tenant, &request.change);
+
+            let reply = match self.state.as_service_port(self.tenant, &request) {
+                Some(steer) => self.steer(steer),
+                None => self.change_with_rights(request.change, rights),
+            };
+            if reply != Reply::Done {
+                return Reply::ConditionFailed;
+            }
+        }
+
+        if may_leave_password {
+            self.drop_unused_passwords();
+        }
+        Reply::Done
     }
 
     fn allowed_in(&self, domain: &Host) -> Option<BTreeSet<Folded>> {
@@ -230,7 +336,7 @@ impl Tx<'_> {
 
         if let Some(rule) = &mut deciding {
             let mut labels = self.working_labels(&domain);
-            labels.retain(|(service, _)| !rule.services.contains(service));
+            labels.retain(|(service, _)| !self.state.lists(rule, service));
             rule.exempt.append(&mut labels);
             if rule.exempt.len() > MAX_EXEMPT_LABELS {
                 return Reply::ConditionFailed;
@@ -253,8 +359,14 @@ impl Tx<'_> {
 
         labels.retain(|(service, host)| match self.state.routes.rule_for(self.tenant, host) {
             Some(rule) if rule.domain.as_str().len() > domain.as_str().len() => false,
-            Some(rule) => rule.admits_label(service, host),
+            Some(rule) => self.state.rule_admits_label(rule, service, host),
             None => true,
+        });
+
+        // A label that asks for another's host does not work, and must not get that host later.
+        labels.retain(|(service, host)| {
+            let holds = self.state.recorded_holds(self.tenant, host);
+            holds.is_empty() || holds.iter().any(|hold| hold.label.service == *service)
         });
         labels
     }
@@ -269,19 +381,47 @@ impl Tx<'_> {
         }
     }
 
-    fn set_route(&mut self, route: Route, unchanged: Option<Index>) -> Reply {
+    fn set_route(&mut self, mut route: Route, unchanged: Option<Index>) -> Reply {
+        // The site can have changed since the author has read it.
+        if self.state.keeps_names() {
+            route = self.state.effective(self.tenant, &route);
+        }
+
         let before = self.state.route(self.tenant, &route.name);
         if before.as_ref().is_some_and(|before| before.route == route) {
             return Reply::Done;
         }
 
+        // The leader goes back with an operator's rights, so a watch must lead to exactly the route that it replaces.
+        let way_back = route
+            .watch
+            .as_ref()
+            .filter(|it| it.verdict.is_none())
+            .map(|it| route.switched_to(&it.from));
+        if way_back.is_some_and(|back| before.as_ref().is_none_or(|before| before.route != back)) {
+            return Reply::ConditionFailed;
+        }
+
         let modified = before.as_ref().map_or(Index(0), |before| before.modified);
         if unchanged.is_some_and(|index| index != modified)
+            || route.is_service_port
+            || route.alias_of.is_some()
             || route.validate().is_err()
+            || self.state.lacks_password(self.tenant, &route)
+            || self.state.alias_conflict(self.tenant, &route).is_some()
             || !self.state.routes.has_room_for(self.tenant, &route)
         {
             return Reply::ConditionFailed;
         }
+
+        // A switch of the tag must not cost more because the host has many paths.
+        let keeps_exposure =
+            before.as_ref().is_some_and(|it| Exposure::of(&it.route) == Exposure::of(&route));
+        let mut followers = match route.name.host() {
+            Some(host) if !keeps_exposure => self.followers_of(host),
+            _ => Vec::new(),
+        };
+        followers.retain(|follower| follower.route.name != route.name);
 
         // The route replaces the service port, which must not be served beside it.
         if let Some(before) = before.filter(|before| before.is_service_port) {
@@ -293,10 +433,19 @@ impl Tx<'_> {
         }
 
         self.write_route(route.name.clone(), Some(route));
+        self.follow_sites(followers);
         Reply::Done
     }
 
-    fn write_route(&mut self, name: RouteName, route: Option<Route>) {
+    /// Writes or removes a route, and its copies for aliases.
+    pub(crate) fn write_route(&mut self, name: RouteName, route: Option<Route>) {
+        let aliases = self.state.aliases(self.tenant, &name);
+
+        self.write_route_row(name.clone(), route);
+        self.copy_to_aliases(&name, &aliases);
+    }
+
+    pub(crate) fn write_route_row(&mut self, name: RouteName, route: Option<Route>) {
         let key = (self.tenant, name);
         let old = Routes::get(self.state, &key);
         let row = route.map(|route| Arc::new(self.row(route, old.as_deref())));
@@ -309,11 +458,16 @@ impl Tx<'_> {
         self.routes_changed();
     }
 
-    /// The first route of a host makes its service the owner. Afterwards only the route without a path does.
-    fn follow_owner(&mut self, route: &Route) {
+    /// The route without a path makes its service the owner. The first route with a path does so only on a free host.
+    pub(crate) fn follow_owner(&mut self, route: &Route) {
         let RouteName::Host(host, path) = &route.name else { return };
         let key = (self.tenant, host.clone());
-        let owner = HostOwner(route.service.clone());
+        let owner = match self.state.site_owner(self.tenant, host) {
+            Some(owner) if self.state.keeps_names() && !path.is_root() => {
+                HostOwner(owner.as_str().into())
+            }
+            _ => HostOwner(route.service.clone()),
+        };
 
         let old = HostOwners::get(self.state, &key);
         if old.as_ref().is_none_or(|old| path.is_root() && old.claim != owner) {
@@ -322,25 +476,34 @@ impl Tx<'_> {
         }
     }
 
-    fn remove_route(&mut self, name: &RouteName) {
-        let Some(before) = self.state.route(self.tenant, name) else { return };
+    fn remove_route(&mut self, name: &RouteName) -> Reply {
+        let Some(before) = self.state.route(self.tenant, name) else { return Reply::Done };
+        if before.route.alias_of.is_some() {
+            return Reply::ConditionFailed;
+        }
         if before.is_service_port {
-            return self.release_service_port(before.route.service);
+            self.release_service_port(before.route.service);
+            return Reply::Done;
         }
 
         self.write_route(name.clone(), None);
         if let Some(host) = name.host()
             && self.state.routes.of_host(self.tenant, host).next().is_none()
         {
-            self.write::<HostOwners>(&(self.tenant, host.clone()), None);
+            self.release_host(host);
         }
+        Reply::Done
+    }
+
+    pub(crate) fn release_host(&mut self, host: &Host) {
+        self.write::<HostOwners>(&(self.tenant, host.clone()), None);
     }
 
     fn release_service_port(&mut self, service: ServiceName) {
         self.steer(Steer { service, change: steering::Change::SetPort(None) });
     }
 
-    fn routes_changed(&mut self) {
+    pub(crate) fn routes_changed(&mut self) {
         self.state.tables.routes = self.index;
         self.touched.touch(Watch::Services(self.tenant));
         self.touched.touch(Watch::Sites(self.tenant));

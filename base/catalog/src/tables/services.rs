@@ -55,7 +55,7 @@ impl Rows for Instances {
             state.declare(key, old_claim, new_claim);
         }
 
-        state.follow_labels(key.tenant, old_claim, new_claim);
+        state.follow_labels(key.tenant, old.as_deref(), row.as_deref());
 
         let is_in_mesh = |row: &&Arc<Row<Instance>>| crate::mesh::may_serve(row);
         let was_in_mesh = old.as_ref().filter(is_in_mesh).cloned();
@@ -126,8 +126,8 @@ impl Tx<'_> {
                 format!("instance {} on {}", instance.id, instance.node)
             })?;
             self.release(&key);
-            if old.claim == instance {
-                self.take_over_instance(&key, old);
+            if old.claim.looks_like(&instance) {
+                self.take_over_instance(&key, old, instance);
                 return Ok(());
             }
             let left = ServiceKey::new(self.tenant, &old.service);
@@ -239,11 +239,12 @@ impl Tx<'_> {
         self.touched.touch(Watch::Services(self.tenant));
     }
 
-    /// A reconciler that writes exactly what a client had registered becomes the owner of the row.
-    /// Readers see no change.
-    fn take_over_instance(&mut self, key: &InstanceKey, old: &Row<Instance>) {
-        if self.reconciles && old.owner != *self.owner {
-            self.write_instance(key, Some(Row { owner: self.owner.clone(), ..old.clone() }));
+    /// Whoever writes an instance as it is becomes its author, and a reconciler also its owner. Readers see no change.
+    fn take_over_instance(&mut self, key: &InstanceKey, old: &Row<Instance>, same: Instance) {
+        let owner = if self.reconciles { self.owner } else { &old.owner };
+
+        if *owner != old.owner || same.author != old.author {
+            self.write_instance(key, Some(Row { owner: owner.clone(), ..old.with_claim(same) }));
         }
     }
 

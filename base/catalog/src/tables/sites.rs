@@ -1,4 +1,4 @@
-//! The tables of certificates and their orders. `sites` has the lookups.
+//! The tables of certificates, of their orders, and of the passwords of routes. `sites` has the lookups.
 //!
 //! No agent receives a row of them. The history has only which name leads to which fingerprint, so it keeps no key.
 
@@ -8,7 +8,7 @@ use crate::sites::{Change, MAX_CERTIFICATES, NameHolder, Progress};
 use crate::state::{State, Tx};
 use crate::{Interest, Reply, Watch};
 use imbl::OrdMap;
-use model::route::Host;
+use model::route::{Host, Users};
 use model::site::{AcmeAccount, CertificateSource, Fingerprint, Orders, SiteCertificate};
 use model::{Index, Row, Tenant, Timestamp};
 use std::sync::Arc;
@@ -20,6 +20,7 @@ pub(crate) struct Tables {
     names: OrdMap<(Tenant, Host), Arc<Row<Fingerprint>>>,
     pub accounts: OrdMap<(), Arc<Row<AcmeAccount>>>,
     pub orders: OrdMap<(Tenant, Host), Arc<Row<Orders>>>,
+    pub passwords: OrdMap<(Tenant, Fingerprint), Arc<Users>>,
 }
 
 /// The certificates with their keys.
@@ -34,7 +35,10 @@ pub(crate) struct Accounts;
 /// The orders of each host.
 pub(crate) struct HostOrders;
 
-/// What all four tables declare.
+/// The password files that routes name.
+pub(crate) struct Passwords;
+
+/// What all these tables declare.
 macro_rules! only_on_servers {
     ($field:ident: $key:ty => $row:ty) => {
         stored_in!(sites.$field: $key => $row);
@@ -73,6 +77,11 @@ impl Rows for Accounts {
 
 impl Rows for HostOrders {
     only_on_servers!(orders: (Tenant, Host) => Arc<Row<Orders>>);
+    const IN_HISTORY: bool = false;
+}
+
+impl Rows for Passwords {
+    only_on_servers!(passwords: (Tenant, Fingerprint) => Arc<Users>);
     const IN_HISTORY: bool = false;
 }
 
@@ -154,12 +163,20 @@ impl Tx<'_> {
         Reply::Done
     }
 
-    /// An upload takes the place of the ordered certificates that it covers, and of the orders in progress.
+    /// An upload takes the place of the orders in progress for the hosts that it covers.
+    ///
+    /// A wildcard does not cover a host with a certificate of its own, which clients may trust where they do not trust
+    /// the wildcard. Before format 23 it did, and displaced that certificate.
     fn withdraw_orders_under(&mut self, names: &[Host]) {
-        let is_covered = |host: &Host| {
-            names.contains(host) || host.wildcard().is_some_and(|above| names.contains(&above))
-        };
         let sites = Arc::clone(&self.state.sites);
+        let tenant = self.tenant;
+        let keeps_exact = self.state.keeps_names();
+        let is_covered = |host: &Host| {
+            let keeps_own = keeps_exact && sites.of_name(tenant, host).is_some();
+            let is_below = host.wildcard().is_some_and(|above| names.contains(&above));
+
+            names.contains(host) || (is_below && !keeps_own)
+        };
 
         for ((tenant, host), row) in &sites.orders {
             if *tenant == self.tenant && is_covered(host) {

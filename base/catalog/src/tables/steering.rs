@@ -63,7 +63,15 @@ impl View {
 impl State {
     /// The settings that apply to an instance of a service.
     pub(super) fn steered(&self, service: &ServiceKey, instance: &Instance) -> Steered {
-        self.steering.get(service).map_or(Steered::NONE, |row| row.of(instance))
+        let steered = self.steering.get(service).map_or(Steered::NONE, |row| row.of(instance));
+
+        self.with_service_port(service, steered)
+    }
+
+    fn with_service_port(&self, service: &ServiceKey, steered: Steered) -> Steered {
+        let Some(route) = self.moved_service_port(service) else { return steered };
+
+        Steered { service_port: route.name.port(), is_http: route.options.is_http, ..steered }
     }
 
     /// Whether a port has a route other than the plain service port of this service.
@@ -82,6 +90,14 @@ impl Tx<'_> {
             && self.state.has_other_route_at(&key, port)
         {
             return Reply::ConditionFailed;
+        }
+
+        if self.state.has_moved_service_ports() {
+            match change {
+                Change::SetPort(port) => return self.set_service_port(&key, port, false),
+                Change::SetHttpPort(port) => return self.set_service_port(&key, Some(port), true),
+                _ => {}
+            }
         }
 
         let old = Table::get(self.state, &key);
@@ -118,12 +134,21 @@ impl Tx<'_> {
         Reply::Done
     }
 
+    /// Takes the port out of the settings of a service, and leaves its instances as they are.
+    pub(crate) fn forget_unmoved_port(&mut self, key: &ServiceKey) {
+        let Some(old) = Table::get(self.state, key) else { return };
+        let after = Steering { port: None, is_http: false, ..old.claim.clone() };
+
+        let row = (after != Steering::default()).then(|| Arc::new(self.row(after, Some(&old))));
+        self.replace::<Table>(key, Some(old), row);
+    }
+
     /// The instances keep their owners, and held instances stay held.
-    fn steer_instances(&mut self, service: &ServiceKey, steering: &Steering) {
+    pub(crate) fn steer_instances(&mut self, service: &ServiceKey, steering: &Steering) {
         let instances: Vec<_> = self.state.instances_of_service(service).cloned().collect();
 
         for old in instances {
-            let steered = steering.of(&old);
+            let steered = self.state.with_service_port(service, steering.of(&old));
             if steered == old.steered {
                 continue;
             }

@@ -96,6 +96,10 @@ mod tests {
 
     /// Executes steps such as `mesos ends`, and returns the sources that have a row or a marker afterwards.
     fn after(steps: &str) -> String {
+        rows_and_markers(run(steps).view.state())
+    }
+
+    fn run(steps: &str) -> Rig {
         let mut rig = Rig::new();
         rig.does(put_node("n1", 0, "10.0.0.1"));
 
@@ -105,15 +109,18 @@ mod tests {
             let fence = rig.view.lease(Tenant::DEFAULT, &owner).map(|lease| lease.term);
             rig.run_fenced(owner, fence, command(kind, action));
         }
+        rig
+    }
 
-        let state = rig.view.state();
+    fn rows_and_markers(state: &crate::State) -> String {
         let rows = state.instances.iter().map(|(_, row)| row.id.to_string());
         let markers = state.task_ends.keys().map(|key| format!("no {}", key.id));
         rows.chain(markers).collect::<Vec<_>>().join(", ")
     }
 
     fn command(kind: &str, action: &str) -> Command {
-        let id = format!("{kind}:t").as_str().into();
+        let (action, task) = action.split_once(' ').unwrap_or((action, "t"));
+        let id = format!("{kind}:{task}").as_str().into();
 
         match action {
             "starts" => Command::TakeLease(TakeLease {
@@ -130,6 +137,30 @@ mod tests {
             "drops" => Command::RemoveInstance("n1".into(), id),
             _ => panic!("{action}"),
         }
+    }
+
+    #[test]
+    fn a_restore_keeps_the_tasks_and_the_ends_that_the_cluster_knows() {
+        let saved = "marathon starts, mesos starts, marathon lists, mesos lists";
+
+        for (later, expected) in [
+            ("marathon lists u", "marathon:t, marathon:u, mesos:t"),
+            ("marathon lists u, marathon drops", "marathon:u, mesos:t"),
+            ("mesos lists u, mesos ends", "mesos:u, no marathon:t"),
+        ] {
+            let mut backup = run(saved).view.state().clone();
+            crate::restore::tasks::keep(
+                run(&format!("{saved}, {later}")).view.state(),
+                &mut backup,
+            )
+            .unwrap();
+            assert_eq!(rows_and_markers(&backup), expected, "{later}");
+        }
+
+        // A new cluster whose sources have read nothing yet.
+        let mut backup = run(saved).view.state().clone();
+        crate::restore::tasks::keep(run("marathon starts").view.state(), &mut backup).unwrap();
+        assert_eq!(rows_and_markers(&backup), "marathon:t, mesos:t");
     }
 
     #[test]

@@ -7,7 +7,7 @@ use crate::steering::Steering;
 use crate::tables::history::PastRow;
 use crate::tables::{Before, RowKey, shown_as_entries};
 use crate::{ServiceKey, Silence, ValueDigest, View};
-use model::acl::Invitation;
+use model::acl::{Invitation, Object};
 use model::route::Route;
 use model::{
     Check, ConfigEntry, Index, Instance, KvEntry, KvKey, Node, PreparedQuery, Row, Session,
@@ -33,6 +33,8 @@ pub enum Version {
     ConfigEntry(Arc<Row<ConfigEntry>>),
     /// An invitation.
     Invitation(Arc<Row<Invitation>>),
+    /// A token, a policy or a role.
+    Access(Stored),
     /// A route, which may be a plain service port.
     Route(Arc<Row<Route>>),
     /// The rule for a domain.
@@ -61,6 +63,7 @@ impl Version {
             Version::Query(row) => row.modified,
             Version::ConfigEntry(row) => row.modified,
             Version::Invitation(row) => row.modified,
+            Version::Access(row) => row.modified,
             Version::Route(row) => row.modified,
             Version::DomainRule(row) => row.modified,
         }
@@ -83,6 +86,7 @@ impl Version {
             (Version::Query(one), Version::Query(other)) => same(one, other),
             (Version::ConfigEntry(one), Version::ConfigEntry(other)) => same(one, other),
             (Version::Invitation(one), Version::Invitation(other)) => same(one, other),
+            (Version::Access(one), Version::Access(other)) => same(one, other),
             (Version::Route(one), Version::Route(other)) => one.claim == other.claim,
             (Version::DomainRule(one), Version::DomainRule(other)) => same(one, other),
             _ => false,
@@ -129,11 +133,14 @@ impl Version {
         Some(Version::Route(Arc::new(row.with_claim(route))))
     }
 
-    /// Of all objects of access control, only invitations have versions.
+    /// The other objects of access control have no versions. Some of them contain secrets.
     fn of_object(row: &Stored) -> Option<Version> {
-        let invitation = row.invitation()?.clone();
-
-        Some(Version::Invitation(Arc::new(row.with_claim(invitation))))
+        match &row.claim {
+            Object::Token(_) | Object::Policy(_) | Object::Role(_) => {
+                Some(Version::Access(Arc::clone(row)))
+            }
+            _ => Some(Version::Invitation(Arc::new(row.with_claim(row.invitation()?.clone())))),
+        }
     }
 
     /// The row that a view has.

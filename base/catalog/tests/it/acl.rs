@@ -63,6 +63,23 @@ fn with(default_allows: bool, policies: &[&str]) -> Authorizer {
 }
 
 #[test]
+fn a_conditional_update_does_not_undo_a_change_that_came_between() {
+    let rules = |access| policy(0, &format!(r#"key "a" {{ policy = "{access}" }}"#));
+    let stored = |view: &View| {
+        view.acl(entry_of([]).tenant).get(rules("").key()).cloned().expect("it exists")
+    };
+
+    let original = after(&View::default(), [Change::Create(rules("write"), None)]);
+    let revoked = after(&original, [Change::Update(rules("deny"))]);
+
+    for (read, expected) in [(&original, "deny"), (&revoked, "read")] {
+        let saved =
+            after(&revoked, [Change::UpdateUnchanged(rules("read"), stored(read).modified)]);
+        assert_eq!(stored(&saved).claim, rules(expected));
+    }
+}
+
+#[test]
 fn an_edit_of_a_policy_with_many_tokens_reaches_them_all_and_no_other_view() {
     let rules = |access| policy(0, &format!(r#"key "a" {{ policy = "{access}" }}"#));
     let secrets: Vec<String> = (0..5_000).map(|number| format!("s{number}")).collect();

@@ -122,6 +122,7 @@ fn instance() -> impl Strategy<Value = Instance> {
             weights: rest.0,
             enable_tag_override: rest.1,
             steered: model::Steered::NONE,
+            author: rest.1.then(uuid::Uuid::max),
             locality: rest.2,
             proxy: rest.3,
             connect: rest.4,

@@ -7,26 +7,51 @@ use crate::replicas::view_of;
 use crate::restores::restore;
 use crate::visibility::{acl, follow, visibility};
 use catalog::routes::{Change, LABEL_MEMORY, MAX_ROUTES_OF_SERVICE, MAX_SERVICES_OF_DOMAIN};
-use catalog::routes::{Request, Rights};
+use catalog::routes::{Request, Rights, fingerprint_of};
 use catalog::timeline::Subject;
 use catalog::{Acl, Command, Entry, Interest, Outcome, Replica, Reply, ServiceKey, Token, View};
-use model::route::{Options, Route};
+use model::route::{Options, Route, Users};
 use model::{Folded, Index, Instance, Tenant, Timestamp};
 use std::time::Duration;
 
 const FORMAT: u32 = 20;
 const TENANT: Tenant = Tenant::DEFAULT;
 
-/// A route from the words `NAME SERVICE [TAG]`.
-fn route(text: &str) -> Route {
+/// A route from the words `NAME SERVICE [TAG] [FLAG…]`. A flag that begins with `!` is an exception to the site.
+pub fn route(text: &str) -> Route {
     let words = Vec::from_iter(text.split(' '));
-    let tag = words.get(2).map(|tag| tag.parse().unwrap());
+    let mut route = Route::new(words[0].parse().unwrap(), words[1].into());
 
-    Route { tag, ..Route::new(words[0].parse().unwrap(), words[1].into()) }
+    for word in &words[2..] {
+        let options = &mut route.options;
+        match *word {
+            "-https" => options.is_https = true,
+            "!https" => options.exceptions.has_own_https = true,
+            "!group" => options.exceptions.has_own_group = true,
+            "!protection" => options.exceptions.is_unprotected = true,
+            "-paused" => options.site.is_paused = true,
+            _ => match word.split_once('=') {
+                Some(("-group", group)) => options.group = group.parse().ok(),
+                Some(("-alias", alias)) => _ = options.site.aliases.insert(alias.parse().unwrap()),
+                Some(("-allow", network)) => {
+                    _ = options.site.networks.insert(network.parse().unwrap())
+                }
+                Some(("-user", name)) => options.site.password = Some(fingerprint_of(&users(name))),
+                _ => route.tag = word.parse().ok(),
+            },
+        }
+    }
+    route
 }
 
-/// A change from `set NAME SERVICE [TAG]`, `remove NAME`, `allow DOMAIN SERVICE…`, `disallow DOMAIN SERVICE…` or `open DOMAIN`.
-fn change(text: &str) -> Change {
+/// A password file with this user.
+pub fn users(name: &str) -> Users {
+    format!("{name}:$1$salt${}", "a".repeat(22)).parse().unwrap()
+}
+
+/// A change from `set NAME SERVICE [TAG]`, `remove NAME`, `allow DOMAIN SERVICE…`, `disallow DOMAIN SERVICE…`, `open DOMAIN`,
+/// `hand NAME SERVICE…` or `take NAME SERVICE…`.
+pub fn change(text: &str) -> Change {
     let (verb, rest) = text.split_once(' ').unwrap();
     let mut words = rest.split(' ');
     let name = words.next().unwrap();
@@ -38,12 +63,14 @@ fn change(text: &str) -> Change {
         "allow" => Change::Allow(name.parse().unwrap(), services),
         "disallow" => Change::Disallow(name.parse().unwrap(), services),
         "open" => Change::RemoveRule(name.parse().unwrap()),
+        "hand" => Change::Hand(name.parse().unwrap(), services),
+        "take" => Change::TakeBack(name.parse().unwrap(), services),
         _ => panic!("{text}"),
     }
 }
 
 /// The rights of `operator`, or of services that are separated by `+`.
-fn request(author: &str, change: Change) -> Request {
+pub fn request(author: &str, change: Change) -> Request {
     let rights = match author {
         "operator" => Rights { is_operator: true, services: Vec::new() },
         _ => Rights { is_operator: false, services: author.split('+').map(Folded::new).collect() },
@@ -64,7 +91,7 @@ fn labelled(service: &str, label: &str) -> Vec<Command> {
     vec![Command::EnsureNode("n1".into()), Command::PutInstance(Box::new(instance))]
 }
 
-fn stopped(service: &str) -> Vec<Command> {
+pub fn stopped(service: &str) -> Vec<Command> {
     vec![Command::RemoveInstance("n1".into(), service.into())]
 }
 
@@ -72,18 +99,18 @@ fn routes_of(view: &View) -> Vec<Route> {
     view.routes(TENANT).unwrap().into_iter().map(|stored| stored.route).collect()
 }
 
-struct Server {
-    view: View,
-    now: Timestamp,
+pub struct Server {
+    pub view: View,
+    pub now: Timestamp,
 }
 
 impl Server {
-    fn new() -> Server {
+    pub fn new() -> Server {
         Server { view: View::new(Acl::DENY), now: Timestamp(1_000) }
     }
 
     /// Applies an entry, and returns whether all its conditions held.
-    fn write(&mut self, commands: Vec<Command>) -> bool {
+    pub fn write(&mut self, commands: Vec<Command>) -> bool {
         let index = Index(self.view.position_of(self.view.index()) + 1);
         let mut applied = catalog::apply(&self.view, [(index, Entry::new(self.now, commands))]);
         self.view = applied.view;
@@ -94,7 +121,7 @@ impl Server {
 
     /// Each line is `AUTHOR may CHANGE` or `AUTHOR cannot CHANGE`.
     #[track_caller]
-    fn play(&mut self, script: &str) {
+    pub fn play(&mut self, script: &str) {
         for line in script.lines().map(str::trim).filter(|line| !line.is_empty()) {
             let words = Vec::from_iter(line.splitn(3, ' '));
             let command = Command::Route(Box::new(request(words[0], change(words[2]))));
@@ -190,7 +217,7 @@ fn before_the_first_route_the_history_protects_a_label() {
 
     let taking = change("set shop.example staging");
     let needed_at = |now| server.view.requirements(TENANT, &taking, now).unwrap();
-    assert_eq!(needed_at(server.now)[0].service(), Some(&Folded::new("web")));
+    assert_eq!(needed_at(server.now)[0].services(), [&Folded::new("web")]);
     assert_eq!(needed_at(server.now.after(LABEL_MEMORY)), []);
 }
 
@@ -215,7 +242,7 @@ fn a_token_must_have_the_rights_that_its_command_claims() {
 }
 
 #[test]
-fn the_longest_path_wins_and_a_wildcard_captures_no_host_with_a_route() {
+fn the_longest_path_wins_and_a_path_leaves_the_rest_of_its_host_with_the_wildcard() {
     let mut server = Server::new();
     server.play(
         "operator may set shop.example web
@@ -231,10 +258,12 @@ fn the_longest_path_wins_and_a_wildcard_captures_no_host_with_a_route() {
         ("shop.example", "/api/v2/users", "next"),
         ("www.shop.example", "/api", "any"),
         ("a.www.shop.example", "/", ""),
-        ("docs.shop.example", "/", ""),
+        ("docs.shop.example", "/manual/a", "docs"),
+        ("docs.shop.example", "/", "any"),
     ] {
-        let found = server.view.lookup(TENANT, &host.parse().unwrap(), path).unwrap();
-        let service = found.map(|stored| stored.route.service).unwrap_or_default();
+        let site = server.view.site_of_requests(TENANT, &host.parse().unwrap()).unwrap();
+        let found = site.entry_of_request(path).and_then(|entry| entry.route());
+        let service = found.map(|stored| stored.route.service.clone()).unwrap_or_default();
         assert_eq!(service.as_str(), expected, "{host}{path}");
     }
 }

@@ -77,6 +77,7 @@ pub fn instance() -> Instance {
             weights: Weights { passing: 10, warning: -1 },
             enable_tag_override: true,
             steered: model::Steered::NONE,
+            author: None,
             locality: locality(),
             proxy: Some(Opaque(r#"{"Mode":"direct"}"#.into())),
             connect: Some(Opaque("{}".into())),

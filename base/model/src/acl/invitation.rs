@@ -84,6 +84,8 @@ pub struct Invitation {
     /// Certificates as PEM: the root whose hash the invitation holds, and then each later root, signed by its
     /// predecessor. The certificate authority forgets a former root within days, but an invitation may last for years.
     pub lineage: Vec<Text>,
+    /// The accessor ID of the token that has created it.
+    pub creator: Option<Uuid>,
 }
 
 /// Whether an invitation can be redeemed.

@@ -105,6 +105,14 @@ impl RouteName {
         }
     }
 
+    /// The name with one segment less; `None` for a port, and for a host without a path.
+    pub fn parent(&self) -> Option<RouteName> {
+        let RouteName::Host(host, path) = self else { return None };
+        let (parent, _) = path.as_str().rsplit_once('/')?;
+
+        Some(RouteName::Host(host.clone(), Path(parent.into())))
+    }
+
     /// The name without its path. This is what a service owns.
     pub fn root(&self) -> RouteName {
         match self {
@@ -293,6 +301,11 @@ impl FromStr for Tag {
 
         Ok(Tag(given.to_ascii_lowercase().into()))
     }
+}
+
+impl Group {
+    /// The group of the load balancers that face the Internet. A route without a group is no more public than one in it.
+    pub const PUBLIC: &str = "external";
 }
 
 impl FromStr for Group {

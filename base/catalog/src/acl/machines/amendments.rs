@@ -71,6 +71,20 @@ impl Machine<'_> {
         self.amendment(record, tokens)
     }
 
+    /// Deletes the token of the machine's load balancer, and takes its groups.
+    pub fn end_load_balancer(self, now: Timestamp) -> Amendment {
+        let groups = Vec::from_iter(self.groups().iter().cloned().map(Right::Group));
+        let mut amendment = self.revoke(&groups, now);
+
+        let record = &mut amendment.admission;
+        record.grant.is_load_balancer = false;
+        let ended = record.tokens.extract_if(.., |it| it.purpose == TokenPurpose::LoadBalancer);
+        amendment.removals.extend(ended.map(|issued| Kind::Token.key(issued.accessor)));
+
+        amendment.objects.retain(|new| !amendment.removals.contains(&new.object.key()));
+        amendment
+    }
+
     /// Records a command of a machine without an agent.
     pub fn note_contact(self, contact: Contact) -> Amendment {
         self.amendment(Admission { contact: Some(contact), ..self.record.clone() }, Vec::new())

@@ -133,6 +133,7 @@ impl From<&Invitation> for wire::Invitation {
             last_used: it.last_used.map(|time| time.0),
             last_used_by: it.last_used_by.to_string(),
             lineage: strings(&it.lineage),
+            creator: it.creator.as_ref().map(uuid_bytes),
         }
     }
 }
@@ -154,6 +155,7 @@ impl TryFrom<wire::Invitation> for Invitation {
             last_used: it.last_used.map(Timestamp),
             last_used_by: it.last_used_by.into(),
             lineage: text_list(it.lineage),
+            creator: optional_uuid(it.creator.as_ref())?,
         })
     }
 }

@@ -4,7 +4,7 @@ use prost::{Message, Oneof};
 
 #[derive(Clone, PartialEq, Message)]
 pub(in crate::format) struct Change {
-    /// 1 creates, 2 updates, 3 removes, 4 bootstraps, and 5 is the change in `invitation`.
+    /// 1 creates, 2 updates, 3 removes, 4 bootstraps, 5 is the change in `invitation`, and 6 updates if unchanged.
     #[prost(uint32, tag = "1")]
     pub verb: u32,
     #[prost(message, optional, tag = "2")]
@@ -13,8 +13,9 @@ pub(in crate::format) struct Change {
     pub secret: Option<String>,
     #[prost(string, tag = "4")]
     pub key: String,
+    /// The index of the last bootstrap, or of the object's last change.
     #[prost(uint64, tag = "5")]
-    pub reset: u64,
+    pub unchanged: u64,
     #[prost(oneof = "InvitationChange", tags = "6, 7, 8, 9, 10")]
     pub invitation: Option<InvitationChange>,
 }
@@ -93,6 +94,8 @@ pub(in crate::format) struct Token {
     /// Since format 17.
     #[prost(string, tag = "6")]
     pub home: String,
+    #[prost(bytes = "vec", optional, tag = "7")]
+    pub creator: Option<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -266,6 +269,8 @@ pub(in crate::format) struct Invitation {
     pub last_used_by: String,
     #[prost(string, repeated, tag = "12")]
     pub lineage: Vec<String>,
+    #[prost(bytes = "vec", optional, tag = "13")]
+    pub creator: Option<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, Message)]

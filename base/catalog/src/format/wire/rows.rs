@@ -139,6 +139,8 @@ pub(in crate::format) struct Instance {
     /// Since format 17.
     #[prost(bool, tag = "22")]
     pub is_http: bool,
+    #[prost(bytes = "vec", optional, tag = "23")]
+    pub author: Option<Vec<u8>>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -81,6 +81,11 @@ pub(in crate::format) struct TableIndexes {
     /// Since format 21.
     #[prost(uint64, tag = "15")]
     pub sites: u64,
+    /// Since format 23, like the next one.
+    #[prost(uint64, tag = "16")]
+    pub names: u64,
+    #[prost(uint64, tag = "17")]
+    pub service_ports: u64,
 }
 
 /// The owner and the indexes of a row.
@@ -112,7 +117,7 @@ pub(in crate::format) struct Record {
     pub stamp: Option<Stamp>,
     #[prost(
         oneof = "Claim",
-        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 40"
+        tags = "4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 29, 30, 31, 32, 33, 34, 35, 36, 37, 38, 39, 40"
     )]
     pub claim: Option<Claim>,
 }
@@ -219,6 +224,9 @@ pub(in crate::format) enum Claim {
     AcmeAccount(Box<super::sites::Account>),
     #[prost(message, tag = "38")]
     Orders(Box<super::sites::Orders>),
+    /// Since format 23.
+    #[prost(message, tag = "39")]
+    NameRecord(super::names::NameRecord),
 }
 
 /// A value that a record can contain.
@@ -277,6 +285,10 @@ claims! {
     crate::routes::DomainRule: DomainRule(row) =
         super::routes::DomainRule::of_row(row),
         row.try_into();
+    Arc<model::route::Users>: Secret(row) =
+        row.file().0.to_string(),
+        super::routes::parse(&row).map(Arc::new);
+    crate::names::NameRecord: NameRecord(row) = row.into(), row.try_into();
     Arc<model::site::SiteCertificate>: SiteCertificate(row) =
         Box::new((&**row).into()),
         (*row).try_into().map(Arc::new);

@@ -2,6 +2,7 @@
 
 pub mod backoff;
 pub mod hash;
+pub mod input;
 pub mod json;
 pub mod spelling;
 pub mod sync;

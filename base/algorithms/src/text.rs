@@ -40,9 +40,8 @@ pub fn decode(bytes: &[u8]) -> Result<String, TextError> {
 }
 
 /// Reads a source to its end, and [`decode`]s it. A [`TextError`] has the kind `InvalidData`.
-pub fn read(mut source: impl Read) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    source.read_to_end(&mut bytes)?;
+pub fn read(source: impl Read) -> io::Result<String> {
+    let bytes = crate::input::document(source)?;
 
     decode(&bytes).map_err(|error| io::Error::new(io::ErrorKind::InvalidData, error))
 }

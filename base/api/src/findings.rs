@@ -151,6 +151,12 @@ pub struct HealthFinding {
     pub urgency: String,
     /// At most five of the affected nodes.
     pub nodes: Vec<String>,
+    /// At most five of the affected services.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub services: Vec<String>,
+    /// At most five of the affected routes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<String>,
     /// What you can do about it.
     pub remedy: String,
     /// The causes without the remedy.

@@ -116,6 +116,9 @@ words! {
         Query = "query",
         Config = "config",
         Invitation = "invitation",
+        Token = "token",
+        Policy = "policy",
+        Role = "role",
         Route = "route",
         Domain = "domain",
     }
@@ -134,6 +137,8 @@ pub struct Change {
     /// The entry that changed.
     #[serde(flatten)]
     pub row: HistoryRow,
+    /// What has happened, as a clause such as `web-1 was drained`.
+    pub text: String,
     /// The fields whose values differ.
     pub fields: Vec<ChangedField>,
 }

@@ -28,6 +28,7 @@ mod nodes;
 mod operator;
 mod overview;
 mod route_states;
+mod route_traffic;
 mod routes;
 #[cfg(test)]
 mod schemas;
@@ -54,6 +55,7 @@ pub use nodes::*;
 pub use operator::*;
 pub use overview::*;
 pub use route_states::*;
+pub use route_traffic::*;
 pub use routes::*;
 pub use sink_pages::*;
 pub use sites::*;

@@ -69,6 +69,9 @@ pub struct MachineRights {
     /// The groups of load balancers, whose sites' private keys the machine gets.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub groups: Vec<String>,
+    /// Only in a revocation: the machine's role as a load balancer, with all its groups. A node may give up its own.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub load_balancer: bool,
 }
 
 /// The result of a grant, a revocation or a removal.
@@ -80,10 +83,36 @@ pub struct MachineChange {
     pub machine: Machine,
     /// False if the machine was already as requested.
     pub changed: bool,
-    /// The IDs of the instances that a revocation has deregistered.
+    /// The IDs of the instances that a revocation or a removal has deregistered.
     pub deregistered: Vec<String>,
+    /// What the machine had or has created, and what only an operator can decide to end.
+    pub left_behind: Vec<Leftover>,
     /// What an operator should know or do, in sentences.
     pub warnings: Vec<String>,
+}
+
+words! {
+    /// What a machine can leave behind.
+    pub enum LeftoverKind {
+        Instance = "instance",
+        SiteKey = "site-key",
+        Token = "token",
+        Invitation = "invitation",
+        Laptop = "laptop",
+    }
+}
+
+/// Something that outlasts a machine's access.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(default, rename_all = "PascalCase")]
+pub struct Leftover {
+    /// What it is.
+    pub kind: LeftoverKind,
+    /// Its name or description.
+    pub name: String,
+    /// The command that ends it.
+    pub command: String,
 }
 
 /// What a machine says about itself.

@@ -33,6 +33,9 @@ pub struct RouteAtProxies {
     pub group: String,
     /// Whether no load balancer belongs to that group. Local proxies may serve a port nevertheless, on loopback.
     pub is_group_empty: bool,
+    /// Whether the route or its site is paused.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub paused: bool,
     /// The name of the instances' port that gets the traffic; empty for their default port.
     pub target_port: String,
     /// Whether the route needs a certificate.
@@ -66,7 +69,7 @@ pub struct RouteAtProxy {
 words! {
     /// Where the traffic of a route ends at one proxy. `empty` means that the route is in effect without an instance,
     /// `pending` that the proxy has not applied its last change, `no-certificate` that it cannot serve a route's HTTPS,
-    /// and `left` that its agent has left the cluster.
+    /// and `left` that its agent is down and its HAProxy does not answer either.
     pub enum RouteCondition {
         Serving = "serving",
         Empty = "empty",

@@ -23,8 +23,11 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<Digest>();
     generator.subschema_for::<Doctor>();
     generator.subschema_for::<DomainRule>();
+    generator.subschema_for::<RouteFile>();
+    generator.subschema_for::<RouteFileOutcome>();
     generator.subschema_for::<Drain>();
     generator.subschema_for::<DrainRule>();
+    generator.subschema_for::<Effect>();
     generator.subschema_for::<EntryPointList>();
     generator.subschema_for::<Explanation>();
     generator.subschema_for::<FlappingRelease>();
@@ -47,6 +50,8 @@ fn add_responses(generator: &mut SchemaGenerator) {
     generator.subschema_for::<RecoverySecretHolder>();
     generator.subschema_for::<RouteOutcome>();
     generator.subschema_for::<RouteStates>();
+    generator.subschema_for::<Withdrawal>();
+    generator.subschema_for::<Traffic>();
     generator.subschema_for::<SecuringProgress>();
     generator.subschema_for::<ServicePort>();
     generator.subschema_for::<Serving>();

@@ -82,6 +82,8 @@ pub struct CertificateOutcome {
     pub changed: bool,
     /// Up to 100 of the routes whose clients get the stored certificate, or got the removed one, one for each host.
     pub routes: Vec<String>,
+    /// What the change does to the names.
+    pub effect: crate::Effect,
     /// What you may not have expected, as sentences.
     pub notes: Vec<String>,
 }

@@ -42,6 +42,7 @@ mod site_certificates;
 mod source;
 mod subscribers;
 mod tokens;
+pub mod traffic;
 mod waiters;
 mod writer;
 
@@ -86,8 +87,8 @@ pub use pool::{GossipPool, KeyAction, KeyReport, MemberError, PoolEvent, PoolSta
 pub use prober::Prober;
 pub use projection::Projection;
 pub use proxies::{
-    DelayCause, Proxies, ProxyAnswer, ProxyDelay, ProxyFinding, ProxyGoal, ProxyHost,
-    ProxyQuestion, ProxyReach, ProxyRoutes, RouteSupport, Routing,
+    DelayCause, LoadBalancer, LoadBalancers, Proxies, ProxyAnswer, ProxyDelay, ProxyFinding,
+    ProxyGoal, ProxyHost, ProxyQuestion, ProxyReach, ProxyRoutes, RouteSupport, Routing,
 };
 pub use reader::Following;
 pub use reader::{

@@ -1,10 +1,32 @@
 //! The proxies of all hosts, which a rollout asks whether they still use an instance, or already serve it.
 //! They also tell what they do for a route. Templates that list instances, and subscribers, count as proxies in a rollout.
 
+use crate::traffic::{self, RouteTraffic};
 use crate::{BoxFuture, Finding, HostAtEdge, MemberError, RouteAtEdge};
 use catalog::InstanceKey;
 use model::Index;
 use model::route::RouteName;
+use std::net::SocketAddr;
+
+/// A sink that serves host names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct LoadBalancer {
+    /// The name of its node.
+    pub node: String,
+    /// Where other machines reach its ports for HTTP and HTTPS.
+    pub addresses: Vec<SocketAddr>,
+    /// Its groups; `*` stands for all.
+    pub groups: Vec<String>,
+}
+
+/// The load balancers of this datacenter, as they announce themselves.
+pub trait LoadBalancers: Send + Sync {
+    /// Those whose agents have not left. This sends no message.
+    fn all(&self) -> Vec<LoadBalancer>;
+
+    /// Resolves when they differ from the `known` ones.
+    fn changed<'a>(&'a self, known: &'a [LoadBalancer]) -> BoxFuture<'a, ()>;
+}
 
 /// A node that runs proxies.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,6 +61,15 @@ pub enum ProxyReach {
     Failed,
     /// It has left the cluster, which does not end HAProxy either.
     Left,
+    /// It has failed or left, and its HAProxy does not answer either. Only [`Proxies::roster`] finds that out.
+    Gone,
+}
+
+impl ProxyHost {
+    /// Whether it runs a HAProxy, which goes on serving while its agent is down.
+    pub fn is_load_balancer(&self) -> bool {
+        self.route_support == RouteSupport::HostsAndPorts
+    }
 }
 
 /// The state of instances that a rollout waits for.
@@ -64,6 +95,8 @@ pub struct ProxyQuestion {
     pub services: Vec<String>,
     /// The routes whose states the caller wants.
     pub routes: Vec<RouteName>,
+    /// The traffic that the caller wants.
+    pub traffic: Option<traffic::Selection>,
 }
 
 impl ProxyQuestion {
@@ -89,6 +122,8 @@ pub struct ProxyAnswer {
     pub findings: Vec<ProxyFinding>,
     /// If the question names routes: what each proxy does for them.
     pub routes: Vec<ProxyRoutes>,
+    /// The traffic that the question selects. Two load balancers of the host can each list a route.
+    pub traffic: Vec<RouteTraffic>,
 }
 
 /// What one proxy does for the routes of a question.
@@ -98,6 +133,8 @@ pub struct ProxyRoutes {
     pub sink: String,
     /// Whether it serves the routes of host names.
     pub is_load_balancer: bool,
+    /// Whether it knows the passwords and networks of routes. One of release 0.3 does not.
+    pub knows_protection: bool,
     /// The groups of load balancers to which it belongs; `*` stands for all.
     pub groups: Vec<String>,
     /// Whether it has applied the index of the question. If so, a route that it does not list is not meant for it.
@@ -159,6 +196,10 @@ pub enum DelayCause {
 pub trait Proxies: Send + Sync {
     /// The hosts, as gossip knows them. This sends no message.
     fn hosts(&self) -> Vec<ProxyHost>;
+
+    /// The hosts that a wait must ask: those of gossip and the load balancers in the machines' records, without the
+    /// machines that were removed. This takes a few seconds at most.
+    fn roster(&self) -> BoxFuture<'_, Vec<ProxyHost>>;
 
     /// Asks one host, for a few seconds at most.
     fn ask<'a>(

@@ -42,6 +42,12 @@ pub trait Sink: Send {
         Box::pin(std::future::ready(Vec::new()))
     }
 
+    /// The index of the last view that has changed its target, also under an earlier agent; `None` if that is unknown. The
+    /// sink gets no older view unless the leader confirms it. Called every few seconds while the sink waits for that.
+    fn applied_index(&mut self) -> BoxFuture<'_, Option<Index>> {
+        Box::pin(std::future::ready(None))
+    }
+
     /// Makes the outside match the view. Never called twice at once.
     ///
     /// What takes long must go on in the background, so that the next view does not wait for it; [`Sink::changed`]
@@ -109,6 +115,11 @@ pub trait SinkAccess: Any + Send + Sync {
         false
     }
 
+    /// Where a load balancer listens for the requests to host names.
+    fn host_addresses(&self) -> Vec<std::net::SocketAddr> {
+        Vec::new()
+    }
+
     /// The groups of load balancers to which it belongs; `*` stands for all.
     fn groups(&self) -> Vec<String> {
         Vec::new()
@@ -140,6 +151,11 @@ pub trait SinkAccess: Any + Send + Sync {
 
     /// What the load balancer does at this moment for the HTTPS and the challenges of these hosts. Does not block.
     fn hosts(&self, _hosts: &[Host]) -> Vec<HostAtEdge> {
+        Vec::new()
+    }
+
+    /// The requests that a load balancer has seen. Does not block.
+    fn traffic(&self, _selection: &crate::traffic::Selection) -> Vec<crate::traffic::RouteTraffic> {
         Vec::new()
     }
 

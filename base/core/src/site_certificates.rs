@@ -5,9 +5,10 @@
 use crate::BoxFuture;
 use model::Timestamp;
 use model::acl::Secret;
-use model::route::{Group, Host};
+use model::route::{Group, Host, Users};
 use model::site::{Challenge, Fingerprint};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The source of a load balancer's certificates.
 pub trait SiteCertificates: Send + Sync {
@@ -25,7 +26,7 @@ pub struct DeliveryRequest {
     pub may_have_keys: bool,
     /// The groups in its settings; `*` stands for all. It gets keys for those that its machine was also granted.
     pub groups: Vec<String>,
-    /// The certificates that it has, whose keys are not sent again.
+    /// The certificates and password files that it has, whose secrets are not sent again.
     pub held: BTreeSet<Fingerprint>,
     /// The [`Delivery::version`] that it has completely; `None` gets a response at once.
     pub known: Option<u64>,
@@ -40,8 +41,12 @@ pub struct Delivery {
     pub granted: KeyGrant,
     /// The certificates, by fingerprint.
     pub certificates: Vec<DeliveredCertificate>,
+    /// The names of the certificates for its groups that it may not have. It must not serve those sites in plain text.
+    pub withheld: Vec<Host>,
     /// The pending challenges of all hosts.
     pub challenges: Vec<Challenge>,
+    /// The password files of its routes. One is `None` for the same reasons as [`DeliveredCertificate::pem`].
+    pub passwords: BTreeMap<Fingerprint, Option<Arc<Users>>>,
 }
 
 /// The groups of routes whose keys a machine may have. With any group, it also gets those of routes without a group.

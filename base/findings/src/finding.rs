@@ -43,8 +43,19 @@ pub struct Subject {
     pub node: String,
     /// The ID of the instance.
     pub instance: String,
+    /// The name of the route. It is set only together with the route's service, and hidden with it.
+    pub route: String,
     /// The source or sink.
     pub component: Option<Component>,
+}
+
+impl Subject {
+    /// Removes the service, and the names that would tell it.
+    pub fn hide_service(&mut self) {
+        self.service.clear();
+        self.instance.clear();
+        self.route.clear();
+    }
 }
 
 /// A source or a sink, with its name as `KIND/NAME`.
@@ -133,6 +144,12 @@ impl Finding {
     /// Names the instance that is affected by its ID.
     pub fn about_instance(mut self, id: &str) -> Finding {
         id.clone_into(&mut self.subject.instance);
+        self
+    }
+
+    /// Names the route that is affected, or the first of several.
+    pub fn about_route(mut self, route: &impl fmt::Display) -> Finding {
+        self.subject.route = route.to_string();
         self
     }
 

@@ -138,6 +138,10 @@ kinds! {
     TaskFailed = "task-failed", Problem,
         "restart that node, and report the bug with its log";
 
+    /// A server has a block for the whole cluster, but not a file that the block names.
+    FileMissing = "file-missing", Problem,
+        "copy that file from another server, and let the agent's user read it";
+
     /// A node uses a token that was deleted or has expired.
     TokenGone = "token-gone", Problem,
         "put a valid token into the configuration and run `rutter reload` on that node, or repeat a registration over \
@@ -206,6 +210,18 @@ kinds! {
     /// A route leads to a service or tag without a healthy instance.
     RouteDown = "route-down", Problem,
         "start an instance, or switch the route with `rutter route set`";
+
+    /// A route keeps failing a part of its requests.
+    RouteFailing = "route-failing", Problem,
+        "see `rutter why` with the name of the route";
+
+    /// A load balancer avoids an instance that fails its requests.
+    InstanceEjected = "instance-ejected", Problem,
+        "repair or replace the instance; it gets its traffic back by itself";
+
+    /// A route is paused.
+    RoutePaused = "route-paused", Note,
+        "end the pause with `rutter route pause NAME -undo`";
 
     /// No proxy is meant to serve a route.
     RouteUnserved = "route-unserved", Problem,
@@ -293,6 +309,10 @@ kinds! {
     /// Servers encrypt their backups with different recovery secrets.
     RecoverySecretsDiffer = "recovery-secrets-differ", Note,
         "run `rutter operator recovery-secret -replace` on a server, and keep the secret that it prints";
+
+    /// Servers have different blocks for what concerns the whole cluster.
+    SettingsDiffer = "settings-differ", Note,
+        "give all servers the same block, and run `rutter restart` on those that you have changed";
 
     /// A changed setting takes effect only after a restart.
     RestartNeeded = "restart-needed", Note,

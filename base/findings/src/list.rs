@@ -63,7 +63,8 @@ fn shortened(mut finding: Finding) -> Finding {
     finding.remedy = finding.remedy.map(|remedy| one_line(&remedy, MAX_TEXT));
 
     let subject = &mut *finding.subject;
-    for name in [&mut subject.service, &mut subject.node, &mut subject.instance] {
+    for name in [&mut subject.service, &mut subject.node, &mut subject.instance, &mut subject.route]
+    {
         *name = one_line(name, MAX_NAME);
     }
     if let Some(Component::Source(name) | Component::Sink(name)) = &mut subject.component {

@@ -46,6 +46,21 @@ pub struct Key {
     pub about: &'static str,
     /// The type, default and limits of its value.
     pub form: Form,
+    /// What its value means on another machine.
+    pub reach: Reach,
+}
+
+/// What a value means when its block is copied to another machine.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reach {
+    /// The same.
+    Anywhere,
+    /// Nothing, like the address of a listener.
+    Machine,
+    /// A file, which that machine must have too.
+    File,
+    /// One or more URLs, which mean the same unless they are on loopback.
+    Url,
 }
 
 /// The type of a value, with its default and limits.
@@ -70,19 +85,28 @@ pub enum Form {
 }
 
 impl Key {
+    const fn new(name: &'static str, about: &'static str, form: Form) -> Key {
+        Key { name, about, form, reach: Reach::Anywhere }
+    }
+
+    /// This key for a value that may mean something else on another machine.
+    pub const fn with_reach(self, reach: Reach) -> Key {
+        Key { reach, ..self }
+    }
+
     /// A required string.
     pub const fn text(name: &'static str, about: &'static str) -> Key {
-        Key { name, about, form: Form::Text }
+        Key::new(name, about, Form::Text)
     }
 
     /// A string that may be left out.
     pub const fn text_or(name: &'static str, about: &'static str, default: &'static str) -> Key {
-        Key { name, about, form: Form::TextOr(default) }
+        Key::new(name, about, Form::TextOr(default))
     }
 
     /// A list of strings that must not be empty.
     pub const fn texts(name: &'static str, about: &'static str) -> Key {
-        Key { name, about, form: Form::Texts }
+        Key::new(name, about, Form::Texts)
     }
 
     /// A list of strings that may be left out.
@@ -91,17 +115,17 @@ impl Key {
         about: &'static str,
         default: &'static [&'static str],
     ) -> Key {
-        Key { name, about, form: Form::TextsOr(default) }
+        Key::new(name, about, Form::TextsOr(default))
     }
 
     /// A block with a list of strings for each name.
     pub const fn texts_by_name(name: &'static str, about: &'static str) -> Key {
-        Key { name, about, form: Form::TextsByName }
+        Key::new(name, about, Form::TextsByName)
     }
 
     /// A boolean.
     pub const fn truth(name: &'static str, about: &'static str, default: bool) -> Key {
-        Key { name, about, form: Form::Truth(default) }
+        Key::new(name, about, Form::Truth(default))
     }
 
     /// An integer with limits.
@@ -112,7 +136,7 @@ impl Key {
         least: i64,
         most: i64,
     ) -> Key {
-        Key { name, about, form: Form::Whole(default, least, most) }
+        Key::new(name, about, Form::Whole(default, least, most))
     }
 
     /// A duration with limits.
@@ -123,7 +147,7 @@ impl Key {
         least: Duration,
         most: Duration,
     ) -> Key {
-        Key { name, about, form: Form::Duration(default, least, most) }
+        Key::new(name, about, Form::Duration(default, least, most))
     }
 
     /// The key's row in the manual: name, description, default.

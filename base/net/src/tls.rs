@@ -72,7 +72,9 @@ pub struct SetupError(String);
 /// The certificate authorities in a PEM file; an error names the file.
 pub fn authorities(file: &Path) -> Result<RootCertStore, SetupError> {
     let failed = |why: &dyn std::fmt::Display| SetupError(format!("{}: {why}", file.display()));
-    let bytes = std::fs::read(file).map_err(|error| failed(&error))?;
+    let bytes = std::fs::File::open(file)
+        .and_then(algorithms::input::document)
+        .map_err(|error| failed(&error))?;
     let certificates = pem::certificates(&bytes).map_err(|error| failed(&error))?;
 
     let mut store = RootCertStore::empty();

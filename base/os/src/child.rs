@@ -6,9 +6,11 @@
 //! where the guard could not.
 
 mod guard;
+mod search;
 mod wait;
 
 pub use guard::{Message, NOTIFY_SOCKET, WORD, children_of, run};
+pub use search::find_program;
 pub use wait::{kill_group, wait_until};
 
 use nix::sys::signal::{Signal, killpg};

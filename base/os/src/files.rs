@@ -181,6 +181,25 @@ fn directory_of(path: &Path) -> &Path {
     path.parent().filter(|parent| !parent.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
+/// Reads an archive that a user has named, which may be a pipe.
+pub fn read_archive(path: &Path) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
+
+    algorithms::input::archive(&file, file.metadata()?.len())
+}
+
+/// Whether a file exists and is not empty. A crash of the machine or a full disk can leave an empty file behind.
+pub fn has_content(file: &Path) -> bool {
+    fs::metadata(file).is_ok_and(|found| found.len() > 0)
+}
+
+/// Whether an error means that the disk is full or read-only. That passes, and an agent works meanwhile.
+pub fn is_unwritable(error: &io::Error) -> bool {
+    use io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
+
+    matches!(error.kind(), StorageFull | QuotaExceeded | ReadOnlyFilesystem)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

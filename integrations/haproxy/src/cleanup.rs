@@ -100,7 +100,8 @@ fn written_files(config: &Path) -> Vec<PathBuf> {
     let is_written = |other: &str| {
         other.strip_prefix(&*name).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
             || ["domain2backend.map", "app2backend.map"].contains(&other)
-            || (other.starts_with("routes-") && other.contains(".map"))
+            || (["routes-", "paths-", "cookies-", "health-"].iter().any(|it| other.starts_with(it))
+                && other.contains(".map"))
     };
     let entries = entries.into_iter().flatten().flatten();
     entries

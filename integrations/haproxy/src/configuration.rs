@@ -1,9 +1,9 @@
 //! The rendered configuration: its text, and the parts of it that can change without a reload.
 
-use super::app::Condition;
 use super::settings::Runtime;
 use catalog::InstanceKey;
-use model::Text;
+use marathon_lb::app::Condition;
+use model::{Index, Text};
 use sha1::{Digest, Sha1};
 use std::borrow::Cow;
 use std::collections::{BTreeSet, HashSet};
@@ -11,11 +11,16 @@ use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
+/// The variable of HAProxy that has [`Configuration::index`].
+pub const INDEX_VARIABLE: &str = "proc.rutter_index";
+
 /// A whole configuration. One that differs little from another shares the rest with it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Configuration {
     /// The name of the sink.
     pub name: String,
+    /// The index of the view that has last changed it, so that a later agent does not take it back; 0 if there is none.
+    pub index: Index,
     /// The most connections that fit the limit of open files. A change of it alone needs no reload.
     pub maxconn: usize,
     /// Whether the first section gets no description and no `maxconn`, because it is a whole head.
@@ -78,6 +83,12 @@ pub struct Backend {
     pub servers: Vec<ServerLine>,
     /// Whether only the map of routes leads to it.
     pub is_lane: bool,
+    /// Whether it is a lane to which no route should lead.
+    pub is_idle: bool,
+    /// Whether it is a lane that asks for a password or a network.
+    pub is_protected: bool,
+    /// What its servers have in their keys in the map of cookies; `None` if they are not in that map.
+    pub cookie_scope: Option<String>,
     /// If set, the connections to all other addresses are closed.
     pub may_stay: Option<BTreeSet<SocketAddr>>,
 }
@@ -104,6 +115,8 @@ pub struct Map {
     pub name: String,
     /// The keys with their backends.
     pub entries: Vec<(String, String)>,
+    /// Whether the values are something else than backends.
+    pub has_other_values: bool,
 }
 
 /// A port that HAProxy opens.
@@ -122,13 +135,15 @@ impl Configuration {
     ///
     /// `show info` of a HAProxy that has loaded it has `description: rutter NAME STRUCTURE`.
     pub fn text(&self) -> String {
-        let length: usize = self.sections.iter().map(|section| section.length()).sum();
-        let mut out = String::with_capacity(length + 100);
+        let mut out = String::with_capacity(self.length() + 100);
         for (index, section) in self.sections.iter().enumerate() {
             out.push_str(&section.text);
             if index == 0 && !self.has_whole_head {
-                let name = super::templates::quote::join([self.name.as_str()]);
+                let name = marathon_lb::templates::quote::join([self.name.as_str()]);
                 let _ = writeln!(out, "  description rutter {name} {}", self.structure());
+                if self.index > Index(0) {
+                    let _ = writeln!(out, "  set-var {INDEX_VARIABLE} int({})", self.index.0);
+                }
                 let _ = writeln!(out, "  maxconn {}\n", self.maxconn);
             }
             if let Some(backend) = &section.backend {
@@ -138,9 +153,27 @@ impl Configuration {
         out
     }
 
+    /// About how many bytes the file has.
+    pub fn length(&self) -> usize {
+        self.sections.iter().map(|section| section.length()).sum()
+    }
+
     /// The backends, in the order of the file.
     pub fn backends(&self) -> impl Iterator<Item = &Backend> {
         self.sections.iter().filter_map(|section| section.backend.as_ref())
+    }
+
+    /// Whether they differ at most in their index.
+    pub fn has_content_of(&self, other: &Configuration) -> bool {
+        Configuration { index: other.index, ..self.clone() } == *other
+    }
+
+    /// Replaces the entries of a map, if it has one of that name.
+    pub fn replace_map(&mut self, new: Map) {
+        if let Some(position) = self.maps.iter().position(|map| map.name == new.name && *map != new)
+        {
+            Arc::make_mut(&mut self.maps)[position] = new;
+        }
     }
 
     /// Whether one of these addresses belongs to a vacant route.
@@ -227,6 +260,13 @@ impl Backend {
     }
 }
 
+/// The weight that the words of a server set. The last one counts.
+pub fn weight_in(words: &str) -> Option<u16> {
+    let (before, after) = words.rsplit_once("weight ")?;
+
+    (before.is_empty() || before.ends_with(' ')).then_some(after.split(' ').next()?.parse().ok()?)
+}
+
 fn write_words(out: &mut String, words: &str, is_disabled: bool) {
     if !words.is_empty() {
         out.push(' ');
@@ -238,7 +278,7 @@ fn write_words(out: &mut String, words: &str, is_disabled: bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::rows;
+    use doubles::rows;
 
     fn server(port: u16, condition: Condition) -> ServerLine {
         ServerLine {

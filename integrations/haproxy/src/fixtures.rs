@@ -1,11 +1,11 @@
 //! The fixtures of `testing/fixtures/haproxy`: a response of Marathon, and what HAProxy must do with it.
 
-use super::apps::apps;
-use super::route::Route;
-use super::routes::{Memory, routes};
-use super::rows::{self, TaskRow};
 use super::settings::Options;
 use catalog::View;
+use doubles::rows::{self, TaskRow};
+use marathon_lb::apps::apps;
+use marathon_lb::route::LabelRoute;
+use marathon_lb::routes::{Memory, routes};
 use model::{App, AppCheck, Phase, PortScope, TaskPort};
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -37,17 +37,20 @@ pub fn options(case: &str) -> Options {
     let router = &expected["lb"];
     let is = |name: &str| router[name].as_bool().expect(name);
     Options {
-        groups: texts(&router["groups"]),
-        bind_http_https: is("bind_http_https"),
-        haproxy_map: is("haproxy_map"),
-        health_check: is("health_check"),
-        strict: is("strict"),
-        ssl_certs: texts(&router["ssl_certs"]),
-        checks: true,
-        http_bind: "*:80".into(),
-        https_bind: "*:443".into(),
-        appid_bind: "*:9091".into(),
-        admin_bind: "0.0.0.0:9090".into(),
+        router: marathon_lb::Options {
+            groups: texts(&router["groups"]),
+            bind_http_https: is("bind_http_https"),
+            haproxy_map: is("haproxy_map"),
+            health_check: is("health_check"),
+            strict: is("strict"),
+            ssl_certs: texts(&router["ssl_certs"]),
+            checks: true,
+            http_bind: "*:80".into(),
+            https_bind: "*:443".into(),
+            appid_bind: "*:9091".into(),
+            admin_bind: "0.0.0.0:9090".into(),
+            ..Default::default()
+        },
         ..Options::default()
     }
 }
@@ -70,8 +73,8 @@ pub fn view(case: &str) -> View {
 }
 
 /// The routes of a fixture.
-pub fn routed(case: &str) -> Vec<Route> {
-    let options = options(case);
+pub fn routed(case: &str) -> Vec<LabelRoute> {
+    let options = options(case).router;
     let apps = apps(&view(case), &options).expect("a server holds all rows");
     assert_eq!(apps.diagnostics, [], "{case}");
     let routed = routes(&apps.apps, &options, &Memory::default());
@@ -183,9 +186,9 @@ fn the_routes_of_each_fixture_have_the_expected_servers() {
                 let is_disabled = server["disabled"] == true;
                 (text(&server["name"]), text(&server["address"]), port, is_disabled)
             });
-            let is_listed = |server: &&super::route::BackendServer| server.condition.is_listed();
+            let is_listed = |server: &&marathon_lb::route::Server| server.condition.is_listed();
             let found = route.servers.iter().filter(is_listed).map(|server| {
-                let is_disabled = server.condition == super::app::Condition::Draining;
+                let is_disabled = server.condition == marathon_lb::app::Condition::Draining;
                 (server.name.clone(), server.address.to_string(), server.check_port, is_disabled)
             });
             assert_eq!(found.collect::<Vec<_>>(), servers.collect::<Vec<_>>(), "{at}");

@@ -1,51 +1,40 @@
-//! `sink "haproxy"`: a HAProxy that routes to the instances of the catalog, configured by labels as Marathon-LB's.
+//! `sink "haproxy"`: a HAProxy that routes to the instances of the catalog, as routes and labels say.
 //!
 //! | step | module | pure |
 //! |---|---|---|
 //! | settings of the block | `settings` | yes |
 //! | settings → whether this machine can run them, for `join` | `review` | no |
 //! | settings → the end of their HAProxy, for `reset` | `cleanup` | no |
-//! | view → apps with their tasks | `apps` | yes |
-//! | apps, labels and the routes of the catalog → routes | `routes` | yes |
-//! | routes and templates → configuration | `render` | yes |
+//! | view → the routes of the catalog, with their backends | `routes` | yes |
+//! | those, and the routes that `marathon_lb` reads from labels → backends and lookups | `plan` | yes |
+//! | a plan and templates → configuration | `render` | yes |
 //! | configuration → a valid file, a reload | `process` | no |
 //! | the definitions that HAProxy refuses, and their next chance | `refusals` | no |
 //! | configuration → changes of the running HAProxy | `runtime` | no |
 //! | delivered certificates and challenges → files, and the running HAProxy | `sites` | no |
 //! | all of it, for each view | `sink` | no |
 //! | the same without a catalog, for the commands that replace Marathon-LB | `standalone` | no |
-//! | those commands, and `rutter haproxy` | `drop_in`, `cli` | no |
+//! | `rutter haproxy` | `cli` | no |
 
-mod app;
-mod apps;
 mod cleanup;
 mod cli;
 mod configuration;
-mod diagnostic;
-mod drop_in;
 #[cfg(test)]
 mod fixtures;
-mod labels;
+mod plan;
 mod process;
 mod refusals;
 mod renaming;
 mod render;
 mod review;
-mod route;
 mod routes;
-#[cfg(test)]
-mod rows;
 mod runtime;
-mod served;
 mod settings;
 mod sink;
 mod sites;
 mod standalone;
-mod templates;
+mod traffic;
 mod version;
-
-#[doc(hidden)] // For the tests of sources.
-pub use served::{ready_servers, ready_servers_of};
 
 use integration::{Command, ConfigError, Integration};
 use sinks::SinkFactory;
@@ -54,14 +43,14 @@ use sinks::SinkFactory;
 pub static INTEGRATION: Integration = Integration {
     sinks: &[FACTORY],
     check_machine: review::check_machine,
-    label_needs_trust: labels::needs_trust,
+    label_needs_trust: marathon_lb::labels::needs_trust,
     clean_up: cleanup::clean_up,
-    programs: drop_in::PROGRAMS,
+    programs: &marathon_lb::commands::programs::<standalone::Standalone>(),
     commands: &[Command::of::<cli::Haproxy>(
         "haproxy",
         "Show or reload a HAProxy that the agent controls",
     )],
-    add_entry_points: apps::entry_points::add,
+    add_entry_points: marathon_lb::apps::entry_points::add,
     ..Integration::new("haproxy")
 };
 
@@ -70,6 +59,7 @@ const FACTORY: SinkFactory = SinkFactory {
     kind: "haproxy",
     about: "routes to the instances whose labels select it, by a HAProxy that is changed without reloads",
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
+    is_for_cluster: false,
     keys: settings::KEYS,
     reader: rutter_core::Reader::Sink,
     exclusive: settings::exclusive,

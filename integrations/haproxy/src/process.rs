@@ -5,16 +5,17 @@
 //! | which HAProxy runs with the file | `running` |
 //! | start and reload | `reload`, with the commands of `master` |
 //! | the file and its maps on disk | `file` |
-//! | validation, and the apps at fault | `attempts`, with `validate` and `trial`; `culprits` |
+//! | validation, and the apps at fault | `attempts`, with `stage`, `validate` and `trial`; `culprits` |
 //! | ports in use, missing certificates | `ports` and `listening`, `certificates`, `bind_lines` |
 //! | renewed and expiring certificates | `renewal`, `validity` |
 //! | the certificates that the servers deliver | `delivered` |
 //! | when the next reload may begin | `pace` |
+//! | the limit of old workers | `excess` |
 //!
 //! HAProxy lives on when this process ends, in whatever way, and is found again afterwards. At every moment the file on
 //! disk is one that HAProxy accepts.
 
-mod attempts;
+pub mod attempts;
 pub mod bind_lines;
 pub mod candidate;
 pub mod certificates;
@@ -22,6 +23,7 @@ mod config_lock;
 pub mod culprits;
 mod delivered;
 mod deploy;
+pub mod excess;
 pub(crate) mod file;
 mod listening;
 pub mod master;
@@ -32,6 +34,7 @@ pub mod reload;
 pub(crate) mod renewal;
 pub mod run_directory;
 pub mod running;
+mod stage;
 pub mod status;
 #[cfg(test)]
 pub mod tests;
@@ -41,11 +44,9 @@ pub mod validate;
 pub mod validity;
 
 use super::configuration::Configuration;
-use crate::diagnostic::EdgeDiagnostic;
 use crate::renaming::Naming;
 use crate::sites::Store;
 use crate::sites::own::Delivered;
-use crate::templates::faults::TemplateFault;
 use crate::version;
 use algorithms::sync::lock;
 use bind_lines::Unusable;
@@ -53,6 +54,8 @@ use certificates::Copies;
 use config_lock::ConfigLock;
 use culprits::Subject;
 use file::{Target, Version};
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::templates::faults::TemplateFault;
 use model::Text;
 use nix::sys::resource::{Resource, getrlimit};
 use pace::Pace;
@@ -115,6 +118,8 @@ pub enum DeployError {
         app: Text,
         finding: Finding,
     },
+    /// The deploy was only to revive HAProxy, which responds again.
+    Needless,
     Other(Finding),
 }
 
@@ -125,6 +130,9 @@ impl DeployError {
             DeployError::Template(fault) => fault.finding("HAProxy is not reloaded"),
             DeployError::Established { app, finding } => {
                 EdgeDiagnostic::about(app, finding.clone()).into()
+            }
+            DeployError::Needless => {
+                Finding::failure("HAProxy not reloaded", "it responds again".to_owned())
             }
             DeployError::Other(finding) => finding.clone(),
         }
@@ -151,7 +159,6 @@ struct Inner {
     copies: Copies,
     /// Its lock is taken after that of `config_lock`, whenever HAProxy reads its files.
     sites: Store,
-    periods: Mutex<validity::Periods>,
     pace: Mutex<Pace>,
     /// Its lock is held while files or the process change.
     config_lock: ConfigLock,
@@ -175,8 +182,10 @@ struct State {
     naming: Naming,
     /// The version of the file that we wrote.
     written: Option<Version>,
-    /// Whether HAProxy could not be reloaded, because it hung or had too many old workers.
+    /// Whether HAProxy could not be reloaded, because it hung.
     is_blocked: bool,
+    /// The finding about the last old worker that was ended, and when that was.
+    excess: Option<(Finding, Instant)>,
     /// Whether HAProxy did not run and was not to be started.
     is_missing: bool,
     trials: trial::Trials,
@@ -192,7 +201,6 @@ impl Process {
         Ok(Process(Arc::new(Inner {
             copies: Copies::new(run_directory.join("certificates")),
             sites: Store::beside(&setup.config),
-            periods: Mutex::default(),
             config_lock: ConfigLock::new(&setup.config),
             launch: Launch { program: setup.program, config: setup.config, run_directory },
             run_dir: setup.run_dir,
@@ -271,13 +279,18 @@ impl Process {
         self.in_background(move || Ok((process.0.deploy(&mut subject, reason)?, subject))).await?
     }
 
-    /// Takes over a HAProxy that an earlier agent has loaded with this configuration, without a reload.
+    /// Takes over a HAProxy that an earlier agent or an operator has given this configuration, without a reload.
     ///
     /// Returns what a deploy would have reported, or `None` if a deploy is needed, for example to open a port.
     pub async fn adopt(&self, configuration: Arc<Configuration>) -> Option<Omissions> {
         let process = self.clone();
 
         self.in_background(move || process.0.adopt(&configuration)).await.ok().flatten()
+    }
+
+    /// Whether the last deploy has only written the file, because somebody else starts HAProxy.
+    pub fn was_missing(&self) -> bool {
+        lock(&self.0.state).is_missing
     }
 
     /// Why the program is not supported, if it is not. Blocks for some milliseconds if its file has changed.
@@ -294,14 +307,9 @@ impl Process {
         let _sites = self.0.sites.lock();
         let Ok(target) = self.0.target() else { return false };
         self.0.read_version();
-        let mut attempts = attempts::Attempts::new(
-            &self.0,
-            &target,
-            running::find(&self.0.launch.config).as_ref(),
-        );
-        let verdict = attempts.run(configuration);
-        target.discard(&attempts.last.files);
-        verdict == Ok(Ok(()))
+        self.0
+            .try_out(configuration, &target, running::find(&self.0.launch.config).as_ref())
+            .is_some()
     }
 
     /// Starts HAProxy with the last configuration if it does not run, so that there is traffic before the newest one is
@@ -347,7 +355,6 @@ impl Process {
         };
         let state = lock(&inner.state);
         let is_blocked = state.is_blocked;
-        let is_missing = state.is_missing;
         let unusable = state.unusable.clone();
         let written = state.written;
         drop(state);
@@ -359,9 +366,7 @@ impl Process {
             certificates.iter().any(|(path, bad)| bad.has_changed(path))
                 || inner.has_old_certificates()
         };
-        if is_missing {
-            Some("HAProxy runs now")
-        } else if has_deployed && master::is_gone(&inner.socket(), SOCKET_LIMIT) {
+        if has_deployed && master::is_gone(&inner.socket(), SOCKET_LIMIT) {
             Some("HAProxy's socket is gone")
         } else if is_other_file {
             Some("the configuration file was changed or removed")
@@ -405,7 +410,7 @@ impl Inner {
     }
 
     fn program_file(&self) -> Option<Version> {
-        file::version(&program::find_program(&self.launch.program)?)
+        file::version(&os::child::find_program(&self.launch.program)?)
     }
 
     /// Creates the directory for sockets again if it was removed: without it, HAProxy ends at a reload.

@@ -1,15 +1,16 @@
 //! The definitions of apps that HAProxy refuses: how they are left out, and when they get another chance.
 
 use super::configuration::{Backend, Configuration};
+use super::plan::Plan;
 use super::process::culprits::{Apps, Attempt, Baseline, Subject};
 use super::render::render;
-use super::route::Route;
-use super::routes::{Memory, Routed};
 use super::settings::Options;
 use super::sink::build::{Built, Inputs};
-use super::templates::Texts;
-use super::templates::faults::{self, TemplateFault};
 use algorithms::sync::lock;
+use marathon_lb::route::LabelRoute;
+use marathon_lb::routes::{Memory, Routed};
+use marathon_lb::templates::Texts;
+use marathon_lb::templates::faults::{self, TemplateFault};
 use model::Text;
 use std::collections::HashSet;
 use std::sync::{Arc, Mutex};
@@ -22,7 +23,7 @@ const PAUSE: (Duration, Duration) = (Duration::from_secs(5), Duration::from_secs
 const PAUSE_FACTOR: u32 = 10;
 
 /// A label whose value HAProxy may reject, and how a route is without it.
-type Removal = (&'static str, fn(&mut Route));
+type Removal = (&'static str, fn(&mut LabelRoute));
 
 const VALUES: [Removal; 12] = [
     ("BIND_OPTIONS", |it| it.bind_options = None),
@@ -58,6 +59,8 @@ pub struct Selection {
     pub expired: Apps,
     /// The text of the file in use. For a command that runs once, it is the only record of what HAProxy serves.
     pub present: Option<String>,
+    /// See [`Subject::only_revives`].
+    pub only_revives: bool,
 }
 
 impl Selection {
@@ -70,6 +73,7 @@ impl Selection {
             refused: Vec::new(),
             expired: Apps::new(),
             present: None,
+            only_revives: false,
         }
     }
 
@@ -92,10 +96,12 @@ impl Selection {
         match baseline {
             Baseline::LastGood => fallback.clone(),
             // The commands that replace other programs have their own heads among the templates.
-            Baseline::BuiltIn if options.templates.is_empty() || options.is_standalone() => None,
-            Baseline::BuiltIn => {
-                Some(Arc::new(Options { templates: Texts::new(), ..Options::clone(options) }))
+            Baseline::BuiltIn
+                if options.router.templates.is_empty() || options.router.is_standalone() =>
+            {
+                None
             }
+            Baseline::BuiltIn => Some(Arc::new(options.with_templates(Texts::new()))),
         }
     }
 
@@ -105,7 +111,8 @@ impl Selection {
         let options = &self.built.inputs.options;
 
         // The head is not the app's, and a command adds to it.
-        let alone = render(self.built.routed.routes_of(app), options).configuration;
+        let alone =
+            render(&Plan::of_labels(self.built.routed.routes_of(app)), options).configuration;
         let texts = alone.sections.iter().skip(1).map(|section| &section.text);
 
         // A newer HAProxy gives a frontend another name.
@@ -116,8 +123,12 @@ impl Selection {
         lines.all(|line| known.contains(line)) && alone.backends().all(has_server_words)
     }
 
-    fn routes(&self, without: &Apps) -> Vec<Route> {
-        self.built.routed.routes.iter().filter(|it| !without.contains(&it.app)).cloned().collect()
+    /// The configuration of these routes of labels and of the catalog's routes, apart from those `without`.
+    fn render(&self, routes: &[LabelRoute], without: &Apps, options: &Options) -> Configuration {
+        let mut plan = Plan::new(routes, &self.built.inputs.stored);
+
+        plan.backends.retain(|backend| !without.contains(backend.unit));
+        render(&plan, options).configuration
     }
 }
 
@@ -142,16 +153,20 @@ impl Subject for Selection {
     }
 
     fn without(&self, apps: &Apps) -> Configuration {
-        render(&self.routes(apps), &self.built.inputs.options).configuration
+        self.render(&self.built.routed.routes, apps, &self.built.inputs.options)
     }
 
     fn refuse(&mut self, app: &Text, reason: &str) {
         self.refused.push((Arc::clone(&self.built.routed), app.clone(), reason.to_owned()));
     }
 
+    fn only_revives(&self) -> bool {
+        self.only_revives
+    }
+
     fn is_established(&self, app: &Text) -> bool {
         // A route of the catalog has no text of its own that could be wrong, and outranks the app that it clashes with.
-        let is_stored = self.built.routed.routes_of(app).iter().any(|route| route.lane.is_some());
+        let is_stored = self.built.inputs.stored.backends.iter().any(|lane| lane.pool.id == *app);
 
         is_stored
             || self.built.inputs.memory.is_good(&self.built.routed, app)
@@ -167,13 +182,13 @@ impl Subject for Selection {
     ) -> Option<TemplateFault> {
         let options = &self.built.inputs.options;
         let fallback = &self.options_of(baseline)?;
-        let routes = self.routes(without);
+        let routes = &self.built.routed.routes;
 
-        let fault = attempt(render(&routes, options).configuration).ok()?.err()?;
-        let mut works = |routes: &[Route], options: &Options| {
-            attempt(render(routes, options).configuration) == Ok(Ok(()))
+        let fault = attempt(self.render(routes, without, options)).ok()?.err()?;
+        let mut works = |routes: &[LabelRoute], options: &Options| {
+            attempt(self.render(routes, without, options)) == Ok(Ok(()))
         };
-        if !works(&routes, fallback) {
+        if !works(routes, fallback) {
             return None;
         }
 
@@ -184,15 +199,15 @@ impl Subject for Selection {
                 route.templates.clear();
                 route.bind_options = None;
             }
-            if plain != routes && works(&plain, options) {
+            if plain != *routes && works(&plain, options) {
                 return None;
             }
         }
 
         // If several templates have changed, one may be the cause by itself.
-        let mut suspects = faults::changed(&options.templates, &fallback.templates);
+        let mut suspects = faults::changed(&options.router.templates, &fallback.router.templates);
         if suspects.len() > 1 {
-            let helps = |name: &&str| works(&routes, &with_template_of(fallback, name, options));
+            let helps = |name: &&str| works(routes, &with_template_of(fallback, name, options));
             if let Some(name) = suspects.iter().copied().find(helps) {
                 suspects = vec![name];
             }
@@ -200,9 +215,9 @@ impl Subject for Selection {
 
         let evidence = format!("{}\n{}", fault.text, fault.lines);
         Some(TemplateFault::rejected(
-            options,
+            &options.router,
             &suspects,
-            &fallback.templates,
+            &fallback.router.templates,
             &fault.text,
             &evidence,
         ))
@@ -215,15 +230,15 @@ impl Subject for Selection {
         without: &Apps,
         works: &mut dyn FnMut(Configuration) -> bool,
     ) -> Vec<String> {
-        let routes = self.routes(without);
+        let routes = &self.built.routed.routes;
         let own = Vec::from_iter(routes.iter().filter(|it| it.app == *app));
-        let mut helps = |port: Option<usize>, change: &dyn Fn(&mut Route)| {
+        let mut helps = |port: Option<usize>, change: &dyn Fn(&mut LabelRoute)| {
             let mut changed = routes.clone();
             changed
                 .iter_mut()
                 .filter(|it| it.app == *app && port.is_none_or(|port| it.index == port))
                 .for_each(change);
-            changed != routes && works(render(&changed, &self.built.inputs.options).configuration)
+            changed != *routes && works(self.render(&changed, without, &self.built.inputs.options))
         };
         let templates =
             || own.iter().flat_map(|route| route.templates.keys().map(move |name| (route, *name)));
@@ -246,9 +261,9 @@ impl Subject for Selection {
 fn with_template_of(source: &Options, name: &str, options: &Options) -> Options {
     let mut options = options.clone();
 
-    match source.templates.get(name) {
-        Some(text) => options.templates.insert(name.to_owned(), text.clone()),
-        None => options.templates.remove(name),
+    match source.router.templates.get(name) {
+        Some(text) => options.router.templates.insert(name.to_owned(), text.clone()),
+        None => options.router.templates.remove(name),
     };
     options
 }

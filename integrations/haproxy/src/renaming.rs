@@ -4,8 +4,8 @@
 //! finished text is therefore changed, and only for a version that demands it, because the names appear in metrics.
 //! Backends keep their names, since rules, maps and runtime commands refer to them.
 
-use crate::templates::{lines, section};
 use crate::version::Version;
+use marathon_lb::templates::{lines, section};
 use std::collections::HashSet;
 
 /// The first version that refuses two proxies with one name.

@@ -1,4 +1,4 @@
-//! Routes and templates → the configuration. The same routes always give the same bytes.
+//! A plan and templates → the configuration. The same plan always gives the same bytes.
 //!
 //! The order of the file is that of Marathon-LB: the head, the lists of users, the shared frontends, the frontend of each
 //! port, the backends.
@@ -8,25 +8,32 @@ mod checks;
 mod frontend;
 mod grouped;
 pub mod head;
+mod health;
 mod hosts;
 mod inherited;
 mod limits;
 pub mod lookup;
+mod options;
+mod paths;
 mod port;
+pub mod protection;
 mod servers;
+pub mod serving;
 mod shared;
 pub mod sites;
+pub mod traffic;
 mod unused;
 
 use super::configuration::{Bind, Configuration, Frontend, Section};
-use super::route::Route;
-use super::routes::is_served;
 use super::settings::Options;
-use super::templates::{Templates, lines};
-use crate::diagnostic::EdgeDiagnostic;
-use model::Text;
+use crate::plan::{Backend, Plan};
+use frontend::Role;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::routes::is_served;
+use marathon_lb::templates::{Templates, lines};
+use model::{Index, Text};
 use port::{Port, PortText};
-use shared::SharedFrontends;
+use shared::{SharedFrontend, SharedFrontends};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
@@ -65,56 +72,80 @@ pub struct Rendered {
     pub diagnostics: Vec<EdgeDiagnostic>,
 }
 
-/// Renders the routes, which are sorted by app and port.
-pub fn render(routes: &[Route], options: &Options) -> Rendered {
-    let (templates, of_templates) = Templates::of(options);
+/// Renders a plan.
+pub fn render(Plan { backends: planned, lookups }: &Plan<'_>, options: &Options) -> Rendered {
+    let (templates, of_templates) = Templates::of(&options.router);
     let mut refused = Vec::new();
     let mut unused = Vec::new();
-    let mut shared = SharedFrontends::new(options, &templates, lookup::host_rules(routes, options));
+
+    let mut shared = SharedFrontends::new(options, &templates, lookups.paths.is_some());
     let mut users = String::new();
-    let mut frontends = Vec::with_capacity(2 * routes.len());
-    let mut backends = Vec::with_capacity(routes.len());
-    let mut own_frontends = Vec::with_capacity(routes.len());
-    for route in routes {
-        let port = Port::new(route, options, &templates).and_then(|port| port.render(&mut shared));
-        match port {
+    let mut frontends = Vec::with_capacity(2 * planned.len());
+    let mut backends = Vec::with_capacity(planned.len());
+    let mut own_frontends = Vec::with_capacity(planned.len());
+
+    for backend in planned {
+        match Port::new(*backend, options, &templates).and_then(|port| port.render(&mut shared)) {
             Ok(port) => {
                 users.push_str(&port.users);
-                if !route.is_vacant {
+                if !backend.is_vacant() {
                     unused.extend(port.unused.iter().take(MAX_UNUSED - unused.len()).cloned());
                 }
-                own_frontends.extend(frontends_of(route, &port, options));
-                frontends.extend(port.frontend.map(|text| (text, Some(route))));
+                own_frontends.extend(frontends_of(backend, &port, options));
+                frontends.extend(port.frontend.map(|text| (text, backend)));
                 backends.push(port.backend);
             }
-            Err(reason) => refused.push(RefusedApp { app: route.app.clone(), reason }),
+            Err(reason) => refused.push(RefusedApp { app: backend.unit.clone(), reason }),
         }
     }
+
+    let has_http_port = planned.iter().any(|it| it.key.is_some() && it.port > 0 && it.is_http);
+    let has_http_routes = lookups.paths.is_some() || has_http_port;
+
     let mut sections = head::sections(options, &templates);
+    if has_http_routes {
+        sections.push(Section { text: traffic::sections(), backend: None });
+    }
     sections.push(Section { text: users, backend: None });
     let vacant_rules = std::mem::take(&mut shared.vacant_rules);
-    let (texts, maps) = shared.finish();
+    let (texts, mut maps) = shared.finish();
+    maps.extend(lookup::other_maps(lookups, options));
     let mut binds = Vec::new();
     for Section { text, .. } in &sections {
         push_binds(&mut binds, text, None);
     }
-    for (text, route) in texts.into_iter().map(|text| (text, None)).chain(frontends) {
-        let text = frontend::completed(text, route, &options.traffic);
-        push_binds(&mut binds, &text, route);
+
+    // A load balancer that has only labels keeps the frontends of Marathon-LB.
+    let health = if lookups.paths.is_some() { health::rules(options) } else { String::new() };
+    for SharedFrontend { text, reads_hosts } in texts {
+        let role = if reads_hosts { Role::of_hosts(planned, &health) } else { Role::default() };
+        let text = frontend::completed(text, role, &options.traffic);
+        push_binds(&mut binds, &text, None);
         sections.push(Section { text, backend: None });
     }
+    for (text, backend) in frontends {
+        let text = frontend::completed(text, Role::of_port(backend), &options.traffic);
+        push_binds(&mut binds, &text, Some(backend));
+        sections.push(Section { text, backend: None });
+    }
+
     sections.extend(backends);
     sections.retain(|section| !section.text.is_empty());
     let sections: Vec<Arc<Section>> = sections.into_iter().map(Arc::new).collect();
+    if has_http_routes {
+        maps.push(options::cookies(&sections, options));
+    }
+
     let (maxconn, too_low) = limits::maxconn(options, binds.len(), &sections);
     let diagnostics = of_templates.into_iter().map(EdgeDiagnostic::from).chain(too_low).collect();
     let configuration = Configuration {
         name: options.name.clone(),
+        index: Index(0),
         maxconn,
-        has_whole_head: options.is_standalone(),
+        has_whole_head: options.router.is_standalone(),
         sections,
         maps: Arc::new(maps),
-        route_map: lookup::map(routes, options).map(Arc::new),
+        route_map: lookup::map(lookups, options),
         binds: Arc::new(binds),
         frontends: Arc::new(own_frontends),
         vacant_rules: Arc::new(vacant_rules),
@@ -122,16 +153,20 @@ pub fn render(routes: &[Route], options: &Options) -> Rendered {
     Rendered { configuration, refused, unused, diagnostics }
 }
 
-/// Renders the backends of these routes again and takes over the rest: the result of [`render`] if only the servers of
-/// these routes have changed since. `None` if HAProxy would need a reload.
-pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Option<Rendered> {
-    let (templates, of_templates) = Templates::of(options);
-    let backend = |route: &Route| {
-        let port = Port::new(route, options, &templates).ok()?;
+/// Renders these backends again and takes over the rest: the result of [`render`] if only their servers
+/// have changed since. `None` if HAProxy would need a reload.
+pub fn update(
+    before: &Configuration,
+    changed: &[Backend<'_>],
+    options: &Options,
+) -> Option<Rendered> {
+    let (templates, of_templates) = Templates::of(&options.router);
+    let backend = |backend: &Backend<'_>| {
+        let port = Port::new(*backend, options, &templates).ok()?;
         let section = backend::section(&port, &port.values()).ok()?;
         Some((section.backend.as_ref()?.name.clone(), section))
     };
-    let mut new: BTreeMap<String, Section> = routes.iter().map(backend).collect::<Option<_>>()?;
+    let mut new: BTreeMap<String, Section> = changed.iter().map(backend).collect::<Option<_>>()?;
     let mut configuration = before.clone();
     for section in &mut configuration.sections {
         let name = section.backend.as_ref().map(|backend| &backend.name);
@@ -141,6 +176,8 @@ pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Op
         }
         *section = Arc::new(new);
     }
+    configuration.replace_map(options::cookies(&configuration.sections, options));
+
     let ports = configuration.binds.len();
     let (maxconn, too_low) = limits::maxconn(options, ports, &configuration.sections);
     configuration.maxconn = maxconn;
@@ -148,14 +185,14 @@ pub fn update(before: &Configuration, routes: &[Route], options: &Options) -> Op
     new.is_empty().then_some(Rendered { configuration, diagnostics, ..Rendered::default() })
 }
 
-/// The frontends that the templates of a route write. That of its backend can have further sections.
-fn frontends_of(route: &Route, port: &PortText, options: &Options) -> Vec<Frontend> {
+/// The frontends that the templates of a backend write. Its own template can have further sections.
+fn frontends_of(planned: &Backend<'_>, port: &PortText, options: &Options) -> Vec<Frontend> {
     let Some(backend) = &port.backend.backend else { return Vec::new() };
     let texts = port.frontend.iter().chain([&port.backend.text]);
     let directives = texts.flat_map(|text| lines::directives(text));
-    let is_open = match route.lane {
-        Some(_) => options.keep_empty || is_served(route),
-        None => !route.is_vacant,
+    let is_open = match planned.labels {
+        Some(labels) => !labels.is_vacant,
+        None => options.router.keep_empty || is_served(planned.servers),
     };
 
     directives
@@ -169,15 +206,15 @@ fn frontends_of(route: &Route, port: &PortText, options: &Options) -> Vec<Fronte
 }
 
 /// Adds the ports that a section opens. Those without a number are HAProxy's own sockets.
-fn push_binds(binds: &mut Vec<Bind>, text: &str, route: Option<&Route>) {
+fn push_binds(binds: &mut Vec<Bind>, text: &str, backend: Option<&Backend<'_>>) {
     for line in text.lines() {
         let Some(addresses) = line.trim_start().strip_prefix("bind ") else { continue };
         let addresses = addresses.split_ascii_whitespace().next().unwrap_or_default();
         let ports = addresses.split(',').filter(|address| !address.contains(['@', '/']));
         binds.extend(ports.map(|address| Bind {
             address: address.to_owned(),
-            app: route.map(Route::app_name).cloned(),
-            is_vacant: route.is_some_and(|route| route.is_vacant),
+            app: backend.map(|backend| backend.app.clone()),
+            is_vacant: backend.is_some_and(Backend::is_vacant),
         }));
     }
 }

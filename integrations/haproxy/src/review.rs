@@ -1,10 +1,10 @@
 //! Judges a block without running its sink: whether this machine's HAProxy is supported.
 
-use crate::process::program::find_program;
 use crate::settings::PROGRAM;
 use crate::version::{Support, Version};
 use gocompat::settings::Settings;
 use integration::sink_review::Fitness;
+use os::child::find_program;
 use std::path::Path;
 
 /// Runs the block's HAProxy to read its version. Blocks.

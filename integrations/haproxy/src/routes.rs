@@ -1,562 +1,448 @@
-//! The published ports of apps, and who gets what several apps want.
+//! The routes of the catalog as backends of the plan, and the keys that lead to them (decision 0097). Pure.
 //!
-//! No app gets a port that [`Owners`] gives to the agent, a local instance or another service's reservation.
-//!
-//! An app that has a port or a host keeps it. Others get what is free in this order: apps that were published before,
-//! then those that are not suspended, then those with the older definition.
-//!
-//! An app that does not get everything is published with its last good definition, or not at all if it has none. The
-//! same happens if its labels are wrong, or if HAProxy refuses them. An app with a label that is not trusted is
-//! withheld instead, whatever it had before.
-//!
-//! `variants` adds what only some tasks of an app declare, and `vacancies` keeps the routes that have lost their tasks.
-//!
-//! The routes of the catalog outrank all labels. `stored` and `lanes` give them backends, and `ranks` adds these to the plan.
-//! `domains` keeps labels out of reserved domains.
+//! `table` reads the table of names, `members` the instances of a service, `guard` their protection, `pool` and `lanes`
+//! give them backends, and `destination` writes their entries. A plain service port is planned with the labels of its service, which may set its
+//! mode, address and group.
 
-mod assigned;
-mod checks;
-mod claims;
-mod domains;
+pub mod destination;
+mod guard;
 pub mod lanes;
-mod memory;
-mod plan;
-mod ranks;
-mod servers;
-mod shadows;
-pub mod stored;
-mod vacancies;
-pub mod variants;
+mod members;
+mod pool;
+mod table;
 
-pub use domains::Domains;
-pub use memory::Memory;
-pub use servers::is_served;
+pub use guard::Guard;
+pub use table::HostLookups;
 
-use super::app::{App, Definition};
-use super::route::Route;
-use super::settings::Options;
-use crate::diagnostic::EdgeDiagnostic;
-use crate::labels;
-use assigned::assign;
-use claims::{Claim, Holders, claims_of};
-use memory::Held;
-use model::{Owner, Text};
-use plan::{Plan, Rejection, is_withheld, may_choose_ports, plan};
+use crate::plan::{NOWHERE, lookup_key};
+use crate::settings::Options;
+use crate::sink::datacenters::Place;
+use crate::sites::Passwords;
+use catalog::names::Serving;
+use catalog::routes::StoredRoute;
+use catalog::{IfCached, InstanceKey, View};
+use destination::{Handling, Selector};
+use lanes::{Demand, Lanes};
+use marathon_lb::app::App;
+use marathon_lb::apps::MAX_UNREACHABLE;
+use marathon_lb::route::Server;
+use marathon_lb::routes::{Holders, Names, is_served, variants};
+use marathon_lb::{EdgeDiagnostic, has_group};
+use members::{Members, lacks_service_port};
+use model::route::{Host, RouteName};
+use model::site::Fingerprint;
+use model::{Folded, Index, ServiceName, Text};
+use pool::{Pool, Profile, RESERVE};
 use rutter_core::Finding;
 use sinks::ports::Owners;
-use std::borrow::Cow;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use std::net::SocketAddr;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
+use table::Table;
 
-/// The most labels without effect that are reported, because each message suggests a similar name.
-const MAX_IGNORED: usize = 100;
+/// How long HAProxy pauses before it tries another server, with some time to spare.
+const TURNAROUND: Duration = Duration::from_millis(1500);
 
-/// The most labels that the report of a withheld app names.
-const MAX_UNTRUSTED: usize = 10;
-
-/// How often the distribution is repeated for apps that cannot move. If one would still be left out, no app gets what
-/// another has.
-const MAX_ROUNDS: usize = 16;
-
-/// The routes of a configuration.
+/// The routes of the catalog, as this load balancer serves them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Routed {
-    /// By app, then port.
-    pub routes: Vec<Route>,
-    /// What is wrong with apps: they are left out, or an earlier definition is used.
+pub struct Stored {
+    /// By name.
+    pub routes: Vec<Placed>,
+    /// The lanes of all pools, and the backend for names that lead nowhere.
+    pub backends: Vec<Lane>,
+    /// The addresses of each instance of a service that has lanes, with or without the tag of a route.
+    pub instances: HashMap<InstanceKey, Vec<SocketAddr>>,
+    /// What labels may not have.
+    pub names: Names,
+    /// `None` if no host is looked up.
+    pub hosts: Option<HostLookups>,
+    /// The selectors of the lanes.
+    pub lanes: Lanes,
+    /// The services of which a healthy instance is missing in the lanes, each with the reason.
+    pub withheld: BTreeMap<Text, &'static str>,
+    /// The instances that cannot be reached.
     pub diagnostics: Vec<EdgeDiagnostic>,
-    /// The apps that are published, by id.
-    used: Vec<Used>,
-    /// The apps that are not published because something is wrong with them.
-    pub left_out: BTreeSet<Text>,
-    /// The ids that stand for variants of apps.
-    pub variants: BTreeSet<Text>,
-    /// The apps with a vacant route.
-    pub vacant: BTreeSet<Text>,
-    /// Whether an app lacks something that it claims.
-    has_conflicts: bool,
+    /// The password files that routes need, and that have not arrived.
+    pub missing_passwords: BTreeSet<Fingerprint>,
+    /// Whether this machine is in maintenance.
+    pub is_in_maintenance: bool,
 }
 
-/// A definition with which an app is published.
+/// A backend for routes.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct Lane {
+    pub name: String,
+    pub pool: Arc<Pool>,
+    /// Whether it is the first of that pool.
+    pub is_first: bool,
+    /// Empty while it is idle.
+    pub service: Text,
+    /// The [`lookup_key`] of each route that leads to it, with the value in the map; none while it is idle.
+    pub entries: Vec<(String, String)>,
+    /// The id of its selector, if one of its routes finds servers in the map of cookies.
+    pub cookie_scope: Option<String>,
+    /// Whether an instance gets the host and the path of one of its routes.
+    pub keeps_name: bool,
+    pub servers: Vec<Server>,
+    /// If set, the connections to all other addresses are closed.
+    pub may_stay: Option<BTreeSet<SocketAddr>>,
+    /// The id of its selector; empty while it is idle.
+    pub selector: String,
+    /// The routes whose requests it gets. A route that has several keys is there for each.
+    pub sources: Vec<Source>,
+    /// Whether a server that fails its requests is ejected.
+    pub ejects: bool,
+    /// The servers that drain only for that reason.
+    pub ejected: BTreeSet<SocketAddr>,
+}
+
+/// A route as a source of traffic.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Used {
-    app: Text,
-    variant_of: Option<Text>,
-    source: Option<Owner>,
-    is_defined: bool,
-    definition: Arc<Definition>,
-    /// What the app has.
-    held: Arc<Held>,
-    /// Whether it has routes; not without tasks.
-    is_shown: bool,
-    /// Whether a port has no route, because no task has it.
-    lacks_routes: bool,
+pub struct Source {
+    /// See [`destination::route_id`].
+    pub id: String,
+    /// The requests of an alias count for the route of its host.
+    pub route: RouteName,
+    /// The id of the watch of its last switch.
+    pub watch: Option<Index>,
+    /// Whether that watch still runs.
+    pub is_watched: bool,
 }
 
-/// Determines the routes of apps on a machine whose ports are all free.
-pub fn routes(apps: &[App], options: &Options, memory: &Memory) -> Routed {
-    routes_on_machine(apps, options, memory, &Owners::default(), &Domains::default())
+/// A route of the catalog.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Placed {
+    pub name: RouteName,
+    /// Whether the route has another name: a shorter path, or a wildcard.
+    pub is_derived: bool,
+    pub modified: Index,
+    /// Empty if the route is hidden.
+    pub service: Folded,
+    pub placement: Placement,
+    /// Whether it asks for HTTPS, which no backend depends on.
+    pub is_https: bool,
+    pub group: Option<model::route::Group>,
 }
 
-/// Determines the routes of apps. The same arguments always give the same routes.
-pub fn routes_on_machine(
-    apps: &[App],
-    options: &Options,
-    memory: &Memory,
-    owners: &Owners,
-    domains: &Domains,
-) -> Routed {
-    let mut absent = if options.keep_empty { memory.absent(apps) } else { Vec::new() };
-    // Nobody could correct the labels of an app that is gone.
-    absent.retain(|app| !is_withheld(app, &app.definition, options));
-
-    let disagreeing = apps.iter().filter(|app| !app.variants.is_empty());
-    let split: Vec<App> = disagreeing.flat_map(|app| variants::split(app, options)).collect();
-
-    let all = apps.iter().filter(|app| app.variants.is_empty()).chain(&split).chain(&absent);
-    let mut listed: Vec<&App> = all.filter(|app| !is_router(app.name(), options)).collect();
-    listed.sort_by(|one, other| one.id.cmp(&other.id));
-
-    let mut routed = settle(&listed, options, memory, owners, domains);
-    routed.variants =
-        split.iter().filter(|app| app.variant_of.is_some()).map(|app| app.id.clone()).collect();
-
-    routed.diagnostics.extend(shadows::diagnostics(&routed.routes, options));
-    if options.keeps_vacant_routes() {
-        vacancies::add(&mut routed, &listed, options, memory, owners);
-    }
-
-    for route in routed.routes.iter_mut().filter(|route| route.is_vacant) {
-        let app = route.app_name().clone();
-        domains.remove_hosts(route, owners.service_of(&app));
-    }
-    routed
+/// What this load balancer does with a route.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Placement {
+    /// It has this value in the map. A port has a frontend of its own.
+    Lane { value: String, frontend: Option<String> },
+    /// It is a service port, which the plan of the labels opens.
+    ServicePort,
+    /// The sink's token may not read its service.
+    Hidden,
+    /// This machine cannot open its port or enforce its protection, for this reason.
+    Refused(String),
+    /// It is meant for other load balancers.
+    Elsewhere,
 }
 
-/// Distributes ports and hosts until no app loses what it had without getting what it wants.
-fn settle(
-    apps: &[&App],
-    options: &Options,
-    memory: &Memory,
-    owners: &Owners,
-    domains: &Domains,
-) -> Routed {
-    let mut memory = Cow::Borrowed(memory);
-    let mut staying = BTreeSet::new();
-    let mut rounds = 0;
-    loop {
-        let routed = distribute(apps, options, &memory, owners, domains, &staying);
-        rounds += 1;
-        // An app that cannot move may have lost what its last good definition needs, so it now keeps all that it has.
-        let known = staying.len();
-        staying.extend(routed.left_out.iter().filter(|app| memory.has_claims(app)).cloned());
-        match (staying.len() > known, rounds < MAX_ROUNDS) {
-            (true, true) => {}
-            (true, false) => staying.extend(memory.apps_with_claims().cloned()),
-            // What such an app does not use after all is free for others.
-            (false, true) => match memory.with_held(&staying, &routed) {
-                Some(next) => memory = Cow::Owned(next),
-                None => return routed,
-            },
-            (false, false) => return routed,
-        }
-    }
+/// What a reading of the routes depends on.
+pub struct Context<'a> {
+    /// The rows of the own datacenter, whose routes count.
+    pub view: &'a View,
+    /// The datacenters whose instances count.
+    pub places: &'a [Place],
+    pub options: &'a Options,
+    pub owners: &'a Owners,
+    /// The lanes of the last reading.
+    pub lanes: &'a Lanes,
+    pub now: Instant,
+    /// The groups of this agent's other HAProxy sinks.
+    pub sibling_groups: &'a [String],
+    pub passwords: &'a Passwords,
 }
 
-impl Routed {
-    /// The route to a backend without its servers, which change without a reload.
-    pub fn route_to(&self, backend: &str) -> Option<Route> {
-        let route = self.routes.iter().find(|route| route.backend == backend)?;
+/// The routes of one pool by their selectors.
+type PoolRoutes<'r> = BTreeMap<Selector, Vec<Pooled<'r>>>;
 
-        Some(Route { servers: Vec::new(), is_vacant: false, ..route.clone() })
-    }
-
-    /// The routes of an app, of which only the tasks have changed since, with the new servers. `None` if this can change
-    /// more than servers.
-    pub fn with_tasks(
-        &self,
-        before: &App,
-        now: &App,
-        options: &Options,
-        memory: &Memory,
-    ) -> Option<Vec<Route>> {
-        if self.vacant.contains(&now.id) || !now.variants.is_empty() {
-            return None;
-        }
-
-        let has_same_rank = before.since == now.since;
-        let Some(used) = self.used_by(&now.id) else {
-            let is_unaffected = has_same_rank || !self.left_out.contains(&now.id);
-            return is_unaffected.then(Vec::new);
-        };
-        // An app that has all that its newest definition claims keeps it, no matter how old it is.
-        let has_all = used.definition == now.definition && *memory.held(&now.id) == *used.held;
-        let keeps_rank = has_same_rank || has_all;
-        let mut definitions = [&now.definition, &used.definition].into_iter();
-        let may_choose = definitions.any(|definition| may_choose_ports(definition, options));
-        if !keeps_rank || may_choose || used.lacks_routes {
-            return None;
-        }
-        let routes = self.routes_of(&now.id).iter();
-        let with_servers = |route: &Route| {
-            let servers = servers::servers(now, &used.definition, route, options);
-            let route = Route { servers, ..route.clone() };
-            (options.keep_empty || is_served(&route)).then_some(route)
-        };
-        routes.map(with_servers).collect()
-    }
-
-    /// Whether these new owners of ports may change the routes. Most changes concern ports that no app wants.
-    pub fn depends_on(&self, owners: &Owners) -> bool {
-        let loses_a_port = |used: &Used| {
-            let name = used.variant_of.as_ref().unwrap_or(&used.app);
-            used.held.claims.iter().any(|claim| claim.denial(name, owners).is_some())
-        };
-        let gives_way = |route: &Route| {
-            let port = Claim::Port(route.port, route.claimed_address().to_owned());
-            route.is_vacant && port.denial(route.app_name(), owners).is_some()
-        };
-
-        self.has_conflicts
-            || self.used.iter().any(loses_a_port)
-            || self.routes.iter().any(gives_way)
-    }
-
-    /// The routes of an app.
-    pub fn routes_of(&self, app: &str) -> &[Route] {
-        let first = self.routes.partition_point(|route| route.app.as_str() < app);
-        let end = self.routes.partition_point(|route| route.app.as_str() <= app);
-
-        &self.routes[first..end]
-    }
-
-    /// What an app is published with.
-    fn used_by(&self, app: &str) -> Option<&Used> {
-        let at = self.used.binary_search_by(|used| used.app.as_str().cmp(app)).ok()?;
-        Some(&self.used[at])
-    }
+/// A route that needs a lane.
+struct Pooled<'r> {
+    /// Its position in [`Stored::routes`].
+    position: usize,
+    row: &'r StoredRoute,
+    serving: &'r Serving,
 }
 
-/// The apps in `staying` also keep what only their last good definition claims.
-fn distribute(
-    apps: &[&App],
-    options: &Options,
-    memory: &Memory,
-    owners: &Owners,
-    domains: &Domains,
-    staying: &BTreeSet<Text>,
-) -> Routed {
-    let mut router = Router {
-        options,
-        memory,
-        owners,
-        domains,
-        diagnostics: Vec::new(),
-        left_out: BTreeSet::new(),
-        has_conflicts: false,
-    };
-    let plans: Vec<Plan<'_>> = apps.iter().filter_map(|app| router.plan(app)).collect();
-    let mut given = router.distribute(plans, staying);
-    given.sort_unstable_by(|(one, _), (other, _)| one.app.id.cmp(&other.app.id));
-    router.finish(given)
-}
+impl Stored {
+    pub fn read(context: &Context<'_>) -> IfCached<Stored> {
+        let router = &context.options.router;
+        let Table { routed, unserved, lookups, names } = Table::read(context.view, router)?;
+        let holders = Holders::new(router, context.owners, 0);
+        let mut stored = Stored { names, ..Stored::default() };
+        let mut pools: BTreeMap<Profile, PoolRoutes<'_>> = BTreeMap::new();
 
-/// Whether an app asks this router to publish it, whether or not its labels can be used.
-pub fn is_for_router(app: &App, options: &Options) -> bool {
-    let plan = plan(app, &app.definition, options, &BTreeMap::new());
+        let entries = routed.iter().filter_map(|entry| Some((entry, entry.route()?)));
+        for (position, (entry, row)) in entries.enumerate() {
+            let service = row.route.service.fold();
+            let without_lane = placement_without_lane(row, &holders, context)?;
 
-    !is_router(app.name(), options) && !plan.is_ok_and(|plan| plan.is_empty())
-}
-
-/// Whether an app is this router itself, run by Marathon.
-fn is_router(id: &str, options: &Options) -> bool {
-    let own = options.own_app.as_deref().filter(|own| !own.is_empty());
-    own.is_some_and(|own| id.strip_prefix('/') == Some(own))
-}
-
-struct Router<'a> {
-    options: &'a Options,
-    memory: &'a Memory,
-    owners: &'a Owners,
-    domains: &'a Domains,
-    diagnostics: Vec<EdgeDiagnostic>,
-    left_out: BTreeSet<Text>,
-    has_conflicts: bool,
-}
-
-/// Why an app is not published with a definition.
-enum Unusable {
-    /// Its labels are wrong, or HAProxy refuses them.
-    Faulty(Finding),
-    /// See [`Rejection::Untrusted`].
-    Untrusted(Vec<Text>),
-}
-
-impl From<Rejection> for Unusable {
-    fn from(rejection: Rejection) -> Unusable {
-        match rejection {
-            Rejection::Mistakes(errors) => {
-                Unusable::Faulty(Finding::bad_input("label cannot be used", errors.join("; ")))
-            }
-            Rejection::Untrusted(labels) => Unusable::Untrusted(labels),
-        }
-    }
-}
-
-/// A plan that gets what it claims.
-type Given<'a> = (Plan<'a>, Vec<(Claim, usize)>);
-
-impl Router<'_> {
-    /// The newest definition of an app that can be used; `None` if there is none or if this router does not publish it.
-    fn plan<'a>(&mut self, app: &'a App) -> Option<Plan<'a>> {
-        match self.try_plan(app, &app.definition) {
-            Ok(plan) => Some(plan).filter(|plan| !plan.is_empty()),
-            Err(Unusable::Untrusted(labels)) => {
-                self.withhold(app, &labels);
-                None
-            }
-            Err(Unusable::Faulty(why)) => {
-                let plan = self.last_good(app);
-                self.diagnose(app, why, plan.is_some());
-                plan
-            }
-        }
-    }
-
-    fn try_plan<'a>(
-        &self,
-        app: &'a App,
-        definition: &Arc<Definition>,
-    ) -> Result<Plan<'a>, Unusable> {
-        let assigned = self.memory.assigned(&app.id);
-        let mut plan = plan(app, definition, self.options, assigned)?;
-        if let Some(reason) = self.memory.refusal(&app.id, definition)
-            && !plan.ports.is_empty()
-        {
-            let detail = reason.replace(char::is_control, " ");
-            return Err(Unusable::Faulty(Finding::bad_input("app is refused", detail)));
-        }
-        plan.finish();
-
-        let service = self.owners.service_of(app.name());
-        for port in &mut plan.ports {
-            plan.refused_hosts.extend(self.domains.remove_hosts(&mut port.route, service));
-        }
-        Ok(plan)
-    }
-
-    /// The last good definition of an app, if that is not its newest one.
-    fn last_good<'a>(&self, app: &'a App) -> Option<Plan<'a>> {
-        // Another Marathon's app may have had this id.
-        let remembered = self.memory.source_of(&app.id).zip(app.source.as_ref());
-        if remembered.is_some_and(|(remembered, source)| remembered != source.as_str()) {
-            return None;
-        }
-
-        let good = self.memory.good(&app.id).filter(|good| **good != app.definition)?;
-        self.try_plan(app, good).ok().filter(|plan| !plan.ports.is_empty())
-    }
-
-    /// Reports why the newest definition of an app is not used.
-    fn diagnose(&mut self, app: &App, why: Finding, is_published: bool) {
-        let result = match (is_published, &app.variant_of) {
-            (true, _) => "until this is fixed, its last good definition is used",
-            (false, None) => "until this is fixed, it is not published",
-            (false, Some(_)) => "until this is fixed, only the labels of its other tasks are used",
-        };
-        let message = format_args!("{}; {result}", why.detail);
-        self.report(app, why.cause, message);
-        if !is_published {
-            self.left_out.insert(app.id.clone());
-        }
-    }
-
-    /// Reports an app whose labels with these names are not trusted.
-    fn withhold(&mut self, app: &App, untrusted: &[Text]) {
-        let names =
-            Vec::from_iter(untrusted.iter().take(MAX_UNTRUSTED).map(|name| labels::escaped(name)));
-        let subject =
-            if app.variant_of.is_some() { "some of its instances are" } else { "the app is" };
-
-        // `rutter status` cuts a long message, so the remedy comes before the explanation.
-        let message = format_args!(
-            "{subject} withheld; remove the label {}, or add {:?} to the sink's `trusted_services`. The label has HAProxy's \
-             syntax or the path of a file, and a load balancer that trusts a service gets no private keys",
-            names.join(", "),
-            app.name().as_str(),
-        );
-
-        self.report(app, "label is not trusted", message);
-        self.left_out.insert(app.id.clone());
-    }
-
-    fn report(&mut self, app: &App, cause: &'static str, message: impl std::fmt::Display) {
-        let service = self.owners.service_of(app.name());
-
-        self.diagnostics
-            .push(EdgeDiagnostic::of_app(app.name(), cause, message).about_service(service));
-    }
-
-    /// Closes the ports that no app can have on this machine. The app keeps its other ports and its hosts, because its
-    /// definition may be right for all other routers.
-    ///
-    /// What another variant of the app has is dropped too, and is no mistake.
-    fn close_unavailable(&mut self, (plan, claims): &mut Given<'_>, holders: &Holders) {
-        if variants::yield_to_siblings(plan, holders, self.options) {
-            *claims = claims_of(plan, self.options);
-        }
-
-        let mut has_closed = false;
-
-        for route in plan.ports.iter_mut().map(|port| &mut port.route) {
-            if let Some(Finding { cause, detail, .. }) = holders.unavailable(route) {
-                self.report(plan.app, cause, detail);
-                route.close_port();
-                route.is_port_denied = true;
-                has_closed = true;
-            }
-        }
-
-        if has_closed {
-            self.has_conflicts = true;
-            variants::drop_unreachable(plan, self.options);
-            *claims = claims_of(plan, self.options);
-        }
-    }
-
-    /// Gives apps what they claim; returns those that get all of it.
-    fn distribute<'a>(&mut self, plans: Vec<Plan<'a>>, staying: &BTreeSet<Text>) -> Vec<Given<'a>> {
-        let mut holders = Holders::new(self.options, self.owners, plans.len());
-        plans.iter().for_each(|plan| holders.add_variant(plan.app));
-
-        let mut pairs: Vec<Given<'a>> = Vec::with_capacity(plans.len());
-        for plan in plans {
-            let claims = claims_of(&plan, self.options);
-            let app = &plan.app.id;
-            let held = &self.memory.held(&plan.app.id).claims;
-            if staying.contains(app) {
-                held.iter().for_each(|claim| holders.give(app, claim));
-            } else {
-                // The name of a backend changes when its port is chosen.
-                let is_final = |claim: &Claim| {
-                    !plan.ports.iter().any(|it| {
-                        it.needs_port() && *claim == Claim::Name(it.route.backend.clone())
-                    })
-                };
-                let kept =
-                    claims.iter().filter(|(claim, _)| held.contains(claim) && is_final(claim));
-                kept.for_each(|(claim, _)| holders.give(app, claim));
-            }
-            pairs.push((plan, claims));
-        }
-        pairs.sort_by_cached_key(|(plan, _)| {
-            let app = &plan.app;
-            let is_new = self.memory.good(&app.id).is_none();
-            // A variant gets what is left. Ports are chosen after the others, so that they are not those of other apps.
-            (
-                app.variant_of.is_some(),
-                plan.needs_port(),
-                is_new,
-                app.is_suspended,
-                app.distance,
-                plan.definition.version.clone(),
-                app.since,
-                app.id.clone(),
-            )
-        });
-        pairs
-            .into_iter()
-            .filter_map(|(plan, claims)| self.give(plan, claims, &mut holders))
-            .collect()
-    }
-
-    /// Gives an app what its plan claims. After a conflict it gets its last good plan instead, or nothing.
-    fn give<'a>(
-        &mut self,
-        plan: Plan<'a>,
-        claims: Vec<(Claim, usize)>,
-        holders: &mut Holders,
-    ) -> Option<Given<'a>> {
-        let app = plan.app;
-        let mut given =
-            if plan.needs_port() { self.with_ports(plan, holders) } else { (plan, claims) };
-        self.close_unavailable(&mut given, holders);
-
-        if let Some((claim, mut conflict)) = holders.conflict(&app.id, &given.1) {
-            self.has_conflicts = true;
-            if matches!(claim, Claim::Port(..)) {
-                conflict.detail.extend(claims::label_with_bind(&given.0));
-            }
-
-            let mut good = self.last_good(app).map(|plan| self.with_ports(plan, holders));
-            if let Some(good) = &mut good {
-                self.close_unavailable(good, holders);
-            }
-
-            let good = good.filter(|(_, claims)| holders.conflict(&app.id, claims).is_none());
-            self.diagnose(app, conflict, good.is_some());
-            given = good?;
-        }
-        self.diagnostics.extend(holders.shared(&app.id, &given.1));
-        given.1.iter().for_each(|(claim, _)| holders.give(&app.id, claim));
-        Some(given)
-    }
-
-    /// Chooses the ports that the app lacks.
-    fn with_ports<'a>(&self, mut plan: Plan<'a>, holders: &Holders) -> Given<'a> {
-        if plan.needs_port() {
-            assign(&mut plan, holders, self.options);
-        }
-        let claims = claims_of(&plan, self.options);
-        (plan, claims)
-    }
-
-    /// The routes with their servers.
-    fn finish(mut self, given: Vec<Given<'_>>) -> Routed {
-        for (plan, _) in &given {
-            for message in &plan.refused_hosts {
-                self.report(plan.app, domains::CAUSE, message);
-            }
-        }
-
-        let Router { options, mut diagnostics, left_out, has_conflicts, .. } = self;
-        let mut routed = Routed { left_out, has_conflicts, ..Routed::default() };
-        let mut ignored = 0;
-        for (plan, claims) in given {
-            for label in &plan.ignored {
-                ignored += 1;
-                if ignored <= MAX_IGNORED {
-                    diagnostics.push(EdgeDiagnostic::of_app(plan.app.name(), label.cause(), label));
+            let placement = match (without_lane, Guard::of(&entry.protection, context.passwords)) {
+                (Some(placement), _) => placement,
+                (None, Err(reason)) => {
+                    let users = entry.protection.users;
+                    stored
+                        .missing_passwords
+                        .extend(users.filter(|it| !context.passwords.contains_key(it)));
+                    stored.diagnostics.push(unprotected(&entry.name, &service, &reason));
+                    Placement::Refused(reason)
                 }
+                (None, Ok(guard)) => {
+                    let route = &row.route;
+                    let pool = pools
+                        .entry(Profile::of(route, guard, &entry.serving, context.options))
+                        .or_default();
+                    let pooled = Pooled { position, row, serving: &entry.serving };
+                    pool.entry(Selector::of(route)).or_default().push(pooled);
+                    // The routes of pools get their lanes below.
+                    Placement::Elsewhere
+                }
+            };
+            if placement != Placement::ServicePort && entry.name == row.route.name {
+                stored.names.add_route(&entry.name, &service);
             }
-            let held = Arc::new(Held::new(&plan, claims));
-            let before = routed.routes.len();
-            let app = plan.app;
-            let planned = plan.ports.len();
-            routed.routes.extend(plan.ports.into_iter().filter_map(|port| {
-                let servers = servers::servers(app, &plan.definition, &port.route, options);
-                let route = Route { servers, ..port.route };
-                (options.keep_empty || is_served(&route)).then_some(route)
-            }));
-            routed.routes[before..].sort_by_key(|route| (route.port, route.index));
-            routed.used.push(Used {
-                app: app.id.clone(),
-                variant_of: app.variant_of.clone(),
-                source: app.source.clone(),
-                is_defined: app.is_defined,
-                definition: plan.definition,
-                held,
-                is_shown: routed.routes.len() > before,
-                lacks_routes: routed.routes.len() < before + planned,
+
+            stored.routes.push(Placed {
+                name: entry.name.clone(),
+                is_derived: entry.name != row.route.name,
+                modified: row.modified,
+                service,
+                placement,
+                is_https: entry.exposure.is_https,
+                group: entry.exposure.group.clone(),
             });
         }
-        diagnostics.sort();
-        // The variants of an app have most of their labels in common.
-        diagnostics.dedup();
-        routed.diagnostics = diagnostics;
-        routed
+
+        if router.bind_http_https && stored.looks_up_hosts(&lookups, context.lanes) {
+            pools.entry(Profile::default()).or_default();
+            stored.hosts = Some(lookups);
+        }
+
+        let members = stored.read_members(pools.values(), context)?;
+        for (profile, routes) in pools {
+            stored.add_pool(profile, &routes, &members, context);
+        }
+
+        if stored.hosts.is_some() {
+            stored.add_nowhere(&unserved);
+        }
+        Ok(stored)
+    }
+
+    /// Whether the file needs the rules for hosts, and the reserve. Both stay after the last route, or the next would reload.
+    fn looks_up_hosts(&self, lookups: &HostLookups, lanes: &Lanes) -> bool {
+        self.routes.iter().any(|placed| placed.name.host().is_some())
+            || !lookups.paths.is_empty()
+            || lanes.has_pool(RESERVE)
+    }
+
+    /// Reads the instances of each service once, and notes their addresses.
+    fn read_members<'p>(
+        &mut self,
+        pools: impl Iterator<Item = &'p PoolRoutes<'p>>,
+        Context { places, options, .. }: &Context<'_>,
+    ) -> IfCached<BTreeMap<Folded, Members>> {
+        let services = BTreeSet::from_iter(pools.flat_map(BTreeMap::keys).map(|it| &it.service));
+        let mut found = BTreeMap::new();
+
+        for service in services {
+            let name = ServiceName::from(service.as_str());
+            let mut members = Members::read(places, &name, &options.router)?;
+
+            self.instances.extend(members.all().map(|(key, addresses)| (key.clone(), addresses)));
+            self.diagnostics.extend(members.unreachable.drain(..).map(EdgeDiagnostic::from));
+            found.insert(service.clone(), members);
+        }
+
+        self.diagnostics.truncate(MAX_UNREACHABLE);
+        Ok(found)
+    }
+
+    fn add_pool(
+        &mut self,
+        profile: Profile,
+        routes: &PoolRoutes<'_>,
+        members: &BTreeMap<Folded, Members>,
+        Context { options, lanes, now, passwords, .. }: &Context<'_>,
+    ) {
+        let any_route = routes.values().flatten().next();
+        let group = any_route.and_then(|pooled| pooled.row.route.options.group.as_ref());
+        let pool = Arc::new(Pool::new(profile, group, passwords, options));
+
+        let by_id = BTreeMap::from_iter(routes.keys().map(|selector| (selector.id(), selector)));
+        let services = by_id.iter().map(|(id, selector)| (id.clone(), selector.service.clone()));
+        let connect = options.traffic.timeouts.get("connect").copied().unwrap_or_default();
+        let demand = Demand {
+            selectors: &services.collect(),
+            least: pool.least_lanes(),
+            rest: connect + TURNAROUND,
+            now: *now,
+        };
+
+        for (number, id) in self.lanes.assign(lanes, &pool.name, &demand).into_iter().enumerate() {
+            let name = lanes::backend_name(&pool.name, number);
+            let mut lane =
+                Lane { name, pool: Arc::clone(&pool), is_first: number == 0, ..Lane::default() };
+
+            if let Some(id) = id {
+                let selector = by_id[id];
+                lane.selector.clone_from(id);
+                lane.select(selector, &members[&selector.service]);
+                for pooled in &routes[selector] {
+                    lane.add_route(&mut self.routes[pooled.position], pooled);
+                }
+            }
+            self.backends.push(lane);
+        }
+    }
+
+    /// Adds the backend without servers. It gets every request for an owned host that no lane gets, so that the request
+    /// reaches neither a wildcard, nor a label, nor a shorter path.
+    fn add_nowhere(&mut self, unserved: &[Host]) {
+        let hosts = self.routes.iter().filter(|placed| placed.name.host().is_some());
+        let without_lane = hosts.filter(|it| !matches!(it.placement, Placement::Lane { .. }));
+
+        let mut keys = Vec::from_iter(without_lane.map(|placed| lookup_key(&placed.name)));
+        keys.extend(unserved.iter().map(|host| lookup_key(&host.clone().into())));
+
+        self.backends.push(Lane {
+            name: NOWHERE.to_owned(),
+            pool: Arc::new(Pool::named(NOWHERE.to_owned())),
+            entries: keys.into_iter().map(|key| (key, NOWHERE.to_owned())).collect(),
+            ..Lane::default()
+        });
+    }
+
+    /// Takes the instances out of the lanes that are withheld for a label. A route must be no way around that label.
+    pub fn withhold(&mut self, apps: &[App], options: &marathon_lb::Options) {
+        if self.backends.is_empty() {
+            return;
+        }
+
+        let withheld: HashSet<&InstanceKey> =
+            apps.iter().flat_map(|app| variants::withheld_instances(app, options)).collect();
+        for lane in &mut self.backends {
+            let before = lane.servers.len();
+            lane.servers.retain(|server| !withheld.contains(&server.instance));
+
+            if lane.servers.len() < before {
+                let reason = "a label of the service is not trusted; `rutter sinks` has the remedy";
+                self.withheld.insert(lane.service.clone(), reason);
+            }
+        }
+    }
+
+    /// Whether a server of a backend drains because it has failed its requests.
+    pub fn is_ejected(&self, backend: &str, address: SocketAddr) -> bool {
+        self.backends.iter().any(|lane| lane.ejected.contains(&address) && lane.name == backend)
+    }
+
+    /// The lanes that have changed since `before`, each as it was and is; `None` if the backends or the ports have changed.
+    pub fn changed_lanes<'s>(&'s self, before: &'s Stored) -> Option<Vec<(&'s Lane, &'s Lane)>> {
+        if self.hosts.is_some() != before.hosts.is_some()
+            || self.backends.len() != before.backends.len()
+        {
+            return None;
+        }
+
+        let pairs = before.backends.iter().zip(&self.backends);
+        let changed = Vec::from_iter(pairs.filter(|(old, new)| old != new));
+
+        let has_same_structure = changed.iter().all(|(old, new)| {
+            // A port is closed with its last instance, and its frontend belongs to the lane to which it leads.
+            let opens_alike = new.pool.profile.port == 0
+                || (is_served(&old.servers) == is_served(&new.servers)
+                    && old.entries.len() == new.entries.len());
+            old.name == new.name && old.pool == new.pool && opens_alike
+        });
+        has_same_structure.then_some(changed)
     }
 }
 
-#[cfg(test)]
-mod tests;
+impl Lane {
+    fn select(&mut self, selector: &Selector, members: &Members) {
+        self.service = selector.service.text().clone();
+        self.servers = members.servers(selector);
+        self.ejects = !selector.never_ejects && !self.pool.profile.is_tcp;
+        self.may_stay = selector.only.is_some().then(|| members.that_may_stay(selector));
+    }
+
+    /// `placed` can have a longer path than its route, or a host below its wildcard.
+    fn add_route(&mut self, placed: &mut Placed, pooled: &Pooled<'_>) {
+        let Pooled { row: StoredRoute { route, watch, .. }, serving, .. } = *pooled;
+        let profile = &self.pool.profile;
+        let is_sticky_by_map = route.options.is_sticky && profile.cookie.is_none();
+        let handling = Handling {
+            stripped_segments: destination::stripped_segments(route),
+            timeout: route.options.timeout,
+            cookie: is_sticky_by_map.then(|| destination::cookie_name(route)),
+            serving: Serving { page: None, ..serving.clone() },
+        };
+
+        if is_sticky_by_map {
+            self.cookie_scope = Some(self.selector.clone());
+        }
+        self.keeps_name |= profile.port == 0 && handling.stripped_segments == 0;
+
+        let counted_for = match (&route.alias_of, route.name.path()) {
+            (Some(main), Some(path)) => RouteName::Host(main.clone(), path.clone()),
+            _ => route.name.clone(),
+        };
+        let source = Source {
+            id: destination::route_id(&counted_for),
+            route: counted_for,
+            watch: watch.as_ref().map(|watch| watch.id),
+            is_watched: watch.as_ref().is_some_and(|watch| watch.verdict.is_none()),
+        };
+        let value = handling.value(&self.name, &self.selector, &source.id);
+        self.sources.push(source);
+        self.entries.push((lookup_key(&placed.name), value.clone()));
+        placed.placement = Placement::Lane { value, frontend: self.pool.frontend.clone() };
+    }
+}
+
+/// The finding about a route whose requests are refused, because its protection cannot be enforced.
+fn unprotected(name: &RouteName, service: &Folded, reason: &str) -> EdgeDiagnostic {
+    let detail = format!("this load balancer answers 503 for {name}, because {reason}");
+
+    Finding::failure("a protection cannot be enforced", detail)
+        .about_service(service.as_str())
+        .into()
+}
+
+/// What happens to a route that gets no lane; `None` if it gets one.
+fn placement_without_lane(
+    StoredRoute { route, is_service_port, .. }: &StoredRoute,
+    holders: &Holders<'_>,
+    Context { view, options, sibling_groups, .. }: &Context<'_>,
+) -> IfCached<Option<Placement>> {
+    let options = &options.router;
+    let port = route.name.port().map(u16::from);
+
+    if let Some(group) = &route.options.group
+        && !options.is_in_group(group.as_str())
+    {
+        // A group publishes a port, and must not take it from this machine's own programs. But only the load balancers of
+        // that group must serve it, so an obstacle is no failure here.
+        let stays_open = port.is_some_and(|port| holders.obstacle(port).is_none())
+            && !route.is_hidden()
+            && !has_group(sibling_groups, group.as_str());
+        return Ok((!stays_open).then_some(Placement::Elsewhere));
+    }
+
+    if port.is_none() && !options.bind_http_https {
+        return Ok(Some(Placement::Elsewhere));
+    }
+    if route.is_hidden() {
+        return Ok(Some(Placement::Hidden));
+    }
+
+    let Some(port) = port else { return Ok(None) };
+    if *is_service_port && !lacks_service_port(view, &route.service, port)? {
+        return Ok(Some(Placement::ServicePort));
+    }
+    Ok(holders.obstacle(port).map(Placement::Refused))
+}

@@ -24,6 +24,6 @@ mod switches;
 pub mod testing;
 
 pub use command::is_plain;
-pub use live::{Followed, Live};
+pub use live::{Followed, Live, Reloads};
 pub use socket::Socket;
 pub use state::{Identity, Mode, Running, Server, map_entries};

@@ -1,13 +1,12 @@
 //! The keys of the block. Those that Marathon-LB has as flags have the same meaning.
 
 mod check;
-pub mod manual;
 mod options;
 pub mod traffic;
 
 pub use check::check;
-pub use options::{Dialect, Options, Runtime, Shortage, Surroundings, environment, has_group};
-pub use traffic::{Traffic, Trusted};
+pub use options::{Options, Runtime, Surroundings, router_options};
+pub use traffic::{Http2, Traffic};
 
 use gocompat::settings::{Key, Settings};
 use std::time::Duration;
@@ -140,9 +139,9 @@ pub const RUN_DIR: Key = Key::text_or(
 pub const HARD_STOP_AFTER: Key = Key::duration(
     "hard_stop_after",
     "how long an old HAProxy worker may keep its connections open after a reload",
-    Duration::from_secs(600),
-    Duration::from_secs(1),
     Duration::from_secs(86_400),
+    Duration::from_secs(1),
+    Duration::from_secs(7 * 86_400),
 );
 pub const RELOAD_INTERVAL: Key = Key::duration(
     "reload_interval",
@@ -178,6 +177,7 @@ pub const KEYS: &[Key] = &[
     CHECKS,
     CHECK_HOST,
     traffic::TRUSTED_PROXIES,
+    traffic::PROXY_PROTOCOL,
     traffic::TRUSTED_SERVICES,
     traffic::REUSE_CONNECTIONS,
     traffic::STREAM_RESPONSES,
@@ -216,4 +216,16 @@ pub fn exclusive(settings: &Settings) -> Vec<Key> {
         keys.extend([HTTP_BIND, HTTPS_BIND]);
     }
     keys
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_manual_has_all_keys() {
+        let page = include_str!("../../../docs/manual/sink-haproxy.md");
+
+        for row in super::KEYS.iter().map(|key| key.row()) {
+            assert!(page.lines().any(|line| line == row), "the manual lacks\n{row}");
+        }
+    }
 }

@@ -2,14 +2,16 @@
 //!
 //! | part | module |
 //! |---|---|
-//! | view → configuration | `build` |
+//! | view → configuration | `build`, with `datacenters` and `misleading` |
 //! | one HAProxy: what to do next | `edge` |
 //! | the last good templates | `templates` |
 //! | when vacant routes are removed | `vacancies` |
 //! | findings that the clock or the machine causes | `timed_findings` |
 //! | the file follows changes made at run time | `file` |
 //! | which routes of the catalog are in effect | `effect` |
-//! | connections that a route no longer allows | `closing` |
+//! | views that change nothing here | `relevance` |
+//! | whether the instances of failed nodes can be reached | `failed_nodes` |
+//! | connections to dead machines, and those that a route no longer allows | `closing` |
 //! | why a reload is needed | `reason` |
 //! | when something is tried again | `timers`, `reviews` |
 //! | pages, connections and servers, for others | `access`, `status`, `explanation`, `statistics` |
@@ -17,16 +19,20 @@
 mod access;
 pub mod build;
 mod closing;
+pub mod datacenters;
 mod edge;
 mod effect;
 mod explanation;
+mod failed_nodes;
 mod file;
+mod misleading;
 pub mod old_workers;
 mod reason;
+mod relevance;
 mod reviews;
-mod statistics;
+pub mod statistics;
 mod status;
-pub mod templates;
+mod templates;
 mod timed_findings;
 mod timers;
 mod vacancies;
@@ -34,11 +40,12 @@ mod vacancies;
 use super::process::{Process, Setup, ports};
 use super::settings::{self, Options, Surroundings};
 use super::sites::{KeyStore, Sites};
+use super::version::Version;
 use access::Access;
 use catalog::{View, Watch};
 use edge::Edge;
 use gocompat::settings::Settings;
-use model::Tenant;
+use model::{Index, Tenant};
 use rutter_core::{Applied, BoxFuture, Finding, Sink, SinkAccess, SiteCertificates};
 use sinks::outside::Outside;
 use sinks::ports::PortWatch;
@@ -48,6 +55,7 @@ use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// The time until HAProxy's directory is tried again.
 const OPEN_AGAIN: Duration = Duration::from_secs(5);
@@ -69,6 +77,8 @@ pub struct Block {
     metrics: Metrics,
     outside: Outside,
     ports: PortWatch,
+    /// Whether this machine is in maintenance.
+    maintenance: watch::Receiver<bool>,
 }
 
 /// Makes the sink of a block.
@@ -80,8 +90,11 @@ pub fn open(name: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
         metrics: tools.metrics.clone(),
         outside: Outside::new(tools, settings),
         ports: PortWatch::new(tools, settings),
+        maintenance: tools.maintenance.clone().unwrap_or_else(|| watch::channel(false).1),
     };
-    let access = Arc::new(Access::new(KeyStore::new(settings, tools.node.clone())));
+    let router = settings::router_options(settings, &Surroundings::default());
+    let key_store = KeyStore::new(settings, tools.node.clone());
+    let access = Arc::new(Access::new(key_store, misleading::for_hosts(&router)));
     let site_certificates = tools.site_certificates.clone();
 
     Box::new(HaproxySink { block, site_certificates, access, edge: None })
@@ -102,6 +115,10 @@ impl Sink for HaproxySink {
             };
             started.err().into_iter().collect()
         })
+    }
+
+    fn applied_index(&mut self) -> BoxFuture<'_, Option<Index>> {
+        Box::pin(async move { self.edge().await.ok()?.applied_index().await })
     }
 
     fn apply<'a>(&'a mut self, view: &'a Arc<View>) -> BoxFuture<'a, Applied> {
@@ -166,11 +183,12 @@ impl Block {
     fn options(&self, process: &Process, template_files: BTreeMap<String, String>) -> Options {
         let surroundings = Surroundings {
             http: self.http,
-            environment: settings::environment(),
+            environment: marathon_lb::environment(),
             template_files,
             socket: process.socket(),
             open_files: Some(process.open_files()),
             has_own_user: process.has_own_user(),
+            haproxy: Version::of_program(&process.launch().program),
             has_ipv6: ports::is_free((Ipv6Addr::UNSPECIFIED, 0).into()),
             has_ipv6_loopback: ports::is_free((Ipv6Addr::LOCALHOST, 0).into()),
         };

@@ -9,9 +9,13 @@
 //! | HAProxy's opinion of a certificate | `check` | no |
 //! | the operator's certificates give way | `own` | no |
 //! | servers → files | `deliveries`, `saving` | no |
+//! | the password files of routes | `passwords` | no |
 //! | what the routes ask for | `desired` | yes |
 //! | files → running HAProxy | `loader`, `worker` | no |
 //! | what is in effect, and the findings | `effect` | yes |
+//!
+//! The operator's own files go through the same steps: `leaf` reads and dates them, `check` judges them, and `worker` loads
+//! them.
 //!
 //! Both arrows are tasks of their own, so the changes of instances never wait for a certificate.
 
@@ -20,17 +24,19 @@ mod deliveries;
 mod desired;
 mod effect;
 mod key_store;
-mod leaf;
+pub mod leaf;
 mod list;
 mod loader;
 pub mod own;
+mod passwords;
 mod saving;
 pub mod store;
-mod worker;
+pub mod worker;
 
 pub use desired::DesiredState;
 pub use effect::Effect;
 pub use key_store::KeyStore;
+pub use passwords::{Grace, Passwords};
 pub use store::Store;
 
 use crate::process::Process;

@@ -15,6 +15,8 @@ pub struct SinkFactory {
     pub kind: &'static str,
     /// What it updates, in a few words, for messages and the manual.
     pub about: &'static str,
+    /// Whether the same block on several nodes is one sink, which one of them runs for the whole cluster.
+    pub is_for_cluster: bool,
     /// The keys of its block.
     pub keys: &'static [Key],
     /// The rows that a client agent with such a block always holds.
@@ -56,6 +58,10 @@ pub struct Tools {
     pub label: String,
     /// For a sink with one writer: which node that is.
     pub runs_on: Option<tokio::sync::watch::Receiver<rutter_core::RunsOn>>,
+    /// Whether this node is in maintenance.
+    pub maintenance: Option<tokio::sync::watch::Receiver<bool>>,
+    /// The proxies of all hosts, once the node runs. They own the sinks, so the reference is weak.
+    pub proxies: std::sync::Arc<std::sync::OnceLock<std::sync::Weak<dyn rutter_core::Proxies>>>,
     /// The metrics of the sink.
     pub metrics: Metrics,
     /// What the sinks of one kind share, by its type.

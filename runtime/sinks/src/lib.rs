@@ -15,6 +15,7 @@ pub mod netlink;
 pub mod outside;
 pub mod permissions;
 pub mod ports;
+pub mod probes;
 mod running;
 
 pub use factory::{Configured, SinkFactory, Tools, conflicts};

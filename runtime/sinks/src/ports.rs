@@ -1,15 +1,17 @@
 //! Who owns the TCP ports of this machine. Both proxies ask before they open a port (decision 0096).
 //!
-//! `owners` decides, `local` finds the instances on this machine, and `routes` the routes of ports; all are pure. This file
-//! gives them the catalog, the clock and the machine's addresses, and keeps the ports of local instances across a restart.
+//! `owners` decides, `local` finds the instances on this machine, `routes` the routes of ports, and `reach` what an
+//! address means here; all are pure. This file gives them the catalog, the clock and the machine's addresses, and keeps the ports of local instances across a restart.
 
 mod local;
 mod owners;
+mod reach;
 mod routes;
 #[cfg(test)]
 mod tests;
 
 pub use owners::{Denial, Owners};
+pub use reach::Reach;
 pub use routes::PortRoutes;
 
 use crate::Tools;
@@ -18,7 +20,7 @@ use algorithms::sync::lock;
 use catalog::View;
 use gocompat::settings::Settings;
 use local::{LocalPort, LocalPorts, Machine};
-use rutter_core::CatalogReader;
+use rutter_core::{CatalogReader, LoadBalancer, LoadBalancers};
 use std::collections::BTreeSet;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -40,6 +42,7 @@ pub struct NodePorts {
     /// A sink's own view lacks what its token may not read, but hidden services own their ports too.
     reader: Option<Arc<dyn CatalogReader>>,
     listeners: Vec<SocketAddr>,
+    load_balancers: Option<Arc<dyn LoadBalancers>>,
     file: Option<PathBuf>,
     local: Mutex<LocalPorts>,
     /// Writes of the file take turns, so that the last write has the newest ports.
@@ -51,6 +54,7 @@ impl NodePorts {
     pub fn open(
         reader: Arc<dyn CatalogReader>,
         listeners: Vec<SocketAddr>,
+        load_balancers: Option<Arc<dyn LoadBalancers>>,
         data: Option<&Path>,
     ) -> NodePorts {
         let file = data.map(|data| data.join("local-ports"));
@@ -63,6 +67,7 @@ impl NodePorts {
         NodePorts {
             reader: Some(reader),
             listeners,
+            load_balancers,
             file,
             local: Mutex::new(local),
             saving: Mutex::default(),
@@ -91,6 +96,8 @@ pub struct PortWatch {
     permissions: Permissions,
     routes: PortRoutes,
     next_release: Option<Instant>,
+    /// As of the last call of [`PortWatch::reach`].
+    load_balancers: Vec<LoadBalancer>,
 }
 
 impl PortWatch {
@@ -113,6 +120,7 @@ impl PortWatch {
             permissions: tools.tokens.of_sink(settings),
             routes: PortRoutes::default(),
             next_release: None,
+            load_balancers: Vec::new(),
         }
     }
 
@@ -145,6 +153,27 @@ impl PortWatch {
         Owners::of(&view, &self.routes, &self.node.listeners, &local, allowed, |service| {
             permissions.service_read(service)
         })
+    }
+
+    /// This machine, as of the last call of [`PortWatch::owners`]; `None` for a proxy without an agent.
+    pub fn reach(&mut self) -> Option<Reach> {
+        self.load_balancers = self.node.load_balancers.iter().flat_map(|it| it.all()).collect();
+
+        Some(Reach {
+            node: self.machine.node.fold(),
+            addresses: self.machine.addresses.clone(),
+            is_whole_cluster: self.advertised?.is_loopback(),
+            listeners: self.node.listeners.clone(),
+            load_balancers: self.load_balancers.clone(),
+        })
+    }
+
+    /// Resolves when [`PortWatch::reach`] would have other load balancers. Can be dropped at any time.
+    pub async fn load_balancers_changed(&self) {
+        match &self.node.load_balancers {
+            Some(announced) => announced.changed(&self.load_balancers).await,
+            None => std::future::pending().await,
+        }
     }
 
     /// When the owners change although the catalog does not, because a stopped instance loses its port.

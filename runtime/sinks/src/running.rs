@@ -194,7 +194,8 @@ impl Running {
             watches,
             permissions: tools.tokens.of_sink(&configured.settings),
             applied_with: None,
-            is_denied: false,
+            last_permitted: None,
+            is_suspended: false,
             position: Arc::clone(&position),
             progress: sender,
             lists_services: !access.listed_services().is_empty(),
@@ -337,8 +338,10 @@ struct Runner {
     permissions: Permissions,
     /// The permissions with which the last view was applied.
     applied_with: Option<Authorizer>,
-    /// Whether its token may read nothing, so that it is not applied.
-    is_denied: bool,
+    /// The last view of a sink that carries traffic, which it keeps serving while its token may read nothing.
+    last_permitted: Option<Arc<View>>,
+    /// Whether its token may read nothing, and it has no such view.
+    is_suspended: bool,
     position: Arc<Position>,
     progress: watch::Sender<Progress>,
     lists_services: bool,
@@ -399,7 +402,7 @@ impl Runner {
             if !may_have_missed {
                 tokio::select! {
                     () = subscription.changed() => {}
-                    () = self.sink.changed(), if !self.is_denied => {}
+                    () = self.sink.changed(), if !self.is_suspended => {}
                     () = token_changed => {}
                     () = permission_changes.changed() => {}
                     never = settling.confirm_when_due() => match never {},
@@ -421,26 +424,32 @@ impl Runner {
     }
 
     /// Waits until this node has every acknowledged write, so that a restart does not take the sink's target backwards.
-    fn catch_up(&self) -> impl Future<Output = ()> + use<> {
+    async fn catch_up(&mut self) {
         let reader = Arc::clone(&self.reader);
-        let has_one_writer = self.sink.writer().is_some();
-        let outlives_agent = self.sink.outlives_agent();
-
-        let confirmation = async move {
+        let mut confirmation = std::pin::pin!(async {
             while reader.current(Consistency::Default).await.is_err() {
                 tokio::time::sleep(FETCH_PAUSE).await;
             }
-        };
+        });
 
-        async move {
-            if has_one_writer {
-                // This sink writes only while it holds a lease. Getting the lease needs a leader anyway, so waiting
-                // costs nothing.
-                confirmation.await;
-            } else if outlives_agent {
-                // The wait is limited: after a reboot the target may be empty, and outdated rows are better than none.
-                let _ = tokio::time::timeout(CATCH_UP, confirmation).await;
+        // Such a sink writes only while it holds a lease. Getting the lease needs a leader anyway, so waiting costs nothing.
+        if self.sink.writer().is_some() {
+            return confirmation.await;
+        }
+        if !self.sink.outlives_agent() {
+            return;
+        }
+
+        // After a reboot the target may be empty, and outdated rows are better than none. They are worse than newer ones.
+        while tokio::time::timeout(CATCH_UP, &mut confirmation).await.is_err() {
+            let applied = self.sink.applied_index().await;
+            if applied <= Some(reader.view().index()) {
+                return;
             }
+
+            let detail = "the sink keeps what it has until a server responds".to_owned();
+            let finding = Finding::failure("this agent's copy of the catalog is outdated", detail);
+            self.progress.send_modify(|progress| progress.diagnostics = vec![finding]);
         }
     }
 
@@ -491,12 +500,9 @@ impl Runner {
         let fetches_rows = self.sink.fetches_rows();
         let permissions = match self.permissions_in(view, fetches_rows) {
             Ok(permissions) => permissions,
-            Err(diagnostic) => {
-                self.is_denied = true;
-                return Applied { is_complete: false, diagnostics: vec![diagnostic] };
-            }
+            Err(denial) => return self.apply_last_permitted(denial).await,
         };
-        self.is_denied = false;
+        self.is_suspended = false;
 
         let previous = self.applied_with.replace(permissions.clone());
         if previous.is_some_and(|before| before != permissions) {
@@ -514,8 +520,28 @@ impl Runner {
             view = visible;
         }
 
-        // A slow sink is reported, but not cancelled.
-        let mut applying = self.sink.apply(&view);
+        // The other sinks fetch with their token, or would send outdated news to others.
+        if !fetches_rows && self.sink.writer().is_none() {
+            self.last_permitted = Some(Arc::clone(&view));
+        }
+        self.apply_visible(&view).await
+    }
+
+    /// Keeps a proxy as it was before its token lost its rights. Left alone, it would stay down after a crash, and a reload
+    /// that is under way would take it back to an earlier state.
+    async fn apply_last_permitted(&mut self, denial: Finding) -> Applied {
+        let mut diagnostics = vec![denial];
+
+        self.is_suspended = self.last_permitted.is_none();
+        if let Some(view) = self.last_permitted.clone() {
+            diagnostics.extend(self.apply_visible(&view).await.diagnostics);
+        }
+        Applied { is_complete: false, diagnostics }
+    }
+
+    /// A slow sink is reported, but not cancelled.
+    async fn apply_visible(&mut self, view: &Arc<View>) -> Applied {
+        let mut applying = self.sink.apply(view);
         tokio::select! {
             applied = &mut applying => return applied,
             () = tokio::time::sleep(MAX_APPLY) => {

@@ -1,182 +1,146 @@
-//! Tries configurations beside the file that is in use.
+//! Finds the newest configuration that HAProxy accepts, for the sink and the commands alike.
 
-use super::bind_lines::{BindLine, Unusable, bind_lines};
 use super::candidate::Candidate;
-use super::culprits::{self, IsolationFailure, Sites, Subject, Verdict};
-use super::file::Target;
-use super::renewal::Loaded;
-use super::running::Running;
+use super::culprits::{self, Fault, IsolationFailure, Sites, Subject, Verdict};
+use super::reload::Launch;
 use super::trial::Trials;
 use super::validate::{Rejection, validate};
-use super::{DeployError, Inner, ports};
 use crate::configuration::Configuration;
 use crate::renaming::Naming;
 use crate::sites::check::Checker;
-use algorithms::sync::lock;
-use rutter_core::Finding;
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
-const NOT_WRITTEN: &str = "configuration file not written";
+/// HAProxy's messages about the certificates that it has rejected, by path.
+pub type Rejected = BTreeMap<String, String>;
+
+/// Where the files of a configuration are tried.
+pub trait Stage {
+    /// The files of a configuration, without the ports and certificates that cannot be used.
+    fn candidate(
+        &self,
+        configuration: Configuration,
+        naming: Naming,
+        rejected: &Rejected,
+    ) -> Candidate;
+
+    /// Writes them where HAProxy can check them.
+    fn prepare(&mut self, candidate: &mut Candidate, trials: Trials) -> Result<Prepared, String>;
+
+    /// Where relative paths of the configuration begin.
+    fn directory(&self) -> &Path;
+
+    /// The text with which HAProxy runs; empty if it does not run.
+    fn loaded(&self) -> &str;
+
+    /// Whether a configuration is better without this certificate than not loaded at all.
+    fn can_spare(&self, certificate: &str) -> bool;
+
+    /// Learns from a rejection that none of the operator's certificates explains. Returns whether another try is useful.
+    fn learn(
+        &mut self,
+        candidate: &Candidate,
+        rejection: &Rejection,
+        rejected: &mut Rejected,
+    ) -> bool;
+}
+
+/// What has become of a candidate.
+pub enum Prepared {
+    File(PathBuf),
+    /// It needs no check.
+    Accepted,
+    /// It must not be loaded, whatever HAProxy says.
+    Harmful(Fault),
+}
 
 /// The attempts before one reload.
-pub(super) struct Attempts<'a> {
-    inner: &'a Inner,
-    target: &'a Target,
-    /// The processes of the HAProxy that runs, and its text.
-    ours: Vec<i32>,
-    loaded: String,
-    loaded_binds: Vec<BindLine>,
-    sites: Sites,
-    new_socket: Option<(String, String)>,
-    /// The certificates that HAProxy has rejected, with its messages.
-    rejected: BTreeMap<String, String>,
-    /// What has failed if an attempt has no verdict.
-    cause: &'static str,
-    pub trials: Trials,
+pub struct Attempts<'a, S> {
+    launch: &'a Launch,
+    pub stage: S,
+    pub naming: Naming,
+    /// They stay out of all later attempts.
+    pub rejected: Rejected,
     /// The last one, whose files are prepared.
     pub last: Candidate,
 }
 
-impl<'a> Attempts<'a> {
-    pub fn new(inner: &'a Inner, target: &'a Target, running: Option<&Running>) -> Attempts<'a> {
-        let loaded = running.and_then(|_| target.read()).unwrap_or_default().text;
-        let trials = lock(&inner.state).trials.beside(running, inner.start);
-
-        Attempts {
-            inner,
-            target,
-            ours: running.map(Running::processes).unwrap_or_default(),
-            new_socket: running.and_then(|_| inner.new_socket(&loaded)),
-            loaded_binds: bind_lines(&loaded),
-            loaded,
-            sites: if running.is_some() { Sites::Served } else { Sites::Down },
-            rejected: inner.invalid_replacements(),
-            cause: "configuration not validated",
-            trials,
-            last: Candidate::default(),
-        }
+impl<'a, S: Stage> Attempts<'a, S> {
+    pub fn new(launch: &'a Launch, stage: S, naming: Naming) -> Attempts<'a, S> {
+        Attempts { launch, stage, naming, rejected: Rejected::new(), last: Candidate::default() }
     }
 
-    /// Prepares the newest configuration that HAProxy accepts.
-    pub fn isolate(mut self, subject: &mut dyn Subject) -> Result<Candidate, DeployError> {
-        let isolated = self.trials.isolate(subject, self.sites, &mut |configuration, trials| {
-            self.trials = trials;
-            self.run(configuration)
-        });
-        let Err(mut failure) = isolated else { return Ok(self.last) };
-
-        if matches!(failure, IsolationFailure::Shared(_)) {
-            let fault = culprits::outdated_template(subject, &mut |it| self.run(it));
-            failure = fault.map_or(failure, IsolationFailure::Template);
-        }
-        self.target.discard(&self.last.files);
-
-        let cause = "HAProxy rejects the configuration";
-        Err(match failure {
-            IsolationFailure::Template(fault) => DeployError::Template(fault),
-            IsolationFailure::Shared(detail) => {
-                Finding::failure(cause, detail).quoting_output().into()
+    /// Refuses apps until the newest configuration works, which is then the last one.
+    pub fn isolate(
+        &mut self,
+        subject: &mut dyn Subject,
+        sites: Sites,
+        trials: Trials,
+    ) -> Result<(), IsolationFailure> {
+        match culprits::isolate(subject, sites, &mut |it| self.run(it, trials)) {
+            // A trial that fails without any app proves nothing.
+            Err(IsolationFailure::Shared(_) | IsolationFailure::Other(_))
+                if trials != Trials::None =>
+            {
+                self.isolate(subject, sites, Trials::None)
             }
-            IsolationFailure::Established { app, reason } => {
-                let detail = format!(
-                    "{reason}; its definition has not changed, so HAProxy keeps serving it, and only instances are \
-                     updated until this is fixed"
-                );
-                DeployError::Established { app, finding: Finding::failure(cause, detail) }
+            Err(shared @ IsolationFailure::Shared(_)) => {
+                let fault = culprits::outdated_template(subject, &mut |it| self.run(it, trials));
+                Err(fault.map_or(shared, IsolationFailure::Template))
             }
-            IsolationFailure::Other(detail) => Finding::failure(self.cause, detail).into(),
-        })
-    }
-
-    /// What HAProxy cannot use of these lines.
-    fn unusable(&self, binds: &[BindLine]) -> Unusable {
-        let copies = &self.inner.copies;
-        let addresses = binds.iter().flat_map(|bind| bind.opens.iter().copied()).collect();
-        let certificates =
-            copies.bad(binds.iter().flat_map(BindLine::certificates), &self.rejected);
-
-        let unusable = Unusable {
-            ports: ports::unusable(&addresses, &self.ours),
-            stand_ins: copies.stand_ins(binds, &self.loaded_binds, &certificates),
-            certificates,
-            delivered: None,
-        };
-        Unusable { delivered: self.inner.plan_delivered(binds, &unusable), ..unusable }
-    }
-
-    /// Finds the certificates in lists that HAProxy rejects, and leaves them out. Returns whether there were any.
-    fn drop_rejected_of_lists(&mut self, rejection: &Rejection) -> bool {
-        let Some(delivered) = &self.last.unusable.delivered else { return false };
-        let lines: Vec<&str> = self.last.files.text.lines().collect();
-        let mut named =
-            rejection.lines.keys().filter_map(|number| lines.get(number.checked_sub(1)?));
-        if !named.any(|line| line.contains(&delivered.list)) {
-            return false;
+            done => done,
         }
-
-        // HAProxy's message does not always name the file in a list.
-        let checker = Checker::new(&self.inner.launch);
-        let known = self.rejected.len();
-        for (path, list) in &delivered.replacements {
-            if let Ok(Some(message)) = checker.objection(&list.text) {
-                self.rejected.insert(path.clone(), message);
-            }
-        }
-
-        checker.drop_rejected(&self.inner.sites) || self.rejected.len() > known
     }
 
     /// Tries one, without the ports and certificates that cannot be used.
-    pub fn run(&mut self, configuration: Configuration) -> Result<Verdict, String> {
-        let Inner { launch, copies, .. } = self.inner;
-        let program = launch.program.as_str();
-        let directory = launch.directory();
+    pub fn run(&mut self, configuration: Configuration, trials: Trials) -> Result<Verdict, String> {
         loop {
-            let naming = lock(&self.inner.state).naming;
-            self.last = Candidate::new(configuration.clone(), naming, |binds| self.unusable(binds));
-            let last = &mut self.last;
-            if let Some(fault) = last.harm(&self.loaded_binds) {
-                return Ok(Err(fault));
-            }
-
-            if let Some((old, new)) = &self.new_socket {
-                last.files.text = last.files.text.replacen(old, new, 1);
-            }
-            last.versions = Loaded::present(&last.certificates, copies);
-            if let Err(error) = self.inner.prepare_sites(&last.files.text, &last.unusable) {
-                self.cause = NOT_WRITTEN;
-                return Err(format!("{}: {error}", self.inner.sites.directory().display()));
-            }
-
-            let path =
-                self.target.prepare(&last.files).inspect_err(|_| self.cause = NOT_WRITTEN)?;
-            let Err(rejection) = validate(program, directory, &path)? else {
-                let started = self.trials.run(
-                    program,
-                    directory,
-                    &path,
-                    &self.loaded,
-                    &launch.run_directory,
-                )?;
-                return Ok(started.map_err(|rejection| last.fault(&rejection)));
+            self.last = self.stage.candidate(configuration.clone(), self.naming, &self.rejected);
+            let file = match self.stage.prepare(&mut self.last, trials)? {
+                Prepared::File(file) => file,
+                Prepared::Accepted => return Ok(Ok(())),
+                Prepared::Harmful(fault) => return Ok(Err(fault)),
             };
 
-            let scratch = launch.run_directory.join("certificate.cfg");
-            if naming == Naming::Shared && rejection.demands_unique_names(program, &scratch) {
-                lock(&self.inner.state).naming = Naming::Unique;
-                continue;
-            }
+            let Launch { program, run_directory, .. } = self.launch;
+            let directory = self.stage.directory();
+            let rejection = match validate(program, directory, &file)? {
+                Ok(()) => match trials.run(
+                    program,
+                    directory,
+                    &file,
+                    self.stage.loaded(),
+                    run_directory,
+                )? {
+                    Ok(()) => return Ok(Ok(())),
+                    Err(rejection) => rejection,
+                },
+                Err(rejection) => rejection,
+            };
 
-            let known = self.rejected.len();
-            let good =
-                last.certificates.iter().filter(|it| !last.unusable.certificates.contains_key(*it));
-            self.rejected.extend(good.filter_map(|it| {
-                Some((it.clone(), rejection.of_certificate(it, program, &scratch)?.to_owned()))
-            }));
-            // Without a certificate that was rejected, the rest may be valid.
-            if self.rejected.len() == known && !self.drop_rejected_of_lists(&rejection) {
+            if !self.learn(&rejection) {
                 return Ok(Err(self.last.fault(&rejection)));
             }
         }
+    }
+
+    /// Returns whether the same configuration may work with other names, or without some certificates.
+    fn learn(&mut self, rejection: &Rejection) -> bool {
+        let checker = Checker::new(self.launch);
+        if self.naming == Naming::Shared && checker.demands_unique_names(rejection) {
+            self.naming = Naming::Unique;
+            return true;
+        }
+
+        let known = self.rejected.len();
+        let Candidate { certificates, unusable, .. } = &self.last;
+        for path in certificates.iter().filter(|it| !unusable.certificates.contains_key(*it)) {
+            if self.stage.can_spare(path)
+                && let Some(message) = checker.blame_on_file(rejection, path)
+            {
+                self.rejected.insert(path.clone(), message.to_owned());
+            }
+        }
+        self.rejected.len() > known || self.stage.learn(&self.last, rejection, &mut self.rejected)
     }
 }

@@ -6,11 +6,12 @@ use super::certificates;
 use super::culprits::Fault;
 use super::renewal::Loaded;
 use super::validate::Rejection;
-use crate::configuration::Configuration;
-use crate::diagnostic::EdgeDiagnostic;
+use crate::configuration::{Configuration, INDEX_VARIABLE};
 use crate::renaming::{self, Naming};
-use crate::settings::{DEFAULT_CERTIFICATE, Shortage};
-use crate::templates::section;
+use crate::settings::DEFAULT_CERTIFICATE;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::Shortage;
+use marathon_lb::templates::section;
 use model::Text;
 use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
@@ -25,6 +26,16 @@ pub struct Files {
     pub text: String,
     /// The texts of the maps, by the names of their files.
     pub maps: BTreeMap<String, String>,
+}
+
+impl Files {
+    /// Whether they differ at most in [`Configuration::index`], which is not worth a write.
+    pub fn has_content_of(&self, other: &Files) -> bool {
+        let has_no_index = |line: &&str| !line.contains(INDEX_VARIABLE);
+
+        self.maps == other.maps
+            && self.text.lines().filter(has_no_index).eq(other.text.lines().filter(has_no_index))
+    }
 }
 
 /// A configuration as it would be written.

@@ -5,9 +5,8 @@
 
 use super::bind_lines::{BindLine, Unusable};
 use super::run_directory::short_hash;
-use super::validity::Period;
 use crate::settings::DEFAULT_CERTIFICATE;
-use jiff::Timestamp;
+use crate::sites::leaf::{Leaf, now};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io;
@@ -26,8 +25,8 @@ pub struct BadCertificate {
     pub copy: Option<PathBuf>,
     /// Its files as they were when it was judged; empty if it was missing.
     stamps: Vec<Stamp>,
-    /// The periods of its files that had not begun then.
-    ahead: Vec<Period>,
+    /// Those in its files that were not valid yet then.
+    ahead: Vec<Leaf>,
 }
 
 impl BadCertificate {
@@ -38,8 +37,8 @@ impl BadCertificate {
         let reason = absence(path).or(unreadable).unwrap_or_else(|| message.to_owned());
 
         let files = entries(Path::new(path)).chain([path.into()]);
-        let periods = files.filter_map(|file| Period::of(&file));
-        let ahead = periods.filter(|period| period.lies_ahead(Timestamp::now())).collect();
+        let ahead =
+            files.filter_map(|it| Leaf::read(&it)).filter(|it| it.lies_ahead(now())).collect();
 
         BadCertificate { reason, copy: None, stamps: stamps(path), ahead }
     }
@@ -51,9 +50,7 @@ impl BadCertificate {
 
     /// Whether something has happened to it that may have made it good.
     pub fn has_changed(&self, path: &str) -> bool {
-        let has_begun = |period: &Period| !period.lies_ahead(Timestamp::now());
-
-        stamps(path) != self.stamps || self.ahead.iter().any(has_begun)
+        stamps(path) != self.stamps || self.ahead.iter().any(|leaf| !leaf.lies_ahead(now()))
     }
 }
 

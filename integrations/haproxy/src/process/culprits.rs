@@ -5,7 +5,7 @@
 //! fails with new templates.
 
 use crate::configuration::Configuration;
-use crate::templates::faults::TemplateFault;
+use marathon_lb::templates::faults::TemplateFault;
 use model::Text;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +28,11 @@ pub trait Subject: Send {
 
     /// Takes the definition of an app out of the next ones.
     fn refuse(&mut self, app: &Text, reason: &str);
+
+    /// Whether the only reason for the deploy is that HAProxy did not respond.
+    fn only_revives(&self) -> bool {
+        false
+    }
 
     /// Whether HAProxy has run with this definition. Of two apps that exclude each other, such a one stays.
     fn is_established(&self, _app: &Text) -> bool {

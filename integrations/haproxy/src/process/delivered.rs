@@ -44,15 +44,15 @@ impl Inner {
     /// Starts HAProxy with the present file. One damaged certificate must not keep all sites down after a reboot.
     pub(super) fn start_with_sites(&self, text: &str) -> Result<(), String> {
         if !self.uses_sites(text) {
-            return self.launch.start(None);
+            return self.launch.load(None, None);
         }
 
         // If this fails, HAProxy names the file that it lacks.
         let _ = self.sites.restore();
 
-        let started = self.launch.start(None);
+        let started = self.launch.load(None, None);
         if started.is_err() && Checker::new(&self.launch).drop_rejected(&self.sites) {
-            return self.launch.start(None);
+            return self.launch.load(None, None);
         }
         started
     }

@@ -1,27 +1,25 @@
 //! The steps from a new configuration to a HAProxy that has loaded it.
 
-use super::attempts::Attempts;
 use super::bind_lines::{BindLine, Unusable, bind_lines};
 use super::candidate::{Candidate, Files};
 use super::culprits::Subject;
 use super::file::{self, Target};
 use super::master;
 use super::not_written;
-use super::pace::MAX_OLD_WORKERS;
-use super::reload::{self, Replaced};
+use super::reload;
 use super::renewal::Loaded;
 use super::running::{self, Running};
 use super::status::LastReload;
 use super::trial::Trials;
 use super::{DeployError, Deployed, Inner, Omissions, SOCKET_LIMIT, ports};
 use crate::configuration::Configuration;
-use crate::diagnostic::EdgeDiagnostic;
 use crate::renaming;
+use crate::runtime::Identity;
 use crate::version::Support;
 use algorithms::sync::lock;
+use marathon_lb::EdgeDiagnostic;
 use rutter_core::Finding;
 use std::collections::BTreeMap;
-use std::path::PathBuf;
 use std::time::{Duration, Instant, SystemTime};
 use tracing::{info, warn};
 
@@ -43,6 +41,9 @@ impl Inner {
         lock(&self.pace).begin(began);
         let running = reload::find_started(&self.launch.config);
         let mut result = self.load(subject, running.as_ref());
+        if matches!(result, Err(DeployError::Needless)) {
+            return result;
+        }
         if let Err(error) = &mut result {
             let started = self.start_last(running.is_some());
 
@@ -101,17 +102,14 @@ impl Inner {
         let target = self.target().ok()?;
         let running = running::find(&self.launch.config);
         self.read_version();
+        lock(&self.state).is_missing = false;
 
         // The earlier agent's copies tell which certificates HAProxy has, and so which must not be replaced.
         let named = certificates(&bind_lines(&configuration.text())).map(str::to_owned).collect();
         lock(&self.state).certificates = Some(Loaded::earlier(&named, &self.copies));
 
-        let mut attempts = Attempts::new(self, &target, running.as_ref());
-        let verdict = attempts.run(configuration.clone());
-        let candidate = attempts.last;
-        target.discard(&candidate.files);
-
-        if verdict != Ok(Ok(())) || !candidate.has_binds_of(&target.read()?.text) {
+        let candidate = self.try_out(configuration.clone(), &target, running.as_ref())?;
+        if !candidate.has_binds_of(&target.read()?.text) {
             return None;
         }
 
@@ -143,7 +141,7 @@ impl Inner {
             Unusable { certificates, ..known }
         });
 
-        if candidate.files != present {
+        if !candidate.files.has_content_of(&present) {
             target
                 .prepare(&candidate.files)
                 .and_then(|_| target.install(false))
@@ -185,9 +183,16 @@ impl Inner {
             lock(&self.state).is_blocked = ready.is_err();
             ready?;
         }
-        let candidate = Attempts::new(self, &target, running).isolate(subject)?;
+        let candidate = self.isolate(subject, &target, running)?;
+
+        // HAProxy is also silent for a moment while an operator starts or replaces it.
+        if subject.only_revives() && self.responds() {
+            target.discard(&candidate.files);
+            return Err(DeployError::Needless);
+        }
+
         let previous = target.read();
-        if previous.as_ref() == Some(&candidate.files) {
+        if previous.as_ref().is_some_and(|files| files.has_content_of(&candidate.files)) {
             // Otherwise the older versions would soon all be this one while HAProxy does not run.
             target.discard(&candidate.files);
         } else if let Some(kept) = target.install(true).map_err(not_written)? {
@@ -233,6 +238,11 @@ impl Inner {
         Ok(Deployed { configuration: candidate.configuration, omissions, took: Duration::ZERO })
     }
 
+    fn responds(&self) -> bool {
+        master::request(&self.socket(), "show info", SOCKET_LIMIT)
+            .is_ok_and(|info| Identity::parse(&info).is_some())
+    }
+
     /// The path of the runtime socket and another notation of it, if its file is gone.
     ///
     /// A new worker takes over the sockets of the old one by their paths, and creates no file for those.
@@ -245,31 +255,20 @@ impl Inner {
             .then(|| (path.display().to_string(), other))
     }
 
-    /// Makes HAProxy load the file.
+    /// Makes HAProxy load the file. The finding says that somebody else must start it.
     fn apply(
         &self,
         running: Option<&Running>,
         previous: Option<&Files>,
     ) -> Result<Option<Finding>, String> {
-        let config = self.launch.config.display();
-        match running {
-            Some(running) if running.is_master => reload::reload(running)?,
-            Some(single) => {
-                let socket = previous.and_then(|files| socket_with_ports(&files.text));
-                self.launch.start(Some(&Replaced {
-                    pid: single.pid,
-                    pid_file: single.pid_file.clone(),
-                    socket,
-                }))?;
-            }
-            None if self.start => self.launch.start(None)?,
-            None => {
-                let detail =
-                    format!("start it with `haproxy -W -D -f {config}`, or set `start = true`");
-                return Ok(Some(Finding::failure("HAProxy does not run", detail)));
-            }
+        if running.is_none() && !self.start {
+            let config = self.launch.config.display();
+            let detail =
+                format!("start it with `haproxy -W -D -f {config}`, or set `start = true`");
+            return Ok(Some(Finding::failure("HAProxy does not run", detail)));
         }
-        Ok(None)
+
+        self.launch.load(running, previous).map(|()| None)
     }
 
     fn superfluous(&self, running: &Running) -> Option<Finding> {
@@ -313,28 +312,8 @@ fn certificates(binds: &[BindLine]) -> impl Iterator<Item = &str> {
 
 /// Whether the HAProxy can be reloaded now.
 pub fn is_ready(running: &Running) -> Result<(), Finding> {
-    let processes = reload::processes(running).map_err(|why| {
-        Finding::failure(
-            "HAProxy does not respond",
-            format!("process {}: {why}; restart it", running.pid),
-        )
-    })?;
-    let old = processes.map(|processes| processes.old_workers.len()).unwrap_or_default();
-    if old < MAX_OLD_WORKERS {
-        return Ok(());
-    }
-    Err(Finding::failure(
-        "HAProxy not reloaded",
-        format!(
-            "{old} old workers still have connections; lower `hard_stop_after` to end them earlier"
-        ),
-    ))
-}
-
-/// The socket of a configuration that passes on open ports.
-fn socket_with_ports(text: &str) -> Option<PathBuf> {
-    let mut lines = text.lines().map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
-    let line = lines
-        .find(|words| words.starts_with(&["stats", "socket"]) && words.contains(&"expose-fd"))?;
-    line.get(2).map(PathBuf::from).filter(|socket| socket.exists())
+    reload::processes(running).map(drop).map_err(|why| {
+        let detail = format!("process {}: {why}; restart it", running.pid);
+        Finding::failure("HAProxy does not respond", detail)
+    })
 }

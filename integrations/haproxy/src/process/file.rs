@@ -12,11 +12,13 @@
 //! | the final text is renamed | new | `hosts.map`, new |
 
 use super::candidate::Files;
+use memchr::memmem;
 use os::files::Draft;
 use std::fs::{self, Metadata, Permissions};
 use std::io;
 use std::os::unix::fs::{MetadataExt, PermissionsExt, fchown};
 use std::path::{Path, PathBuf};
+use std::string::FromUtf8Error;
 use std::time::SystemTime;
 
 /// The beginning of each file that we write.
@@ -83,7 +85,8 @@ impl Target {
 
     /// The text and the maps that are there; `None` if there is no file.
     pub fn read(&self) -> Option<Files> {
-        let text = String::from_utf8_lossy(&fs::read(&self.path).ok()?).into_owned();
+        let text = String::from_utf8(fs::read(&self.path).ok()?)
+            .unwrap_or_else(FromUtf8Error::into_utf8_lossy);
         let maps = maps_in(&text, &self.directory).into_iter().map(|name| {
             let content = fs::read_to_string(self.directory.join(&name)).unwrap_or_default();
             (name, content)
@@ -100,10 +103,11 @@ impl Target {
             write(&self.directory.join(format!("{name}{NEW}")), content, present.as_ref())?;
         }
         let new = self.beside(NEW);
-        let text = files.maps.keys().fold(files.text.clone(), |text, name| {
-            text.replace(&format!("/{name}"), &format!("/{name}{NEW}"))
+        let (head, rest) = split_after_maps(&files.text);
+        let head = files.maps.keys().fold(head.to_owned(), |head, name| {
+            head.replace(&format!("/{name}"), &format!("/{name}{NEW}"))
         });
-        write(&new, &text, present.as_ref())?;
+        write(&new, &(head + rest), present.as_ref())?;
         Ok(new)
     }
 
@@ -146,12 +150,17 @@ impl Target {
         if names.is_empty() {
             return Ok(());
         }
-        let mut text = present.text.clone();
+        let (head, rest) = split_after_maps(&present.text);
+        let mut head = head.to_owned();
         for name in &names {
-            self.link(&self.directory.join(format!("{name}{NEW}")), &self.directory.join(name))?;
-            text = text.replace(&format!("/{name}{NEW}"), &format!("/{name}"));
+            // If somebody has deleted the new map, the next file must still be able to replace this one.
+            let new = self.directory.join(format!("{name}{NEW}"));
+            if new.exists() {
+                self.link(&new, &self.directory.join(name))?;
+            }
+            head = head.replace(&format!("/{name}{NEW}"), &format!("/{name}"));
         }
-        write(&self.beside(NEW), &text, fs::metadata(&self.path).ok().as_ref())?;
+        write(&self.beside(NEW), &(head + rest), fs::metadata(&self.path).ok().as_ref())?;
         self.sync()?;
         self.rename(&self.beside(NEW), &self.path)?;
         self.sync()?;
@@ -247,8 +256,16 @@ pub fn section_of_others(text: &str) -> Option<String> {
     text.lines().find(is_published).map(|line| line.trim().escape_debug().to_string())
 }
 
+/// Splits a text after the last line that may name a map. The backends follow, which are nearly all of a large file.
+fn split_after_maps(text: &str) -> (&str, &str) {
+    let last = memmem::find_iter(text.as_bytes(), "map").last().unwrap_or(0);
+
+    text.split_at(text[last..].find('\n').map_or(text.len(), |length| last + length))
+}
+
 /// The names of the maps in the directory that the text refers to.
 fn maps_in(text: &str, directory: &Path) -> Vec<String> {
+    let (text, _) = split_after_maps(text);
     let mut names = Vec::new();
     for rest in ["map(", "map_beg("].into_iter().flat_map(|converter| text.split(converter).skip(1))
     {
@@ -275,7 +292,10 @@ fn write(path: &Path, content: &str, like: Option<&Metadata>) -> Result<(), Stri
                 fchown(file, Some(like.uid()), Some(like.gid()))?;
             }
         }
-        let mode = like.map_or(NEW_MODE, |like| like.mode() & 0o777);
+
+        // Everyone may read the file of Debian's package.
+        let widest = if crate::render::protection::has_hashes(content) { 0o770 } else { 0o777 };
+        let mode = like.map_or(NEW_MODE, |like| like.mode() & widest);
         file.set_permissions(Permissions::from_mode(mode))?;
         draft.with(content)?.keep()
     };
@@ -320,5 +340,21 @@ mod tests {
         check("global\n\nfrontend marathon_http_appid_in\n  bind *:9091\n", None);
         let bridge = "\nlisten stats\n  bind 127.0.0.1:9090\n  balance\n  mode http\n";
         check(&format!("{bridge}\nlisten web-80\n  bind 0.0.0.0:80\n"), None);
+    }
+
+    #[test]
+    fn a_file_whose_new_map_is_gone_can_be_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("haproxy.cfg");
+        let text =
+            format!("{MARK}\n  use_backend %[path,map({}/a.map)]\n", directory.path().display());
+        fs::write(&path, text.replace("a.map", "a.map.new")).unwrap();
+
+        let files = Files { text, maps: [("a.map".to_owned(), "/ web\n".to_owned())].into() };
+        let target = Target::open(&path).unwrap();
+        target.prepare(&files).unwrap();
+        target.install(false).unwrap();
+
+        assert_eq!(target.read(), Some(files));
     }
 }

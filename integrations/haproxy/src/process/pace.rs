@@ -8,12 +8,6 @@ use std::time::{Duration, Instant};
 /// How long no change may have come before those that were collected are loaded.
 const QUIET: Duration = Duration::from_millis(200);
 
-/// The most old workers with which HAProxy is reloaded: each keeps its memory until its last connection has ended.
-///
-/// HAProxy's own `mworker-max-reloads` counts the reloads that a worker has survived instead, and then cuts its
-/// connections, however few workers there are. So the configuration sets it high.
-pub const MAX_OLD_WORKERS: usize = 20;
-
 /// When reloads began and changes came.
 #[derive(Debug)]
 pub struct Pace {

@@ -1,8 +1,8 @@
 //! A run of the HAProxy program that ends soon: to validate a file, or to start a HAProxy in the background.
 
-use nix::unistd::{AccessFlags, access};
+use os::child::find_program;
 use std::io::{self, PipeReader, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -12,9 +12,6 @@ const MAX_OUTPUT: u64 = 1 << 20;
 /// How often its end is looked for.
 const POLL: Duration = Duration::from_millis(2);
 
-/// Where distributions install HAProxy. The `PATH` of cron and of ordinary users lacks these directories.
-const SYSTEM_PATH: [&str; 3] = ["/usr/local/sbin", "/usr/sbin", "/sbin"];
-
 /// How such a run ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Finished {
@@ -22,14 +19,6 @@ pub struct Finished {
     pub code: Option<i32>,
     /// What it wrote to its standard output and error.
     pub output: String,
-}
-
-/// The path of a program in `PATH` or in the directories of the system.
-pub fn find_program(name: &str) -> Option<PathBuf> {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let directories = std::env::split_paths(&path).chain(SYSTEM_PATH.map(PathBuf::from));
-    let mut candidates = directories.map(|directory| directory.join(name));
-    candidates.find(|file| file.is_file() && access(file, AccessFlags::X_OK).is_ok())
 }
 
 /// Runs the program until it ends; one that takes longer is killed. Relative paths in the configuration begin at

@@ -1,5 +1,6 @@
 //! Starts and reloads of HAProxy, each of which waits until the new worker responds.
 
+use super::candidate::Files;
 use super::master::{self, Processes};
 use super::ports;
 use super::program;
@@ -44,17 +45,6 @@ pub struct Launch {
     pub run_directory: PathBuf,
 }
 
-/// A HAProxy that runs without a master and is replaced.
-#[derive(Debug, Clone)]
-pub struct Replaced {
-    /// Its process id.
-    pub pid: i32,
-    /// The file that has its process id.
-    pub pid_file: Option<PathBuf>,
-    /// The socket that passes on its open ports; without it, new connections can fail for an instant.
-    pub socket: Option<PathBuf>,
-}
-
 impl Launch {
     /// The socket of the master's commands.
     pub fn master_socket(&self) -> PathBuf {
@@ -66,8 +56,18 @@ impl Launch {
         self.config.parent().unwrap_or(Path::new("/"))
     }
 
+    /// Makes HAProxy load the file: reloads its master, replaces a process without one, or starts it. `previous` are the
+    /// files with which it runs.
+    pub fn load(&self, running: Option<&Running>, previous: Option<&Files>) -> Result<(), String> {
+        match running {
+            Some(master) if master.is_master => reload(master),
+            // Without a socket that passes on its open ports, new connections can fail for an instant.
+            single => self.start(single, previous.and_then(|files| socket_with_ports(&files.text))),
+        }
+    }
+
     /// Starts a master in the background. It is no child of this process, and lives on after it.
-    pub fn start(&self, replaced: Option<&Replaced>) -> Result<(), String> {
+    fn start(&self, replaced: Option<&Running>, with_ports: Option<PathBuf>) -> Result<(), String> {
         let socket = self.master_socket();
         let own_pid_file = self.run_directory.join("haproxy.pid");
         let pid_file = replaced.and_then(|old| old.pid_file.clone()).unwrap_or(own_pid_file);
@@ -83,7 +83,7 @@ impl Launch {
         ];
         if let Some(old) = replaced {
             let passed =
-                old.socket.iter().flat_map(|socket| ["-x".into(), socket.display().to_string()]);
+                with_ports.iter().flat_map(|socket| ["-x".into(), socket.display().to_string()]);
             arguments.extend(passed);
             arguments.extend(["-sf".into(), old.pid.to_string()]);
         }
@@ -100,6 +100,14 @@ impl Launch {
             responding(&socket, &processes).then_some(Ok(()))
         })
     }
+}
+
+/// The socket of a configuration that passes on open ports.
+fn socket_with_ports(text: &str) -> Option<PathBuf> {
+    let mut lines = text.lines().map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
+    let line = lines
+        .find(|words| words.starts_with(&["stats", "socket"]) && words.contains(&"expose-fd"))?;
+    line.get(2).map(PathBuf::from).filter(|socket| socket.exists())
 }
 
 /// The HAProxy that runs with the file.
@@ -134,7 +142,7 @@ pub fn processes(running: &Running) -> Result<Option<Processes>, String> {
 }
 
 /// Reloads a master and waits for its new worker.
-pub fn reload(running: &Running) -> Result<(), String> {
+fn reload(running: &Running) -> Result<(), String> {
     match processes(running)?.zip(running.master_socket.as_deref()) {
         Some((before, socket)) => {
             by_command(running.pid, socket, &before)?;

@@ -2,15 +2,12 @@
 
 use super::certificates::{CertificateFile, Copies};
 use super::file::{Version, version};
-use super::{Inner, master, validity};
+use super::{Inner, master};
+use crate::sites::worker::Worker;
 use algorithms::sync::lock;
 use std::collections::{BTreeMap, BTreeSet};
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
-
-/// The longest command with a certificate, in bytes. HAProxy 2.6 hangs if one is longer than its buffer of 16 KiB.
-pub const MAX_COMMAND: usize = 15_000;
 
 /// How long HAProxy may take for a command.
 const LIMIT: Duration = Duration::from_secs(5);
@@ -80,12 +77,13 @@ impl Inner {
     pub fn renew_certificates(&self) -> Vec<PathBuf> {
         let Some(_changing) = self.config_lock.try_lock() else { return Vec::new() };
         let loaded = lock(&self.state).certificates.clone().unwrap_or_default();
+        let query = |command: &str| master::request(&self.socket(), command, LIMIT);
         let mut renewed = Vec::new();
         for (file, version) in loaded.changed(&self.copies) {
             // HAProxy allows only one change of a certificate at a time.
             let _sites = self.sites.lock();
-            if validity::defect_of_replacement(&file).is_some()
-                || replace(&self.socket(), &file.path).is_none()
+            if self.defect_of_replacement(&file).is_some()
+                || !Worker(&query).load(&file.path).unwrap_or(false)
             {
                 continue;
             }
@@ -98,30 +96,4 @@ impl Inner {
         }
         renewed
     }
-}
-
-/// Replaces a certificate in the running HAProxy; `None` if that is not possible.
-fn replace(socket: &Path, certificate: &Path) -> Option<()> {
-    let path = certificate.to_str().filter(|path| path.bytes().all(is_plain))?;
-    let text = fs::read_to_string(certificate).ok()?;
-    // An empty line would end it.
-    let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-    let command = format!("set ssl cert {path} <<\n{}\n", lines.join("\n"));
-    if command.len() > MAX_COMMAND {
-        return None;
-    }
-    let request = |command: &str| master::request(socket, command, LIMIT).unwrap_or_default();
-    if !request(&command).starts_with("Transaction created") {
-        return None;
-    }
-    let is_done = request(&format!("commit ssl cert {path}")).contains("Success!");
-    if !is_done {
-        request(&format!("abort ssl cert {path}"));
-    }
-    is_done.then_some(())
-}
-
-/// Whether a byte has no other meaning in a command.
-fn is_plain(byte: u8) -> bool {
-    byte.is_ascii_alphanumeric() || b"/._-+@".contains(&byte)
 }

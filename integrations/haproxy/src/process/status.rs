@@ -84,14 +84,19 @@ impl Process {
     }
 
     /// Calls `visit` for each old worker, with a function that sends it a command and returns the reply.
+    ///
+    /// A master that does not respond counts as one worker that does not. That happens for a moment after each reload,
+    /// when the master executes itself again while the new worker serves already.
     pub fn visit_old_workers(&self, mut visit: impl FnMut(&dyn Fn(&str) -> Option<String>)) {
         let running = running::find(&self.0.launch.config);
         let Some(socket) = running.as_ref().and_then(|running| running.master_socket.as_ref())
         else {
             return;
         };
-        let old =
-            master::processes(socket, LIMIT).map(|found| found.old_workers).unwrap_or_default();
+        let Ok(master::Processes { old_workers: old, .. }) = master::processes(socket, LIMIT)
+        else {
+            return visit(&|_| None);
+        };
 
         for master::Worker { pid, .. } in old.iter().take(MAX_WORKERS) {
             visit(&|command| master::request(socket, &format!("@!{pid} {command}"), LIMIT).ok());

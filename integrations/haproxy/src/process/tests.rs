@@ -7,7 +7,7 @@ mod kills;
 mod lives;
 mod renewals;
 
-use super::{pace, running};
+use super::running;
 use edge::{App, Edge, get};
 use std::time::Duration;
 

@@ -4,12 +4,10 @@
 //! The trial opens none of the ports that clients use.
 
 use super::bind_lines::{BindLine, bind_lines};
-use super::culprits::{self, IsolationFailure, Sites, Subject, Verdict};
 use super::running::Running;
 use super::validate::{LIMIT, Rejection, read};
 use super::{master, ports, program};
-use crate::configuration::Configuration;
-use crate::templates::{lines, quote};
+use marathon_lb::templates::{lines, quote};
 use os::files::Draft;
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, TcpListener};
@@ -43,23 +41,6 @@ impl Trials {
                     .is_ok_and(|it| it.uid() == own.as_raw())
         };
         if self == Trials::All || running.map_or(starts, is_alike) { self } else { Trials::None }
-    }
-
-    /// [`culprits::isolate`] with these trials. One that fails without any app proves nothing, so then there are none.
-    pub fn isolate(
-        self,
-        subject: &mut dyn Subject,
-        sites: Sites,
-        attempt: &mut dyn FnMut(Configuration, Trials) -> Result<Verdict, String>,
-    ) -> Result<(), IsolationFailure> {
-        match culprits::isolate(subject, sites, &mut |it| attempt(it, self)) {
-            Err(IsolationFailure::Shared(_) | IsolationFailure::Other(_))
-                if self != Trials::None =>
-            {
-                Trials::None.isolate(subject, sites, attempt)
-            }
-            done => done,
-        }
     }
 
     /// Whether HAProxy starts with a valid file. `loaded` is the text of the one that runs. Relative paths begin at

@@ -26,33 +26,7 @@ impl Rejection {
         quote(self.messages())
     }
 
-    /// The message about a certificate, if that fails by itself too: another word of its line may be at fault, and other ports
-    /// may have the same one. The file `scratch` is written for that.
-    pub fn of_certificate(&self, path: &str, program: &str, scratch: &Path) -> Option<&str> {
-        let message = self.messages().find(|message| message.contains(path))?;
-        let text = format!(
-            "frontend alone\n  bind 127.0.0.1:1 ssl crt {}\n",
-            crate::templates::quote::join([path])
-        );
-        let file = os::files::Draft::at(scratch).and_then(|it| it.with(text));
-        let is_good =
-            file.is_ok_and(|it| validate(program, Path::new("/"), it.path()) == Ok(Ok(())));
-        (!is_good).then_some(message)
-    }
-
-    /// Whether it rejects any frontend that has the name of a backend. Two backends of one name cause the same message, so
-    /// the file `scratch` is written to find out.
-    pub fn demands_unique_names(&self, program: &str, scratch: &Path) -> bool {
-        if !self.messages().any(|message| message.contains("has the same name as")) {
-            return false;
-        }
-
-        let text = "frontend same\n  bind 127.0.0.1:1\nbackend same\n";
-        let file = os::files::Draft::at(scratch).and_then(|it| it.with(text));
-        file.is_ok_and(|it| matches!(validate(program, Path::new("/"), it.path()), Ok(Err(_))))
-    }
-
-    fn messages(&self) -> impl Iterator<Item = &str> {
+    pub fn messages(&self) -> impl Iterator<Item = &str> {
         self.lines.values().chain(&self.others).map(String::as_str)
     }
 }

@@ -7,8 +7,9 @@
 //!
 //! Source: Marathon, `HealthCheckWorker.scala`; Mesos, `checker_process.cpp`.
 
-use crate::route::Route;
-use crate::templates::{Placeholder, Value, Values};
+use crate::plan::Backend;
+use marathon_lb::route::Server;
+use marathon_lb::templates::{Placeholder, Value, Values};
 use model::AppCheck;
 use percent_encoding::{AsciiSet, CONTROLS, utf8_percent_encode};
 
@@ -24,28 +25,22 @@ pub struct Check<'a> {
 
 impl<'a> Check<'a> {
     /// The check of a port.
-    pub fn new(route: &'a Route) -> Option<Check<'a>> {
-        let definition = route.check.as_ref()?;
-        let protocol = definition.protocol.as_str();
-        let is_request = !matches!(protocol, "TCP" | "MESOS_TCP");
+    pub fn new(backend: &Backend<'a>) -> Option<Check<'a>> {
+        let definition = backend.check?;
         let mut path = String::from(if definition.path.starts_with('/') { "" } else { "/" });
         let without_fragment = definition.path.split('#').next().unwrap_or_default();
         path.extend(utf8_percent_encode(without_fragment, NOT_GRAPHIC));
 
-        // The mode describes the published port, and says nothing about another port that a label has chosen for checks.
-        let checked = definition.port_index.map(usize::from);
-        let is_of_other_port =
-            route.check_index.is_some_and(|other| other != route.index && checked == Some(other));
-
-        Some(Check { definition, path, is_http: is_request && (route.is_http || is_of_other_port) })
+        let is_http = backend.labels.is_some_and(|labels| labels.checks_by_request());
+        Some(Check { definition, path, is_http })
     }
 
     /// The header `Host` as a log format: Marathon sends the address of the task, and Mesos that of loopback.
-    pub fn host(&self, route: &Route) -> &'static str {
-        let ipv6 = route.servers.iter().filter(|server| server.address.is_ipv6()).count();
+    pub fn host(&self, servers: &[Server]) -> &'static str {
+        let ipv6 = servers.iter().filter(|server| server.address.is_ipv6()).count();
         match (self.definition.protocol.starts_with("MESOS_"), ipv6) {
             (false, 0) => "%si:%sp",
-            (false, _) if ipv6 == route.servers.len() => "[%si]:%sp",
+            (false, _) if ipv6 == servers.len() => "[%si]:%sp",
             _ => "127.0.0.1:%sp",
         }
     }

@@ -5,11 +5,10 @@
 
 use super::head::use_defaults_for_tcp;
 use super::hosts::Rules;
-use super::port::Port;
 use super::shared::{certificates, push_rules, write};
-use crate::route::{cleaned, is_host_name};
 use crate::settings::Options;
-use crate::templates::{Placeholder, Templates, Value, Values, Words};
+use marathon_lb::route::{LabelRoute, cleaned, is_host_name};
+use marathon_lb::templates::{Placeholder, Templates, Value, Values, Words};
 use sha1::{Digest, Sha1};
 use std::collections::BTreeMap;
 
@@ -29,8 +28,7 @@ struct Group {
 
 impl Groups {
     /// Adds a port with its rules for each host.
-    pub fn add(&mut self, port: &Port<'_>, rules: Vec<Rules>) {
-        let route = port.route;
+    pub fn add(&mut self, route: &LabelRoute, bind_options: &str, rules: Vec<Rules>) {
         let mut rules = rules.into_iter();
         for host in &route.hosts {
             // A client sends the name without the port.
@@ -42,8 +40,8 @@ impl Groups {
                 route.certificate.iter().filter(|file| !group.certificates.contains(file));
             let certificate: Vec<String> = certificate.cloned().collect();
             group.certificates.extend(certificate);
-            if !group.bind_options.contains(port.bind_options()) {
-                group.bind_options.push_str(port.bind_options());
+            if !group.bind_options.contains(bind_options) {
+                group.bind_options.push_str(bind_options);
             }
         }
     }
@@ -59,7 +57,7 @@ impl Groups {
         let head = "HTTPS_GROUPED_FRONTEND_HEAD";
         let mut first = write(templates, head, &Values::default());
         if templates.replacement(head).is_none() {
-            first = first.replacen("*:443", &options.https_bind, 1);
+            first = first.replacen("*:443", &options.router.https_bind, 1);
             use_defaults_for_tcp(&mut first, templates);
         }
         let mut texts = Vec::with_capacity(self.0.len() + 1);
@@ -72,7 +70,7 @@ impl Groups {
             values.set(Placeholder::Host, Value::Words(&words));
             first.push_str(&write(templates, "HTTPS_GROUPED_VHOST_FRONTEND_ACL", &values));
             let own = &group.certificates;
-            let files = certificates(if own.is_empty() { &options.ssl_certs } else { own });
+            let files = certificates(if own.is_empty() { &options.router.ssl_certs } else { own });
             values.set(Placeholder::SslCerts, Value::Text(&files));
             values.set(Placeholder::BindOpts, Value::Text(&group.bind_options));
             let mut text = write(templates, "HTTPS_GROUPED_VHOST_FRONTEND_HEAD", &values);
@@ -84,7 +82,7 @@ impl Groups {
 
         if let Some(lookup) = lookup {
             // All HAProxys of a machine share the names of sockets.
-            let hash = hex::encode(&Sha1::digest(&options.https_bind)[..4]);
+            let hash = hex::encode(&Sha1::digest(&options.router.https_bind)[..4]);
             let name = format!("routes.https.{hash}");
 
             first.push_str(&format!("  default_backend {name}\n"));

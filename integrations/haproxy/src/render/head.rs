@@ -1,12 +1,12 @@
 //! The beginning of the file: our own `global` section, the head, and the statistics of port 9090.
 
 use super::frontend::{ALL_ADDRESSES, ipv6_bind};
+use super::health;
 use super::shared::write;
-use super::sites;
 use crate::configuration::Section;
 use crate::process::user;
 use crate::settings::{Options, Traffic};
-use crate::templates::{Templates, Values, lines, quote};
+use marathon_lb::templates::{Templates, Values, lines, quote};
 use std::time::Duration;
 
 /// At a reload HAProxy closes idle connections, possibly while their clients send the next request. With this option it
@@ -15,6 +15,12 @@ const DEFAULTS_FOR_HTTP: &str = "
 defaults http from all
   option idle-close-on-response
 ";
+
+/// It limits the headers of a request. HAProxy's 16 KiB are too few for the cookies of some login services.
+pub const BUFFER_BYTES: usize = 32 << 10;
+
+/// How much a client of HTTP/2 may send in one round trip. HAProxy allows 64 KiB before 3.1, and then adapts by itself.
+const UPLOAD_WINDOW_BYTES: usize = 2 << 20;
 
 /// Without a log format, HAProxy logs each request when it begins, and so cannot tell whether it will fail.
 const LOG_ONLY_FAILURES: &str = "  option httplog\n  option dontlog-normal\n";
@@ -33,7 +39,7 @@ pub fn has_only_plain_labels(text: &str) -> bool {
 /// The sections before those of apps. The first is `global`, to which the configuration adds its own description.
 pub fn sections(options: &Options, templates: &Templates) -> Vec<Section> {
     let head = templates.replacement("HEAD");
-    if options.is_standalone() {
+    if options.router.is_standalone() {
         return vec![Section { text: head.unwrap_or_default().to_owned(), backend: None }];
     }
     let has_user = head.is_some_and(defines_user);
@@ -105,7 +111,7 @@ fn global(options: &Options, has_own_user: bool) -> String {
     // No `chroot`: the socket of the system's log would be missing in it.
     let user =
         if has_own_user { format!("  user {0}\n  group {0}\n", user::NAME) } else { String::new() };
-    let marker = if options.traffic.trusts_no_service() { NO_SYNTAX } else { "" };
+    let marker = if options.router.trusts_no_service() { NO_SYNTAX } else { "" };
     format!(
         "\
 # Written by rutter for its sink \"haproxy\" \"{name}\". It replaces this file when the catalog changes.
@@ -114,6 +120,10 @@ global
   stats timeout 60s
   hard-stop-after {hard_stop_after}s
   mworker-max-reloads 100000
+  tune.bufsize {BUFFER_BYTES}
+  .if version_atleast(3.0) && !version_atleast(3.1)
+  tune.h2.fe.initial-window-size {UPLOAD_WINDOW_BYTES}
+  .endif
 {user}\
   # maxconn is {maxconn}, or less if the limit of open files is too low.
 "
@@ -126,7 +136,7 @@ fn without_own_keys(head: &str) -> String {
     let mut text = String::with_capacity(head.len());
     for line in head.split_inclusive('\n') {
         let first = line.split_whitespace().next().unwrap_or_default();
-        if crate::templates::section(line).is_some() {
+        if marathon_lb::templates::section(line).is_some() {
             is_global = first == "global";
         }
         if !is_global || !matches!(first, "maxconn" | "description") {
@@ -154,7 +164,7 @@ pub fn default_options(templates: &Templates) -> String {
 
 /// HAProxy answers for itself on port 9090; only the paths of Marathon-LB's own functions go to the agent.
 fn statistics(options: &Options) -> String {
-    let mut binds = format!("  bind {}\n", quote::join([options.admin_bind.as_str()]));
+    let mut binds = format!("  bind {}\n", quote::join([options.router.admin_bind.as_str()]));
     if options.traffic.is_dual_stack {
         binds += &ipv6_bind(&binds, ALL_ADDRESSES).unwrap_or_default();
     }
@@ -163,17 +173,16 @@ fn statistics(options: &Options) -> String {
     let name = gocompat::url::query_escape(&options.name).replace('+', "%20").replace('%', "%%");
     let allowed = quote::join(options.admin_allow.iter().map(String::as_str));
     let denied = if allowed.is_empty() { String::new() } else { format!(" !{{ src {allowed} }}") };
-    let server = options.http.map(|address| format!("  server rutter {address}\n"));
+    let server = options.router.http.map(|address| format!("  server rutter {address}\n"));
     let server = server.unwrap_or_default();
-    let readiness = sites::readiness_rule(options);
+    let health = health::rules(options);
     format!(
         "
 listen stats
 {binds}  mode http
   stats enable
   stats uri /haproxy?stats
-  monitor-uri /_haproxy_health_check
-{readiness}  acl rutter path_beg /_mlb_signal/ /_haproxy_get
+{health}  acl rutter path_beg /_mlb_signal/ /_haproxy_get
   http-request deny deny_status 404 unless rutter || {{ path /haproxy /metrics }}
   http-request deny if rutter{denied}
   http-request set-path /v1/rutter/sinks/haproxy/{name}/%[path,regsub(^.*/,)] if rutter

@@ -1,8 +1,8 @@
 //! The rules of a port in the shared frontends: by host and path on ports 80 and 443, by app on port 9091.
 
 use super::port::Port;
-use crate::route::is_host_name;
-use crate::templates::{Placeholder, Value, Values, lines};
+use marathon_lb::route::is_host_name;
+use marathon_lb::templates::{Placeholder, Value, Values, lines};
 
 const ACL: &str = "HTTP_FRONTEND_ACL";
 const ACL_ONLY: &str = "HTTP_FRONTEND_ACL_ONLY";
@@ -62,19 +62,19 @@ impl Rules {
 pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
     let mut rules = PortRules::default();
     let uses_map = |templates: &[&str]| {
-        port.options.haproxy_map && !templates.iter().any(|name| port.replaces(name))
+        port.options.router.haproxy_map && !templates.iter().any(|name| port.replaces(name))
     };
     let mut values = port.values();
-    if !port.route.is_http {
+    if !port.backend.is_http {
         return Ok(PortRules { https: https(port, &mut values)?, ..rules });
     }
     if is_first {
-        let host = port.route.hosts.first().map_or("", String::as_str);
+        let host = port.backend.hosts().first().map_or("", String::as_str);
         values.set(Placeholder::Hostname, Value::Word(host));
         // A map file has no quotes.
         let is_key = port
-            .route
-            .app
+            .backend
+            .unit
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || b"/-_.:@".contains(&byte));
         match is_key && uses_map(&["HTTP_FRONTEND_APPID_ACL", "MAP_HTTP_FRONTEND_APPID_ACL"]) {
@@ -85,11 +85,11 @@ pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
             }
         }
     }
-    if port.route.hosts.is_empty() || !port.options.bind_http_https {
+    if port.backend.hosts().is_empty() || !port.options.router.bind_http_https {
         return Ok(rules);
     }
     let http = http_templates(port);
-    let is_plain = port.route.hosts.iter().all(|it| is_host_name(it))
+    let is_plain = port.backend.hosts().iter().all(|it| is_host_name(it))
         && port.path.is_none()
         && port.frontend_auth().is_none();
     if is_plain
@@ -105,7 +105,7 @@ pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
         rules.http = Rules::new(text);
     }
     // With the map, the frontend of one host would serve all others, without their certificates and options.
-    let is_shared = !port.options.group_https_by_vhost;
+    let is_shared = !port.options.router.group_https_by_vhost;
     if is_plain && is_shared && uses_map(&["HTTPS_FRONTEND_ACL", "MAP_HTTPS_FRONTEND_ACL"]) {
         rules.maps_https = true;
     } else {
@@ -116,8 +116,8 @@ pub fn rules(port: &Port<'_>, is_first: bool) -> Result<PortRules, String> {
 
 /// The label of the second name if there is none of the first: in map mode Marathon-LB has other names.
 fn own(port: &Port<'_>, name: &'static str, in_map_mode: &str) -> &'static str {
-    let of_map = crate::templates::of_label(in_map_mode);
-    match of_map.filter(|of_map| port.options.haproxy_map && port.replaces(of_map)) {
+    let of_map = marathon_lb::templates::of_label(in_map_mode);
+    match of_map.filter(|of_map| port.options.router.haproxy_map && port.replaces(of_map)) {
         Some(of_map) if !port.replaces(name) => of_map,
         _ => name,
     }
@@ -125,7 +125,7 @@ fn own(port: &Port<'_>, name: &'static str, in_map_mode: &str) -> &'static str {
 
 /// The templates for port 80, in the order of the file.
 fn http_templates(port: &Port<'_>) -> &'static [&'static str] {
-    let has_one = port.route.hosts.len() == 1;
+    let has_one = port.backend.hosts().len() == 1;
     let has_auth = port.frontend_auth().is_some();
     match (has_one, port.path.is_some(), has_auth, port.redirects_hosts()) {
         (true, false, false, false) => &[ACL],
@@ -177,7 +177,7 @@ fn https<'v>(port: &'v Port<'_>, values: &mut Values<'v>) -> Result<Vec<Rules>, 
         (true, true) => "HTTPS_FRONTEND_ACL_WITH_AUTH_AND_PATH",
     };
     let name = own(port, name, "MAP_HTTPS_FRONTEND_ACL");
-    let is_grouped = port.options.group_https_by_vhost;
+    let is_grouped = port.options.router.group_https_by_vhost;
     let mut groups = Vec::new();
     let mut text = String::new();
     for (index, host) in port.hosts.iter().enumerate() {

@@ -2,7 +2,7 @@
 //!
 //! Source: HAProxy management guide, "add server".
 
-use crate::templates::{lines, section};
+use marathon_lb::templates::{lines, section};
 
 /// The options of a server for looking up its name, each with a value. A task has an address, and HAProxy rejects them at
 /// run time.
@@ -60,7 +60,9 @@ impl Inherited {
                 self.is_static = !others.is_empty();
             }
             "server" => self.servers.push(lines::unquoted(first)),
-            "server-template" | "use-server" => self.is_static = true,
+            "server-template" => self.is_static = true,
+            // HAProxy refuses a name that no server has, unless an expression yields it.
+            "use-server" => self.is_static |= !first.starts_with("%["),
             "cookie" => self.has_cookies = true,
             "balance" => self.algorithm = lines::unquoted(first),
             "hash-type" => self.is_consistent = first == "consistent",

@@ -1,8 +1,9 @@
 //! How many open files HAProxy needs. It does not start if the limit is lower, although it calls the file valid.
 
 use crate::configuration::Section;
-use crate::diagnostic::EdgeDiagnostic;
-use crate::settings::{Options, Shortage};
+use crate::settings::Options;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::Shortage;
 use rutter_core::Finding;
 use std::sync::Arc;
 

@@ -4,99 +4,107 @@
 //! longest prefix, so a request costs the same with any number of routes.
 
 use super::hosts::Rules;
-use super::sites::HOST;
+use super::paths;
+use super::sites::{self, HOST};
 use crate::configuration::Map;
-use crate::route::{LABELS, Lane, NOWHERE, Route, cleaned, label_host, lookup_key};
+use crate::plan::{LABELS, Lookups};
 use crate::settings::Options;
-use crate::templates::quote;
-use model::route::{Host, RouteName};
-use std::collections::BTreeMap;
+use marathon_lb::route::cleaned;
+use marathon_lb::templates::quote;
+use std::sync::Arc;
+
+/// Refuses `Host: private:443,public` and `Host: public:x@private`, which HAProxy 2.6 passes on. It would choose the route
+/// of one name, and a program that serves both could answer for the other.
+const AMBIGUOUS_HOST_RULE: &str =
+    "  http-request deny deny_status 400 if { req.fhdr(host) -m sub , @ }\n";
 
 /// The map; `None` if no rule reads it.
-pub fn map(routes: &[Route], options: &Options) -> Option<Map> {
-    let mut entries = BTreeMap::new();
-    for route in routes {
-        let keys = route.lookup_keys().iter();
-        entries.extend(keys.map(|key| (key.clone(), route.backend.clone())));
-    }
-    if entries.is_empty() {
-        return None;
-    }
+pub fn map(lookups: &Lookups<'_>, options: &Options) -> Option<Arc<Map>> {
+    let entries = Vec::from_iter(lookups.backends.clone());
 
-    // An entry of its own keeps the host of a label from a wildcard, also while its service has no instance.
-    if has_hosts(routes) {
-        let names = routes.iter().flat_map(Route::host_names);
-        let hosts = names.filter_map(|name| label_host(name).parse::<Host>().ok());
-
-        for host in hosts.filter(|host| !host.is_wildcard()) {
-            entries.entry(lookup_key(&RouteName::from(host))).or_insert_with(|| LABELS.to_owned());
-        }
-    }
-
-    Some(Map { name: file_name(options), entries: entries.into_iter().collect() })
+    (!entries.is_empty() || lookups.paths.is_some())
+        .then(|| Arc::new(Map { name: file_name(options), entries, ..Map::default() }))
 }
 
-/// The rules for a shared frontend, which come before those of labels. `None` if no route has a host.
-pub fn host_rules(routes: &[Route], options: &Options) -> Option<Rules> {
-    if !has_hosts(routes) {
-        return None;
-    }
+/// The other maps that a load balancer's rules read, apart from those of cookies and labels.
+pub fn other_maps(lookups: &Lookups<'_>, options: &Options) -> Vec<Map> {
+    let mut maps = Vec::new();
 
+    if !options.router.is_standalone() {
+        maps.push(super::health::map(lookups.is_in_maintenance, options));
+    }
+    maps.extend(lookups.paths.map(|paths| paths::map(paths, options)));
+    maps
+}
+
+/// The rules that follow those of [`host_rules`] in a frontend.
+#[derive(Clone, Copy)]
+pub enum Following {
+    Nothing,
+    /// Only the redirect to HTTPS.
+    Redirect,
+    /// Rules of labels or templates, which every request must pass.
+    Others,
+}
+
+/// The rules for a shared frontend, which come before those of labels.
+pub fn host_rules(following: Following, options: &Options) -> Rules {
     let find = converter(options);
     let lookup = quote::join([format!("var(txn.route_key),{find}").as_str()]);
     let wildcard = quote::join(["var(txn.route_key),regsub(^[^./]+,*)"]);
 
+    // Most hosts have neither paths nor options. `allow` ends the frontend's rules, and spares them forty conditions.
+    let shortcut = |condition: &str| match following {
+        Following::Nothing => format!("  http-request allow if {condition}\n"),
+        Following::Redirect => {
+            format!(
+                "  http-request allow if {condition} !{}\n",
+                sites::is_redirected(sites::ROUTE_KEY, options)
+            )
+        }
+        Following::Others => String::new(),
+    };
+
     // The final slash makes a prefix match whole segments. A slash in the header must not pass for a part of the path.
     // In the end the key is the one that has found the route, by which the redirect to HTTPS is looked up.
     let requests = format!(
-        "  http-request set-var(txn.route_path) path
-  http-request set-var(txn.route_key) {HOST},concat(,txn.route_path,/)
+        "{AMBIGUOUS_HOST_RULE}  http-request set-var-fmt(txn.route_key) %[{HOST}]%[path]/
   http-request set-var(txn.route) {lookup}
-  http-request set-var(txn.route_key) {wildcard} unless {{ var(txn.route) -m found }}
-  http-request set-var(txn.route) {lookup} unless {{ var(txn.route) -m found }}
-"
+  acl has_route var(txn.route) -m found
+  acl has_route_options var(txn.route),field(4,:) -m len gt 0
+{}{}  http-request set-var(txn.host) var(txn.route_key),field(1,/) unless has_route
+  http-request set-var(txn.route_key) {wildcard} unless has_route
+  http-request set-var(txn.route) {lookup} unless has_route
+{}{}{}{}{}{}",
+        paths::acl(options),
+        shortcut("has_route !has_route_options !host_has_paths"),
+        paths::lookup_rules(options),
+        shortcut("!has_route_options !has_paths"),
+        paths::rules(&find, options),
+        super::options::frontend_rules(options),
+        super::serving::frontend_rules(options),
+        super::traffic::frontend_lines(options),
     );
     let routes = format!(
-        "  use_backend %[var(txn.route)] if {{ var(txn.route) -m found }} !{{ var(txn.route) -m str {LABELS} }}\n"
+        "  use_backend %[var(txn.route),field(1,:)] if has_route !{{ var(txn.route) -m str {LABELS} }}\n"
     );
-    Some(Rules { requests, routes, ..Rules::default() })
+    Rules { requests, routes, ..Rules::default() }
 }
 
-/// The rule of a port's frontend.
-pub fn port_rule(lane: &Lane, options: &Options) -> String {
-    let key = lane.keys.first().map_or("", String::as_str);
-    let backend = format!("%[str({key}),{}]", converter(options));
-
-    format!("  use_backend {}\n", quote::join([backend.as_str()]))
-}
-
-/// The lines of a backend for the options of its routes.
-pub fn options_of_backend(lane: &Lane, is_http: bool) -> String {
-    let mut text = String::new();
-
-    if let Some(timeout) = lane.timeout {
-        text += &format!("  timeout server {}ms\n", timeout.as_millis());
-        if !is_http {
-            // In mode tcp this timeout replaces the other as soon as the connection is established.
-            text += &format!("  timeout tunnel {}ms\n", timeout.as_millis());
-        }
+/// The rules of a port's frontend.
+pub fn port_rules(key: &str, is_http: bool, options: &Options) -> String {
+    let value = format!("str({key}),{}", converter(options));
+    if !is_http {
+        let backend = format!("%[{value},field(1,:)]");
+        return format!("  use_backend {}\n", quote::join([backend.as_str()]));
     }
 
-    // The map has compared the segments, so counting them is enough.
-    if lane.stripped_segments > 0 {
-        let segments = lane.stripped_segments;
-        text += &format!(
-            "  http-request set-header X-Forwarded-Prefix /%[path,field(2,/,{segments})]\n"
-        );
-
-        let prefix = "/[^/]*".repeat(segments);
-        text += &format!("  http-request replace-path '^{prefix}/?(.*)' '/\\1'\n");
-    }
-    text
-}
-
-fn has_hosts(routes: &[Route]) -> bool {
-    routes.iter().any(|route| route.backend == NOWHERE)
+    format!(
+        "  http-request set-var(txn.route) {}\n{}{}  use_backend %[var(txn.route),field(1,:)]\n",
+        quote::join([value.as_str()]),
+        super::options::frontend_rules(options),
+        super::traffic::frontend_lines(options),
+    )
 }
 
 fn converter(options: &Options) -> String {

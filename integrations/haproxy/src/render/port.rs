@@ -1,4 +1,4 @@
-//! A published port: the values of its placeholders, and its own frontend.
+//! A backend while it is rendered: the values of its placeholders, and the frontend of its own port.
 
 use super::backend;
 use super::checks::Check;
@@ -7,10 +7,14 @@ use super::hosts;
 use super::lookup;
 use super::shared::SharedFrontends;
 use crate::configuration::Section;
-use crate::diagnostic::EdgeDiagnostic;
-use crate::route::{Auth, Lane, Route, cleaned};
-use crate::settings::{Dialect, Options};
-use crate::templates::{self, Pattern, Placeholder, Templates, Value, Values, Words, lines, quote};
+use crate::plan;
+use crate::settings::Options;
+use marathon_lb::Dialect;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::route::{Auth, LabelRoute, cleaned};
+use marathon_lb::templates::{
+    self, Pattern, Placeholder, Templates, Value, Values, Words, lines, quote,
+};
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 
@@ -18,7 +22,7 @@ const REDIRECT: &str = "BACKEND_REDIRECT_HTTP_TO_HTTPS";
 
 /// A published port while it is rendered.
 pub struct Port<'a> {
-    pub route: &'a Route,
+    pub backend: plan::Backend<'a>,
     pub options: &'a Options,
     pub templates: &'a Templates,
     /// The templates from its labels.
@@ -48,110 +52,115 @@ pub struct PortText {
 }
 
 impl<'a> Port<'a> {
-    /// Reads the labels whose values HAProxy splits into words. Errors name the label.
+    /// An error names a label.
     pub fn new(
-        route: &'a Route,
+        backend: plan::Backend<'a>,
         options: &'a Options,
         templates: &'a Templates,
     ) -> Result<Port<'a>, String> {
+        let mut port = Port {
+            backend,
+            options,
+            templates,
+            own: BTreeMap::new(),
+            written: RefCell::default(),
+            hosts: Vec::new(),
+            check: Check::new(&backend),
+            path: None,
+            balance: backend.balance.to_owned(),
+            bind_options: String::new(),
+            certificate: String::new(),
+            host_name: String::new(),
+            app_name: cleaned(backend.name),
+            app_id: app_id(backend.unit),
+        };
+
+        if let Some(labels) = backend.labels {
+            port.read_labels(labels)?;
+        }
+        Ok(port)
+    }
+
+    /// Reads the labels whose values HAProxy splits into words.
+    fn read_labels(&mut self, route: &LabelRoute) -> Result<(), String> {
         let named = |name: &'static str| {
             move |error: String| format!("label {}: {error}", route.label(name))
         };
-        let own = route.templates.iter().map(|(name, text)| {
-            Ok((*name, templates::parse_label(name, text).map_err(named(name))?))
-        });
-        let path = route.path.as_deref().map(prefixes).transpose().map_err(named("PATH"))?;
-        let bind_options =
-            route.bind_options.as_deref().map_or(Ok(String::new()), quote::normalise);
-        let balance = quote::normalise(&route.balance).map_err(named("BALANCE"))?;
-        let certificate =
-            route.certificate.as_deref().map(|file| quote::join(["ssl", "crt", file]));
+
+        self.path = route.path.as_deref().map(prefixes).transpose().map_err(named("PATH"))?;
+        self.balance = quote::normalise(&route.balance).map_err(named("BALANCE"))?;
         check_conditions(route)?;
-        let name = cleaned(&route.backend);
-        Ok(Port {
-            own: own.collect::<Result<_, String>>()?,
-            check: Check::new(route),
-            written: RefCell::default(),
-            hosts: route
-                .hosts
-                .iter()
-                .map(|it| Words::of_acl(it.split(' ').map(str::to_owned).collect()))
-                .collect(),
-            path,
-            balance,
-            bind_options: spaced(&bind_options.map_err(named("BIND_OPTIONS"))?),
-            certificate: spaced(&certificate.unwrap_or_default()),
-            host_name: acl_name(route, &name),
-            app_name: name,
-            app_id: app_id(&route.app),
-            route,
-            options,
-            templates,
-        })
+
+        for (name, text) in &route.templates {
+            self.own.insert(name, templates::parse_label(name, text).map_err(named(name))?);
+        }
+        if let Some(options) = &route.bind_options {
+            self.bind_options = spaced(&quote::normalise(options).map_err(named("BIND_OPTIONS"))?);
+        }
+        if let Some(file) = &route.certificate {
+            self.certificate = spaced(&quote::join(["ssl", "crt", file]));
+        }
+
+        let words = |entry: &String| Words::of_acl(entry.split(' ').map(str::to_owned).collect());
+        self.hosts = route.hosts.iter().map(words).collect();
+        self.host_name = acl_name(route, &self.app_name);
+        Ok(())
     }
 
     /// Renders it. On an error the shared frontends are unchanged.
     pub fn render(&self, shared: &mut SharedFrontends<'_>) -> Result<PortText, String> {
         let values = self.values();
-        if let Some(lane) = &self.route.lane {
-            return self.render_lane(lane, &values);
-        }
-
-        let mut users = String::new();
-        if self.route.auth.is_some() {
+        let mut users = self.backend.logins.to_owned();
+        if self.backend.auth.is_some() {
             self.write("USERLIST_HEAD", &values, &mut users)?;
         }
-        let frontend = (self.route.port != 0).then(|| self.frontend(&values)).transpose()?;
+        let frontend =
+            self.backend.frontend.map(|name| self.frontend(name, &values)).transpose()?;
         let backend = backend::section(self, &values)?;
-        if self.route.is_http || !self.hosts.is_empty() {
-            let rules = hosts::rules(self, shared.is_first_http_port(self.route))?;
-            shared.add(self, rules);
+
+        // Without labels, only the map of routes leads here from the shared frontends.
+        let Some(route) = self.backend.labels else {
+            return Ok(PortText { users, frontend, backend, unused: Vec::new() });
+        };
+        if route.is_http || !self.hosts.is_empty() {
+            let rules = hosts::rules(self, shared.is_first_http_port(route))?;
+            shared.add(route, self.bind_options(), rules);
         }
-        Ok(PortText { users, frontend, backend, unused: super::unused::labels(self) })
+        Ok(PortText { users, frontend, backend, unused: super::unused::labels(self, route) })
     }
 
-    /// Only the map of routes leads to a lane, so it has no rules in the shared frontends.
-    fn render_lane(&self, lane: &Lane, values: &Values<'_>) -> Result<PortText, String> {
-        let mut frontend = None;
+    fn frontend(&self, name: &str, values: &Values<'_>) -> Result<String, String> {
+        // The text must stay the same when the port is switched to another backend.
+        let mut values = values.clone();
+        values.set(Placeholder::Backend, Value::Word(name));
 
-        if let Some(name) = &lane.frontend {
-            // The text must stay the same when the port is switched to another lane.
-            let mut values = values.clone();
-            values.set(Placeholder::Backend, Value::Word(name));
-
-            let text = frontend.insert(String::new());
-            self.write("FRONTEND_HEAD", &values, text)?;
-            if !self.route.is_http {
-                head::use_defaults_for_tcp(text, self.templates);
-            }
-            text.push_str(&lookup::port_rule(lane, self.options));
-        }
-
-        let backend = backend::section(self, values)?;
-        Ok(PortText { users: String::new(), frontend, backend, unused: Vec::new() })
-    }
-
-    fn frontend(&self, values: &Values<'_>) -> Result<String, String> {
         let mut out = String::with_capacity(160);
-        self.write("FRONTEND_HEAD", values, &mut out)?;
+        self.write("FRONTEND_HEAD", &values, &mut out)?;
         if lines::directives(&out).next().is_none() {
             return Ok(String::new());
         }
-        if !self.route.is_http {
+        if !self.backend.is_http {
             head::use_defaults_for_tcp(&mut out, self.templates);
         }
-        if self.route.redirects_to_https && !self.redirects_hosts() {
-            self.own_redirect(values, &mut out)?;
+        if self.redirects_to_https() && !self.redirects_hosts() {
+            self.own_redirect(&values, &mut out)?;
         }
-        self.write("FRONTEND_BACKEND_GLUE", values, &mut out)?;
+        match self.backend.key {
+            Some(key) => out.push_str(&lookup::port_rules(key, self.backend.is_http, self.options)),
+            None => self.write("FRONTEND_BACKEND_GLUE", &values, &mut out)?,
+        }
         Ok(out)
+    }
+
+    fn redirects_to_https(&self) -> bool {
+        self.backend.labels.is_some_and(|labels| labels.redirects_to_https)
     }
 
     /// Whether port 80 redirects requests for the hosts. servicerouter's template is for the app's own frontend.
     pub fn redirects_hosts(&self) -> bool {
-        let is_own = self.options.dialect == Dialect::Servicerouter
-            && (self.route.hosts.is_empty() || self.templates.replacement(REDIRECT).is_some());
-        self.route.redirects_to_https && !is_own
+        let is_own = self.options.router.dialect == Dialect::Servicerouter
+            && (self.hosts.is_empty() || self.templates.replacement(REDIRECT).is_some());
+        self.redirects_to_https() && !is_own
     }
 
     /// servicerouter's redirect. A second `bind *:80` would get half of the connections for all hosts.
@@ -159,8 +168,8 @@ impl<'a> Port<'a> {
         if self.templates.replacement(REDIRECT).is_some() {
             return self.write(REDIRECT, values, out);
         }
-        if self.route.bind_address != "*" {
-            out.push_str(&format!("  bind {}:80\n", self.route.bind_address));
+        if self.backend.bind_address != "*" {
+            out.push_str(&format!("  bind {}:80\n", self.backend.bind_address));
         }
         out.push_str("  redirect scheme https if !{ ssl_fc }\n");
         Ok(())
@@ -192,10 +201,9 @@ impl<'a> Port<'a> {
 
     /// Where a template is from, for messages.
     pub fn origin(&self, name: &str) -> String {
-        if self.replaces(name) {
-            format!("label {}", self.route.label(name))
-        } else {
-            format!("template HAPROXY_{name}")
+        match self.backend.labels {
+            Some(labels) if self.replaces(name) => format!("label {}", labels.label(name)),
+            _ => format!("template HAPROXY_{name}"),
         }
     }
 
@@ -224,19 +232,22 @@ impl<'a> Port<'a> {
     /// Where the backend asks for the password, they ask too only if one of their templates for passwords is replaced,
     /// because that template may have further restrictions.
     pub fn frontend_auth(&self) -> Option<&Auth> {
-        let auth = self.route.auth.as_ref()?;
+        let auth = self.backend.auth?;
 
-        let mut replaced =
-            self.own.keys().copied().chain(self.options.templates.keys().map(String::as_str));
+        let mut replaced = self
+            .own
+            .keys()
+            .copied()
+            .chain(self.options.router.templates.keys().map(String::as_str));
         let is_needed =
-            !self.options.traffic.guards_backends || replaced.any(|name| name.contains("_AUTH"));
+            !self.options.router.guards_backends || replaced.any(|name| name.contains("_AUTH"));
         is_needed.then_some(auth)
     }
 
     /// The backend's rule that asks for the port's password, if it has one.
     pub fn password_rule(&self) -> Option<String> {
-        let realm = quote::join([self.route.auth.as_ref()?.realm.as_str()]);
-        let backend = &self.route.backend;
+        let realm = quote::join([self.backend.auth?.realm.as_str()]);
+        let backend = self.backend.name;
 
         Some(format!("  http-request auth realm {realm} unless {{ http_auth(user_{backend}) }}\n"))
     }
@@ -244,28 +255,28 @@ impl<'a> Port<'a> {
     /// The values of all placeholders that are the same in all templates.
     pub fn values(&self) -> Values<'_> {
         use Placeholder::*;
-        let route = self.route;
+        let backend = &self.backend;
         let mut values = Values::default();
         values.set(AppId, Value::Words(&self.app_id));
-        values.set(Backend, Value::Word(&route.backend));
+        values.set(Backend, Value::Word(backend.name));
         values.set(Balance, Value::Text(&self.balance));
         values.set(
             BindAddr,
-            if route.bind_address.is_empty() {
+            if backend.bind_address.is_empty() {
                 Value::Text("")
             } else {
-                Value::Word(&route.bind_address)
+                Value::Word(backend.bind_address)
             },
         );
         values.set(BindOptions, Value::Text(&self.bind_options));
         values.set(CleanedUpAppId, Value::Text(&self.app_name));
         values.set(CleanedUpHostname, Value::Text(&self.host_name));
         values.set(HaproxyDir, Value::Word(self.options.directory.to_str().unwrap_or_default()));
-        values.set(Mode, Value::Text(if route.is_http { "http" } else { "tcp" }));
-        values.set(ServicePort, Value::Number(u64::from(route.port)));
+        values.set(Mode, Value::Text(if backend.is_http { "http" } else { "tcp" }));
+        values.set(ServicePort, Value::Number(u64::from(backend.port)));
         values.set(SslCert, Value::Text(&self.certificate));
         values.set(SslCertOptions, Value::Text(&self.certificate));
-        if let Some(auth) = &route.auth {
+        if let Some(auth) = backend.auth {
             values.set(Realm, Value::Word(&auth.realm));
             values.set(User, Value::Word(&auth.user));
             values.set(Passwd, Value::Word(&auth.password));
@@ -276,7 +287,7 @@ impl<'a> Port<'a> {
         if let Some(check) = &self.check {
             check.set(&mut values);
         }
-        if let [host] = route.hosts.as_slice()
+        if let [host] = backend.hosts()
             && !host.contains(' ')
         {
             values.set(Hostname, Value::Word(host));
@@ -295,7 +306,7 @@ fn prefixes(text: &str) -> Result<Words, String> {
 }
 
 /// Refuses an `.if` that could end in the lines of another app: HAProxy would skip those between without a word.
-fn check_conditions(route: &Route) -> Result<(), String> {
+fn check_conditions(route: &LabelRoute) -> Result<(), String> {
     let depth = |text: &str| {
         lines::directives(text).try_fold(0usize, |depth, (name, _)| {
             match lines::unquoted(name).as_str() {
@@ -314,7 +325,7 @@ fn check_conditions(route: &Route) -> Result<(), String> {
 }
 
 /// `{cleanedUpHostname}`. Marathon-LB's lacks the port, and is used where a label spells it out.
-fn acl_name(route: &Route, backend: &str) -> String {
+fn acl_name(route: &LabelRoute, backend: &str) -> String {
     let name = [&cleaned(route.hosts.first().map_or("", String::as_str)), "_", backend].concat();
     let short = name.rsplit_once('_').map_or("", |it| it.0);
     let mut words = route.templates.values().flat_map(|text| text.split([' ', '\n', '!']));

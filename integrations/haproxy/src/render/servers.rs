@@ -5,12 +5,13 @@
 
 use super::inherited::Inherited;
 use super::port::{Port, spaced};
-use crate::app::Condition;
-use crate::configuration::{Backend, ServerLine};
-use crate::route::BackendServer;
-use crate::settings::{Dialect, Runtime};
-use crate::templates::{Placeholder, Value, Values, lines, quote, section};
+use crate::configuration::{Backend, ServerLine, weight_in};
+use crate::settings::Runtime;
 use catalog::InstanceKey;
+use marathon_lb::Dialect;
+use marathon_lb::app::Condition;
+use marathon_lb::route::Server;
+use marathon_lb::templates::{Placeholder, Value, Values, lines, quote, section};
 use model::{Folded, Tenant};
 use sha1::{Digest, Sha1};
 use std::borrow::Cow;
@@ -45,7 +46,7 @@ pub fn backend(
     has_cookies: bool,
     text: &mut String,
 ) -> Result<Backend, String> {
-    let route = port.route;
+    let planned = &port.backend;
     let head = port.templates.replacement("HEAD").unwrap_or_default();
     let check = check_words(port, values, None)?;
     let is_custom = port.is_custom(SERVER) || check.contains('\n');
@@ -72,16 +73,17 @@ pub fn backend(
         text.push_str(&lines);
         servers.lines()?
     };
-    let is_weighted = route.servers.iter().any(|server| server.weight.is_some());
-    if has_slots && !is_weighted && !has("weight") && inherited.servers.is_empty() {
-        for words in tasks.iter_mut().map(|it| &mut it.words).chain([&mut server_words]) {
+    if has_slots && !has("weight") && inherited.servers.is_empty() {
+        let unweighted =
+            tasks.iter_mut().map(|it| &mut it.words).filter(|it| weight_in(it).is_none());
+        for words in unweighted.chain([&mut server_words]) {
             words.push_str(if words.is_empty() { "weight 100" } else { " weight 100" });
         }
     }
     // With the used ones it is a power of two, so that few reloads suffice for growth.
     let slots = (tasks.len() + 1).next_power_of_two().max(LEAST_SLOTS) - tasks.len();
     Ok(Backend {
-        app: route.app.clone(),
+        app: planned.unit.clone(),
         accepts_servers: inherited.accepts_servers(),
         server_words,
         default_words: inherited.words.join(" "),
@@ -90,8 +92,11 @@ pub fn backend(
         own_servers: inherited.servers,
         slots: if has_slots { slots } else { 0 },
         servers: tasks,
-        is_lane: route.lane.is_some(),
-        may_stay: route.lane.as_ref().and_then(|lane| lane.may_stay.clone()),
+        is_lane: planned.labels.is_none(),
+        is_idle: planned.is_idle,
+        is_protected: planned.is_protected,
+        cookie_scope: planned.cookie_scope.map(str::to_owned),
+        may_stay: planned.may_stay.cloned(),
     })
 }
 
@@ -99,14 +104,13 @@ impl Servers<'_> {
     /// The other lines and the words of any server, and whether all have the same words. `None` if servers cannot change at
     /// run time. Two invented tasks show what depends on the task.
     fn common(&self) -> Result<Option<(String, String, bool)>, String> {
-        let route = self.port.route;
+        let is_by_index = self.port.backend.labels.is_some_and(|it| it.check_index.is_some());
         let example = |number: u8| {
             let other = self.other_check_port();
-            self.line(&BackendServer {
+            self.line(&Server {
                 name: format!("slot{number}"),
                 address: SocketAddr::from(([127, 0, 0, number], number.into())),
-                check_port: other
-                    .map(|fixed| if route.check_index.is_some() { number.into() } else { fixed }),
+                check_port: other.map(|fixed| if is_by_index { number.into() } else { fixed }),
                 host: format!("host{number}").into(),
                 instance: InstanceKey {
                     tenant: Tenant::DEFAULT,
@@ -127,7 +131,7 @@ impl Servers<'_> {
 
     /// A port at which a task is checked instead of its own, if there is one.
     fn other_check_port(&self) -> Option<u16> {
-        let route = self.port.route;
+        let route = self.port.backend.labels?;
         if !route.is_vacant {
             return route.servers.iter().find_map(|server| server.check_port);
         }
@@ -143,7 +147,7 @@ impl Servers<'_> {
     /// The servers of all tasks.
     fn lines(&self) -> Result<Vec<ServerLine>, String> {
         let unusable = || format!("{}: it gives a task no address", self.port.origin(SERVER));
-        let tasks = self.port.route.servers.iter();
+        let tasks = self.port.backend.servers.iter();
         let mut all: Vec<ServerLine> = tasks
             .map(|it| Ok(self.line(it)?.ok_or_else(unusable)?.0))
             .collect::<Result<_, String>>()?;
@@ -156,7 +160,7 @@ impl Servers<'_> {
     }
 
     /// The server of a task, with the other lines of its template; `None` unless there is one, with an IP address.
-    fn line(&self, server: &BackendServer) -> Result<Option<(ServerLine, String)>, String> {
+    fn line(&self, server: &Server) -> Result<Option<(ServerLine, String)>, String> {
         let mut line = bare(server);
         let mut others = String::new();
         if self.is_custom {
@@ -204,7 +208,7 @@ impl Servers<'_> {
     /// Writes the lines of all tasks, each only once.
     fn write_all(&self, out: &mut String) -> Result<Vec<ServerLine>, String> {
         let mut tasks =
-            Vec::from_iter(self.port.route.servers.iter().filter(|it| it.condition.is_listed()));
+            Vec::from_iter(self.port.backend.servers.iter().filter(|it| it.condition.is_listed()));
         tasks.sort_by_key(|it| it.condition);
         let mut written = BTreeSet::new();
         let mut names = BTreeSet::new();
@@ -237,7 +241,7 @@ impl Servers<'_> {
     }
 
     /// The lines of the template for a task.
-    fn text(&self, server: &BackendServer) -> Result<String, String> {
+    fn text(&self, server: &Server) -> Result<String, String> {
         use Placeholder::*;
         let ip = match server.address {
             SocketAddr::V4(address) => address.ip().to_string(),
@@ -260,8 +264,8 @@ impl Servers<'_> {
         Ok(text + further)
     }
 
-    fn cookie(&self, server: &BackendServer) -> String {
-        match self.port.options.dialect {
+    fn cookie(&self, server: &Server) -> String {
+        match self.port.options.router.dialect {
             _ if !self.has_cookies => String::new(),
             Dialect::Sink => cookie(&server.name),
             Dialect::MarathonLb => format!(" check{}", cookie(&server.name)),
@@ -269,7 +273,7 @@ impl Servers<'_> {
         }
     }
 
-    fn check(&self, server: &BackendServer) -> Result<Cow<'_, str>, String> {
+    fn check(&self, server: &Server) -> Result<Cow<'_, str>, String> {
         Ok(match server.check_port {
             None => Cow::Borrowed(&self.check),
             port => Cow::Owned(check_words(self.port, self.values, port)?),
@@ -278,13 +282,13 @@ impl Servers<'_> {
 }
 
 /// The server of a task, without options.
-fn bare(server: &BackendServer) -> ServerLine {
-    let BackendServer { name, address, condition, instance, .. } = server.clone();
+fn bare(server: &Server) -> ServerLine {
+    let Server { name, address, condition, instance, .. } = server.clone();
     ServerLine { name, address, words: String::new(), condition, instance }
 }
 
 /// The name that a template gives a server, followed by ours if another task could have it too.
-fn unique(name: &str, server: &BackendServer) -> String {
+fn unique(name: &str, server: &Server) -> String {
     let has_host = name.contains(&*server.host) || name.contains(&server.address.ip().to_string());
     let is_unique = name.contains(&server.name)
         || has_host && name.contains(&server.address.port().to_string());
@@ -301,14 +305,15 @@ fn check_words(
 ) -> Result<String, String> {
     let Some(check) = &port.check else {
         // Without a check, clients would stay with a dead server for ever.
-        let is_needed =
-            port.route.is_sticky && port.options.checks && !port.options.is_standalone();
+        let is_needed = port.backend.is_sticky
+            && port.options.router.checks
+            && !port.options.router.is_standalone();
         return Ok(if is_needed { " check".to_owned() } else { String::new() });
     };
     let http = "BACKEND_SERVER_HTTP_HEALTHCHECK_OPTIONS";
     let tcp = "BACKEND_SERVER_TCP_HEALTHCHECK_OPTIONS";
     let name =
-        if check.is_http() || port.route.is_http && !port.is_custom(tcp) { http } else { tcp };
+        if check.is_http() || port.backend.is_http && !port.is_custom(tcp) { http } else { tcp };
     let mut out = String::with_capacity(40);
     if let Some(other) = check_port {
         let options = format!(" port {other}{}", check.encryption());
@@ -319,12 +324,21 @@ fn check_words(
     } else {
         port.write(name, values, &mut out)?;
     }
+
+    // With HAProxy's defaults, a site would be down for two more intervals after its network has come back.
+    if port.backend.labels.is_none() && !port.is_custom(name) {
+        out = format!("{} downinter 1s rise 1", out.trim_end());
+    }
     Ok(spaced(Vec::from_iter(out.lines().map(lines::without_comment)).join("\n").trim()))
 }
 
-/// The cookie of a server, from its name, so that it stays the same after a reload.
 fn cookie(name: &str) -> String {
-    format!(" cookie {}", hex::encode(&Sha1::digest(name)[..5]))
+    format!(" cookie {}", cookie_value(name))
+}
+
+/// The cookie of a server, from its name, so that it stays the same after a reload. `options` has HAProxy do the same.
+pub fn cookie_value(name: &str) -> String {
+    hex::encode(&Sha1::digest(name)[..5])
 }
 
 /// A number for templates with `id {serverId}`, from 1 to 2147483647.

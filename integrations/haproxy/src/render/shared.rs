@@ -2,14 +2,17 @@
 
 use super::grouped::Groups;
 use super::hosts::{PortRules, Rules};
-use super::port::Port;
+use super::lookup::{Following, host_rules};
 use super::sites;
 use crate::configuration::Map;
-use crate::route::Route;
 use crate::settings::Options;
-use crate::templates::{Placeholder, Templates, Value, Values, modernised, quote};
+use marathon_lb::route::LabelRoute;
+use marathon_lb::templates::{Placeholder, Templates, Value, Values, modernised, quote};
 use model::Text;
 use std::collections::HashSet;
+
+/// Removes the dot from `Host: shop.example.`. It uses no regular expression for the requests without one.
+const FINAL_DOT_RULE: &str = "  http-request replace-header Host '^(.*)[.](:[0-9]+)?$' '\\1\\2' if { req.hdr(host),field(1,:) -m end . }\n";
 
 /// The rules of all ports.
 pub struct SharedFrontends<'a> {
@@ -20,12 +23,19 @@ pub struct SharedFrontends<'a> {
     /// Each with its weight, and whether a host has a port: that is more specific than the same host without one.
     ports: Vec<((i64, bool), PortRules)>,
     groups: Groups,
-    /// The rules for the routes of the catalog, if one has a host.
-    lookup: Option<Rules>,
+    /// Whether the hosts of routes are looked up.
+    has_routes: bool,
     /// See [`Configuration::vacant_rules`](crate::configuration::Configuration::vacant_rules).
     pub vacant_rules: HashSet<String>,
     hosts: Vec<(String, String)>,
     apps: Vec<(String, String)>,
+}
+
+/// The text of a frontend, or of several that belong together.
+pub struct SharedFrontend {
+    pub text: String,
+    /// Whether it is that of port 80 or 443.
+    pub reads_hosts: bool,
 }
 
 /// The address on which a frontend listens.
@@ -42,7 +52,7 @@ impl<'a> SharedFrontends<'a> {
     pub fn new(
         options: &'a Options,
         templates: &'a Templates,
-        lookup: Option<Rules>,
+        has_routes: bool,
     ) -> SharedFrontends<'a> {
         SharedFrontends {
             options,
@@ -50,7 +60,7 @@ impl<'a> SharedFrontends<'a> {
             last_app: None,
             ports: Vec::new(),
             groups: Groups::default(),
-            lookup,
+            has_routes,
             vacant_rules: HashSet::new(),
             hosts: Vec::new(),
             apps: Vec::new(),
@@ -58,13 +68,12 @@ impl<'a> SharedFrontends<'a> {
     }
 
     /// Whether no other HTTP port of the app was added: requests with the app's id go to the first.
-    pub fn is_first_http_port(&self, route: &Route) -> bool {
+    pub fn is_first_http_port(&self, route: &LabelRoute) -> bool {
         route.variant_of.is_none() && self.last_app.as_ref() != Some(&route.app)
     }
 
     /// Adds the rules of a port.
-    pub fn add(&mut self, port: &Port<'_>, mut rules: PortRules) {
-        let route = port.route;
+    pub fn add(&mut self, route: &LabelRoute, bind_options: &str, mut rules: PortRules) {
         if route.is_http {
             self.last_app = Some(route.app.clone());
         }
@@ -79,59 +88,94 @@ impl<'a> SharedFrontends<'a> {
         if rules.maps_app {
             self.apps.push((route.app.to_lowercase(), route.backend.clone()));
         }
-        if self.options.group_https_by_vhost && self.options.bind_http_https {
-            self.groups.add(port, std::mem::take(&mut rules.https));
+        if self.options.router.group_https_by_vhost && self.options.router.bind_http_https {
+            self.groups.add(route, bind_options, std::mem::take(&mut rules.https));
         }
         self.ports.push(((route.weight, route.host_names().any(|it| it.contains(':'))), rules));
     }
 
     /// The text of the frontends, and the maps.
-    pub fn finish(mut self) -> (Vec<String>, Vec<Map>) {
+    pub fn finish(mut self) -> (Vec<SharedFrontend>, Vec<Map>) {
         let options = self.options;
         let rules = self.ports.iter().map(|(_, rules)| &rules.app);
-        let bind = Bind { built_in: "*:9091", configured: &options.appid_bind };
+        let bind = Bind { built_in: "*:9091", configured: &options.router.appid_bind };
         let apps =
             self.frontend("HTTP_FRONTEND_APPID_HEAD", bind, rules, "MAP_HTTP_FRONTEND_APPID_ACL");
         // The sort is stable: ports of one weight stay sorted by app.
         self.ports.sort_by_key(|(weight, _)| std::cmp::Reverse(*weight));
+        let of_hosts = |text| SharedFrontend { text, reads_hosts: true };
         let mut texts = Vec::new();
-        if options.bind_http_https {
-            texts.push(self.http_frontend());
+        if options.router.bind_http_https {
+            texts.push(of_hosts(self.http_frontend()));
         }
-        texts.push(apps);
-        if options.bind_http_https && options.group_https_by_vhost {
-            texts.extend(self.groups.texts(options, self.templates, self.lookup.as_ref()));
-        } else if options.bind_http_https {
-            // A frontend that only passes TLS on cannot see the host.
-            let lookup = if options.passes_tls_on() { None } else { self.lookup.as_ref() };
+        texts.push(SharedFrontend { text: apps, reads_hosts: false });
+        if options.router.bind_http_https && options.router.group_https_by_vhost {
+            let lookup = self.has_routes.then(|| host_rules(Following::Nothing, options));
+            texts.extend(
+                self.groups
+                    .texts(options, self.templates, lookup.as_ref())
+                    .into_iter()
+                    .map(of_hosts),
+            );
+        } else if options.router.bind_http_https {
             let of_labels = self.ports.iter().flat_map(|(_, rules)| &rules.https);
-            let rules = lookup.into_iter().chain(of_labels);
-            texts.push(self.frontend(
+            // A frontend that only passes TLS on cannot see the host.
+            let lookup = (self.has_routes && !options.router.passes_tls_on())
+                .then(|| self.lookup_before(of_labels.clone(), Following::Nothing));
+            let rules = lookup.iter().chain(of_labels);
+            let text = self.frontend(
                 "HTTPS_FRONTEND_HEAD",
-                Bind { built_in: "*:443", configured: &options.https_bind },
+                Bind { built_in: "*:443", configured: &options.router.https_bind },
                 rules,
                 "MAP_HTTPS_FRONTEND_ACL",
-            ));
+            );
+
+            // A CA follows the redirect of a CDN that allows only HTTPS (RFC 8555, 8.3).
+            texts.push(of_hosts(if lookup.is_some() {
+                sites::answering_challenges(&text, options)
+            } else {
+                text
+            }));
         }
         let maps = [("domain2backend.map", self.hosts), ("app2backend.map", self.apps)];
-        let maps = maps.into_iter().map(|(name, entries)| Map { name: name.to_owned(), entries });
-        (texts, if options.haproxy_map { maps.collect() } else { Vec::new() })
+        let maps = maps.into_iter().map(|(name, entries)| Map {
+            name: name.to_owned(),
+            entries,
+            ..Map::default()
+        });
+        (texts, if options.router.haproxy_map { maps.collect() } else { Vec::new() })
     }
 
     /// The frontend of port 80. Only routes have challenges and redirects, so a file without routes has no rules for them.
     fn http_frontend(&self) -> String {
         let options = self.options;
-        let bind = Bind { built_in: "*:80", configured: &options.http_bind };
+        let bind = Bind { built_in: "*:80", configured: &options.router.http_bind };
         let of_labels = self.ports.iter().map(|(_, rules)| &rules.http);
-        let Some(lookup) = &self.lookup else {
+        if !self.has_routes {
             return self.frontend("HTTP_FRONTEND_HEAD", bind, of_labels, "MAP_HTTP_FRONTEND_ACL");
-        };
+        }
 
+        let lookup = self.lookup_before(of_labels.clone(), Following::Redirect);
         let redirect = Rules { requests: sites::redirect_rule(options), ..Rules::default() };
-        let rules = [lookup, &redirect].into_iter().chain(of_labels);
+        let rules = [&lookup, &redirect].into_iter().chain(of_labels);
         let text = self.frontend("HTTP_FRONTEND_HEAD", bind, rules, "MAP_HTTP_FRONTEND_ACL");
 
         sites::answering_challenges(&text, options)
+    }
+
+    /// The rules for routes, in a frontend in which the rules of labels come after those that `own` names.
+    fn lookup_before<'r>(
+        &self,
+        of_labels: impl Iterator<Item = &'r Rules>,
+        own: Following,
+    ) -> Rules {
+        let texts = of_labels.flat_map(|rules| [&rules.requests, &rules.routes]);
+        let of_maps =
+            self.options.router.templates.iter().filter(|(name, _)| name.starts_with("MAP_"));
+        let has_others =
+            texts.chain(of_maps.map(|(_, text)| text)).any(|text| text.contains("http-request"));
+
+        host_rules(if has_others { Following::Others } else { own }, self.options)
     }
 
     fn frontend<'r>(
@@ -148,6 +192,17 @@ impl<'a> SharedFrontends<'a> {
         if self.templates.replacement(head).is_none() {
             text = text.replacen(bind.built_in, bind.configured, 1);
         }
+
+        // Marathon-LB's rules compare the header as it is. Those of a trusted service may rely on that.
+        let reads_hosts = head == "HTTP_FRONTEND_HEAD"
+            || (head == "HTTPS_FRONTEND_HEAD" && !self.options.router.passes_tls_on());
+        if reads_hosts
+            && !self.options.router.is_standalone()
+            && self.options.router.trusts_no_service()
+        {
+            text.push_str(FINAL_DOT_RULE);
+        }
+
         push_rules(&mut text, rules);
         let is_mapped = |(_, rules): &(_, PortRules)| match head {
             "HTTP_FRONTEND_HEAD" => rules.maps_http,
@@ -155,8 +210,8 @@ impl<'a> SharedFrontends<'a> {
             _ => rules.maps_app,
         };
         // The sink adds entries without a reload, so it needs the rule before the first one.
-        let is_needed = !self.options.is_standalone() || self.ports.iter().any(is_mapped);
-        if self.options.haproxy_map && is_needed {
+        let is_needed = !self.options.router.is_standalone() || self.ports.iter().any(is_mapped);
+        if self.options.router.haproxy_map && is_needed {
             text.push_str(&map_lookup(self.options, self.templates, map));
         }
         text

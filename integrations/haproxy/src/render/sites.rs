@@ -6,7 +6,7 @@ use super::shared::certificates;
 use crate::process::bind_lines::bind_lines;
 use crate::settings::Options;
 use crate::sites::store;
-use crate::templates::{quote, section};
+use marathon_lb::templates::{quote, section};
 use model::site::Challenge;
 
 /// The port that a URL with `https` need not name.
@@ -15,8 +15,14 @@ const DEFAULT_HTTPS_PORT: &str = "443";
 /// The most entries of `ssl_certs` that leave room for the list among the 64 words of a line.
 const MAX_BESIDE_LIST: usize = 29;
 
+/// The form of a challenge's path (RFC 8555, section 8.3).
+const TOKEN_AFTER_TWO_SEGMENTS: &str = "^/[^/]+/[^/]+/[A-Za-z0-9_-]+$";
+
 /// The host of a request, as routes write it.
 pub const HOST: &str = "req.hdr(host),field(1,:/),lower,rtrim(.)";
+
+/// The key that has found the route of a request.
+pub const ROUTE_KEY: &str = "var(txn.route_key)";
 
 /// Port 80 or 443, as the keys or the operator's template define it.
 pub struct SharedPort {
@@ -27,18 +33,18 @@ pub struct SharedPort {
 }
 
 impl SharedPort {
-    pub fn http(options: &Options) -> SharedPort {
+    pub fn http(options: &marathon_lb::Options) -> SharedPort {
         SharedPort::new("HTTP_FRONTEND_HEAD", &options.http_bind, options)
     }
 
-    pub fn https(options: &Options) -> SharedPort {
+    pub fn https(options: &marathon_lb::Options) -> SharedPort {
         let is_grouped = options.group_https_by_vhost;
         let head = if is_grouped { "HTTPS_GROUPED_FRONTEND_HEAD" } else { "HTTPS_FRONTEND_HEAD" };
 
         SharedPort::new(head, &options.https_bind, options)
     }
 
-    fn new(head: &str, configured: &str, options: &Options) -> SharedPort {
+    fn new(head: &str, configured: &str, options: &marathon_lb::Options) -> SharedPort {
         let binds = options.templates.get(head).map(|text| bind_lines(text)).unwrap_or_default();
 
         match binds.first() {
@@ -51,7 +57,7 @@ impl SharedPort {
     }
 
     /// What follows the host in a URL for this port.
-    fn in_https_url(&self) -> String {
+    pub fn in_https_url(&self) -> String {
         let addresses = self.address.split(',');
         let ports = Vec::from_iter(addresses.filter_map(|it| Some(it.rsplit_once(':')?.1)));
 
@@ -64,8 +70,8 @@ impl SharedPort {
 
 /// The value of `{sslCerts}` for the hosts of routes. The operator's certificates come first, so one stays the default.
 pub fn all_certificates(options: &Options) -> String {
-    let own = certificates(&options.ssl_certs);
-    if !options.traffic.trusts_no_service() || options.ssl_certs.len() > MAX_BESIDE_LIST {
+    let own = certificates(&options.router.ssl_certs);
+    if !options.router.trusts_no_service() || options.router.ssl_certs.len() > MAX_BESIDE_LIST {
         return own;
     }
 
@@ -74,23 +80,25 @@ pub fn all_certificates(options: &Options) -> String {
 
 /// Why the HTTPS port has no place for delivered certificates, as the rest of a sentence about the load balancer.
 pub fn lack_of_place(options: &Options) -> Option<&'static str> {
-    let is_grouped = options.group_https_by_vhost;
+    let is_grouped = options.router.group_https_by_vhost;
     let head = if is_grouped { "HTTPS_GROUPED_VHOST_FRONTEND_HEAD" } else { "HTTPS_FRONTEND_HEAD" };
 
-    if options.templates.get(head).is_some_and(|text| !text.contains("{sslCerts}")) {
+    if options.router.templates.get(head).is_some_and(|text| !text.contains("{sslCerts}")) {
         Some("has a template for its HTTPS port without `{sslCerts}`; add that to the `bind` line")
-    } else if options.ssl_certs.len() > MAX_BESIDE_LIST {
+    } else if options.router.ssl_certs.len() > MAX_BESIDE_LIST {
         Some("has too many entries in `ssl_certs`; put the files into a directory, and name that")
     } else {
         None
     }
 }
 
-/// The frontend of port 80 with the rules that answer challenges. They precede even the rules of the operator's template.
+/// The frontend of port 80 or 443 with the rules that answer challenges. They precede even the rules of the operator's template.
 pub fn answering_challenges(frontend: &str, options: &Options) -> String {
     let map = path(store::CHALLENGES, options);
     let lookup = quote::join([format!("{HOST},concat(,txn.acme_path),map({map})").as_str()]);
-    let is_challenge = format!("{{ path_beg {} }}", Challenge::PATH);
+    // Such a request is not redirected to HTTPS, so it must have nothing but a token, and above all no `..`.
+    let is_challenge =
+        format!("{{ path_beg {} }} {{ path_reg '{TOKEN_AFTER_TWO_SEGMENTS}' }}", Challenge::PATH);
     let mut rules = Some(format!(
         "  http-request set-var(txn.acme_path) path if {is_challenge}
   http-request set-var(txn.acme) {lookup} if {{ var(txn.acme_path) -m found }}
@@ -112,12 +120,10 @@ pub fn answering_challenges(frontend: &str, options: &Options) -> String {
 ///
 /// Only a trusted proxy can say that its client has used HTTPS, since the headers of all others are removed before.
 pub fn redirect_rule(options: &Options) -> String {
-    let port = SharedPort::https(options).in_https_url();
-    let map = path(store::REDIRECTS, options);
-    let lookup = quote::join([format!("var(txn.route_key),map_beg({map})").as_str()]);
+    let port = SharedPort::https(&options.router).in_https_url();
 
     let conditions = [
-        format!("{{ {lookup} -m str {} }}", store::REDIRECTED),
+        is_redirected(ROUTE_KEY, options),
         "!{ var(txn.acme_path) -m found }".to_owned(),
         "!{ ssl_fc }".to_owned(),
         "!{ req.hdr(x-forwarded-proto) -i -m str https }".to_owned(),
@@ -131,9 +137,17 @@ pub fn redirect_rule(options: &Options) -> String {
     )
 }
 
+/// The condition that the route asks for HTTPS whose key the expression `key` gives.
+pub fn is_redirected(key: &str, options: &Options) -> String {
+    let map = path(store::REDIRECTS, options);
+    let lookup = quote::join([format!("{key},map_beg({map})").as_str()]);
+
+    format!("{{ {lookup} -m str {} }}", store::REDIRECTED)
+}
+
 /// The rule that fails the health check of a new load balancer until it has all certificates.
 pub fn readiness_rule(options: &Options) -> String {
-    if !options.traffic.trusts_no_service() || !options.bind_http_https {
+    if !options.router.trusts_no_service() || !options.router.bind_http_https {
         return String::new();
     }
 
@@ -157,7 +171,8 @@ mod tests {
             ("10.0.0.1:8443,*:443", None, ""),
             ("*:443", Some("frontend a\n  bind *:4443 ssl {sslCerts}\n"), ":4443"),
         ] {
-            let mut options = Options { https_bind: https_bind.to_owned(), ..Options::default() };
+            let mut options =
+                marathon_lb::Options { https_bind: https_bind.to_owned(), ..Default::default() };
             if let Some(text) = template {
                 options.templates.insert("HTTPS_FRONTEND_HEAD".into(), text.to_owned());
             }

@@ -1,36 +1,43 @@
 //! Tests of the whole file.
 
 use super::*;
-use crate::app::Condition;
-use crate::route::{BackendServer, cleaned};
-use crate::rows;
+use doubles::rows;
+use marathon_lb::app::Condition;
+use marathon_lb::route::{LabelRoute, Server, cleaned};
 use model::AppCheck;
 use std::net::SocketAddr;
 use std::time::Duration;
 
+fn render(routes: &[LabelRoute], options: &Options) -> Rendered {
+    super::render(&Plan::of_labels(routes), options)
+}
+
 fn options() -> Options {
     Options {
+        router: marathon_lb::Options {
+            bind_http_https: true,
+            ssl_certs: vec!["/etc/ssl/cert.pem".to_owned()],
+            checks: true,
+            http_bind: "*:80".to_owned(),
+            https_bind: "*:443".to_owned(),
+            appid_bind: "*:9091".to_owned(),
+            admin_bind: "0.0.0.0:9090".to_owned(),
+            http: Some(SocketAddr::from(([127, 0, 0, 1], 8500))),
+            ..Default::default()
+        },
         name: "edge".to_owned(),
         directory: "/etc/haproxy".into(),
-        bind_http_https: true,
-        ssl_certs: vec!["/etc/ssl/cert.pem".to_owned()],
-        checks: true,
         admin_allow: vec!["127.0.0.0/8".to_owned(), "::1".to_owned()],
-        http_bind: "*:80".to_owned(),
-        https_bind: "*:443".to_owned(),
-        appid_bind: "*:9091".to_owned(),
-        admin_bind: "0.0.0.0:9090".to_owned(),
         maxconn: 100,
         socket: "/run/rutter/edge.sock".into(),
         hard_stop_after: Duration::from_secs(600),
-        http: Some(SocketAddr::from(([127, 0, 0, 1], 8500))),
         ..Options::default()
     }
 }
 
-fn server(address: &str) -> BackendServer {
+fn server(address: &str) -> Server {
     let address: SocketAddr = address.parse().unwrap();
-    BackendServer {
+    Server {
         weight: None,
         name: cleaned(&address.to_string()),
         address,
@@ -42,8 +49,8 @@ fn server(address: &str) -> BackendServer {
 }
 
 /// The app of the fixture `01-nginx2`.
-fn nginx2() -> Route {
-    Route {
+fn nginx2() -> LabelRoute {
+    LabelRoute {
         app: "/nginx2".into(),
         port: 10000,
         backend: "nginx2_10000".to_owned(),
@@ -59,7 +66,7 @@ fn nginx2() -> Route {
             ..AppCheck::default()
         }),
         servers: vec![server("192.168.59.2:31270")],
-        ..Route::default()
+        ..LabelRoute::default()
     }
 }
 

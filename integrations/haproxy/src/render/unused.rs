@@ -1,16 +1,16 @@
 //! The labels of a port that have left nothing in the configuration.
 
 use super::port::Port;
-use crate::diagnostic::EdgeDiagnostic;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::route::LabelRoute;
 
 /// A diagnostic for each, once the port is rendered.
-pub fn labels(port: &Port<'_>) -> Vec<EdgeDiagnostic> {
-    let route = port.route;
+pub fn labels(port: &Port<'_>, route: &LabelRoute) -> Vec<EdgeDiagnostic> {
     let written = port.written.borrow();
     let is_tcp = !route.is_http;
     let has_no_host = route.hosts.is_empty();
     let is_open = has_no_host
-        && !port.options.traffic.guards_backends
+        && !port.options.router.guards_backends
         && !route.templates.values().any(|it| it.contains("http_auth"));
     let mode = "it needs the mode http";
     let host = "it needs the mode http and a host";
@@ -31,10 +31,10 @@ pub fn labels(port: &Port<'_>) -> Vec<EdgeDiagnostic> {
                     (*missing)?.name()
                 ),
                 // The label is for other routers too.
-                None if name.contains("_FRONTEND_") && !port.options.bind_http_https => {
+                None if name.contains("_FRONTEND_") && !port.options.router.bind_http_https => {
                     return None;
                 }
-                None if name.contains("HEALTHCHECK") && !port.options.checks => return None,
+                None if name.contains("HEALTHCHECK") && !port.options.router.checks => return None,
                 None => {
                     "this template is not used with the port's mode, health check and other labels"
                         .to_owned()

@@ -1,53 +1,41 @@
-//! Decides which backend has which tag (decision 0097). Pure.
+//! Decides which backend has which instances (decision 0097). Pure.
 //!
-//! HAProxy cannot add a backend while it runs. So the routes to one service share a pool of backends, the lanes, of which
-//! at least half are idle. A switch fills an idle lane with the instances of the new tag, and then changes one entry of a
-//! map. An idle lane keeps its tag until it is needed, so the way back is ready at once.
+//! HAProxy cannot add a backend while it runs. So a pool has more backends than its routes need, the lanes. A new selector
+//! gets a free lane, which is filled before an entry of the map leads to it. Nothing is saved, because the map of the
+//! running HAProxy says which lanes are in use, and for what.
 
-use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use super::destination::{backend_of, selector_of};
+use model::Folded;
+use std::collections::{BTreeMap, HashMap};
+use std::time::{Duration, Instant};
 use tracing::debug;
 
-/// The routes of a pool can lead to so many different tags before a switch needs more lanes, and thus a reload.
-const RESERVED_TAGS: usize = 8;
-
-/// The instances that a route selects: those with this tag, or all.
-pub type Selector = Option<String>;
-
-/// The lanes of all pools, by the name of the pool. Others save it as JSON.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+/// The lanes of all pools, by the name of the pool.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Lanes(BTreeMap<String, Vec<Usage>>);
 
-/// What a lane is used for. The order is that in which lanes are given to a new tag.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Usage {
-    Empty,
-    /// No route has led to it since the entry with this index.
-    Idle {
-        since: u64,
-        selector: Selector,
-    },
-    Active(Selector),
+/// What a lane is used for, or was used for last.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+struct Usage {
+    /// The id of the selector.
+    selector: String,
+    /// The service of that selector; `None` if only the map has named it.
+    service: Option<Folded>,
+    /// Whether the running map leads to it.
+    is_routed: bool,
+    /// When that has ended.
+    left_at: Option<Instant>,
 }
 
 /// What the routes of a pool need.
 pub struct Demand<'a> {
-    pub routes: usize,
-    pub selectors: BTreeSet<Selector>,
-    /// The backends to which the running HAProxy still sends requests.
-    pub busy: &'a BTreeSet<String>,
-    /// The index of the view.
-    pub index: u64,
-}
-
-impl Usage {
-    /// The instances in the lane; `None` if it is empty.
-    pub fn selector(&self) -> Option<&Selector> {
-        match self {
-            Usage::Empty => None,
-            Usage::Idle { selector, .. } | Usage::Active(selector) => Some(selector),
-        }
-    }
+    /// The service of each selector, by its id.
+    pub selectors: &'a BTreeMap<String, Folded>,
+    /// The fewest lanes of the pool.
+    pub least: usize,
+    /// How long a request can stay in a lane that its route has left, and then choose another server there.
+    pub rest: Duration,
+    pub now: Instant,
 }
 
 /// The name of a lane's backend. That of a label's backend ends with `_` or `-` and a number, so none has it.
@@ -55,91 +43,201 @@ pub fn backend_name(pool: &str, position: usize) -> String {
     format!("{pool}.r{}", position + 1)
 }
 
+/// Whether a backend has the name of a lane.
+pub fn is_lane(backend: &str) -> bool {
+    place_of(backend).is_some()
+}
+
+/// The inverse of [`backend_name`].
+fn place_of(backend: &str) -> Option<(&str, usize)> {
+    let (pool, number) = backend.rsplit_once(".r")?;
+
+    Some((pool, number.parse::<usize>().ok()?.checked_sub(1)?))
+}
+
 impl Lanes {
-    /// Gives each selector of a pool a lane, the same as `before` if it had one.
-    pub fn assign(&mut self, before: &Lanes, pool: &str, demand: &Demand<'_>) -> &[Usage] {
-        let mut lanes = before.0.get(pool).cloned().unwrap_or_default();
+    pub fn has_pool(&self, pool: &str) -> bool {
+        self.0.contains_key(pool)
+    }
 
+    /// Takes over the `backends` of the running HAProxy, and the `values` of its map.
+    ///
+    /// Returns whether a lane has another selector there, as after a restart with an older file.
+    pub fn observe<'a>(
+        &mut self,
+        backends: impl Iterator<Item = &'a String>,
+        values: impl Iterator<Item = &'a String>,
+        now: Instant,
+    ) -> bool {
+        let routed: HashMap<&str, &str> =
+            values.map(|value| (backend_of(value), selector_of(value))).collect();
+        let mut has_surprise = false;
+
+        for backend in backends {
+            let Some((pool, position)) = place_of(backend) else { continue };
+            let lanes = self.0.entry(pool.to_owned()).or_default();
+            lanes.resize(lanes.len().max(position + 1), Usage::default());
+
+            let lane = &mut lanes[position];
+            match routed.get(backend.as_str()) {
+                Some(selector) if lane.selector != *selector => {
+                    has_surprise |= lane.service.is_some();
+                    *lane = Usage { selector: (*selector).to_owned(), ..Usage::default() };
+                }
+                None if lane.is_routed => lane.left_at = Some(now),
+                _ => {}
+            }
+            lane.is_routed = routed.contains_key(backend.as_str());
+        }
+        has_surprise
+    }
+
+    /// Gives each selector of a pool a lane, the same as `before` if it had one. Returns the selector of each lane.
+    pub fn assign<'d>(
+        &mut self,
+        before: &Lanes,
+        pool: &str,
+        demand: &Demand<'d>,
+    ) -> Vec<Option<&'d String>> {
         // A pool never shrinks, because that would need a reload too.
-        let tags = demand.routes.min(RESERVED_TAGS).max(demand.selectors.len());
-        lanes.resize(lanes.len().max(2 * tags.next_power_of_two()), Usage::Empty);
+        let mut lanes = before.0.get(pool).cloned().unwrap_or_default();
+        lanes.resize(lanes.len().max(demand.least), Usage::default());
 
-        for lane in &mut lanes {
-            let Some(selector) = lane.selector().cloned() else { continue };
-
-            if demand.selectors.contains(&selector) {
-                *lane = Usage::Active(selector);
-            } else if matches!(lane, Usage::Active(_)) {
-                *lane = Usage::Idle { since: demand.index, selector };
+        let mut known: HashMap<&str, usize> = HashMap::new();
+        for (position, lane) in lanes.iter().enumerate() {
+            if lane.is_routed || !known.contains_key(lane.selector.as_str()) {
+                known.insert(&lane.selector, position);
             }
         }
 
-        let placed: BTreeSet<Selector> =
-            lanes.iter().filter_map(Usage::selector).cloned().collect();
-        for selector in demand.selectors.difference(&placed) {
-            let position = spare(&lanes, pool, demand.busy);
-            debug!(pool, position, ?selector, "a tag gets a lane");
-            lanes[position] = Usage::Active(selector.clone());
+        let mut assigned = vec![None; lanes.len()];
+        let mut new = Vec::new();
+        for id in demand.selectors.keys() {
+            match known.get(id.as_str()) {
+                Some(position) => assigned[*position] = Some(id),
+                None => new.push(id),
+            }
         }
 
-        self.0.entry(pool.to_owned()).or_insert(lanes)
+        for id in new {
+            let position =
+                spare(&lanes, &assigned, &demand.selectors[id], demand).unwrap_or_else(|| {
+                    let first = lanes.len();
+                    lanes.resize(2 * first, Usage::default());
+                    assigned.resize(2 * first, None);
+                    first
+                });
+
+            debug!(pool, position, selector = id, "a selector gets a lane");
+            lanes[position] = Usage { selector: id.clone(), ..Usage::default() };
+            assigned[position] = Some(id);
+        }
+
+        for (lane, id) in lanes.iter_mut().zip(&assigned) {
+            if let Some(id) = id {
+                lane.service = Some(demand.selectors[*id].clone());
+            }
+        }
+        self.0.insert(pool.to_owned(), lanes);
+        assigned
     }
 }
 
-/// The lane that is missed least. One that still gets requests is the last choice: its clients would see both tags.
-fn spare(lanes: &[Usage], pool: &str, busy: &BTreeSet<String>) -> usize {
-    let free = lanes.iter().enumerate().filter(|(_, lane)| !matches!(lane, Usage::Active(_)));
-    let best = free.min_by_key(|(at, lane)| (busy.contains(&backend_name(pool, *at)), *lane));
+/// The lane that has been free for longest. It is never one from which a request for another service could still come.
+fn spare(
+    lanes: &[Usage],
+    assigned: &[Option<&String>],
+    service: &Folded,
+    Demand { rest, now, .. }: &Demand<'_>,
+) -> Option<usize> {
+    let is_free = |position: &usize| {
+        let lane = &lanes[*position];
+        let has_rested = lane.left_at.is_none_or(|left_at| left_at + *rest <= *now);
 
-    best.expect("a pool has twice as many lanes as selectors").0
+        assigned[*position].is_none()
+            && !lane.is_routed
+            && (has_rested || lane.service.as_ref() == Some(service))
+    };
+
+    (0..lanes.len()).filter(is_free).min_by_key(|position| lanes[*position].left_at)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    /// Assigns each list of tags in turn, and returns the tags of the lanes; idle ones are in parentheses.
-    fn after(routes: usize, steps: &[&str], busy: &[&str]) -> String {
-        let busy_at_last: BTreeSet<_> = busy.iter().map(|name| (*name).to_owned()).collect();
-        let mut lanes = Lanes::default();
+    const REST: Duration = Duration::from_secs(4);
 
-        for (index, tags) in (1..).zip(steps) {
-            let selectors = tags.split(' ').map(|tag| Some(tag.to_owned())).collect();
-            let is_last = index == steps.len() as u64;
-            let busy = if is_last { busy_at_last.clone() } else { BTreeSet::new() };
+    /// A pool of two lanes. A selector such as `a1` belongs to the service `a`.
+    struct Pool {
+        lanes: Lanes,
+        now: Instant,
+    }
 
-            let before = std::mem::take(&mut lanes);
-            lanes.assign(&before, "web", &Demand { routes, selectors, busy: &busy, index });
+    impl Pool {
+        fn new() -> Pool {
+            Pool { lanes: Lanes::default(), now: Instant::now() }
         }
 
-        let show = |lane: &Usage| match lane {
-            Usage::Empty => "-".to_owned(),
-            Usage::Idle { selector, .. } => format!("({})", selector.as_ref().unwrap()),
-            Usage::Active(selector) => selector.clone().unwrap(),
-        };
-        Vec::from_iter(lanes.0["web"].iter().map(show)).join(" ")
+        /// The selector of each lane after an assignment.
+        fn assign(&mut self, ids: &str) -> String {
+            let selectors =
+                ids.split_whitespace().map(|id| (id.to_owned(), Folded::new(&id[..1]))).collect();
+            let demand = Demand { selectors: &selectors, least: 2, rest: REST, now: self.now };
+
+            let before = std::mem::take(&mut self.lanes);
+            let assigned = self.lanes.assign(&before, "p", &demand);
+            Vec::from_iter(assigned.iter().map(|id| id.map_or("-", String::as_str))).join(" ")
+        }
+
+        /// HAProxy has lanes with these selectors.
+        fn observe(&mut self, lanes: &str) -> bool {
+            let lanes = Vec::from_iter(lanes.split(' ').enumerate());
+            let backends = Vec::from_iter(lanes.iter().map(|(at, _)| backend_name("p", *at)));
+            let routed = lanes.iter().filter(|(_, id)| *id != "-");
+            let values = Vec::from_iter(routed.map(|(at, id)| format!("{}:{id}", backends[*at])));
+
+            self.lanes.observe(backends.iter(), values.iter(), self.now)
+        }
     }
 
     #[test]
-    fn a_new_tag_takes_the_lane_that_has_been_idle_longest() {
-        assert_eq!(after(1, &["a"], &[]), "a -");
-        assert_eq!(after(1, &["a", "b"], &[]), "(a) b");
-        assert_eq!(after(1, &["a", "b", "a"], &[]), "a (b)");
-        assert_eq!(after(1, &["a", "b", "c"], &[]), "c (b)");
-        assert_eq!(after(2, &["a b", "c d"], &[]), "(a) (b) c d");
+    fn a_lane_is_not_given_away_while_the_map_leads_to_it() {
+        let mut pool = Pool::new();
+        assert_eq!(pool.assign("a1"), "a1 -");
+        assert!(!pool.observe("a1 -"));
+
+        assert_eq!(pool.assign("a2"), "- a2");
+        assert_eq!(pool.assign("a3"), "- a3", "the switch to a2 has never happened");
+        assert_eq!(pool.assign("a3 a4"), "- a3 a4 -");
     }
 
     #[test]
-    fn a_lane_keeps_its_tag_while_haproxy_sends_requests_to_it() {
-        assert_eq!(after(1, &["a", "b", "c"], &["web.r1"]), "(a) c");
+    fn only_the_same_service_gets_a_lane_that_was_just_left() {
+        for (next, waited, expected) in [
+            ("a2 b1", Duration::ZERO, "a2 b1"),
+            ("b1 c1", Duration::ZERO, "- b1 c1 -"),
+            ("b1 c1", REST, "c1 b1"),
+        ] {
+            let mut pool = Pool::new();
+            pool.assign("a1 b1");
+            pool.observe("a1 b1");
+            pool.assign("b1");
+            pool.observe("- b1");
+
+            pool.now += waited;
+
+            assert_eq!(pool.assign(next), expected, "after {waited:?}");
+        }
     }
 
     #[test]
-    fn a_pool_grows_only_beyond_its_reserve_and_never_shrinks() {
-        let count = |steps: &[&str]| after(5_000, steps, &[]).split(' ').count();
+    fn the_running_map_outranks_what_was_assigned() {
+        let mut pool = Pool::new();
+        assert!(!pool.observe("- - b1 a1"), "a new agent has assigned nothing");
+        assert_eq!(pool.assign("a1 b1"), "- - b1 a1");
 
-        assert_eq!(count(&["a"]), 16);
-        assert_eq!(count(&["a", "a b c d e f g h"]), 16);
-        assert_eq!(count(&["a b c d e f g h i", "a"]), 32);
+        assert!(pool.observe("a1 - c1 -"), "HAProxy has started with an older file");
+        assert_eq!(pool.assign("a1 b1"), "a1 b1 - -");
     }
 }

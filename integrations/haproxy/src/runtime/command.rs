@@ -3,6 +3,9 @@
 use super::state::Mode;
 use std::net::SocketAddr;
 
+/// The defaults of a server in the file. HAProxy 2.6 forgets them for an added server, and then reuses no connection to it.
+const POOL_WORDS: &str = "pool-max-conn -1 pool-purge-delay 5s";
+
 /// A change of a running HAProxy.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Command {
@@ -12,6 +15,8 @@ pub enum Command {
     StartChecks { backend: String, server: String },
     /// Decides whether a server gets connections.
     Set { backend: String, server: String, mode: Mode },
+    /// Sets a server's share of new connections.
+    Weigh { backend: String, server: String, weight: u16 },
     /// Gives a spare server another address.
     Move { backend: String, server: String, address: SocketAddr },
     /// Deletes a server, which must be in maintenance and have no connections.
@@ -35,7 +40,7 @@ impl Command {
     pub fn text(&self) -> String {
         match self {
             Command::Add { backend, server, id, address, words } => {
-                format!("add server {backend}/{server} {address} id {id} {words}")
+                format!("add server {backend}/{server} {address} id {id} {POOL_WORDS} {words}")
             }
             Command::StartChecks { backend, server } => {
                 format!("enable health {backend}/{server}")
@@ -47,6 +52,9 @@ impl Command {
                     Mode::Maintenance => "maint",
                 };
                 format!("set server {backend}/{server} state {state}")
+            }
+            Command::Weigh { backend, server, weight } => {
+                format!("set server {backend}/{server} weight {weight}")
             }
             Command::Move { backend, server, address } => {
                 let ip = address.ip();
@@ -77,6 +85,7 @@ impl Command {
             Command::Add { backend, .. }
             | Command::StartChecks { backend, .. }
             | Command::Set { backend, .. }
+            | Command::Weigh { backend, .. }
             | Command::Move { backend, .. }
             | Command::Delete { backend, .. }
             | Command::Cut { backend, .. } => Some(backend),
@@ -149,7 +158,10 @@ mod tests {
         let key = "a.example".to_owned();
         let value = "b".to_owned();
         for (command, text) in [
-            (add("check inter 2s"), "add server web_80/a 10.0.0.1:80 id 7 check inter 2s"),
+            (
+                add("check inter 2s"),
+                "add server web_80/a 10.0.0.1:80 id 7 pool-max-conn -1 pool-purge-delay 5s check inter 2s",
+            ),
             (
                 Command::Set { backend, server, mode: Mode::Draining },
                 "set server web_80/a state drain",

@@ -8,8 +8,10 @@ use super::rules;
 use super::socket::Socket;
 use super::state::{self, Identity, Mode, Running};
 use super::switches;
-use crate::configuration::Configuration;
+use crate::configuration::{Configuration, INDEX_VARIABLE};
+use crate::routes::destination::backend_of;
 use crate::settings::Runtime;
+use model::Index;
 use rutter_core::Finding;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -45,6 +47,8 @@ pub struct Live {
     runtime: Runtime,
     /// HAProxy's servers and maps; `None` if they must be read again.
     running: Option<Running>,
+    /// Whether `running` was just read, and lacks what HAProxy does not report.
+    lacks_words: bool,
     /// What HAProxy has loaded, as far as it is known.
     loaded: Option<Arc<Configuration>>,
     /// The options of the servers that were added since, by backend and name. HAProxy does not report them.
@@ -60,12 +64,24 @@ pub struct Live {
     rejected: BTreeMap<Command, Rejections>,
     /// Whether [`Live::follow`] stopped before it ran out of commands, and must be called again at once.
     has_more_steps: bool,
-    /// Whether HAProxy is loading a file, whose map of routes would take a switch back.
-    is_loading: bool,
+    reloads: Reloads,
     /// When a switch stops waiting for servers that do not accept connections.
     switch_due: Option<Instant>,
+    /// The worker that was last told [`Configuration::index`], and that index.
+    stamped: Option<(u32, Index)>,
     next_identity_check: Instant,
     next_read: Instant,
+}
+
+/// How HAProxy's reloads go.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Reloads {
+    /// None runs, and the last has succeeded.
+    Idle,
+    /// It is loading a file, whose map of routes would take a switch back. So no route is switched meanwhile.
+    Loading,
+    /// The last has failed, so a backend that HAProxy lacks may never come.
+    Failing,
 }
 
 /// How HAProxy has rejected one command since the last reload.
@@ -100,6 +116,7 @@ impl Live {
             socket,
             runtime,
             running: None,
+            lacks_words: false,
             loaded: None,
             matched: None,
             added: BTreeMap::new(),
@@ -108,8 +125,9 @@ impl Live {
             provisional: BTreeMap::new(),
             rejected: BTreeMap::new(),
             has_more_steps: false,
-            is_loading: false,
+            reloads: Reloads::Idle,
             switch_due: None,
+            stamped: None,
             next_identity_check: now + IDENTITY_INTERVAL,
             next_read: now + FULL_READ_INTERVAL,
         }
@@ -118,6 +136,24 @@ impl Live {
     /// The state as it is known; `None` if HAProxy does not respond.
     pub fn running(&self) -> Option<&Running> {
         self.running.as_ref()
+    }
+
+    /// Reads the state, unless it is known. [`Live::follow`] reports why that fails.
+    pub async fn refresh(&mut self) -> Option<&Running> {
+        if self.running.is_none() {
+            self.matched = None;
+            self.running = self.fetch().await.ok();
+            self.lacks_words = true;
+        }
+        self.running.as_ref()
+    }
+
+    /// The [`Configuration::index`] that HAProxy has from its file, or was told since.
+    pub async fn index(&self) -> Option<Index> {
+        let replies = self.socket.execute(&[format!("get var {INDEX_VARIABLE}")]).await.ok()?;
+        let (_, value) = replies[0].split_once("value=<")?;
+
+        Some(Index(value.strip_suffix('>')?.parse().ok()?))
     }
 
     /// How many servers are out of use and wait for the end of their connections.
@@ -130,9 +166,9 @@ impl Live {
         self.running = None;
     }
 
-    /// Notes whether HAProxy is loading a file. No route is switched meanwhile.
-    pub fn set_loading(&mut self, is_loading: bool) {
-        self.is_loading = is_loading;
+    /// Notes how HAProxy's reloads go.
+    pub fn set_reloads(&mut self, reloads: Reloads) {
+        self.reloads = reloads;
     }
 
     /// Notes that HAProxy has loaded this configuration, which discards all changes made at run time.
@@ -155,7 +191,7 @@ impl Live {
         self.switch_due = None;
 
         for _ in 0..MAX_STEPS {
-            if self.running.is_none() {
+            if self.running.is_none() || self.lacks_words {
                 backends = None;
                 if let Err(error) = self.read(desired).await {
                     followed.error = Some(error.to_string());
@@ -192,11 +228,11 @@ impl Live {
             }
 
             // Only the backends that these commands change can have a further step.
-            backends =
-                Some(commands.iter().filter_map(Command::backend).map(str::to_owned).collect());
+            backends = Some(commands.iter().filter_map(|it| self.affected_by(it)).collect());
             self.execute(commands, &mut followed).await;
         }
 
+        self.stamp(desired.index).await;
         match &self.running {
             Some(running) => followed.structure = running.identity.structure.clone(),
             None => followed.error = Some("it does not respond to a change".to_owned()),
@@ -209,6 +245,30 @@ impl Live {
         followed
     }
 
+    /// The backend whose servers a command changes, or that it makes a route leave.
+    fn affected_by(&self, command: &Command) -> Option<String> {
+        let backend = match command {
+            Command::SetEntry { map, key, .. } | Command::DeleteEntry { map, key } => {
+                backend_of(self.running.as_ref()?.maps.get(map)?.get(key)?)
+            }
+            _ => command.backend()?,
+        };
+        Some(backend.to_owned())
+    }
+
+    /// Tells HAProxy how new its state is. Its file can be much older, above all on a full disk.
+    async fn stamp(&mut self, index: Index) {
+        let stamp = self.running.as_ref().map(|running| (running.identity.pid, index));
+        if stamp.is_none() || stamp == self.stamped || index == Index(0) {
+            return;
+        }
+
+        let set = format!("set var {INDEX_VARIABLE} int({})", index.0);
+        if self.socket.execute(&["experimental-mode on".to_owned(), set]).await.is_ok() {
+            self.stamped = stamp;
+        }
+    }
+
     /// The changes of the map of routes that are possible now. Sets `is_done` if no others are needed.
     fn switches(&mut self, desired: &Configuration, followed: &mut Followed) -> Vec<Command> {
         let Some(running) = &self.running else { return Vec::new() };
@@ -217,11 +277,14 @@ impl Live {
 
         // It is read first, so that a server which becomes overdue during the plan is not missed.
         let next_overdue = self.arrivals.next_overdue();
-        let planned = switches::plan(running, desired, is_unreachable);
+        let mut planned = switches::plan(running, desired, is_unreachable);
+        if self.reloads == Reloads::Failing {
+            planned.commands.extend(switches::close_unprotected(running, desired));
+        }
         self.switch_due = if planned.has_waiting { next_overdue } else { None };
 
         followed.is_done = planned.commands.is_empty() && !planned.has_waiting;
-        if followed.is_done || self.is_loading {
+        if followed.is_done || self.reloads == Reloads::Loading {
             return Vec::new();
         }
 
@@ -368,7 +431,12 @@ impl Live {
 
     /// Reads HAProxy's state, and adds the servers' options from what was loaded and added.
     async fn read(&mut self, desired: &Arc<Configuration>) -> io::Result<()> {
-        let mut running = self.fetch().await?;
+        let mut running = match self.running.take() {
+            Some(running) => running,
+            None => self.fetch().await?,
+        };
+        self.lacks_words = false;
+
         running.learn_added(&self.added);
         running.learn_words(self.loaded.get_or_insert_with(|| Arc::clone(desired)));
         self.running = Some(running);

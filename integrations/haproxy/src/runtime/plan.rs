@@ -18,14 +18,17 @@
 //! A backend with cookies or a static algorithm accepts no new server. It keeps its last one as a spare, which the next
 //! instance takes over, so that a crash costs no reload there either.
 //!
+//! A lane that a route leaves keeps its servers until the map has been changed.
+//!
 //! The frontend of a vacant route is disabled at once, and enabled again when a server is in use.
 
 use super::command::Command;
-use super::state::{Mode, Running, Server, Servers};
-use crate::app::Condition;
+use super::state::{Mode, Running, Server, Servers, differ_only_in, weight_of};
 use crate::configuration::{Backend, Configuration, Frontend, Map, ServerLine};
 use crate::renaming;
+use crate::routes::destination::backend_of;
 use crate::settings::Runtime;
+use marathon_lb::app::Condition;
 use std::borrow::Cow;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -68,13 +71,19 @@ pub fn plan(
     let routed = LazyCell::new(|| routed_backends(running, desired));
 
     for backend in desired.backends() {
-        let is_selected = only.is_none_or(|only| only.contains(&backend.name));
-        if is_selected && let Some(servers) = running.backends.get(&backend.name) {
-            if backend.is_lane && runtime != Runtime::None && !backend.is_static {
-                plan.evict(servers, backend, || routed.contains(&backend.name));
-            }
-            plan.sync_backend(servers, backend, runtime);
+        if only.is_some_and(|only| !only.contains(&backend.name)) {
+            continue;
         }
+        let Some(servers) = running.backends.get(&backend.name) else { continue };
+
+        let is_routed = || routed.contains(backend.name.as_str());
+        if backend.is_idle && !servers.is_empty() && is_routed() {
+            continue;
+        }
+        if backend.is_lane && runtime != Runtime::None && !backend.is_static {
+            plan.evict(servers, backend, is_routed);
+        }
+        plan.sync_backend(servers, backend, runtime);
     }
 
     for frontend in desired.frontends.iter() {
@@ -92,10 +101,13 @@ pub fn plan(
 }
 
 /// The backends to which the running map of routes leads.
-fn routed_backends<'r>(running: &'r Running, desired: &Configuration) -> BTreeSet<&'r String> {
+fn routed_backends<'r>(running: &'r Running, desired: &Configuration) -> BTreeSet<&'r str> {
     let map = desired.route_map.as_ref().and_then(|map| running.map(&map.name));
 
-    map.into_iter().flat_map(|(_, entries)| entries.values()).collect()
+    map.into_iter()
+        .flat_map(|(_, entries)| entries.values())
+        .map(|value| backend_of(value))
+        .collect()
 }
 
 /// A server of the configuration, with the one in HAProxy that stands for it.
@@ -112,7 +124,7 @@ impl Pair<'_> {
 
 impl Plan {
     /// Takes the obsolete servers of a lane out of use that must not wait for a successor: those whose connections are to
-    /// be closed, and those of the lane's former tag, which a switch would otherwise bring back.
+    /// be closed, and those of the lane's former selector, which a switch would otherwise bring back.
     fn evict(&mut self, servers: &Servers, desired: &Backend, is_routed: impl Fn() -> bool) {
         let listed: BTreeSet<SocketAddr> = desired.servers.iter().map(|it| it.address).collect();
 
@@ -186,11 +198,14 @@ impl Plan {
         let expects_successor = pairs.iter().any(|pair| is_ready(&pair));
         let known: BTreeSet<&String> =
             pairs.iter().filter_map(|pair| Some(pair.running?.0)).collect();
+        let has_cookies = desired.is_lane && !desired.accepts_servers;
         let mut vacancies = Vacancies::new(servers, &known, desired, runtime);
 
         for pair in pairs {
             let mode = match pair.line.condition {
                 Condition::Ready => Mode::Ready,
+                // A server that drains would keep getting the clients that have its cookie.
+                Condition::Draining | Condition::Withdrawn if has_cookies => Mode::Maintenance,
                 Condition::Draining | Condition::Withdrawn => Mode::Draining,
                 // A leaving server stays in use until another server can take over: a slow response is better than
                 // none. But a server that is out of use is not brought back, because its process may have ended.
@@ -240,11 +255,20 @@ impl Plan {
             let server = name.to_owned();
             self.commands.push(Command::StartChecks { backend, server });
         }
-        if !running.is_like(line.address, &desired.words_of(line)) {
+
+        let words = desired.words_of(line);
+        let weight = weight_of(&words);
+        if running.weight != weight {
+            let backend = desired.name.clone();
+            let server = name.to_owned();
+            self.commands.push(Command::Weigh { backend, server, weight });
+        }
+
+        if !running.is_like(line.address, &words) {
             let is_taken_over = name != line.name && !desired.accepts_servers;
             if is_taken_over
                 && desired.servers.len() == 1
-                && differ_only_in_identity(running, &desired.words_of(line))
+                && differ_only_in_identity(running, &words)
             {
                 self.provisional.insert(desired.name.clone());
             } else {
@@ -305,7 +329,7 @@ impl Plan {
         let mut new: BTreeMap<&str, &str> = BTreeMap::new();
         for (key, value) in &desired.entries {
             // Until HAProxy has the backend, a request for it would fail.
-            if running.backends.contains_key(value) {
+            if desired.has_other_values || running.backends.contains_key(value) {
                 new.entry(key).or_insert(value);
             }
         }
@@ -344,21 +368,10 @@ impl Plan {
 
 /// Whether a server has these words apart from its cookie and its id, which do not matter while it is the only one.
 fn differ_only_in_identity(server: &Server, words: &str) -> bool {
-    fn others(words: &str) -> Vec<&str> {
-        let mut kept = Vec::new();
-        let mut words = words.split(' ');
-
-        while let Some(word) = words.next() {
-            if matches!(word, "cookie" | "id") {
-                words.next();
-            } else {
-                kept.push(word);
-            }
-        }
-        kept
-    }
-
-    server.words.as_deref().is_some_and(|own| others(own) == others(words))
+    server
+        .words
+        .as_deref()
+        .is_some_and(|own| differ_only_in(&["cookie", "id", "weight"], own, words))
 }
 
 /// Whether a backend should have a server in use, and has none yet.
@@ -457,8 +470,8 @@ impl<'a> Vacancies<'a> {
                 // A slot's address can be changed, but its options (`words`) cannot, so they must already match.
                 let words = desired.words_of(line);
                 let fits = |slot: &Server| match &slot.words {
-                    Some(slot_words) => *slot_words == words,
-                    None => line.words == desired.server_words,
+                    Some(slot_words) => differ_only_in(&["weight"], slot_words, &words),
+                    None => differ_only_in(&["weight"], &line.words, &desired.server_words),
                 };
                 let at = spare.iter().position(|(_, slot)| fits(slot)).ok_or_else(|| {
                     format!("no spare server in backend {} for {}", desired.name, line.name)
@@ -481,7 +494,10 @@ fn servers_differ(servers: &Servers, desired: &Backend) -> bool {
         .collect();
     let running = servers.iter().map(|(name, server)| (name, server.mode == Mode::Ready)).collect();
     let differs = |line: &ServerLine| {
-        servers.get(&line.name).is_some_and(|it| !it.is_like(line.address, &desired.words_of(line)))
+        let words = desired.words_of(line);
+        servers
+            .get(&line.name)
+            .is_some_and(|it| !it.is_like(line.address, &words) || it.weight != weight_of(&words))
     };
     lines != running || desired.servers.iter().any(differs)
 }

@@ -7,7 +7,7 @@
 use super::command::{Command, is_plain};
 use super::state::Running;
 use crate::configuration::Configuration;
-use crate::templates::{lines, quote};
+use marathon_lb::templates::{lines, quote};
 
 /// The sample fetches with which the built-in templates select hosts and paths, as `show acl` names them.
 const FETCHES: [&str; 2] = ["req.hdr", "path_beg"];

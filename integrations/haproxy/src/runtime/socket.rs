@@ -44,6 +44,14 @@ impl Socket {
         self.run(Some(worker), commands).await
     }
 
+    /// Sends a command whose response has no end. The connection keeps its worker alive after a reload, until it is dropped.
+    pub async fn follow(&self, command: &str) -> io::Result<UnixStream> {
+        let mut stream = UnixStream::connect(&self.path).await?;
+
+        stream.write_all(format!("set timeout cli 86400; {command}\n").as_bytes()).await?;
+        Ok(stream)
+    }
+
     async fn run(&self, worker: Option<u32>, commands: &[String]) -> io::Result<Vec<String>> {
         if commands.is_empty() {
             return Ok(Vec::new());

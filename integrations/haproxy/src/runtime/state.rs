@@ -3,7 +3,7 @@
 
 use super::command::Command;
 use super::rules::Acl;
-use crate::configuration::Configuration;
+use crate::configuration::{Configuration, weight_in};
 use crate::render::lookup;
 use crate::settings::Options;
 use std::collections::BTreeMap;
@@ -45,6 +45,7 @@ pub struct Server {
     pub address: Option<SocketAddr>,
     /// Whether it gets connections.
     pub mode: Mode,
+    pub weight: u16,
     /// Whether HAProxy's checks succeed, or it has none.
     pub is_up: bool,
     /// Whether it has checks that were not started; those of an added server must be.
@@ -65,16 +66,40 @@ pub enum Mode {
 }
 
 impl Server {
-    /// Whether it has this address and these words, as far as that is known.
+    /// Whether it has this address and these words, as far as that is known. A weight can be changed, and does not count.
     pub fn is_like(&self, address: SocketAddr, words: &str) -> bool {
         self.address.is_none_or(|own| own == address)
-            && self.words.as_ref().is_none_or(|own| own == words)
+            && self.words.as_ref().is_none_or(|own| differ_only_in(&["weight"], own, words))
     }
 
     /// Whether it serves new clients.
     pub fn is_serving(&self) -> bool {
         self.mode == Mode::Ready && self.is_up
     }
+}
+
+/// The weight of a server with these words.
+pub fn weight_of(words: &str) -> u16 {
+    weight_in(words).unwrap_or(1)
+}
+
+/// Whether the words of two servers are the same, apart from these options and their values.
+pub fn differ_only_in(options: &[&str], one: &str, other: &str) -> bool {
+    let others = |words| {
+        let mut kept = Vec::new();
+        let mut words = str::split_whitespace(words);
+
+        while let Some(word) = words.next() {
+            if options.contains(&word) {
+                words.next();
+            } else {
+                kept.push(word);
+            }
+        }
+        kept
+    };
+
+    one == other || others(one) == others(other)
 }
 
 impl Identity {
@@ -108,7 +133,7 @@ pub fn backends(names: &str, state: &str) -> Option<BTreeMap<String, Servers>> {
     }
     for row in rows.filter(is_row) {
         let fields: Vec<&str> = row.split(' ').collect();
-        let [_, backend, id, name, address, op_state, admin_state, ..] = fields[..] else {
+        let [_, backend, id, name, address, op_state, admin_state, weight, ..] = fields[..] else {
             return None;
         };
         let port: u16 = fields.get(18)?.parse().ok()?;
@@ -118,6 +143,7 @@ pub fn backends(names: &str, state: &str) -> Option<BTreeMap<String, Servers>> {
             id: id.parse().ok()?,
             address: address.parse::<IpAddr>().ok().map(|ip| SocketAddr::new(ip, port)),
             mode: mode(admin_state),
+            weight: weight.parse().ok()?,
             // A server that starts slowly gets connections too.
             is_up: matches!(op_state, "1" | "2"),
             lacks_checks: check_state & (CONFIGURED | ENABLED) == CONFIGURED,
@@ -199,6 +225,7 @@ impl Running {
                     id: *id,
                     address: Some(*address),
                     mode: Mode::Maintenance,
+                    weight: weight_of(words),
                     is_up: false,
                     lacks_checks: words
                         .split(' ')
@@ -220,6 +247,11 @@ impl Running {
                     server.is_up |= server.mode == Mode::Maintenance;
                     server.is_up &= *mode != Mode::Maintenance;
                     server.mode = *mode;
+                }
+            }
+            Command::Weigh { backend, server, weight } => {
+                if let Some(server) = self.server(backend, server) {
+                    server.weight = *weight;
                 }
             }
             Command::Move { backend, server, address } => {

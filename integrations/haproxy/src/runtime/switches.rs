@@ -1,13 +1,14 @@
 //! The commands that change where routes lead. Pure.
 //!
 //! Each is one change of one entry of a map, and so is atomic. It is planned only when the servers need no further command,
-//! and waits until the new backend can answer. The old backend keeps its servers, so running requests finish.
+//! and waits until the new backend can answer. Running requests finish in the old backend.
 
 use super::command::Command;
 use super::state::{Mode, Running};
-use crate::app::Condition;
 use crate::configuration::{Backend, Configuration};
-use crate::route::{LABELS, NOWHERE};
+use crate::plan::{LABELS, NOWHERE};
+use crate::routes::destination::backend_of;
+use marathon_lb::app::Condition;
 use std::cell::LazyCell;
 use std::collections::{HashMap, HashSet};
 use tracing::debug;
@@ -41,7 +42,7 @@ pub fn plan(
             // A label that gets its host back needs its rules first.
             return !entries.contains_key(key) || *is_loaded;
         }
-        let backend = backends.get(value.as_str());
+        let backend = backends.get(backend_of(value));
         backend.is_some_and(|backend| can_answer(running, backend, &is_unreachable))
     });
 
@@ -55,7 +56,7 @@ pub fn plan(
             continue;
         }
 
-        debug!(key, backend = value, "a route is switched");
+        debug!(key, value, "a route is switched");
         let (key, value) = (key.clone(), value.clone());
         commands.push(Command::SetEntry { map: path.clone(), key, value, is_new });
     }
@@ -70,6 +71,28 @@ pub fn plan(
     }
 
     Switches { commands, has_waiting: !waiting.is_empty() }
+}
+
+/// Closes the routes whose protected backend HAProxy lacks. Otherwise they would stay open, or keep a former password.
+pub fn close_unprotected(running: &Running, desired: &Configuration) -> Vec<Command> {
+    let Some(map) = &desired.route_map else { return Vec::new() };
+    let Some((path, entries)) = running.map(&map.name) else { return Vec::new() };
+
+    let lacking =
+        desired.backends().filter(|it| it.is_protected && !running.backends.contains_key(&it.name));
+    let lacking: HashSet<&str> = lacking.map(|backend| backend.name.as_str()).collect();
+
+    let mut commands = Vec::new();
+    for (key, value) in &map.entries {
+        let present = entries.get(key);
+
+        if lacking.contains(backend_of(value)) && present.is_none_or(|present| present != NOWHERE) {
+            debug!(key, "a route is closed until HAProxy can protect it");
+            let (map, key, value) = (path.clone(), key.clone(), NOWHERE.to_owned());
+            commands.push(Command::SetEntry { map, key, value, is_new: present.is_none() });
+        }
+    }
+    commands
 }
 
 /// Whether HAProxy has a backend, and no longer waits for its first server.

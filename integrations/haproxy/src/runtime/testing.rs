@@ -13,6 +13,9 @@ use tokio::time::timeout;
 /// How long a client waits for a response.
 const LIMIT: Duration = Duration::from_secs(20);
 
+/// The path at which an origin closes the connection instead of responding.
+pub const CRASH: &str = "/crash";
+
 /// A server behind HAProxy. It ends when it is dropped, as a container that is stopped.
 pub struct Origin {
     address: SocketAddr,
@@ -88,11 +91,12 @@ async fn serve(listener: TcpListener, seen: Arc<Seen>) {
                 if std::mem::take(&mut is_first) {
                     seen.connections.fetch_add(1, Relaxed);
                 }
+                let crashes = head.split(|byte| *byte == b' ').nth(1) == Some(CRASH.as_bytes());
                 *seen.last.lock().unwrap() = head;
                 seen.requests.fetch_add(1, Relaxed);
 
                 let response = b"HTTP/1.1 200 OK\r\nContent-Length: 2\r\n\r\nok";
-                if connection.write_all(response).await.is_err() {
+                if crashes || connection.write_all(response).await.is_err() {
                     break;
                 }
             }
@@ -101,7 +105,7 @@ async fn serve(listener: TcpListener, seen: Arc<Seen>) {
 }
 
 /// Reads until an empty line.
-async fn read_head(connection: &mut TcpStream) -> io::Result<Vec<u8>> {
+pub async fn read_head(connection: &mut TcpStream) -> io::Result<Vec<u8>> {
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         match connection.read_u8().await {

@@ -30,12 +30,7 @@ pub fn check(settings: &Settings) -> Vec<String> {
     for network in settings.texts(&ADMIN_ALLOW).iter().filter(|network| !is_network(network)) {
         refuse(&ADMIN_ALLOW, network, "is no network; use one such as \"10.0.0.0/8\"");
     }
-    for network in settings.texts(&traffic::TRUSTED_PROXIES) {
-        if network != traffic::EVERYONE && !is_network(network) {
-            let what = "is no network; use one such as \"10.0.0.0/8\", or \"*\"";
-            refuse(&traffic::TRUSTED_PROXIES, network, what);
-        }
-    }
+    check_proxies(settings, &mut refuse);
     let binds = [&HTTP_BIND, &HTTPS_BIND, &APPID_BIND, &ADMIN_BIND];
     for key in binds {
         let text = settings.text(key);
@@ -75,6 +70,22 @@ pub fn check(settings: &Settings) -> Vec<String> {
         ));
     }
     wrong
+}
+
+fn check_proxies(settings: &Settings, refuse: &mut impl FnMut(&Key, &str, &str)) {
+    for network in settings.texts(&traffic::TRUSTED_PROXIES) {
+        if network != marathon_lb::Trusted::EVERYONE && !is_network(network) {
+            let what = "is no network; use one such as \"10.0.0.0/8\", or \"*\"";
+            refuse(&traffic::TRUSTED_PROXIES, network, what);
+        }
+    }
+
+    let proxies = settings.texts(&traffic::TRUSTED_PROXIES);
+    let names_proxies = !proxies.is_empty() && proxies.iter().all(|network| is_network(network));
+    if settings.truth(&traffic::PROXY_PROTOCOL) && !names_proxies {
+        let what = "needs the networks of the proxies in trusted_proxies, without \"*\"";
+        refuse(&traffic::PROXY_PROTOCOL, "true", what);
+    }
 }
 
 const PATH: &str = "must be an absolute path of letters, digits and any of /._-+@:~";
@@ -144,6 +155,13 @@ mod tests {
         check(
             r#"admin_allow = ["10.0.0.0/33"]"#,
             &["admin_allow: \"10.0.0.0/33\" is no network; use one such as \"10.0.0.0/8\""],
+        );
+        check(r#"trusted_proxies = ["10.0.0.0/8"] proxy_protocol = true"#, &[]);
+        check(
+            r#"trusted_proxies = ["*"] proxy_protocol = true"#,
+            &[
+                "proxy_protocol: \"true\" needs the networks of the proxies in trusted_proxies, without \"*\"",
+            ],
         );
         check(r#"trusted_proxies = ["*", "10.0.0.0/8"] trusted_services = []"#, &[]);
         check(

@@ -4,12 +4,11 @@
 //! Marathon-LB does (decision 0040).
 
 use super::Surroundings;
+use crate::version::Version;
 use gocompat::settings::{Key, Settings};
+use marathon_lb::Trusted;
 use std::collections::BTreeMap;
 use std::time::Duration;
-
-/// The entry of a list that stands for everyone.
-pub const EVERYONE: &str = "*";
 
 const SECOND: Duration = Duration::from_secs(1);
 const WEEK: Duration = Duration::from_secs(7 * 86_400);
@@ -38,6 +37,11 @@ pub const TRUSTED_PROXIES: Key = Key::texts_or(
     "trusted_proxies",
     "the networks from which `Forwarded`, `X-Forwarded-…` and `X-Real-IP` headers are passed on; `*` trusts every client",
     &[],
+);
+pub const PROXY_PROTOCOL: Key = Key::truth(
+    "proxy_protocol",
+    "whether `trusted_proxies` begin their connections to the ports for HTTP and HTTPS with the PROXY protocol",
+    false,
 );
 pub const TRUSTED_SERVICES: Key = Key::texts_or(
     "trusted_services",
@@ -77,7 +81,7 @@ pub const TIMEOUT_SERVER: Key = Key::duration(
 );
 pub const TIMEOUT_TUNNEL: Key = Key::duration(
     "timeout_tunnel",
-    "how long a WebSocket or a connection in mode `tcp` may be idle",
+    "how long a WebSocket, a stream of gRPC or a connection in mode `tcp` may be idle",
     Duration::from_secs(3600),
     SECOND,
     WEEK,
@@ -108,6 +112,23 @@ const TIMEOUTS: [(&str, Key); 7] = [
     ("http-keep-alive", TIMEOUT_KEEP_ALIVE),
 ];
 
+/// The first version that offers HTTP/2 unless a `bind` line says otherwise.
+const DEFAULT_HTTP2: Version = Version::new(2, 8);
+
+/// The first version in which a request can be given a new connection to its instance.
+const SAFE_HTTP2: Version = Version::new(3, 0);
+
+/// Whether clients get HTTP/2.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Http2 {
+    /// The templates and HAProxy decide.
+    #[default]
+    AsTemplates,
+    /// No, because this HAProxy would make a client repeat a POST that has broken its instance.
+    Withheld,
+    Offered,
+}
+
 /// The values of the keys in this file. Its `Default` is not that of the keys, but the behaviour of Marathon-LB.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Traffic {
@@ -118,21 +139,11 @@ pub struct Traffic {
     pub is_dual_stack: bool,
     /// Whether `[::1]` can be opened. A container can lack that address although its kernel has IPv6.
     pub has_ipv6_loopback: bool,
-    /// Whether the backend asks for an app's password, which protects every way to the app. Otherwise only the rules for
-    /// its hosts do.
-    pub guards_backends: bool,
     pub trusted_proxies: Trusted,
-    pub trusted_services: Trusted,
+    pub accepts_proxy_protocol: bool,
+    pub http2: Http2,
     /// The timeouts of the built-in head, by their names in `TIMEOUTS`. The others stay as the template has them.
     pub timeouts: BTreeMap<&'static str, Duration>,
-}
-
-/// Who is trusted with something.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub enum Trusted {
-    #[default]
-    Everyone,
-    Only(Vec<String>),
 }
 
 impl Traffic {
@@ -143,33 +154,26 @@ impl Traffic {
             logs_only_failures: !settings.truth(&LOG_REQUESTS),
             is_dual_stack: machine.has_ipv6 && settings.truth(&DUAL_STACK),
             has_ipv6_loopback: machine.has_ipv6_loopback,
-            guards_backends: true,
             trusted_proxies: Trusted::new(settings.texts(&TRUSTED_PROXIES)),
-            trusted_services: Trusted::new(settings.texts(&TRUSTED_SERVICES)),
+            accepts_proxy_protocol: settings.truth(&PROXY_PROTOCOL),
             timeouts: TIMEOUTS.map(|(name, key)| (name, settings.duration(&key))).into(),
+            http2: match machine.haproxy {
+                Some(version) if version >= SAFE_HTTP2 => Http2::Offered,
+                Some(version) if version >= DEFAULT_HTTP2 => Http2::Withheld,
+                Some(_) | None => Http2::AsTemplates,
+            },
         }
     }
 
-    /// Whether no label can make HAProxy read a file, so that the sink may have private keys.
-    pub fn trusts_no_service(&self) -> bool {
-        matches!(&self.trusted_services, Trusted::Only(services) if services.is_empty())
-    }
-}
+    /// The timeout `name`, raised to that of a WebSocket.
+    pub fn stream_timeout(&self, name: &str) -> Duration {
+        let timeouts = [name, "tunnel"].into_iter().filter_map(|name| self.timeouts.get(name));
 
-impl Trusted {
-    fn new(list: &[String]) -> Trusted {
-        if list.iter().any(|entry| entry == EVERYONE) {
-            Trusted::Everyone
-        } else {
-            Trusted::Only(list.to_vec())
-        }
+        timeouts.copied().max().unwrap_or_default()
     }
 
-    /// Whether the list has this name. Case does not count, as in the names of services.
-    pub fn includes(&self, name: &str) -> bool {
-        match self {
-            Trusted::Everyone => true,
-            Trusted::Only(names) => names.iter().any(|listed| listed.eq_ignore_ascii_case(name)),
-        }
+    /// Whether the operator has named proxies that pass requests on to this load balancer.
+    pub fn has_proxy_in_front(&self) -> bool {
+        matches!(&self.trusted_proxies, Trusted::Only(networks) if !networks.is_empty())
     }
 }

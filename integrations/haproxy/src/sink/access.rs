@@ -4,24 +4,29 @@
 use super::effect::InEffect;
 use super::old_workers::OldWorkers;
 use super::{explanation, statistics, status};
-use crate::apps::Apps;
 use crate::configuration::{Backend, Configuration, ServerLine};
-use crate::diagnostic::EdgeDiagnostic;
 use crate::process::Process;
-use crate::routes::Routed;
-use crate::routes::stored::Stored;
+use crate::render::protection;
+use crate::routes::Stored;
+use crate::routes::lanes::is_lane;
 use crate::runtime::Socket;
 use crate::settings::Options;
 use crate::sites::{Effect, KeyStore, Sites};
-use crate::templates;
+use crate::traffic::Books;
 use algorithms::sync::lock;
 use catalog::InstanceKey;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::apps::Apps;
+use marathon_lb::routes::Routed;
+use marathon_lb::templates;
 use model::Text;
 use model::route::{Host, RouteName};
+use rutter_core::traffic::{RouteTraffic, Selection};
 use rutter_core::{AtEdge, BoxFuture, Finding, HostAtEdge, Page, RouteAtEdge, SinkAccess};
 use sinks::ServerState;
 use std::any::Any;
 use std::collections::BTreeSet;
+use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -33,6 +38,10 @@ const RELOAD_LIMIT: Duration = Duration::from_secs(25);
 /// Access to a sink. It is there before the sink has opened anything.
 pub struct Access {
     pub key_store: Arc<KeyStore>,
+    /// The traffic of the routes.
+    pub books: Arc<Mutex<Books>>,
+    /// The ports for HTTP and HTTPS, as the keys have them.
+    host_addresses: Vec<SocketAddr>,
     /// What is in effect for HTTPS and challenges.
     sites: OnceLock<watch::Receiver<Arc<Effect>>>,
     snapshot: Mutex<Option<Arc<Snapshot>>>,
@@ -83,9 +92,11 @@ pub struct Snapshot {
 }
 
 impl Access {
-    pub fn new(key_store: KeyStore) -> Access {
+    pub fn new(key_store: KeyStore, host_addresses: Vec<SocketAddr>) -> Access {
         Access {
+            host_addresses,
             key_store: Arc::new(key_store),
+            books: Arc::default(),
             sites: OnceLock::new(),
             snapshot: Mutex::default(),
             routes: Mutex::default(),
@@ -183,11 +194,15 @@ impl SinkAccess for Access {
     }
 
     fn groups(&self) -> Vec<String> {
-        self.snapshot().map(|snapshot| snapshot.options.groups.clone()).unwrap_or_default()
+        self.key_store.groups.clone()
+    }
+
+    fn host_addresses(&self) -> Vec<SocketAddr> {
+        self.host_addresses.clone()
     }
 
     fn policy(&self) -> Option<catalog::assessment::Policy> {
-        self.snapshot().ok().map(|snapshot| snapshot.options.policy())
+        self.snapshot().ok().map(|snapshot| snapshot.options.router.policy())
     }
 
     fn explain(
@@ -210,6 +225,10 @@ impl SinkAccess for Access {
         let effect = self.sites.get().map(|it| Arc::clone(&it.borrow())).unwrap_or_default();
 
         hosts.iter().map(|host| effect.host(host)).collect()
+    }
+
+    fn traffic(&self, selection: &Selection) -> Vec<RouteTraffic> {
+        lock(&self.books).report(selection, tokio::time::Instant::now().into())
     }
 
     fn awaits_certificates(&self) -> bool {
@@ -280,31 +299,25 @@ impl Snapshot {
         loaded.is_some() && loaded != self.routes.route_to(backend)
     }
 
-    /// The connections to an instance in all lanes of its service, also of old workers. A lane can still have requests for
-    /// an instance that it no longer lists, because the instance has lost its tag, or the lane has got another.
+    /// The connections to an instance in all lanes, also of old workers. A lane can still have requests for an instance
+    /// that it no longer lists, because the instance has lost its tag, or the lane has got other routes.
     async fn connections_in_lanes(&self, instance: &InstanceKey) -> Result<Option<u64>, Finding> {
-        let Some((service, addresses)) = self.stored.instances.get(instance) else {
-            return Ok(None);
-        };
-        let lanes =
-            Vec::from_iter(self.stored.backends.iter().filter(|it| it.app_name() == service));
+        let Some(addresses) = self.stored.instances.get(instance) else { return Ok(None) };
 
-        // No frontend has the name of a lane.
-        let commands =
-            Vec::from_iter(lanes.iter().map(|it| format!("show stat {} 4 -1", it.backend)));
-        let replies = Socket::new(self.process.socket()).execute(&commands).await;
+        let command = [statistics::SERVERS.to_owned()];
+        let replies = Socket::new(self.process.socket()).execute(&command).await;
         let replies = replies.map_err(|error| failed(format!("HAProxy's socket: {error}")))?;
         let old = self.servers_of_old_workers().await?;
 
         let mut total = 0;
-        for (lane, reply) in lanes.iter().zip(&replies) {
-            let rows = old.iter().chain([reply]).flat_map(|it| statistics::rows(it, &lane.backend));
-            let own = rows
-                .filter(|row| statistics::address(row).is_some_and(|at| addresses.contains(&at)));
-            total += own.map(|row| connections_of(&row)).sum::<u64>();
+        for stat in replies.iter().chain(&old) {
+            let rows = statistics::rows_at(stat, addresses);
+            let in_lanes =
+                rows.iter().filter(|row| row.get("pxname").is_some_and(|it| is_lane(it)));
+            total += in_lanes.map(connections_of).sum::<u64>();
         }
 
-        let mut servers = lanes.iter().flat_map(|lane| &lane.servers);
+        let mut servers = self.stored.backends.iter().flat_map(|lane| &lane.servers);
         let is_used = total > 0 || servers.any(|server| server.instance == *instance);
         Ok(is_used.then_some(total))
     }
@@ -314,7 +327,7 @@ impl Snapshot {
         let servers = self.configuration.backends().flat_map(|backend| &backend.servers);
         let own = servers.filter(|server| server.instance == *instance);
         let mut addresses = BTreeSet::from_iter(own.map(|server| server.address));
-        if let Some((_, in_lanes)) = self.stored.instances.get(instance) {
+        if let Some(in_lanes) = self.stored.instances.get(instance) {
             addresses.extend(in_lanes);
         }
         if addresses.is_empty() {
@@ -391,7 +404,8 @@ impl Snapshot {
                     let process = self.process.clone();
                     move || process.status().config
                 });
-                Page::Text(std::fs::read_to_string(config.await.ok()?).unwrap_or_default())
+                let text = std::fs::read_to_string(config.await.ok()?).unwrap_or_default();
+                Page::Text(protection::without_hashes(&text))
             }
             "_haproxy_getvhostmap" => Page::Text(file("domain2backend.map")),
             "_haproxy_getappmap" => Page::Text(file("app2backend.map")),
@@ -403,7 +417,9 @@ impl Snapshot {
                     workers.chain(status.pid).map(|pid| pid.to_string()).collect();
                 Page::Text(format!("{}\n", pids.join(" ")))
             }
-            "_haproxy_getrender" => Page::Text(self.configuration.text()),
+            "_haproxy_getrender" => {
+                Page::Text(protection::without_hashes(&self.configuration.text()))
+            }
             "_haproxy_getcomplaints" => {
                 let lines =
                     self.diagnostics.iter().map(|it| format!("{}: {}\n", it.cause, it.detail));
@@ -454,8 +470,8 @@ fn failed(detail: String) -> Finding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::Condition;
     use catalog::NodeKey;
+    use marathon_lb::app::Condition;
 
     /// The responses of HAProxy 2.6, shortened.
     #[test]

@@ -2,17 +2,19 @@
 //!
 //! Most views change only tasks, so [`Inputs::update`] is tried before a full [`Inputs::build`].
 
-use crate::apps::datacenters::{self, Place};
-use crate::apps::{Apps, namesakes};
+use super::datacenters::{self, Place};
+use super::misleading::Addresses;
 use crate::configuration::Configuration;
-use crate::diagnostic::EdgeDiagnostic;
+use crate::plan::{self, Backend, Lookups, Plan};
 use crate::render::{RefusedApp, Rendered, lookup, render, update};
-use crate::routes::stored::Stored;
-use crate::routes::{Memory, Routed, routes_on_machine};
+use crate::routes::Stored;
 use crate::settings::Options;
-use crate::templates::faults::{self, TemplateFault};
 use catalog::IfCached;
-use model::Text;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::apps::{Apps, namesakes};
+use marathon_lb::routes::{Memory, Routed, routes_on_machine};
+use marathon_lb::templates::faults::{self, TemplateFault};
+use model::{Index, Text};
 use sinks::ports::Owners;
 use std::sync::Arc;
 
@@ -23,6 +25,8 @@ const MAX_ROUNDS: usize = 3;
 /// What a configuration is made of.
 #[derive(Debug, Clone)]
 pub struct Inputs {
+    /// The index of the view of the own datacenter.
+    pub index: Index,
     pub apps: Arc<Apps>,
     /// The routes of the catalog.
     pub stored: Arc<Stored>,
@@ -63,15 +67,22 @@ impl Inputs {
         memory: Arc<Memory>,
         owners: Arc<Owners>,
     ) -> IfCached<Inputs> {
-        let mut apps = datacenters::apps(views, &options)?;
-        namesakes::rename(&mut apps.apps, &options, &memory);
-        stored.withhold(&apps.apps, &options);
+        let mut apps = datacenters::apps(views, &options.router)?;
+        namesakes::rename(&mut apps.apps, &options.router, &memory);
+        stored.withhold(&apps.apps, &options.router);
 
         let (apps, stored) = (Arc::new(apps), Arc::new(stored));
-        Ok(Inputs { apps, stored, options, fallback: None, memory, owners })
+        Ok(Inputs { index: Index(0), apps, stored, options, fallback: None, memory, owners })
     }
 
-    /// The same as [`Inputs::build`] with less work, if only tasks and the tags of hosts have changed since `before` was built.
+    /// Leaves out the instances whose addresses mean something else on this machine.
+    pub fn without_misleading(mut self, addresses: &Addresses<'_>) -> Inputs {
+        addresses.remove_from_apps(Arc::make_mut(&mut self.apps));
+        addresses.remove_from_lanes(Arc::make_mut(&mut self.stored));
+        self
+    }
+
+    /// The same as [`Inputs::build`] with less work, if only tasks and the routes of hosts have changed since `before` was built.
     /// `None` if more has changed, or HAProxy would need a reload.
     pub fn update(&self, before: &Built) -> Option<Built> {
         let Inputs { apps, options, memory, owners, .. } = &before.inputs;
@@ -87,8 +98,9 @@ impl Inputs {
             return None;
         }
 
-        let lanes = self.stored.changed_backends(&before.inputs.stored)?;
-        let mut routes = lanes.clone();
+        let lanes = self.stored.changed_lanes(&before.inputs.stored)?;
+        let routed = self.routed_as(before)?;
+        let mut routes = Vec::new();
         for (old, new) in old.iter().zip(new) {
             let is_same_app =
                 old.id == new.id && old.source == new.source && old.is_defined == new.is_defined;
@@ -102,38 +114,47 @@ impl Inputs {
             }
 
             if old.since != new.since || old.tasks != new.tasks {
-                let routed = &before.routed;
-                routes.extend(routed.with_tasks(old, new, options, memory)?);
+                routes.extend(routed.with_tasks(old, new, &options.router, memory)?);
             }
         }
 
-        let mut rendered = Rendered {
-            unused: before.unused.clone(),
-            ..update(&before.configuration, &routes, options)?
-        };
+        let of_lanes = lanes.iter().map(|(_, new)| Backend::from(*new));
+        let changed = Vec::from_iter(routes.iter().map(Backend::from).chain(of_lanes));
+        let mut rendered = update(&before.configuration, &changed, options)?;
+        rendered.unused.clone_from(&before.unused);
 
-        let mut routed = Arc::clone(&before.routed);
-        if let Some(switched) = routed.switched_to(&lanes) {
-            rendered.configuration.route_map = lookup::map(&switched.routes, options).map(Arc::new);
-            routed = Arc::new(switched);
+        if self.stored.hosts != before.inputs.stored.hosts
+            || self.stored.is_in_maintenance != before.inputs.stored.is_in_maintenance
+            || lanes.iter().any(|(old, new)| old.entries != new.entries)
+        {
+            let lookups = Lookups::new(&routed.routes, &self.stored);
+            rendered.configuration.route_map = lookup::map(&lookups, options);
+            for map in lookup::other_maps(&lookups, options) {
+                rendered.configuration.replace_map(map);
+            }
         }
         Some(Built::new(self, routed, rendered, before.structure.clone()))
+    }
+
+    /// The routes of labels, if they are those of `before`. A route of the catalog can take a name from them.
+    fn routed_as(&self, before: &Built) -> Option<Arc<Routed>> {
+        let Inputs { apps, stored, options, memory, owners, .. } = self;
+        if stored.names == before.inputs.stored.names {
+            return Some(Arc::clone(&before.routed));
+        }
+
+        let routed = routes_on_machine(&apps.apps, &options.router, memory, owners, &stored.names);
+        (routed.routes == before.routed.routes).then(|| Arc::new(routed))
     }
 
     /// Builds the whole configuration. Definitions that cannot be rendered are refused in the memory.
     pub fn build(&mut self) -> Built {
         let mut round = 1;
         loop {
-            let mut routed = routes_on_machine(
-                &self.apps.apps,
-                &self.options,
-                &self.memory,
-                &self.owners,
-                &self.stored.domains,
-            );
-            routed.add_stored(&self.stored, &self.owners);
-
-            let rendered = render(&routed.routes, &self.options);
+            let Inputs { apps, stored, options, memory, owners, .. } = &*self;
+            let routed =
+                routes_on_machine(&apps.apps, &options.router, memory, owners, &stored.names);
+            let rendered = render(&Plan::new(&routed.routes, stored), options);
             let template_fault = self.template_fault(&routed, &rendered);
             if rendered.refused.is_empty() || round == MAX_ROUNDS || template_fault.is_some() {
                 let structure = rendered.configuration.structure();
@@ -153,16 +174,28 @@ impl Inputs {
     /// The mistake of new templates that cannot render an app which the earlier ones can.
     fn template_fault(&self, routed: &Routed, rendered: &Rendered) -> Option<TemplateFault> {
         let fallback = self.fallback.as_ref()?;
-        let works_otherwise = |app| render(routed.routes_of(app), fallback).refused.is_empty();
+        let works_otherwise =
+            |app| render(&Plan::of_labels(routed.routes_of(app)), fallback).refused.is_empty();
         let RefusedApp { reason, .. } =
             rendered.refused.iter().find(|it| works_otherwise(&it.app))?;
 
-        let suspects = faults::changed(&self.options.templates, &fallback.templates);
-        Some(TemplateFault::rejected(&self.options, &suspects, &fallback.templates, reason, reason))
+        let suspects = faults::changed(&self.options.router.templates, &fallback.router.templates);
+        Some(TemplateFault::rejected(
+            &self.options.router,
+            &suspects,
+            &fallback.router.templates,
+            reason,
+            reason,
+        ))
     }
 }
 
 impl Built {
+    /// The backends of labels and routes. The servers of the former may be older.
+    pub fn backends(&self) -> impl Iterator<Item = Backend<'_>> {
+        plan::backends(&self.routed.routes, &self.inputs.stored)
+    }
+
     fn new(inputs: &Inputs, routed: Arc<Routed>, rendered: Rendered, structure: String) -> Built {
         let mut left_out: Vec<_> =
             rendered.refused.iter().map(|refused| refused.app.clone()).collect();
@@ -182,7 +215,10 @@ impl Built {
             inputs: inputs.clone(),
             unused: rendered.unused,
             has_refused,
-            configuration: Arc::new(rendered.configuration),
+            configuration: Arc::new(Configuration {
+                index: inputs.index,
+                ..rendered.configuration
+            }),
             structure,
             diagnostics,
             left_out,

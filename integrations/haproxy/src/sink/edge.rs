@@ -3,6 +3,7 @@
 //! Servers and maps change at once, through the runtime API. Any other change needs a deploy, which writes the file and
 //! reloads HAProxy. A deploy runs in the background, so that servers keep following the catalog meanwhile.
 
+mod building;
 mod deploys;
 mod report;
 mod routing;
@@ -10,28 +11,31 @@ mod routing;
 use super::Block;
 use super::access::{Access, Requests, Snapshot};
 use super::build::{Built, Inputs};
+use super::datacenters::Datacenters;
 use super::file::{self, Files};
-use super::reason;
 use super::reviews::Reviews;
 use super::templates::Keeper;
 use super::timed_findings::{Disagreements, Inspection};
 use super::timers::{Check, Retry};
 use super::vacancies::Vacancies;
-use crate::apps::datacenters::Datacenters;
+use super::{reason, relevance};
 use crate::configuration::Configuration;
 use crate::process::{Omissions, Process};
 use crate::refusals::Newest;
-use crate::routes::stored::{Context, Stored};
-use crate::routes::{Memory, Routed};
-use crate::runtime::{Followed, Live, Socket};
-use crate::sites::{DesiredState, Sites};
+use crate::runtime::{Followed, Live, Reloads, Socket};
+use crate::sites::{DesiredState, Grace, Passwords, Sites};
+use crate::traffic::Observer;
 use algorithms::sync::lock;
+use building::NotBuilt;
 use catalog::View;
 use deploys::{Deploying, Failure, deployed};
+use marathon_lb::routes::{Memory, Routed};
 use model::Index;
 use routing::Routing;
 use rutter_core::{Applied, Finding};
+use sinks::probes::Probes;
 use std::sync::{Arc, Weak};
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 /// A HAProxy and the configuration that it should have.
@@ -48,13 +52,23 @@ pub struct Edge {
     access: Arc<Access>,
     live: Live,
     routing: Routing,
+    /// The instances of failed nodes.
+    probes: Probes,
+    traffic: Observer,
     sites: Sites,
+    passwords: watch::Receiver<Arc<Passwords>>,
+    maintenance: watch::Receiver<bool>,
+    grace: Grace,
     files: Files,
     /// `None` if the next view must be built from scratch.
     last_build: Option<LastBuild>,
+    /// The last view with its result, if that was complete and nothing else has happened since.
+    settled: Option<(Arc<View>, Applied)>,
     /// What HAProxy has loaded, as far as it is known.
     loaded: Option<Loaded>,
     deploying: Option<Deploying>,
+    /// Whether the last deploy has ended early, because HAProxy responded again.
+    was_needless: bool,
     /// What HAProxy lacks of what it has loaded; `None` until this agent has loaded or adopted it.
     omissions: Option<Omissions>,
     /// Why the last deploy has failed, while another is still needed.
@@ -88,7 +102,7 @@ struct Loaded {
     configuration: Arc<Configuration>,
     /// Its [`Configuration::structure`].
     structure: String,
-    routed: Arc<Routed>,
+    built: Built,
 }
 
 impl Edge {
@@ -100,15 +114,22 @@ impl Edge {
         Edge {
             memory: Arc::new(file::load(&process)),
             compared: Weak::new(),
+            traffic: Observer::start(socket.clone(), Arc::clone(&access.books)),
             live: Live::new(socket, options.runtime, options.hard_stop_after),
-            routing: Routing::load(&process),
+            routing: Routing::default(),
+            probes: Probes::default(),
+            passwords: access.key_store.watch_passwords(),
+            maintenance: block.maintenance.clone(),
+            grace: Grace::default(),
             files: Files::new(process.clone()),
             newest: Arc::default(),
             reviews: Reviews::default(),
             datacenters: Datacenters::new(&block.settings, &block.outside),
             last_build: None,
+            settled: None,
             loaded: None,
             deploying: None,
+            was_needless: false,
             omissions: None,
             failure: None,
             inspection: Inspection::new(),
@@ -131,19 +152,55 @@ impl Edge {
         self.process.start_last().await
     }
 
+    /// See [`rutter_core::Sink::applied_index`]. Nothing else restarts HAProxy while the sink waits for a newer view.
+    pub async fn applied_index(&self) -> Option<Index> {
+        self.start_last().await.ok()?;
+        self.live.index().await
+    }
+
     /// Makes HAProxy match the view: its servers and maps at once, the rest by a reload in the background.
     pub async fn apply(&mut self, view: &Arc<View>) -> Applied {
+        let applied = match self.settled.take() {
+            Some((before, applied)) if self.is_irrelevant(&before, view) => applied,
+            _ => self.apply_changes(view).await,
+        };
+
+        self.settled = applied.is_complete.then(|| (Arc::clone(view), applied.clone()));
+        applied
+    }
+
+    fn is_irrelevant(&mut self, before: &View, view: &Arc<View>) -> bool {
+        let Some(LastBuild { built, .. }) = &self.last_build else { return false };
+
+        // The same view comes again only if something else has happened.
+        before.index() < view.index()
+            && self.datacenters.is_only_own()
+            && relevance::is_irrelevant(before, view, &built.inputs.stored)
+            && !self.has_local_change()
+            && self.block.ports.owners(view) == *built.inputs.owners
+    }
+
+    async fn apply_changes(&mut self, view: &Arc<View>) -> Applied {
         let began = Instant::now();
         self.handle_requests();
         self.finish_deploy();
+        self.observe_lanes().await;
 
         let built = match self.build_with_good_templates(view).await {
             Ok(built) => built,
-            Err(diagnostic) => {
+            Err(NotBuilt::Failed(diagnostic)) => {
+                // A deadline that has passed would wake the sink again at once.
+                self.grace.until = None;
                 return Applied { is_complete: false, diagnostics: vec![diagnostic] };
             }
+            Err(NotBuilt::AwaitsPasswords) => return Applied::default(),
         };
 
+        if let Some(running) = self.live.running() {
+            self.routing.closing.note_servers(running, &built);
+        }
+        // The observer must know a route before HAProxy counts a request for it.
+        self.traffic.follow(&built.inputs.stored, self.deploying.is_some());
         let followed = self.follow(&built.configuration).await;
         let servers = self.servers(&built.configuration);
         self.update_metrics(&followed, began, &servers);
@@ -162,8 +219,8 @@ impl Edge {
             && built.template_fault.is_none()
             && (self.forced.is_some() || self.retry.is_due())
         {
-            self.forced = None;
-            self.start_deploy(&built, reason);
+            self.start_deploy(&built, reason, followed.error.is_some());
+            self.traffic.follow(&built.inputs.stored, true);
         }
 
         let mut diagnostics = self.diagnostics(&built, &followed);
@@ -178,7 +235,7 @@ impl Edge {
             closed: self.omissions.as_ref().map(|it| it.closed.clone()).unwrap_or_default(),
             configuration: Arc::clone(&built.configuration),
             routes: Arc::clone(&built.routed),
-            loaded_routes: self.loaded.as_ref().map(|loaded| Arc::clone(&loaded.routed)),
+            loaded_routes: self.loaded.as_ref().map(|loaded| Arc::clone(&loaded.built.routed)),
             diagnostics: diagnostics.clone(),
             left_out: built.left_out.clone(),
             apps: Arc::clone(&built.inputs.apps),
@@ -196,6 +253,19 @@ impl Edge {
         let redirects = routes.any(|route| route.redirects_to_https && !route.is_vacant);
         diagnostics.retain(|diagnostic| !self.is_expected(diagnostic, redirects));
         Applied { is_complete, diagnostics: diagnostics.into_iter().map(Finding::from).collect() }
+    }
+
+    /// Learns which lanes HAProxy uses, before any is given to a route.
+    async fn observe_lanes(&mut self) {
+        if self.deploying.is_some() {
+            self.live.expect_another();
+        }
+
+        if let Some(running) = self.live.refresh().await
+            && self.routing.observe(running, self.templates.options())
+        {
+            self.forget_index();
+        }
     }
 
     /// Tells the tasks for certificates what the routes ask for, and what has become of HAProxy.
@@ -228,10 +298,11 @@ impl Edge {
     /// Changes the servers and maps of the running HAProxy.
     async fn follow(&mut self, desired: &Arc<Configuration>) -> Followed {
         let loading = self.deploying.as_ref().and_then(|it| lock(&it.loading).clone());
-        self.live.set_loading(loading.is_some());
-        if self.deploying.is_some() {
-            self.live.expect_another();
-        }
+        self.live.set_reloads(match (&loading, &self.failure) {
+            (Some(_), _) => Reloads::Loading,
+            (None, Some(_)) => Reloads::Failing,
+            (None, None) => Reloads::Idle,
+        });
 
         // An app can get a task while HAProxy loads a file without its backend. If the old worker served that task, clients
         // would see the app return and then vanish again until the next reload.
@@ -278,6 +349,7 @@ impl Edge {
 
     /// Builds the next view even if it has the index of the last.
     fn forget_index(&mut self) {
+        self.settled = None;
         if let Some(last) = &mut self.last_build {
             last.index = Index(0);
         }
@@ -288,80 +360,6 @@ impl Edge {
         Arc::make_mut(&mut self.memory).forget_refusals();
         self.last_build = None;
         self.retry = Retry::new();
-    }
-
-    /// The configuration for a view, with the last good templates if the newest cannot render it.
-    async fn build_with_good_templates(&mut self, view: &Arc<View>) -> Result<Built, Finding> {
-        let built = self.build(view).await?;
-        let Some(fault) = built.template_fault.clone() else { return Ok(built) };
-
-        self.templates.reject(&built.inputs.options, fault);
-        self.build(view).await
-    }
-
-    /// The configuration for a view. It reuses as much of the last build as it can.
-    async fn build(&mut self, view: &Arc<View>) -> Result<Built, Finding> {
-        if let Some(LastBuild { index, built }) = &self.last_build
-            && *index == view.index()
-            && Arc::ptr_eq(&built.inputs.options, self.templates.options())
-        {
-            return Ok(built.clone());
-        }
-
-        let options = Arc::clone(self.templates.options());
-        let fallback = self.templates.fallback();
-        let memory = Arc::clone(&self.memory);
-        let owners = Arc::new(self.block.ports.owners(view));
-        let views = self.datacenters.views(view).await?;
-        let before = self.last_build.as_ref().map(|last| last.built.clone());
-        let own = Arc::clone(view);
-        let lanes = Arc::clone(&self.routing.lanes);
-        let busy = Arc::clone(&self.routing.busy);
-        let sibling_groups = self.access.sibling_groups();
-        let build = move || {
-            let stored = Stored::read(&Context {
-                view: &own,
-                places: &views,
-                options: &options,
-                owners: &owners,
-                lanes: &lanes,
-                busy: &busy,
-                sibling_groups: &sibling_groups,
-            })?;
-            let read = Inputs::read(&views, stored, options, memory, owners)?;
-
-            let mut inputs = Inputs { fallback, ..read };
-            let updated = before.and_then(|before| inputs.update(&before));
-            let built = updated.unwrap_or_else(|| inputs.build());
-            Ok((inputs, built))
-        };
-        let failed = |detail: String| Finding::failure("configuration not rendered", detail);
-        let (inputs, mut built) = tokio::task::spawn_blocking(build)
-            .await
-            .map_err(|error| failed(error.to_string()))?
-            .map_err(|catalog::NotCached(interest)| {
-                failed(format!("this agent does not hold {interest:?}"))
-            })?;
-
-        self.routing.keep(&inputs.stored.lanes, &self.process).await;
-        self.memory = Arc::clone(&inputs.memory);
-        if built.template_fault.is_none() {
-            *lock(&self.newest) = Some(inputs);
-        }
-
-        if let Some(LastBuild { built: before, .. }) = &self.last_build {
-            if before.structure != built.structure {
-                // A new structure need not wait because an earlier one has failed.
-                self.process.changed();
-                self.retry = Retry::new();
-                self.check = Check::new();
-            } else if before.configuration == built.configuration {
-                built.configuration = Arc::clone(&before.configuration);
-            }
-        }
-
-        self.last_build = Some(LastBuild { index: view.index(), built: built.clone() });
-        Ok(built)
     }
 
     /// Why HAProxy needs a reload; `None` if the runtime API is enough.
@@ -390,9 +388,10 @@ impl Edge {
         followed.reload.clone()
     }
 
-    /// After the agent's start, finds out what the running HAProxy lacks, as the last deploy of the earlier agent did.
+    /// Finds out what a HAProxy lacks that an earlier agent or an operator has started, as a deploy would.
     async fn adopt(&mut self, built: &Built) {
-        if self.omissions.is_some() || self.deploying.is_some() {
+        let is_known = self.omissions.is_some() && !self.process.was_missing();
+        if is_known || self.deploying.is_some() {
             return;
         }
 
@@ -409,8 +408,14 @@ impl Edge {
     fn note_loaded(&mut self, built: &Built) {
         let is_new = self.loaded.as_ref().is_none_or(|loaded| loaded.structure != built.structure);
         let is_routed_anew = self.compared.as_ptr() != Arc::as_ptr(&built.routed);
-        if is_new || (is_routed_anew && !self.memory.has_holders_of(&built.routed)) {
-            Arc::make_mut(&mut self.memory).accept(&built.routed);
+        if is_new || is_routed_anew {
+            let mut memory = Memory::clone(&self.memory);
+            memory.accept(&built.routed);
+
+            // An unchanged pointer lets the next view reuse this build.
+            if memory != *self.memory {
+                self.memory = Arc::new(memory);
+            }
         }
 
         // A change that has failed and was taken back leaves nothing to report. A forced reload is still owed.
@@ -423,7 +428,7 @@ impl Edge {
         self.loaded = Some(Loaded {
             configuration: Arc::clone(&built.configuration),
             structure: built.structure.clone(),
-            routed: Arc::clone(&built.routed),
+            built: built.clone(),
         });
         self.files.follow(&built.configuration, &self.memory);
     }
@@ -440,10 +445,16 @@ impl Edge {
             () = self.live.changed() => {}
             () = self.files.changed() => {}
             () = self.sites.changed() => {}
+            () = self.probes.changed() => self.forget_index(),
+            Ok(()) = self.traffic.ejected.changed() => self.forget_index(),
+            Ok(()) = self.passwords.changed() => self.forget_index(),
+            Ok(()) = self.maintenance.changed() => self.forget_index(),
+            () = at(self.grace.until) => {}
             () = deployed(&mut self.deploying) => {}
             () = self.access.requested() => {}
             () = self.datacenters.follows.changed() => self.forget_index(),
             () = at(self.block.ports.next_release().map(Instant::from)) => self.forget_index(),
+            () = self.block.ports.load_balancers_changed() => self.forget_index(),
             () = at(self.disagreements.next()) => {}
             () = at(self.routing.next_look) => {}
             () = self.inspection.changed(&self.process) => {}
@@ -460,6 +471,7 @@ impl Edge {
             }
             () = sleep_until(self.retry.next), if is_waiting => {}
         }
+        self.settled = None;
     }
 }
 

@@ -1,11 +1,12 @@
 //! Which version of each route is in effect. It believes only what was read from the running HAProxy. Pure.
 
 use super::build::Built;
+use crate::plan::{Backend, NOWHERE, lookup_key};
 use crate::renaming;
-use crate::route::{NOWHERE, Route, lookup_key};
-use crate::routes::stored::{Placed, Placement};
-use crate::routes::{Routed, is_for_router};
+use crate::routes::destination::backend_of;
+use crate::routes::{Placed, Placement};
 use crate::runtime::Running;
+use marathon_lb::routes::is_for_router;
 use model::Index;
 use model::route::RouteName;
 use rutter_core::{RouteAtEdge, RouteState};
@@ -39,12 +40,9 @@ pub struct Comparison<'a> {
     running: &'a Running,
     /// See [`Omissions::closed`](crate::process::Omissions::closed).
     closed: &'a BTreeSet<String>,
-    /// The routes of labels that have a port: those that HAProxy should have, and those that it has loaded.
-    desired_ports: HashMap<u16, &'a Route>,
-    loaded_ports: HashMap<u16, &'a Route>,
-    /// A route for each port, of a label or a lane: as HAProxy should open the port, and as it has opened it.
-    desired_binds: HashMap<u16, &'a Route>,
-    loaded_binds: HashMap<u16, &'a Route>,
+    /// A backend for each port: as HAProxy should open the port, and as it has opened it.
+    desired_ports: HashMap<u16, Backend<'a>>,
+    loaded_ports: HashMap<u16, Backend<'a>>,
     /// The running map of routes.
     entries: Option<&'a BTreeMap<String, String>>,
 }
@@ -112,11 +110,11 @@ impl InEffect {
         let mut routes = BTreeMap::new();
         let mut pending = BTreeSet::new();
 
-        for placed in &now.built.inputs.stored.routes {
+        for placed in now.built.inputs.stored.routes.iter().filter(|it| !it.is_derived) {
             match now.progress(placed) {
                 Progress::Done(state, backend) => {
                     let is_loopback_only =
-                        now.desired_bind(&placed.name).is_some_and(Route::is_on_loopback);
+                        now.desired_port(&placed.name).is_some_and(is_on_loopback);
                     let version =
                         Version { modified: placed.modified, state, backend, is_loopback_only };
                     routes.insert(placed.name.clone(), version);
@@ -144,23 +142,16 @@ impl InEffect {
 impl<'a> Comparison<'a> {
     pub fn new(
         built: &'a Built,
-        loaded: Option<&'a Routed>,
+        loaded: Option<&'a Built>,
         running: &'a Running,
         closed: &'a BTreeSet<String>,
     ) -> Comparison<'a> {
-        let by_port = |routed: &'a Routed| {
-            let of_labels = routed.routes.iter().filter(|it| it.lane.is_none() && it.port > 0);
-            of_labels.map(|route| (route.port, route)).collect()
-        };
-
         Comparison {
             built,
             running,
             closed,
-            desired_ports: by_port(&built.routed),
+            desired_ports: by_port(built),
             loaded_ports: loaded.map(by_port).unwrap_or_default(),
-            desired_binds: binds(&built.routed),
-            loaded_binds: loaded.map(binds).unwrap_or_default(),
             entries: running.route_entries(&built.inputs.options),
         }
     }
@@ -173,14 +164,12 @@ impl<'a> Comparison<'a> {
             Placement::Lane { .. } | Placement::ServicePort if self.is_moving(name) => {
                 Progress::Pending
             }
-            Placement::Lane { backend, frontend } if self.entry(name) == Some(backend) => {
-                let is_withheld = self.built.inputs.stored.withheld.contains(placed.service.text());
+            Placement::Lane { value, frontend } if self.entry(name) == Some(value) => {
+                let withheld = self.built.inputs.stored.withheld.get(placed.service.text());
 
-                match self.of_lane(name, backend, frontend.as_deref()) {
-                    Progress::Done(RouteState::Serving(0), _) if is_withheld => refused(
-                        "a label of the service is not trusted; `rutter sinks` has the remedy",
-                    ),
-                    progress => progress,
+                match (self.of_lane(name, backend_of(value), frontend.as_deref()), withheld) {
+                    (Progress::Done(RouteState::Serving(0), _), Some(reason)) => refused(reason),
+                    (progress, _) => progress,
                 }
             }
             Placement::Lane { .. } => Progress::Pending,
@@ -198,9 +187,9 @@ impl<'a> Comparison<'a> {
     fn of_lane(&self, name: &RouteName, backend: &str, frontend: Option<&str>) -> Progress {
         let options = &self.built.inputs.options;
 
-        match self.desired_bind(name).zip(frontend) {
-            Some((route, frontend)) => self.of_port(route, frontend, backend),
-            None if [&options.http_bind, &options.https_bind]
+        match self.desired_port(name).zip(frontend) {
+            Some((desired, frontend)) => self.of_port(desired, frontend, backend),
+            None if [&options.router.http_bind, &options.router.https_bind]
                 .iter()
                 .all(|address| self.closed.contains(*address)) =>
             {
@@ -210,8 +199,8 @@ impl<'a> Comparison<'a> {
         }
     }
 
-    fn of_port(&self, route: &Route, frontend: &str, backend: &str) -> Progress {
-        if self.closed.contains(&format!("{}:{}", route.bind_address, route.port)) {
+    fn of_port(&self, desired: &Backend<'_>, frontend: &str, backend: &str) -> Progress {
+        if self.closed.contains(&desired.bind()) {
             return refused("HAProxy cannot open the port; `rutter sinks` has the cause");
         }
 
@@ -228,19 +217,17 @@ impl<'a> Comparison<'a> {
     fn of_service_port(&self, placed: &Placed) -> Progress {
         let inputs = &self.built.inputs;
         let port = placed.name.port().map_or(0, u16::from);
-        let is_own =
-            |route: &&&Route| inputs.owners.service_of(route.app_name()) == placed.service.as_str();
+        let is_own = |it: &&Backend<'_>| {
+            it.labels.is_some() && inputs.owners.service_of(it.app) == placed.service.as_str()
+        };
         let loaded = self.loaded_ports.get(&port);
 
-        if let Some(route) = self.desired_ports.get(&port).filter(is_own) {
-            let is_same = |it: &&Route| it.backend == route.backend && it.is_http == route.is_http;
-            if !loaded.is_some_and(is_same) {
+        if let Some(desired) = self.desired_ports.get(&port).filter(is_own) {
+            if !loaded.is_some_and(|it| it.name == desired.name && it.is_http == desired.is_http) {
                 return Progress::Pending;
             }
-
-            return self.of_port(route, &route.backend, &route.backend);
+            return self.of_port(desired, desired.name, desired.name);
         }
-
         if loaded.is_some() || self.entry(&placed.name).is_some() {
             return Progress::Pending;
         }
@@ -248,7 +235,7 @@ impl<'a> Comparison<'a> {
         let apps = &inputs.apps.apps;
         let found = apps.binary_search_by(|app| app.id.as_str().cmp(placed.service.as_str()));
         match found.map(|at| &apps[at]) {
-            Ok(app) if !is_for_router(app, &inputs.options) => Progress::NotServed,
+            Ok(app) if !is_for_router(app, &inputs.options.router) => Progress::NotServed,
             Ok(app) if app.tasks.iter().any(|task| task.condition.is_listed()) => refused(
                 "the service's labels or another user of the port keep it closed; `rutter sinks` has the cause",
             ),
@@ -270,18 +257,18 @@ impl<'a> Comparison<'a> {
             let at = map.entries.binary_search_by(|(own, _)| own.cmp(&key)).ok()?;
             Some(&map.entries[at].1)
         });
-        self.entry(name).is_some_and(|backend| Some(backend) != desired)
+        self.entry(name).is_some_and(|value| Some(value) != desired)
     }
 
-    fn desired_bind(&self, name: &RouteName) -> Option<&'a Route> {
-        self.desired_binds.get(&name.port()?.get()).copied()
+    fn desired_port(&self, name: &RouteName) -> Option<&Backend<'a>> {
+        self.desired_ports.get(&name.port()?.get())
     }
 
     /// Whether HAProxy still has the port of a route at another address.
     fn is_moving(&self, name: &RouteName) -> bool {
-        let Some(desired) = self.desired_bind(name) else { return false };
+        let Some(desired) = self.desired_port(name) else { return false };
 
-        self.loaded_binds
+        self.loaded_ports
             .get(&desired.port)
             .is_some_and(|loaded| loaded.bind_address != desired.bind_address)
     }
@@ -297,8 +284,12 @@ impl<'a> Comparison<'a> {
     }
 }
 
-fn binds(routed: &Routed) -> HashMap<u16, &Route> {
-    routed.routes.iter().filter(|route| route.port > 0).map(|route| (route.port, route)).collect()
+fn by_port(built: &Built) -> HashMap<u16, Backend<'_>> {
+    built.backends().filter(|it| it.port > 0).map(|it| (it.port, it)).collect()
+}
+
+fn is_on_loopback(backend: &Backend<'_>) -> bool {
+    sinks::outside::hosts::address(backend.bind_address).is_some_and(|ip| ip.is_loopback())
 }
 
 fn refused(reason: &str) -> Progress {

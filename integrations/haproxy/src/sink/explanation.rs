@@ -1,16 +1,17 @@
 //! Whether HAProxy really sends requests to an instance, and why not.
 
 use super::access::Snapshot;
+use super::datacenters::distant;
 use super::statistics::{self, Row};
-use crate::app::{App, Task};
-use crate::apps::datacenters::distant;
 use crate::configuration::{Backend, ServerLine};
-use crate::diagnostic::EdgeDiagnostic;
 use crate::renaming;
-use crate::route::Route;
-use crate::routes::is_for_router;
+use crate::routes::Lane;
 use crate::settings::Options;
 use catalog::InstanceKey;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::app::{App, Task};
+use marathon_lb::route::LabelRoute;
+use marathon_lb::routes::is_for_router;
 use rutter_core::AtEdge;
 use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -53,12 +54,14 @@ pub fn explain(
         }
     }
 
-    for lane in active_lanes(snapshot, &requested, || &*stat) {
-        for server in &lane.backend.servers {
-            let Some(key) = requested.get(&server.instance) else { continue };
-            let mut states = states_of_server(snapshot, &lane, server);
+    for (lane, backend) in active_lanes(snapshot, &requested) {
+        let published = Published::new(snapshot, backend, &stat);
+        let is_closed = snapshot.closed.contains(&crate::plan::Backend::from(lane).bind());
 
-            if is_closed(snapshot, lane.route) {
+        for server in &backend.servers {
+            let Some(key) = requested.get(&server.instance) else { continue };
+            let mut states = states_of_server(snapshot, &published, server);
+            if is_closed {
                 states.push(AtEdge { state: "port not opened".to_owned(), ..AtEdge::default() });
             }
             found.extend(states.into_iter().map(|state| ((*key).clone(), state)));
@@ -71,25 +74,17 @@ pub fn explain(
 fn active_lanes<'s>(
     snapshot: &'s Snapshot,
     instances: &BTreeMap<InstanceKey, &InstanceKey>,
-    stat: impl Fn() -> &'s io::Result<String>,
-) -> Vec<Published<'s>> {
-    let has_instance = |backend: &&Backend| {
-        backend.is_lane && backend.servers.iter().any(|it| instances.contains_key(&it.instance))
-    };
+) -> Vec<(&'s Lane, &'s Backend)> {
+    let has_instance =
+        |lane: &&Lane| lane.servers.iter().any(|it| instances.contains_key(&it.instance));
+    let active = snapshot.stored.backends.iter().filter(|lane| !lane.entries.is_empty());
 
-    let with_state = |backend: &'s Backend| {
-        let mut pool = snapshot.routes.routes_of(&backend.app).iter();
-        let route = pool.find(|route| route.backend == backend.name)?;
-
-        let is_active = !route.lookup_keys().is_empty();
-        is_active.then(|| Published::new(snapshot, route, backend, stat()))
-    };
-    snapshot.configuration.backends().filter(has_instance).filter_map(with_state).collect()
+    let rendered = |lane: &Lane| snapshot.configuration.backends().find(|it| it.name == lane.name);
+    active.filter(has_instance).filter_map(|lane| Some((lane, rendered(lane)?))).collect()
 }
 
-/// A route, with what HAProxy says of it.
+/// A backend, with what HAProxy says of it.
 struct Published<'s> {
-    route: &'s Route,
     backend: &'s Backend,
     /// The rows of the backend; the error is that HAProxy does not respond.
     rows: Result<Vec<Row<'s>>, &'s io::Error>,
@@ -100,7 +95,6 @@ struct Published<'s> {
 impl<'s> Published<'s> {
     fn new(
         snapshot: &Snapshot,
-        route: &'s Route,
         backend: &'s Backend,
         stat: &'s io::Result<String>,
     ) -> Published<'s> {
@@ -111,7 +105,7 @@ impl<'s> Published<'s> {
         let is_paused = stat.is_ok_and(|stat| names.any(|name| statistics::is_paused(stat, &name)));
 
         let rows = stat.map(|stat| statistics::rows(stat, &backend.name));
-        Published { route, backend, rows, is_paused }
+        Published { backend, rows, is_paused }
     }
 }
 
@@ -120,32 +114,36 @@ fn published<'s>(
     snapshot: &'s Snapshot,
     app: &App,
     stat: impl Fn() -> &'s io::Result<String>,
-) -> Vec<Published<'s>> {
+) -> Vec<(&'s LabelRoute, Published<'s>)> {
     let configuration = &snapshot.configuration;
-    let of_labels = snapshot.routes.routes.iter().filter(|route| route.lane.is_none());
-    let routes = of_labels.filter(|route| *route.app_name() == app.id);
+    let routes = snapshot.routes.routes.iter().filter(|route| *route.app_name() == app.id);
 
-    let with_state = |route: &'s Route| {
+    let with_state = |route: &'s LabelRoute| {
         // Routes and backends have the same order. Their names can differ, because a template may rename a backend.
         let position =
             snapshot.routes.routes_of(&route.app).iter().position(|it| it.index == route.index)?;
         let backend = configuration.backends().filter(|it| it.app == route.app).nth(position)?;
 
-        Some(Published::new(snapshot, route, backend, stat()))
+        Some((route, Published::new(snapshot, backend, stat())))
     };
     routes.filter_map(with_state).collect()
 }
 
 /// The states of a task: one for each of its servers, and a further one for each obstacle in front of them.
-fn states(snapshot: &Snapshot, app: &App, task: &Task, published: &[Published<'_>]) -> Vec<AtEdge> {
+fn states(
+    snapshot: &Snapshot,
+    app: &App,
+    task: &Task,
+    published: &[(&LabelRoute, Published<'_>)],
+) -> Vec<AtEdge> {
     let mut states = Vec::new();
     let mut is_reachable = false;
 
-    for published in published {
+    for (route, published) in published {
         let servers = published.backend.servers.iter();
         for server in servers.filter(|server| server.instance == task.instance) {
             states.extend(states_of_server(snapshot, published, server));
-            is_reachable |= !is_closed(snapshot, published.route);
+            is_reachable |= !is_closed(snapshot, route);
         }
     }
 
@@ -154,7 +152,7 @@ fn states(snapshot: &Snapshot, app: &App, task: &Task, published: &[Published<'_
     } else {
         let definition = Arc::clone(app.definition_of(&task.instance));
         let declared = App { id: app.id.clone(), definition, ..App::default() };
-        (task.condition.is_listed() && is_for_router(&declared, &snapshot.options))
+        (task.condition.is_listed() && is_for_router(&declared, &snapshot.options.router))
             .then_some("not published")
     };
 
@@ -179,6 +177,9 @@ fn states_of_server(
         .as_ref()
         .map(|rows| rows.iter().find(|row| statistics::is_of(row, server, by_address)));
     let own = match row {
+        Ok(Some(row)) if snapshot.stored.is_ejected(&backend.name, server.address) => {
+            AtEdge { state: "ejected".into(), ..statistics::state(backend, row) }
+        }
         Ok(Some(row)) => statistics::state(backend, row),
         Ok(None) => withheld("not loaded".into()),
         Err(error) => withheld(format!("unknown, HAProxy does not respond: {error}")),
@@ -197,9 +198,9 @@ fn states_of_server(
 }
 
 /// Whether a route asks for a port or for hosts, and none of them can be reached.
-fn is_closed(snapshot: &Snapshot, route: &Route) -> bool {
+fn is_closed(snapshot: &Snapshot, route: &LabelRoute) -> bool {
     let options = &snapshot.options;
-    let has_hosts = options.bind_http_https && !route.hosts.is_empty();
+    let has_hosts = options.router.bind_http_https && !route.hosts.is_empty();
     if !has_hosts && route.port == 0 && !route.is_port_denied {
         return false;
     }
@@ -211,24 +212,24 @@ fn is_closed(snapshot: &Snapshot, route: &Route) -> bool {
 }
 
 /// Whether the shared ports that would serve the hosts of a route are among the `closed` addresses.
-fn has_closed_hosts(route: &Route, options: &Options, closed: &BTreeSet<String>) -> bool {
-    let lacks_http = route.redirects_to_https || closed.contains(&options.http_bind);
+fn has_closed_hosts(route: &LabelRoute, options: &Options, closed: &BTreeSet<String>) -> bool {
+    let lacks_http = route.redirects_to_https || closed.contains(&options.router.http_bind);
 
-    options.bind_http_https
+    options.router.bind_http_https
         && !route.hosts.is_empty()
         && lacks_http
-        && closed.contains(&options.https_bind)
+        && closed.contains(&options.router.https_bind)
 }
 
 /// Tells the owners of services that their hosts cannot be reached. The finding about the shared port is not theirs to see.
 pub fn closed_hosts(
-    routes: &[Route],
+    routes: &[LabelRoute],
     options: &Options,
     closed: &BTreeSet<String>,
 ) -> Vec<EdgeDiagnostic> {
     let affected =
         routes.iter().filter(|route| !route.is_vacant && has_closed_hosts(route, options, closed));
-    let diagnostic = |route: &Route| {
+    let diagnostic = |route: &LabelRoute| {
         let why = if route.redirects_to_https {
             "they are redirected to HTTPS, whose port is"
         } else {

@@ -6,7 +6,7 @@
 
 use crate::configuration::Configuration;
 use crate::process::Process;
-use crate::routes::Memory;
+use marathon_lb::routes::Memory;
 use rutter_core::Finding;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -83,7 +83,7 @@ impl Contents {
     /// The share of the budget that it takes to write the configuration.
     fn cost(&self) -> Duration {
         let Some(configuration) = &self.configuration else { return Duration::ZERO };
-        let text = configuration.text().len() + REPLACEMENT_BYTES;
+        let text = configuration.length() + REPLACEMENT_BYTES;
 
         let mut maps = 0;
         for map in configuration.maps.iter().chain(configuration.route_map.as_deref()) {

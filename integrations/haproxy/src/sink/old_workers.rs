@@ -5,9 +5,9 @@
 //! effect, and an instance is not drained, until those connections have ended.
 
 use super::statistics::{self, Row};
+use crate::plan::lookup_key;
 use crate::process::Process;
 use crate::render::lookup;
-use crate::route::lookup_key;
 use crate::runtime::{Running, map_entries};
 use crate::settings::Options;
 use model::route::RouteName;
@@ -66,7 +66,7 @@ impl OldWorkers {
         let key = lookup_key(name);
         let entry = running.route_entries(options).and_then(|entries| entries.get(&key));
 
-        // An equal entry is not enough: its lane may have had another tag.
+        // An equal entry is not enough: the instances may have changed since.
         self.0.iter().filter(|worker| worker.awaits_request_for(name)).any(|worker| {
             worker.entries.get(&key) != entry
                 || backend.is_some_and(|backend| !worker.has_servers_of(backend, running))

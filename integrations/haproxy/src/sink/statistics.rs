@@ -21,6 +21,16 @@ pub fn rows<'t>(stat: &'t str, backend: &str) -> Vec<Row<'t>> {
     rows_where(stat, |line| line.split(',').next() == Some(backend))
 }
 
+/// The servers at these addresses in a response.
+pub fn rows_at<'t>(stat: &'t str, addresses: &[SocketAddr]) -> Vec<Row<'t>> {
+    // A row has a hundred fields, so only those that have such a text are split.
+    let texts = Vec::from_iter(addresses.iter().map(|address| format!(",{address},")));
+    let mut rows = rows_where(stat, |line| texts.iter().any(|text| line.contains(text)));
+
+    rows.retain(|row| address(row).is_some_and(|own| addresses.contains(&own)));
+    rows
+}
+
 /// All rows of a response.
 pub fn all_rows(stat: &str) -> Vec<Row<'_>> {
     rows_where(stat, |line| !line.is_empty())

@@ -7,12 +7,10 @@ use super::build::Inputs;
 use crate::process::Process;
 use crate::refusals;
 use crate::settings::{self, Options};
-use crate::templates::faults::{self, TemplateFault};
-use crate::templates::{self, Texts};
+use marathon_lb::templates::faults::{self, TemplateFault};
+use marathon_lb::templates::{self, Directory, Texts};
 use rutter_core::Finding;
-use std::collections::BTreeMap;
-use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::task::JoinHandle;
@@ -21,9 +19,6 @@ use tracing::{debug, warn};
 
 /// The extension of the file with the last good templates.
 const SAVED: &str = "templates";
-
-/// The longest template that is read.
-const MAX_TEMPLATE: u64 = 1 << 20;
 
 /// The options of the sink, with the templates that it uses.
 pub struct Keeper {
@@ -54,15 +49,6 @@ struct Reading {
 struct Review {
     is_over: bool,
     next: Instant,
-}
-
-/// The templates of a directory.
-#[derive(Debug, Default)]
-pub struct Directory {
-    /// The texts by the names of their files.
-    pub files: BTreeMap<String, String>,
-    /// The files that cannot be read, or the directory itself.
-    pub unreadable: Vec<(PathBuf, io::Error)>,
 }
 
 impl Keeper {
@@ -106,7 +92,7 @@ impl Keeper {
 
     /// Goes back to the last good templates, if `tried` are still those that were read.
     pub fn reject(&mut self, tried: &Options, fault: TemplateFault) {
-        if tried.templates != self.read.options.templates {
+        if tried.router.templates != self.read.options.router.templates {
             debug!(sink = self.block.name, "templates were replaced while HAProxy rejected them");
             return;
         }
@@ -119,26 +105,27 @@ impl Keeper {
 
     /// Notes that HAProxy runs with the templates of these options.
     pub fn prove(&mut self, loaded: &Options) {
-        if self.proven.as_ref() == Some(&loaded.templates) {
+        if self.proven.as_ref() == Some(&loaded.router.templates) {
             return;
         }
-        if loaded.templates == self.read.options.templates {
+        if loaded.router.templates == self.read.options.router.templates {
             self.rejection = None;
         }
 
         let path = self.process.beside_config(SAVED);
-        let text = serde_json::to_vec(&loaded.templates).expect("texts can be written as JSON");
+        let text =
+            serde_json::to_vec(&loaded.router.templates).expect("texts can be written as JSON");
         if let Err(error) = os::files::replace(&path, text) {
             warn!(file = %path.display(), %error, "the last good templates are not saved");
         }
 
-        self.proven = Some(loaded.templates.clone());
+        self.proven = Some(loaded.router.templates.clone());
         self.choose();
     }
 
     /// What is wrong with the templates on disk.
     pub fn findings(&self) -> Vec<Finding> {
-        let outcome = if self.options.templates == self.read.options.templates {
+        let outcome = if self.options.router.templates == self.read.options.router.templates {
             "only instances are updated until this is corrected"
         } else {
             "the last good templates stay in use"
@@ -180,7 +167,7 @@ impl Keeper {
         tokio::task::spawn_blocking(move || {
             let began = Instant::now();
             let now = Reading::new(&block, &process, proven.as_ref());
-            let has_changed = now.options.templates != before.options.templates
+            let has_changed = now.options.router.templates != before.options.router.templates
                 || now.findings != before.findings;
 
             // The same text can work now, for example because a file that it names exists.
@@ -197,7 +184,7 @@ impl Keeper {
 
     fn choose(&mut self) {
         let read = &self.read.options;
-        let proven = Options { templates: self.proven.clone().unwrap_or_default(), ..read.clone() };
+        let proven = read.with_templates(self.proven.clone().unwrap_or_default());
 
         let goes_back = self.rejection.is_some() && self.proven.is_some();
         let chosen = if goes_back { &proven } else { read };
@@ -206,7 +193,8 @@ impl Keeper {
         if *self.options != *chosen {
             self.options = Arc::new(chosen.clone());
         }
-        self.fallback = (chosen.templates != proven.templates).then(|| Arc::new(proven));
+        self.fallback =
+            (chosen.router.templates != proven.router.templates).then(|| Arc::new(proven));
     }
 }
 
@@ -222,7 +210,7 @@ impl Reading {
         let mut unusable = Vec::new();
         let outcome = "its last good version stays in use";
 
-        for (name, fault) in faults::unparsable(&options) {
+        for (name, fault) in faults::unparsable(&options.router) {
             let is_template = templates::find(&name).is_some();
             findings.push(fault.finding(if is_template { outcome } else { "it is ignored" }));
             unusable.push(name);
@@ -236,50 +224,17 @@ impl Reading {
                 let is_whole_directory =
                     path == Path::new(block.settings.text(&settings::TEMPLATES));
                 let is_inside = is_whole_directory || path.ends_with(format!("HAPROXY_{name}"));
-                is_inside && !options.templates.contains_key(*name)
+                is_inside && !options.router.templates.contains_key(*name)
             });
             unusable.extend(lost.cloned());
         }
 
         for name in unusable {
             match proven.and_then(|proven| proven.get(&name)) {
-                Some(text) => options.templates.insert(name, text.clone()),
-                None => options.templates.remove(&name),
+                Some(text) => options.router.templates.insert(name, text.clone()),
+                None => options.router.templates.remove(&name),
             };
         }
         Reading { options, findings }
     }
-}
-
-impl Directory {
-    /// Reads the files whose names begin with `HAPROXY_`.
-    pub fn read(path: &Path) -> Directory {
-        let mut directory = Directory::default();
-        let entries = match std::fs::read_dir(path) {
-            Ok(entries) => entries,
-            Err(error) => {
-                return Directory { unreadable: vec![(path.to_owned(), error)], ..directory };
-            }
-        };
-
-        let names = entries.flatten().filter_map(|entry| entry.file_name().into_string().ok());
-        for name in names.filter(|name| name.starts_with("HAPROXY_")) {
-            let file = path.join(&name);
-            match read_template(&file) {
-                Ok(text) => drop(directory.files.insert(name, text)),
-                Err(error) => directory.unreadable.push((file, error)),
-            }
-        }
-
-        directory.unreadable.sort_by(|(one, _), (other, _)| one.cmp(other));
-        directory
-    }
-}
-
-fn read_template(path: &Path) -> io::Result<String> {
-    if std::fs::metadata(path)?.len() > MAX_TEMPLATE {
-        return Err(io::Error::other(format!("it is longer than {MAX_TEMPLATE} bytes")));
-    }
-
-    algorithms::text::read(std::fs::File::open(path)?)
 }

@@ -1,6 +1,9 @@
 //! With the real HAProxy: the sink is ended, HAProxy is killed, the structure changes under load.
 
+mod failures;
 mod mistakes;
+mod paths;
+mod reserve;
 mod routes;
 mod sites;
 mod switches;
@@ -9,9 +12,9 @@ mod vacancies;
 
 use super::*;
 use crate::process::tests::edge::end;
-use crate::rows;
 use crate::runtime::testing::{Load, Origin};
 use catalog::Command;
+use doubles::rows;
 use gocompat::tree::{Place, Tree, Value};
 use model::Instance;
 use nix::sys::signal::{Signal, kill};
@@ -169,6 +172,7 @@ fn block(place: &Path, keys: &str) -> Block {
         http: None,
         metrics: Metrics::default(),
         outside: Outside::default(),
+        maintenance: watch::channel(false).1,
     }
 }
 
@@ -361,7 +365,7 @@ async fn templates_that_cannot_be_read_are_reported_and_haproxy_runs() {
         router.sink.access().page("hup").await;
         let diagnostics = router.apply(&view(&[])).await.diagnostics.into_iter();
         let of_templates =
-            diagnostics.filter(|diagnostic| diagnostic.cause == crate::templates::CAUSE);
+            diagnostics.filter(|diagnostic| diagnostic.cause == marathon_lb::templates::CAUSE);
         of_templates.map(|diagnostic| diagnostic.detail).collect::<String>()
     };
     assert!(reported().await.contains("/templates: No such file"));

@@ -1,12 +1,12 @@
 //! The findings that depend on the clock or the machine, and so appear without any change of the catalog.
 
-use crate::app::{App, Variant};
-use crate::diagnostic::EdgeDiagnostic;
 use crate::process::Process;
 use crate::process::validity::CertificateProblem;
-use crate::routes::Routed;
 use crate::settings::Options;
 use catalog::InstanceKey;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::app::{App, Variant};
+use marathon_lb::routes::Routed;
 use model::Text;
 use rutter_core::Finding;
 use std::collections::BTreeMap;
@@ -25,7 +25,7 @@ const DIFFERENT_LABELS: &str = "instances have different labels";
 /// The most labels that a finding names.
 const MAX_NAMED: usize = 5;
 
-/// What is wrong with HAProxy's program and certificates.
+/// What is wrong with HAProxy's program, its old workers and its certificates.
 pub struct Inspection {
     found: Found,
     next: Instant,
@@ -35,6 +35,7 @@ pub struct Inspection {
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Found {
     version: Option<Finding>,
+    old_workers: Option<Finding>,
     certificates: Vec<CertificateProblem>,
 }
 
@@ -43,7 +44,7 @@ impl Inspection {
         Inspection { found: Found::default(), next: Instant::now(), running: None }
     }
 
-    /// Looks again at once, because HAProxy has other certificates now.
+    /// Looks again at once, because HAProxy has other certificates and workers now.
     pub fn repeat(&mut self) {
         self.next = Instant::now();
         self.running = None;
@@ -57,6 +58,7 @@ impl Inspection {
             let process = process.clone();
             let look = move || Found {
                 version: process.version_finding(),
+                old_workers: process.limit_old_workers(),
                 certificates: process.certificate_problems(),
             };
             let ended = self.running.get_or_insert_with(|| tokio::task::spawn_blocking(look)).await;
@@ -74,14 +76,15 @@ impl Inspection {
 
     /// A certificate from a label is reported for each service that serves it, so that its owner learns of it.
     pub fn diagnostics(&self, routed: &Routed, options: &Options) -> Vec<EdgeDiagnostic> {
-        let mut diagnostics = Vec::from_iter(self.found.version.clone().map(EdgeDiagnostic::from));
+        let of_process = self.found.version.iter().chain(&self.found.old_workers);
+        let mut diagnostics = Vec::from_iter(of_process.cloned().map(EdgeDiagnostic::from));
 
         for CertificateProblem { certificate, finding } in &self.found.certificates {
             let users = routed
                 .routes
                 .iter()
                 .filter(|route| route.certificate.as_ref() == Some(certificate));
-            if options.ssl_certs.contains(certificate) || users.clone().next().is_none() {
+            if options.router.ssl_certs.contains(certificate) || users.clone().next().is_none() {
                 diagnostics.push(finding.clone().into());
                 continue;
             }
@@ -181,8 +184,8 @@ fn difference(app: &App, variant: &Variant) -> EdgeDiagnostic {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::app::Definition;
-    use crate::rows;
+    use doubles::rows;
+    use marathon_lb::app::Definition;
     use std::sync::Arc;
 
     fn app(different: usize) -> App {

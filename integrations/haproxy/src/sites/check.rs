@@ -1,11 +1,14 @@
-//! HAProxy's opinion of single certificates. It rejects a whole file for one, so none enters the list unchecked.
+//! HAProxy's opinion of single certificates. It rejects a whole file for one, so none enters the list unchecked, and
+//! each rejection is traced to its certificate.
 
 use super::list::Entry;
 use super::store::Store;
-use crate::process::program;
+use crate::process::program::{self, Finished};
 use crate::process::reload::Launch;
-use crate::process::validate::{LIMIT, quote};
-use crate::templates::lines;
+use crate::process::validate::{LIMIT, Rejection, quote};
+use crate::render::protection;
+use marathon_lb::templates::lines;
+use model::route::Users;
 use model::site::Fingerprint;
 use os::files::Draft;
 use std::collections::BTreeMap;
@@ -76,27 +79,69 @@ impl<'a> Checker<'a> {
 
     /// Why HAProxy rejects a `crt-list` with this text; `None` if it accepts it. Blocks.
     pub fn objection(&self, list: &str) -> Result<Option<String>, NoVerdict> {
-        let Launch { program, run_directory, .. } = self.launch;
-        let draft = |text: &str| {
-            let written = Draft::beside(&run_directory.join("check")).and_then(|it| it.with(text));
-            written.map_err(|error| NoVerdict(format!("{}: {error}", run_directory.display())))
-        };
+        let list = self.draft(list)?;
+        let finished = self.bind_alone("crt-list", &list.path().to_string_lossy())?;
 
-        let list = draft(list)?;
-        let list_path = crate::templates::quote::join([&*list.path().to_string_lossy()]);
-        let config = draft(&format!(
-            "global\n{}frontend alone\n  bind 127.0.0.1:1 ssl strict-sni crt-list {list_path}\n",
-            self.settings
-        ))?;
-
-        let arguments = ["-c", "-f", &config.path().to_string_lossy()];
-        let finished =
-            program::run(program, self.launch.directory(), &arguments, LIMIT).map_err(NoVerdict)?;
         match finished.code {
             Some(0) => Ok(None),
             Some(_) => Ok(Some(message(&finished.output))),
             None => Err(NoVerdict("it was ended by a signal".to_owned())),
         }
+    }
+
+    /// Why HAProxy rejects a password file; `None` if it accepts it. Its C library decides which hashes it knows. Blocks.
+    pub fn objection_to_users(&self, users: &Users) -> Result<Option<String>, NoVerdict> {
+        let text =
+            format!("frontend alone\n  bind 127.0.0.1:1\n{}", protection::userlist("alone", users));
+
+        // HAProxy's own message could quote a hash.
+        match self.check(&text)?.code {
+            Some(0) => Ok(None),
+            Some(_) => Ok(Some(
+                "its C library lacks one of the hashes; try `openssl passwd -6`".to_owned(),
+            )),
+            None => Err(NoVerdict("it was ended by a signal".to_owned())),
+        }
+    }
+
+    /// The message about one of the operator's files, if that fails by itself too. Another word of its line may be at
+    /// fault, and other ports may have the same file.
+    pub fn blame_on_file<'r>(&self, rejection: &'r Rejection, path: &str) -> Option<&'r str> {
+        let message = rejection.messages().find(|message| message.contains(path))?;
+
+        (!self.bind_alone("crt", path).is_ok_and(|it| it.code == Some(0))).then_some(message)
+    }
+
+    /// Whether HAProxy rejects any frontend that has the name of a backend. Two backends of one name cause the same message.
+    pub fn demands_unique_names(&self, rejection: &Rejection) -> bool {
+        let text = "frontend same\n  bind 127.0.0.1:1\nbackend same\n";
+
+        rejection.messages().any(|message| message.contains("has the same name as"))
+            && self.check(text).is_ok_and(|it| it.code != Some(0))
+    }
+
+    fn bind_alone(&self, option: &str, path: &str) -> Result<Finished, NoVerdict> {
+        let words = marathon_lb::templates::quote::join([option, path]);
+
+        self.check(&format!(
+            "global\n{}frontend alone\n  bind 127.0.0.1:1 ssl strict-sni {words}\n",
+            self.settings
+        ))
+    }
+
+    fn check(&self, text: &str) -> Result<Finished, NoVerdict> {
+        let file = self.draft(text)?;
+        let arguments = ["-c", "-f", &file.path().to_string_lossy()];
+
+        program::run(&self.launch.program, self.launch.directory(), &arguments, LIMIT)
+            .map_err(NoVerdict)
+    }
+
+    fn draft(&self, text: &str) -> Result<Draft, NoVerdict> {
+        let directory = &self.launch.run_directory;
+        let written = Draft::beside(&directory.join("check")).and_then(|it| it.with(text));
+
+        written.map_err(|error| NoVerdict(format!("{}: {error}", directory.display())))
     }
 
     /// Takes from the list what HAProxy no longer accepts: after its upgrade, or because a file was damaged. Returns whether

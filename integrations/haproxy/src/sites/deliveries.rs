@@ -1,12 +1,14 @@
 //! Follows what the servers deliver. An error changes nothing on disk.
 
 use super::key_store::KeyStore;
+use super::passwords;
 use super::saving::{self, Rejected, SaveError, Saved};
 use crate::process::Process;
 use algorithms::Backoff;
+use model::route::{Host, Users};
 use model::site::{Challenge, Fingerprint};
 use rutter_core::{Delivery, DeliveryError, DeliveryRequest, KeyGrant, SiteCertificates};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -30,6 +32,8 @@ pub struct Received {
     pub challenges: Option<Vec<Challenge>>,
     /// `None` before the first delivery.
     pub grant: Option<KeyGrant>,
+    /// The names that have a certificate which this load balancer does not get.
+    pub withheld: BTreeSet<Host>,
     pub rejected: BTreeMap<Fingerprint, Rejected>,
     /// Whether the store has all that the servers have for this load balancer.
     pub is_whole: bool,
@@ -115,6 +119,7 @@ impl Follower {
 
         let key_store = Arc::clone(&self.key_store);
         let mut held = spawn_blocking(move || key_store.files.held()).await.unwrap_or_default();
+        held.extend(self.key_store.passwords().keys());
         if progress == Progress::Partial {
             // Otherwise rejected certificates could fill every response.
             held.extend(self.receipts.borrow().rejected.keys());
@@ -134,12 +139,13 @@ impl Follower {
     }
 
     async fn accept(&self, delivery: Delivery, has_asked_for_keys: bool) -> Progress {
-        let Delivery { version, granted, certificates, challenges } = delivery;
+        let Delivery { version, granted, certificates, withheld, challenges, passwords } = delivery;
 
         // A CA is waiting for the challenges, so they do not wait for the certificates.
         self.publish(|received| {
             received.challenges = Some(challenges);
             received.grant = Some(granted);
+            received.withheld = withheld.into_iter().collect();
             received.outage = None;
         });
         if !has_asked_for_keys {
@@ -148,6 +154,10 @@ impl Follower {
         }
 
         let has_keys = certificates.iter().any(|certificate| certificate.pem.is_some());
+        let held_passwords = self.key_store.passwords();
+        let has_all_passwords = self.accept_passwords(passwords).await;
+        let has_news = has_keys || self.key_store.passwords() != held_passwords;
+
         let key_store = Arc::clone(&self.key_store);
         let process = self.process.clone();
         let before = Arc::clone(&self.receipts.borrow());
@@ -158,9 +168,9 @@ impl Follower {
                 let lacks_keys = saved.lacks_keys;
                 self.note_saved(saved);
 
-                if !lacks_keys {
+                if !lacks_keys && has_all_passwords {
                     Progress::Whole(version)
-                } else if has_keys {
+                } else if has_news {
                     Progress::Partial
                 } else {
                     Progress::Failed
@@ -172,6 +182,16 @@ impl Follower {
                 Progress::Failed
             }
         }
+    }
+
+    /// Returns whether the sink has them all.
+    async fn accept_passwords(&self, delivered: BTreeMap<Fingerprint, Option<Arc<Users>>>) -> bool {
+        let key_store = Arc::clone(&self.key_store);
+        let process = self.process.clone();
+
+        spawn_blocking(move || passwords::accept(delivered, &key_store, &process))
+            .await
+            .unwrap_or(false)
     }
 
     fn note_saved(&self, saved: Saved) {

@@ -1,10 +1,10 @@
 //! What the routes ask of HTTPS, and what the sink knows of HAProxy's ports. Pure.
 
 use super::store::REDIRECTED;
+use crate::plan::lookup_key;
 use crate::process::Omissions;
 use crate::render::sites::{self, SharedPort};
-use crate::route::lookup_key;
-use crate::routes::stored::{Placed, Placement};
+use crate::routes::{Placed, Placement};
 use crate::settings::Options;
 use model::route::{Group, Host, RouteName};
 use std::collections::{BTreeMap, BTreeSet};
@@ -63,12 +63,13 @@ impl DesiredState {
         DesiredState { worker, ports, secured, plain }
     }
 
-    /// The map of redirects, which has only the hosts that `can_serve` over HTTPS.
-    pub fn redirects(&self, can_serve: impl Fn(&Host) -> bool) -> BTreeMap<String, String> {
+    /// The map of redirects, which has only the hosts with a certificate.
+    pub fn redirects(&self, has_certificate: impl Fn(&Host) -> bool) -> BTreeMap<String, String> {
         let secured = self.secured.keys().map(|name| (name, REDIRECTED));
         let plain = self.plain.iter().map(|name| (name, NOT_REDIRECTED));
 
-        let all = secured.chain(plain).filter(|(name, _)| name.host().is_some_and(&can_serve));
+        let all =
+            secured.chain(plain).filter(|(name, _)| name.host().is_some_and(&has_certificate));
         all.map(|(name, value)| (lookup_key(name), value.to_owned())).collect()
     }
 
@@ -83,16 +84,17 @@ impl DesiredState {
 
 impl Ports {
     fn new(options: &Options, omissions: &Omissions) -> Ports {
-        let http = SharedPort::http(options);
-        let https = SharedPort::https(options);
+        let http = SharedPort::http(&options.router);
+        let https = SharedPort::https(&options.router);
         let obstacle = omissions.blocked.get(&https.address);
 
         Ports {
             is_http_open: !omissions.closed.contains(&http.address),
-            is_https_open: !omissions.closed.contains(&https.address) && !options.passes_tls_on(),
+            is_https_open: !omissions.closed.contains(&https.address)
+                && !options.router.passes_tls_on(),
             https_obstacle: obstacle.map(|reason| format!("{}: {reason}", https.address)),
             lack_of_place: sites::lack_of_place(options),
-            own_certificates: [https.certificates, options.ssl_certs.clone()].concat(),
+            own_certificates: [https.certificates, options.router.ssl_certs.clone()].concat(),
         }
     }
 }

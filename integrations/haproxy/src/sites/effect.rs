@@ -3,22 +3,19 @@
 use super::deliveries::{Outage, Received};
 use super::desired::DesiredState;
 use super::key_store::KeyStore;
-use super::leaf::Leaf;
+use super::leaf::{Leaf, MAX_WARNING_MS};
 use super::list::covers;
 use super::worker::Entries;
 use model::route::{Group, Host, RouteName};
 use model::site::{Challenge, Fingerprint};
 use model::{NodeName, Timestamp};
-use rutter_core::{Finding, FindingKind, HostAtEdge, HttpsState, KeyGrant};
+use rutter_core::{Finding, HostAtEdge, HttpsState, KeyGrant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 
 /// A certificate is reported in this last part of its lifetime. The servers would have renewed it in the last third.
 const WARNING_DIVISOR: u64 = 4;
-
-/// The longest time before its expiry for which a certificate is reported, in milliseconds.
-const MAX_WARNING_MS: u64 = 21 * 86_400_000;
 
 /// The most findings about rejected certificates.
 const MAX_REJECTED: usize = 20;
@@ -131,11 +128,7 @@ impl Effect {
     }
 
     /// The certificate that clients get for a host, if HAProxy has these `delivered` ones.
-    pub(super) fn choice<'a>(
-        &'a self,
-        host: &Host,
-        delivered: &'a Certificates,
-    ) -> Option<&'a Leaf> {
+    fn choice<'a>(&'a self, host: &Host, delivered: &'a Certificates) -> Option<&'a Leaf> {
         // The port may still be open for IPv6.
         if self.desired.ports.as_ref().is_some_and(|ports| ports.https_obstacle.is_some()) {
             return None;
@@ -147,6 +140,17 @@ impl Effect {
             }
             _ => delivered.of(host).or_else(|| self.own.of(host)),
         }
+    }
+
+    /// Whether a host has a certificate, here among the `delivered` ones or the operator's, or only at the servers.
+    pub(super) fn has_certificate(&self, host: &Host, delivered: &Certificates) -> bool {
+        let Received { withheld, rejected, .. } = &*self.received;
+        let mut rejected = rejected.values().flat_map(|it| &it.names);
+
+        delivered.of(host).or_else(|| self.own.of(host)).is_some()
+            || withheld.contains(host)
+            || host.wildcard().is_some_and(|wildcard| withheld.contains(&wildcard))
+            || rejected.any(|name| covers(name, host))
     }
 
     /// See [`rutter_core::SinkAccess::hosts`].
@@ -295,28 +299,17 @@ impl Effect {
     }
 
     fn expiring(&self, outage: &str, now: Timestamp) -> Option<Finding> {
-        let is_due = |leaf: &Leaf| {
+        let finding = |leaf: &Leaf, which: &str| {
             let lifetime = leaf.expires.0.saturating_sub(leaf.begins.0);
-            leaf.expires.0.saturating_sub(now.0) < MAX_WARNING_MS.min(lifetime / WARNING_DIVISOR)
+            leaf.finding(which, MAX_WARNING_MS.min(lifetime / WARNING_DIVISOR), now)
         };
-
-        let mut due = Vec::from_iter(self.delivered.0.iter().filter(|(_, leaf)| is_due(leaf)));
+        let mut due =
+            Vec::from_iter(self.delivered.0.iter().filter(|(_, leaf)| finding(leaf, "").is_some()));
         due.sort_by_key(|(_, leaf)| leaf.expires);
-        let expires = due.first()?.1.expires;
 
         let names = Vec::from_iter(due.iter().map(|(name, _)| (*name).clone()));
-        let time = jiff::Timestamp::from_millisecond(expires.0.try_into().ok()?).ok()?;
-        let (kind, cause, verb) = if expires > now {
-            (FindingKind::CertificateExpires, "certificate expires soon", "expires")
-        } else {
-            (FindingKind::CertificateExpired, "certificate is not valid", "expired")
-        };
-
-        let detail = format!(
-            "the certificate for {} {verb} at {time}, and no server delivers a new one: {outage}",
-            first_of(&names)
-        );
-        let finding = Finding { cause, ..kind.finding(detail) };
+        let mut finding = finding(due.first()?.1, &format!("for {}", first_of(&names)))?;
+        finding.detail += &format!(", and no server delivers a new one: {outage}");
         Some(finding.with_remedy("restore this load balancer's contact with the servers"))
     }
 }

@@ -1,9 +1,10 @@
 //! A sink's private keys on its disk. It may have them only while no label can make any HAProxy of this agent read a file.
 
+use super::passwords::{self, Passwords};
 use super::store::{self, Store};
 use crate::process::file::is_ours;
 use crate::render::head;
-use crate::settings::{self, Surroundings, Traffic};
+use crate::settings::{self, Surroundings};
 use gocompat::settings::Settings;
 use model::NodeName;
 use rutter_core::Finding;
@@ -29,22 +30,25 @@ pub struct KeyStore {
     pub node: NodeName,
     /// Whether another sink trusts a service. Its HAProxy has the same user, so its labels could read this sink's files.
     exposure: watch::Sender<bool>,
+    passwords: watch::Sender<Arc<Passwords>>,
     has_ended: AtomicBool,
 }
 
 impl KeyStore {
     /// Touches no file.
     pub fn new(settings: &Settings, node: NodeName) -> KeyStore {
+        let router = settings::router_options(settings, &Surroundings::default());
         let config = PathBuf::from(settings.text(&settings::CONFIG));
 
         KeyStore {
             files: Store::beside(&config),
             config,
-            trusts_no_service: Traffic::new(settings, &Surroundings::default()).trusts_no_service(),
-            opens_ports: settings.truth(&settings::BIND_HTTP_HTTPS),
-            groups: settings.texts(&settings::GROUPS).to_vec(),
+            trusts_no_service: router.trusts_no_service(),
+            opens_ports: router.bind_http_https,
+            groups: router.groups,
             node,
             exposure: watch::Sender::new(false),
+            passwords: watch::Sender::default(),
             has_ended: AtomicBool::new(false),
         }
     }
@@ -60,6 +64,20 @@ impl KeyStore {
     /// Tells of each change of [`KeyStore::is_exposed`].
     pub fn watch_exposure(&self) -> watch::Receiver<bool> {
         self.exposure.subscribe()
+    }
+
+    /// The password files that it has now.
+    pub fn passwords(&self) -> Arc<Passwords> {
+        Arc::clone(&self.passwords.borrow())
+    }
+
+    /// Tells of each change of [`KeyStore::passwords`].
+    pub fn watch_passwords(&self) -> watch::Receiver<Arc<Passwords>> {
+        self.passwords.subscribe()
+    }
+
+    pub(super) fn set_passwords(&self, passwords: Passwords) {
+        self.passwords.send_replace(Arc::new(passwords));
     }
 
     /// Takes the store's lock; `None` if the sink has ended, and must change nothing any more.
@@ -86,6 +104,13 @@ impl KeyStore {
         }
         if !has_source {
             return Ok(false);
+        }
+
+        self.set_passwords(passwords::load(&self.files));
+
+        // The entries of release 0.3 offer HTTP/2, whatever their port offers.
+        if let Err(error) = self.files.entries().and_then(|it| self.files.write_entries(&it)) {
+            warn!(%error, "the list of certificates is not rewritten");
         }
 
         // A load balancer that has served before must not fail its health check just because no server responds.
@@ -142,6 +167,8 @@ impl KeyStore {
     }
 
     fn delete_keys(&self) -> Result<(), Finding> {
+        self.set_passwords(Passwords::new());
+
         let directory = self.files.directory().display();
         let had_keys = self.files.delete_keys().map_err(|error| {
             let detail = format!("{directory}: {error}; delete the files *.pem there");

@@ -7,9 +7,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-/// These are options of each entry and not of the port, so the operator's certificates negotiate what they did before.
-const OPTIONS: &str = "[alpn h2,http/1.1]";
-
 /// The most names that an entry excludes; HAProxy limits the length of a line. Further names get the wildcard certificate,
 /// which is valid for them too.
 const MAX_EXCLUDED: usize = 200;
@@ -28,10 +25,11 @@ impl Entry {
         Entry { fingerprint, names, excluded: Vec::new() }
     }
 
-    /// Reads a line of the file, or of `show ssl crt-list -n`, which adds `:NUMBER` to the path.
+    /// Reads a line of the file, or of `show ssl crt-list -n`, which adds `:NUMBER` to the path. Release 0.3 wrote
+    /// options in brackets after the path.
     pub fn parse(line: &str) -> Option<Entry> {
-        let (path, rest) = line.split_once(" [")?;
-        let (_, filters) = rest.split_once(']')?;
+        let (path, rest) = line.split_once(' ')?;
+        let filters = rest.split_once(']').map_or(rest, |(_, filters)| filters);
         let (fingerprint, _) = path.rsplit('/').next()?.split_once(".pem")?;
 
         let mut entry = Entry::new(fingerprint.parse().ok()?, Vec::new());
@@ -48,7 +46,7 @@ impl Entry {
     pub fn line(&self, directory: &Path) -> String {
         let file = file(directory, self.fingerprint);
 
-        format!("{} {OPTIONS}{}\n", file.display(), filters(&self.names, &self.excluded))
+        format!("{}{}\n", file.display(), filters(&self.names, &self.excluded))
     }
 }
 

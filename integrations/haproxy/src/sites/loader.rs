@@ -6,12 +6,12 @@ use super::deliveries::Received;
 use super::desired::DesiredState;
 use super::effect::{Certificates, Effect, Obstacle};
 use super::key_store::KeyStore;
+use super::leaf::now;
 use super::list::{self, Entry};
 use super::store::{self, Store};
 use super::worker::{Entries, Listed, Worker};
 use crate::process::{Process, master};
 use crate::sink::old_workers;
-use model::Timestamp;
 use model::route::Host;
 use model::site::Challenge;
 use std::collections::BTreeSet;
@@ -176,7 +176,7 @@ impl Loader {
     fn follow_certificates(&mut self, worker: &Worker<'_>, step: &mut Step) -> io::Result<bool> {
         let key_store = Arc::clone(&self.key_store);
         let store = &key_store.files;
-        let desired = store.entries()?;
+        let desired = store.newest_entries()?;
         if !desired.is_empty() {
             step.sooner(INTERVAL);
         }
@@ -194,11 +194,16 @@ impl Loader {
                 step.effect.reload = Some("the first certificate opens the HTTPS port");
             }
 
-            follow_redirects(worker, store, &Certificates::default(), &mut step.effect)?;
+            // The first redirects wait for the reload that opens the HTTPS port. If the port cannot be opened, they do not.
+            let certificates = match step.effect.reload {
+                Some(_) => Certificates::default(),
+                None => self.presented(desired.iter()),
+            };
+            follow_redirects(worker, store, &certificates, &mut step.effect)?;
             return Ok(step.effect.reload.is_none());
         };
 
-        // A certificate goes only after its successor has come, and after the redirects that need it have gone.
+        // A certificate goes only after its successor has come, and after the redirects that are no longer asked for.
         let listed = self.add_portion(worker, &desired, listed)?;
         let Difference { missing, mut surplus } = Difference::new(&desired, &listed);
         let mut awaited: Vec<Host> = missing.iter().flat_map(|it| it.names.clone()).collect();
@@ -208,11 +213,11 @@ impl Loader {
         surplus.retain(|old| !list::overlap(&old.entry.names, &awaited));
 
         let leaving = BTreeSet::from_iter(surplus.iter().map(|it| &it.entry));
-        let staying = listed.iter().filter(|it| !leaving.contains(&it.entry));
+        let staying = listed.iter().map(|it| &it.entry).filter(|entry| !leaving.contains(entry));
         follow_redirects(worker, store, &self.presented(staying), &mut step.effect)?;
 
         let listed = remove_portion(worker, store, &surplus, step)?.unwrap_or(listed);
-        step.effect.delivered = self.presented(listed.iter());
+        step.effect.delivered = self.presented(listed.iter().map(|it| &it.entry));
 
         if missing.iter().any(|entry| !self.refused.contains(entry)) {
             step.sooner(Duration::ZERO);
@@ -249,14 +254,15 @@ impl Loader {
     }
 
     /// What clients get from these entries.
-    fn presented<'l>(&self, listed: impl Iterator<Item = &'l Listed>) -> Certificates {
+    fn presented<'l>(&self, entries: impl Iterator<Item = &'l Entry>) -> Certificates {
         let store = &self.key_store.files;
         let mut certificates = Certificates::default();
 
-        for Listed { entry, .. } in listed {
+        for entry in entries {
             // The file of a certificate that is being replaced is gone already.
             let saved = store.leaf(&list::file(store.directory(), entry.fingerprint));
-            if let Some(leaf) = saved.or_else(|| self.last.delivered.leaf(entry.fingerprint)) {
+            let known = saved.or_else(|| Some(store.unsaved(entry.fingerprint)?.0));
+            if let Some(leaf) = known.or_else(|| self.last.delivered.leaf(entry.fingerprint)) {
                 certificates.add(&entry.names, &leaf);
             }
         }
@@ -343,7 +349,9 @@ fn remove_portion(
     worker.certificates(store)
 }
 
-/// Redirects the hosts that have a valid certificate, among the operator's or the `delivered` ones.
+/// Redirects the hosts that have or have had a certificate. Only a new site is served in plain text until its first.
+///
+/// A certificate that has expired or is missing here makes the site fail. That is better than passwords in the open.
 fn follow_redirects(
     worker: &Worker<'_>,
     store: &Store,
@@ -355,12 +363,17 @@ fn follow_redirects(
         return Ok(());
     }
 
-    let now = now();
-    let can_serve = |host: &Host| effect.choice(host, delivered).is_some_and(|it| it.expires > now);
-    let redirects = effect.desired.redirects(can_serve);
+    let path = store.path(store::REDIRECTS);
+    let before = worker.map(&path)?.unwrap_or_default();
+    let redirected = before.iter().filter(|(_, value)| *value == store::REDIRECTED);
+    let redirected = BTreeSet::from_iter(redirected.filter_map(|(key, _)| key.split('/').next()));
+
+    let has_certificate =
+        |host: &Host| redirected.contains(host.as_str()) || effect.has_certificate(host, delivered);
+    let redirects = effect.desired.redirects(has_certificate);
 
     save_map(store, store::REDIRECTS, &redirects, effect);
-    let present = worker.follow_map(&store.path(store::REDIRECTS), &redirects)?;
+    let present = worker.follow_map(&path, &redirects)?;
     if present.is_some_and(|present| present != redirects) {
         effect.reload = Some("HAProxy does not take a redirect at run time");
     }
@@ -378,8 +391,4 @@ fn save_map(store: &Store, name: &str, entries: &Entries, effect: &mut Effect) {
     if let Err(error) = store.write(name, &text) {
         effect.unsaved = Some(error.to_string());
     }
-}
-
-fn now() -> Timestamp {
-    Timestamp(u64::try_from(jiff::Timestamp::now().as_millisecond()).unwrap_or(0))
 }

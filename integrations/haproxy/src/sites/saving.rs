@@ -2,14 +2,16 @@
 
 use super::check::{Checker, NoVerdict};
 use super::key_store::KeyStore;
+use super::leaf::Leaf;
 use super::list::{self, Entry};
+use super::store::Unsaved;
 use crate::process::Process;
 use model::route::Host;
 use model::site::Fingerprint;
 use rutter_core::DeliveredCertificate;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::MutexGuard;
+use std::sync::{Arc, MutexGuard};
 use tracing::debug;
 
 /// A delivered certificate that cannot be used.
@@ -40,6 +42,54 @@ pub enum SaveError {
 
 /// Saves the certificates of a delivery. `known` are those that were rejected before. Blocks.
 pub fn save(
+    certificates: &[DeliveredCertificate],
+    known: &BTreeMap<Fingerprint, Rejected>,
+    key_store: &KeyStore,
+    process: &Process,
+) -> Result<Saved, SaveError> {
+    let result = save_to_disk(certificates, known, key_store, process);
+
+    if matches!(result, Err(SaveError::Disk(_) | SaveError::Check(_))) {
+        keep_in_memory(certificates, known, key_store)?;
+    }
+    result
+}
+
+/// Lets the running HAProxy judge the new certificates. Otherwise a full disk would let the old ones expire.
+fn keep_in_memory(
+    certificates: &[DeliveredCertificate],
+    rejected: &BTreeMap<Fingerprint, Rejected>,
+    key_store: &KeyStore,
+) -> Result<(), SaveError> {
+    let store = &key_store.files;
+    let _lock = lock(key_store)?;
+    let saved = store.entries()?;
+
+    let of_entries = saved.iter().map(|entry| entry.fingerprint);
+    let mut leaves = store.leaves(certificates.iter().map(|it| it.fingerprint).chain(of_entries));
+    let mut in_memory = BTreeMap::new();
+    for DeliveredCertificate { fingerprint, pem, .. } in certificates {
+        if let Some(pem) = pem
+            && let Some(leaf) = Leaf::parse(pem.0.as_bytes()).map(Arc::new)
+        {
+            leaves.insert(*fingerprint, Arc::clone(&leaf));
+            in_memory.insert(*fingerprint, (leaf, pem.clone()));
+        }
+    }
+
+    let (good, failed): (Vec<_>, Vec<_>) = certificates.iter().partition(|it| {
+        leaves.contains_key(&it.fingerprint) && !rejected.contains_key(&it.fingerprint)
+    });
+    let good = good.into_iter().filter(|it| !it.names.is_empty()).map(entry).collect();
+    let failed_names = Vec::from_iter(failed.into_iter().flat_map(|it| it.names.clone()));
+
+    let mut entries = list::next(good, &failed_names, &saved);
+    list::exclude_outranked(&mut entries, &leaves);
+    store.set_unsaved(Some(Unsaved { entries, certificates: in_memory }));
+    Ok(())
+}
+
+fn save_to_disk(
     certificates: &[DeliveredCertificate],
     known: &BTreeMap<Fingerprint, Rejected>,
     key_store: &KeyStore,
@@ -108,6 +158,7 @@ fn replace_list(
 
     debug!(listed = entries.len(), failed_names = failed_names.len(), "a delivery is saved");
     store.write_entries(&entries)?;
+    store.set_unsaved(None);
 
     // A rejected file goes too. The next delivery then brings it again, which repairs a damaged file.
     Ok(store.keep_only(&leaves.into_keys().collect())?)

@@ -1,11 +1,13 @@
 //! The private directory beside the configuration file, from which HAProxy reads certificates, challenges and redirects.
 //!
 //! Each change is made here before the running HAProxy gets it, so no reload or restart takes it back. A certificate is
-//! durable before the list names it, and is deleted only after the list has dropped it.
+//! durable before the list names it, and is deleted only after the list has dropped it. What a full disk
+//! does not take stays in memory, so that the running HAProxy gets it all the same.
 
 use super::leaf::{Leaf, Leaves};
 use super::list::{self, Entry};
 use algorithms::sync::lock;
+use model::acl::Secret;
 use model::site::Fingerprint;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, OpenOptions};
@@ -22,6 +24,8 @@ pub const CHALLENGES: &str = "challenges.map";
 pub const REDIRECTS: &str = "redirects.map";
 /// The map that has the key [`WAITING_KEY`] until a new load balancer has all certificates.
 pub const WAITING: &str = "waiting.map";
+/// The password files of routes, separated by empty lines. HAProxy gets them in its configuration.
+pub const PASSWORDS: &str = "passwords";
 
 pub const REDIRECTED: &str = "https";
 pub const WAITING_KEY: &str = "certificates";
@@ -41,6 +45,16 @@ pub struct Store {
     directory: PathBuf,
     lock: Arc<Mutex<()>>,
     leaves: Mutex<Leaves>,
+    unsaved: Mutex<Option<Unsaved>>,
+}
+
+/// A delivery that could not be saved.
+#[derive(Debug)]
+pub struct Unsaved {
+    /// The list as it should be.
+    pub entries: Vec<Entry>,
+    /// The certificates that have no file, each with its key.
+    pub certificates: BTreeMap<Fingerprint, (Arc<Leaf>, Secret)>,
 }
 
 /// The directory for a configuration file.
@@ -58,7 +72,7 @@ impl Store {
         let directory = directory_for(config);
         let lock = Arc::clone(lock(&LOCKS).entry(directory.clone()).or_default());
 
-        Store { directory, lock, leaves: Mutex::default() }
+        Store { directory, lock, leaves: Mutex::default(), unsaved: Mutex::default() }
     }
 
     /// Must be held for each change, and while HAProxy validates or loads its file. So a reload never overtakes a change.
@@ -118,6 +132,24 @@ impl Store {
         let text: String = entries.iter().map(|entry| entry.line(&self.directory)).collect();
 
         self.write(LIST, &text)
+    }
+
+    /// Replaces what is only in memory.
+    pub fn set_unsaved(&self, unsaved: Option<Unsaved>) {
+        *lock(&self.unsaved) = unsaved;
+    }
+
+    /// The list that the running HAProxy should have, saved or not.
+    pub fn newest_entries(&self) -> io::Result<Vec<Entry>> {
+        match &*lock(&self.unsaved) {
+            Some(unsaved) => Ok(unsaved.entries.clone()),
+            None => self.entries(),
+        }
+    }
+
+    /// A certificate with its key, if it is only in memory.
+    pub fn unsaved(&self, fingerprint: Fingerprint) -> Option<(Arc<Leaf>, Secret)> {
+        lock(&self.unsaved).as_ref()?.certificates.get(&fingerprint).cloned()
     }
 
     /// Whether a new load balancer still waits for its certificates.
@@ -187,6 +219,7 @@ impl Store {
 
     /// Deletes all keys, and leaves a directory with which HAProxy still starts. Returns whether there were any.
     pub fn delete_keys(&self) -> io::Result<bool> {
+        self.set_unsaved(None);
         let names = self.names()?;
         if names.is_empty() {
             return Ok(false);
@@ -194,9 +227,8 @@ impl Store {
 
         let has_keys = names.iter().any(|name| fingerprint_of(name).is_some());
 
-        // A sink that never had keys writes nothing here. Its redirects lead to the operator's certificates.
+        // The redirects stay, or the sites would be served in plain text.
         if has_keys || !self.entries()?.is_empty() {
-            self.truncate(REDIRECTS)?;
             self.truncate(LIST)?;
         }
         if self.is_waiting() {
@@ -204,6 +236,7 @@ impl Store {
         }
 
         self.keep_only(&BTreeSet::new())?;
+        self.delete(|name| name == PASSWORDS)?;
         Ok(has_keys)
     }
 

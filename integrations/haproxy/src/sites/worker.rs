@@ -2,12 +2,14 @@
 
 use super::list::{self, Entry};
 use super::store::{self, Store};
-use crate::process::renewal::MAX_COMMAND;
 use crate::runtime::{Identity, is_plain, map_entries};
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
 use tracing::debug;
+
+/// The longest command with a certificate, in bytes. HAProxy 2.6 hangs if one is longer than its buffer of 16 KiB.
+pub const MAX_COMMAND: usize = 15_000;
 
 /// The entries of a map.
 pub type Entries = BTreeMap<String, String>;
@@ -48,34 +50,47 @@ impl Worker<'_> {
     /// Tries to add an entry. [`Worker::certificates`] tells whether HAProxy has taken it.
     pub fn add(&self, entry: &Entry, store: &Store) -> io::Result<()> {
         let path = list::file(store.directory(), entry.fingerprint);
-        let file = path.display();
-
-        // An empty line would end the text, and HAProxy would take the rest for commands.
-        let Ok(text) = std::fs::read_to_string(&path) else { return Ok(()) };
-        let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
-        let set = format!("set ssl cert {file} <<\n{}\n", lines.join("\n"));
-
         let list = store.path(store::LIST);
         let add =
             format!("add ssl crt-list {} <<\n{}", list.display(), entry.line(store.directory()));
-        if set.len().max(add.len()) > MAX_COMMAND {
-            debug!(%file, "a certificate is too long for HAProxy's socket");
-            return Ok(());
-        }
 
         // It exists already if another entry has it, or if an earlier attempt was interrupted.
-        self.0(&format!("new ssl cert {file}"))?;
+        self.0(&format!("new ssl cert {}", path.display()))?;
+        let is_loaded = match store.unsaved(entry.fingerprint) {
+            Some((_, pem)) => self.load_text(&path, &pem.0)?,
+            None => self.load(&path)?,
+        };
+        if is_loaded && add.len() <= MAX_COMMAND {
+            self.0(&add)?;
+        }
+        Ok(())
+    }
+
+    /// Gives HAProxy the present content of a certificate that it knows by this path. Returns false if that needs a reload.
+    pub fn load(&self, path: &Path) -> io::Result<bool> {
+        match std::fs::read_to_string(path) {
+            Ok(text) => self.load_text(path, &text),
+            Err(_) => Ok(false),
+        }
+    }
+
+    fn load_text(&self, path: &Path, text: &str) -> io::Result<bool> {
+        let is_word = |file: &&str| is_plain(file) && !file.contains(' ');
+        let Some(file) = path.to_str().filter(is_word) else { return Ok(false) };
+
+        // An empty line would end the text, and HAProxy would take the rest for commands.
+        let lines: Vec<&str> = text.lines().filter(|line| !line.trim().is_empty()).collect();
+        let set = format!("set ssl cert {file} <<\n{}\n", lines.join("\n"));
 
         // No reply is logged, because HAProxy may quote what it has not understood.
-        if !self.0(&set)?.starts_with("Transaction ")
-            || !self.0(&format!("commit ssl cert {file}"))?.contains("Success!")
-        {
-            debug!(%file, "HAProxy does not take a certificate at run time");
+        let is_loaded = set.len() <= MAX_COMMAND
+            && self.0(&set)?.starts_with("Transaction ")
+            && self.0(&format!("commit ssl cert {file}"))?.contains("Success!");
+        if !is_loaded {
+            debug!(file, "HAProxy does not take a certificate at run time");
             self.0(&format!("abort ssl cert {file}"))?;
-            return Ok(());
         }
-
-        self.0(&add).map(drop)
+        Ok(is_loaded)
     }
 
     /// Ends the transaction of an interrupted [`Worker::add`]. HAProxy allows only one at a time.

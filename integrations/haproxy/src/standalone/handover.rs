@@ -4,11 +4,11 @@
 //! take longer, and a request that the old worker has accepted meanwhile can be retried only at that worker's servers.
 //! This is a best effort: the reload follows in any case.
 
-use super::Reload;
-use crate::app::Condition;
 use crate::configuration::{Backend, Configuration, ServerLine};
 use crate::process::{master, program, running};
-use crate::templates::section;
+use marathon_lb::app::Condition;
+use marathon_lb::commands::Reload;
+use marathon_lb::templates::section;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::MetadataExt;

@@ -1,10 +1,10 @@
 //! The reload of a HAProxy that something else has started: by a command, or by the system's service manager.
 
-use super::Outcome;
-use crate::process::program::find_program;
-use crate::process::reload::{self, Launch, Replaced};
+use crate::process::candidate::Files;
+use crate::process::reload::{self, Launch};
 use crate::process::run_directory;
 use crate::process::running::{self, Running};
+use marathon_lb::commands::{Outcome, Reload, Retries};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use os::SecretCommand;
@@ -24,92 +24,44 @@ const POLL_PROCESSES: Duration = Duration::from_millis(100);
 /// How long HAProxy may take to end.
 const STOP_LIMIT: Duration = Duration::from_secs(5);
 
-/// The files of systemd's service, below the root.
-const UNITS: [&str; 3] = [
-    "usr/lib/systemd/system/haproxy.service",
-    "lib/systemd/system/haproxy.service",
-    "etc/systemd/system/haproxy.service",
-];
-
-/// How HAProxy is reloaded.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Reload {
-    /// Not at all.
-    None,
-    /// By the operator's command, in words.
-    Command(Vec<String>, Retries),
-    /// By the command of a service manager.
-    Service(Vec<String>, Retries),
-    /// By this process, if one runs with the file.
-    IfRunning,
-    /// By this process, which also starts it.
-    Own,
-}
-
-/// The limits of a reload by a command.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Retries {
-    /// How long the command may run.
-    pub timeout: Duration,
-    /// How often it is run until HAProxy has a new process; with 0 once, and its exit status decides.
-    pub attempts: u64,
-    /// How long a new process is waited for each time.
-    pub interval: Duration,
-}
-
-impl Reload {
-    /// The reload by the service manager that has HAProxy's service below this root: upstart, systemd or init.
-    pub fn of_system(root: &Path, retries: Retries) -> Option<Reload> {
-        let has = |path: &str| root.join(path).is_file();
-        let script = root.join("etc/init.d/haproxy");
-        let by = |program: &str, arguments: &[&str]| {
-            let program = find_program(program)?.to_string_lossy().into_owned();
-            let words =
-                [program].into_iter().chain(arguments.iter().map(|word| (*word).to_owned()));
-            Some(Reload::Service(words.collect(), retries))
+/// Makes HAProxy load the file. `previous` are the files with which it runs.
+pub fn load(how: &Reload, config: &Path, previous: Option<&Files>) -> Result<Outcome, String> {
+    let by_ourselves = || {
+        let launch = Launch {
+            program: "haproxy".to_owned(),
+            config: config.to_owned(),
+            run_directory: run_directory::create(None, config)?,
         };
-        let upstart = (has("etc/init/haproxy.conf") && !root.join("run/systemd/system").is_dir())
-            .then(|| by("reload", &["haproxy"]));
-        // As sd_booted(3). Below another root nothing runs, and the files decide.
-        let is_booted = root != Path::new("/") || root.join("run/systemd/system").is_dir();
-        let systemd = || {
-            (is_booted && UNITS.into_iter().any(has))
-                .then(|| by("systemctl", &["reload", "haproxy"]))
-        };
-        let init = || by(&std::path::absolute(script).ok()?.to_string_lossy(), &["reload"]);
-        upstart.flatten().or_else(|| systemd().flatten()).or_else(init)
-    }
+        launch.load(reload::find_started(config).as_ref(), previous)
+    };
 
-    /// Makes HAProxy load the file.
-    pub(super) fn run(&self, config: &Path) -> Result<Outcome, String> {
-        match self {
-            Reload::None => return Ok(Outcome::Written),
-            Reload::IfRunning if processes(config).is_empty() => return Ok(Outcome::Written),
-            Reload::IfRunning | Reload::Own => by_ourselves(config)?,
-            Reload::Command(words, retries) => {
-                let shown = SecretCommand::new(words.join(" ")).to_string();
-                by_command(words, &shown, *retries, config)?;
-            }
-            Reload::Service(words, retries) => {
-                // The service can be installed while an operator has started HAProxy by hand.
-                let is_by_hand = words
-                    .first()
-                    .is_some_and(|it| it == "/etc/init.d/haproxy" || it.ends_with("/systemctl"))
-                    && running::find(config).is_some_and(|it| {
-                        !it.pid_file.is_some_and(|file| {
-                            file.starts_with("/run") || file.starts_with("/var/run")
-                        })
-                    });
-                match by_command(words, &words.join(" "), *retries, config) {
-                    Err(why) if is_by_hand => {
-                        by_ourselves(config).map_err(|own| format!("{why}; {own}"))?
-                    }
-                    done => done?,
-                }
+    match how {
+        Reload::None => return Ok(Outcome::Written),
+        Reload::IfRunning if processes(config).is_empty() => return Ok(Outcome::Written),
+        Reload::IfRunning | Reload::Own => by_ourselves()?,
+        Reload::Command(words, retries) => {
+            let shown = SecretCommand::new(words.join(" ")).to_string();
+            by_command(words, &shown, *retries, config)?;
+        }
+        Reload::Service(words, retries) => {
+            let is_by_hand = is_started_by_hand(words, config);
+            match by_command(words, &words.join(" "), *retries, config) {
+                Err(why) if is_by_hand => by_ourselves().map_err(|own| format!("{why}; {own}"))?,
+                done => done?,
             }
         }
-        Ok(Outcome::Reloaded)
     }
+    Ok(Outcome::Reloaded)
+}
+
+/// The service can be installed while an operator has started HAProxy by hand.
+fn is_started_by_hand(service: &[String], config: &Path) -> bool {
+    let has_pid_file =
+        service.first().is_some_and(|it| it == "/etc/init.d/haproxy" || it.ends_with("/systemctl"));
+    let is_of_system = |file: &Path| file.starts_with("/run") || file.starts_with("/var/run");
+
+    has_pid_file
+        && running::find(config).is_some_and(|it| !it.pid_file.as_deref().is_some_and(is_of_system))
 }
 
 /// The ids of all processes of HAProxy that run with this file: masters, workers, and old ones.
@@ -123,22 +75,6 @@ pub fn stop(config: &Path) {
     // Fails only if it has just ended.
     let _ = kill(Pid::from_raw(running.pid), Signal::SIGTERM);
     within(STOP_LIMIT, || !running::is_alive(running.pid));
-}
-
-fn by_ourselves(config: &Path) -> Result<(), String> {
-    let running = reload::find_started(config);
-    if let Some(master) = running.as_ref().filter(|running| running.is_master) {
-        return reload::reload(master);
-    }
-    let program = find_program("haproxy").ok_or("there is no program haproxy; install it")?;
-    let launch = Launch {
-        program: program.to_string_lossy().into_owned(),
-        config: config.to_owned(),
-        run_directory: run_directory::create(None, config)?,
-    };
-    let replaced =
-        running.map(|single| Replaced { pid: single.pid, pid_file: single.pid_file, socket: None });
-    launch.start(replaced.as_ref())
 }
 
 /// Runs the command until HAProxy has a new process. If none runs here, for example because it is in another

@@ -24,7 +24,7 @@ impl PortRoutes {
             self.view = Some(Arc::clone(view));
             return false;
         }
-        let Ok(routes) = view.routes(Tenant::DEFAULT) else { return false };
+        let Ok(routes) = view.routes_of_ports(Tenant::DEFAULT) else { return false };
 
         let by_port: BTreeMap<u16, StoredRoute> = routes
             .into_iter()

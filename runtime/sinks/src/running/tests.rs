@@ -16,6 +16,7 @@ static FACTORY: SinkFactory = SinkFactory {
     kind: "fake",
     about: "a test",
     holds: &[],
+    is_for_cluster: false,
     keys: &[SIZE, crate::permissions::TOKEN],
     reader: rutter_core::Reader::Sink,
     exclusive: |_| Vec::new(),

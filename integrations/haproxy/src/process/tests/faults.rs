@@ -1,6 +1,6 @@
 //! What can go wrong. Traffic goes on in the last good state, and the cause is reported.
 
-use super::edge::{self, App, Edge, connect, echo, end, get, wait};
+use super::edge::{self, App, Edge, end, get, wait};
 use crate::configuration::Map;
 use crate::process::{Process, Setup};
 use crate::renaming;
@@ -266,28 +266,6 @@ async fn a_file_that_cannot_be_replaced_is_reported_and_left_alone() {
 
 #[tokio::test]
 #[ignore = "full tier: other programs"]
-async fn haproxy_is_not_reloaded_while_too_many_old_workers_are_alive() {
-    let edge = Edge::new();
-    edge.set(vec![App::echo("/echo")]);
-    let mut connections = Vec::new();
-    let diagnostic = loop {
-        match edge.deploy().await {
-            Ok(_) => connections.push(connect(edge.port("/echo")).unwrap()),
-            Err(diagnostic) => break diagnostic,
-        }
-        connections.iter_mut().for_each(echo);
-    };
-    assert_eq!(connections.len(), super::pace::MAX_OLD_WORKERS + 1);
-    assert!(diagnostic.detail.contains("20 old workers still have connections"), "{diagnostic:?}");
-    connections.iter_mut().for_each(echo);
-    assert!(edge.process.outdated().is_none());
-    connections.clear();
-    wait("the old workers have ended", || edge.process.outdated().is_some());
-    edge.deploy().await.unwrap();
-}
-
-#[tokio::test]
-#[ignore = "full tier: other programs"]
 async fn a_deploy_that_is_dropped_goes_on_to_its_end() {
     let edge = Edge::new();
     for number in 0..10 {
@@ -311,7 +289,7 @@ async fn a_file_of_somebody_else_is_kept_and_three_older_versions() {
     let edge = Edge::new();
     fs::write(edge.config(), "# mine\n").unwrap();
     let kept = edge.place.path().join("haproxy.cfg.before-rutter");
-    edge.state.lock().unwrap().maps = vec![Map { name: "a.map".into(), entries: Vec::new() }];
+    edge.state.lock().unwrap().maps = vec![Map { name: "a.map".into(), ..Map::default() }];
     let map = edge.place.path().join("a.map");
     let rule = format!("http-request set-header a %[path,map({})]", map.display());
     for number in 0..6 {

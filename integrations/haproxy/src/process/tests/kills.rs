@@ -91,7 +91,11 @@ fn deploy_for_ever(victim: &str) {
     println!("begin");
     for (id, port) in [("/b", ports[1]), ("/c", ports[2])].into_iter().cycle() {
         let backend = format!("{}_{port}", id.trim_start_matches('/'));
-        let map = Map { name: "hosts.map".into(), entries: vec![("host".into(), backend)] };
+        let map = Map {
+            name: "hosts.map".into(),
+            entries: vec![("host".into(), backend)],
+            ..Map::default()
+        };
         let state = State {
             apps: vec![app("/a", ports[0]), app(id, port)],
             maps: vec![map],

@@ -90,9 +90,10 @@ async fn a_master_without_a_socket_is_reloaded_by_a_signal() {
     assert!(edge.process.outdated().is_none());
     let mut master = haproxy(edge.place.path(), "-W").spawn().unwrap();
     wait("HAProxy answers", || get(edge.port("/a")) == "/a");
-    assert!(edge.process.outdated().is_some());
+    assert!(edge.process.was_missing());
     edge.set(vec![App::new("/b")]);
     edge.deploy().await.unwrap();
+    assert!(!edge.process.was_missing());
     wait("HAProxy has the new configuration", || get(edge.port("/b")) == "/b");
     assert_eq!(edge.running().pid, master.id().cast_signed());
     assert!(!edge.process.status().is_started_by_us);

@@ -2,9 +2,9 @@
 
 use super::nginx2;
 use super::program::Directory;
-use crate::render::{Rendered, render};
-use crate::route::{Auth, Route};
-use crate::templates::quote;
+use super::{Rendered, render};
+use marathon_lb::route::{Auth, LabelRoute};
+use marathon_lb::templates::quote;
 use proptest::strategy::{Strategy, ValueTree};
 use proptest::test_runner::TestRunner;
 use std::io::{Read, Write};
@@ -63,8 +63,8 @@ fn talk(socket: &Path, request: &str) -> std::io::Result<String> {
 }
 
 /// An app for each text, which all of its labels have.
-fn routes(texts: &[String]) -> Vec<Route> {
-    let routes = texts.iter().enumerate().map(|(number, text)| Route {
+fn routes(texts: &[String]) -> Vec<LabelRoute> {
+    let routes = texts.iter().enumerate().map(|(number, text)| LabelRoute {
         app: text.as_str().into(),
         port: 0,
         backend: format!("b{number}"),
@@ -85,10 +85,10 @@ fn haproxy_reads_any_text_of_a_label_as_one_argument() {
     let directory = Directory::new();
     let mut options = directory.options();
     let web = directory.path().join("web");
-    options.http_bind = format!("unix@{}", web.display());
-    options.https_bind = format!("unix@{}", directory.path().join("tls").display());
-    options.appid_bind = format!("unix@{}", directory.path().join("app").display());
-    options.admin_bind = format!("unix@{}", directory.path().join("admin").display());
+    options.router.http_bind = format!("unix@{}", web.display());
+    options.router.https_bind = format!("unix@{}", directory.path().join("tls").display());
+    options.router.appid_bind = format!("unix@{}", directory.path().join("app").display());
+    options.router.admin_bind = format!("unix@{}", directory.path().join("admin").display());
     let routes = routes(&texts);
     let Rendered { configuration, refused, diagnostics, .. } = render(&routes, &options);
     assert_eq!((refused, diagnostics), (vec![], vec![]));

@@ -1,18 +1,19 @@
 //! All combinations of labels with all ways to write the shared frontends.
 
 use super::program::Directory;
+use super::{Rendered, render};
 use super::{nginx2, options, server};
-use crate::render::{Rendered, render};
-use crate::route::{Auth, Route};
-use crate::settings::{Options, Runtime, Traffic, Trusted};
+use crate::settings::{Options, Runtime, Traffic};
+use marathon_lb::Trusted;
+use marathon_lb::route::{Auth, LabelRoute};
 
 /// A port for each combination of hosts, path, authentication and redirect.
-fn routes() -> Vec<Route> {
+fn routes() -> Vec<LabelRoute> {
     let mut routes = Vec::new();
     for number in 0..24u16 {
         let has = |bit: u16| number & 1 << bit != 0;
         let hosts = ["a", "b"].iter().take(usize::from(number / 8));
-        routes.push(Route {
+        routes.push(LabelRoute {
             app: format!("/app/{number}").into(),
             port: 20_000 + number,
             backend: format!("app_{number}_{}", 20_000 + number),
@@ -39,16 +40,16 @@ fn routes() -> Vec<Route> {
 }
 
 /// The keys that add lines to the file.
-fn new_traffic() -> Traffic {
-    Traffic {
+fn with_new_keys(options: &mut Options) {
+    options.router.guards_backends = true;
+    options.traffic = Traffic {
         reuses_connections: true,
         streams_responses: true,
         logs_only_failures: true,
         is_dual_stack: true,
-        guards_backends: true,
         trusted_proxies: Trusted::Only(vec!["10.0.0.0/8".to_owned()]),
         ..Traffic::default()
-    }
+    };
 }
 
 #[test]
@@ -57,15 +58,18 @@ fn haproxy_accepts_all_combinations_without_a_warning() {
     let directory = Directory::new();
     let variants: [fn(&mut Options); 10] = [
         |_| {},
-        |options| options.haproxy_map = true,
-        |options| options.group_https_by_vhost = true,
-        |options| (options.haproxy_map, options.group_https_by_vhost) = (true, true),
-        |options| options.bind_http_https = false,
+        |options| options.router.haproxy_map = true,
+        |options| options.router.group_https_by_vhost = true,
+        |options| (options.router.haproxy_map, options.router.group_https_by_vhost) = (true, true),
+        |options| options.router.bind_http_https = false,
         |options| options.runtime = Runtime::Slots,
-        |options| options.traffic.guards_backends = true,
-        |options| (options.check_host, options.http) = (true, None),
-        |options| options.traffic = new_traffic(),
-        |options| (options.traffic, options.group_https_by_vhost) = (new_traffic(), true),
+        |options| options.router.guards_backends = true,
+        |options| (options.check_host, options.router.http) = (true, None),
+        with_new_keys,
+        |options| {
+            with_new_keys(options);
+            options.router.group_https_by_vhost = true;
+        },
     ];
     for (number, change) in variants.into_iter().enumerate() {
         let mut options = directory.options();
@@ -79,8 +83,8 @@ fn haproxy_accepts_all_combinations_without_a_warning() {
 
 /// The rules of one port in a shared frontend, without the names of access control lists.
 #[track_caller]
-fn check(change: impl Fn(&mut Route), http: &[&str], https: &[&str]) {
-    let mut route = Route { hosts: vec!["a.example".to_owned()], ..nginx2() };
+fn check(change: impl Fn(&mut LabelRoute), http: &[&str], https: &[&str]) {
+    let mut route = LabelRoute { hosts: vec!["a.example".to_owned()], ..nginx2() };
     change(&mut route);
     let text = render(&[route], &options()).configuration.text();
     for (frontend, expected) in [("marathon_http_in", http), ("marathon_https_in", https)] {
@@ -118,7 +122,7 @@ fn a_host_selects_the_backend_on_both_ports() {
 
 #[test]
 fn redirects_and_authentication_stand_before_the_choice_of_the_backend() {
-    let auth = |route: &mut Route| {
+    let auth = |route: &mut LabelRoute| {
         route.auth = Some(Auth { realm: "r".to_owned(), ..Auth::default() });
         route.path = Some("/one /two".to_owned());
     };
@@ -152,10 +156,11 @@ fn redirects_and_authentication_stand_before_the_choice_of_the_backend() {
 
 #[test]
 fn a_backend_that_asks_for_the_password_leaves_replaced_templates_in_effect() {
-    let traffic = Traffic { guards_backends: true, ..Traffic::default() };
-    let options = Options { traffic, ..options() };
+    let mut options = options();
+    options.router.guards_backends = true;
     let auth = Auth { realm: "r".into(), user: "u".into(), password: "$5$s$h".into() };
-    let mut route = Route { hosts: vec!["a.example".to_owned()], auth: Some(auth), ..nginx2() };
+    let mut route =
+        LabelRoute { hosts: vec!["a.example".to_owned()], auth: Some(auth), ..nginx2() };
 
     let plain = render(std::slice::from_ref(&route), &options).configuration.text();
     assert_eq!(plain.matches("http-request auth").count(), 1, "{plain}");

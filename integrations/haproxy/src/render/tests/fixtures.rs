@@ -1,8 +1,8 @@
 //! The fixtures of `testing/fixtures/haproxy`: from a response of Marathon to a file with the expected meaning.
 
 use super::program::Directory;
+use super::{Rendered, render};
 use crate::fixtures::{CASES, options, routed};
-use crate::render::{Rendered, render};
 use crate::settings::{Options, Runtime};
 use std::fs;
 use std::process::Command;

@@ -36,9 +36,12 @@ impl Directory {
     /// The options of a router whose files are here.
     pub fn options(&self) -> Options {
         Options {
+            router: marathon_lb::Options {
+                ssl_certs: vec![self.certificate().display().to_string()],
+                ..options().router
+            },
             directory: self.path().to_owned(),
             socket: self.path().join("socket"),
-            ssl_certs: vec![self.certificate().display().to_string()],
             ..options()
         }
     }

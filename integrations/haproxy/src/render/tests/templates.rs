@@ -1,13 +1,13 @@
 //! Templates that labels, the environment or files replace.
 
+use super::{Rendered, render};
 use super::{nginx2, options, server};
 use crate::configuration::Configuration;
-use crate::render::{Rendered, render};
-use crate::route::Route;
 use crate::settings::Options;
+use marathon_lb::route::LabelRoute;
 
-fn with_label(name: &'static str, text: &str) -> Route {
-    Route {
+fn with_label(name: &'static str, text: &str) -> LabelRoute {
+    LabelRoute {
         templates: [(name, text.to_owned())].into(),
         hosts: vec!["a.example".into()],
         ..nginx2()
@@ -15,7 +15,7 @@ fn with_label(name: &'static str, text: &str) -> Route {
 }
 
 fn with_template(name: &str, text: &str) -> Options {
-    Options { templates: [(name.to_owned(), text.to_owned())].into(), ..options() }
+    options().with_templates([(name.to_owned(), text.to_owned())].into())
 }
 
 fn servers(configuration: &Configuration) -> Vec<(&str, &str)> {
@@ -26,7 +26,8 @@ fn servers(configuration: &Configuration) -> Vec<(&str, &str)> {
 #[test]
 fn a_label_that_cannot_be_used_leaves_out_only_its_port() {
     let check = |name, text: &str, expected: &str| {
-        let other = Route { app: "/other".into(), port: 1, backend: "other_1".into(), ..nginx2() };
+        let other =
+            LabelRoute { app: "/other".into(), port: 1, backend: "other_1".into(), ..nginx2() };
         let Rendered { configuration, refused, diagnostics, .. } =
             render(&[with_label(name, text), other.clone()], &options());
         let [only] = &refused[..] else { panic!("{refused:?}") };
@@ -55,10 +56,7 @@ fn a_label_that_cannot_be_used_leaves_out_only_its_port() {
 #[test]
 fn an_app_whose_id_is_no_word_has_a_rule_instead_of_an_entry_of_the_map() {
     for id in ["a b", "a\nb c", "#a", "a;b"] {
-        let rendered = render(
-            &[Route { app: id.into(), ..nginx2() }],
-            &Options { haproxy_map: true, ..options() },
-        );
+        let rendered = render(&[LabelRoute { app: id.into(), ..nginx2() }], &with_maps());
         assert_eq!(rendered.configuration.maps[1].entries, []);
         assert!(rendered.configuration.text().contains("use_backend nginx2_10000 if app_"));
     }
@@ -94,7 +92,7 @@ fn a_check_has_the_path_and_the_host_of_the_original() {
             ..Default::default()
         });
         let text =
-            render(&[Route { check, servers: vec![server(address)], ..nginx2() }], &options())
+            render(&[LabelRoute { check, servers: vec![server(address)], ..nginx2() }], &options())
                 .configuration
                 .text();
         assert!(lines.iter().all(|line| text.contains(line)), "{text}");
@@ -122,18 +120,18 @@ fn another_server_changes_neither_the_structure_nor_other_lines() {
         };
         let one = render(&[nginx2()], &options).configuration;
         let servers = vec![server("10.0.0.1:1"), server("10.0.0.2:2")];
-        let other = render(&[Route { servers, ..nginx2() }], &options).configuration;
+        let other = render(&[LabelRoute { servers, ..nginx2() }], &options).configuration;
         assert_ne!(one.text(), other.text());
         assert_eq!(one.structure(), other.structure());
         let check = nginx2().check.map(|check| model::AppCheck { interval_s: 5, ..check });
-        let changed = render(&[Route { check, ..nginx2() }], &options).configuration;
+        let changed = render(&[LabelRoute { check, ..nginx2() }], &options).configuration;
         assert_eq!(one.structure() != changed.structure(), template.is_empty());
     }
 }
 
 #[test]
 fn in_map_mode_a_label_gives_the_app_its_own_rule() {
-    let maps = Options { haproxy_map: true, ..options() };
+    let maps = with_maps();
     let plain = render(&[with_label("BACKEND_HSTS_OPTIONS", "")], &maps).configuration;
     let entry = |key: &str| vec![(key.to_owned(), "nginx2_10000".to_owned())];
     assert_eq!(plain.maps[0].entries, entry("a.example"));
@@ -182,6 +180,13 @@ fn workers_have_haproxys_own_user_unless_the_head_has_another() {
 fn a_task_is_drained_whatever_its_template_has() {
     let mut route =
         with_label("BACKEND_SERVER_OPTIONS", "server {serverName} {host_ipv4}:{port} agent-check");
-    route.servers[0].condition = crate::app::Condition::Draining;
+    route.servers[0].condition = marathon_lb::app::Condition::Draining;
     assert!(render(&[route], &options()).configuration.text().ends_with(" agent-check disabled\n"));
+}
+
+fn with_maps() -> Options {
+    let mut options = options();
+
+    options.router.haproxy_map = true;
+    options
 }

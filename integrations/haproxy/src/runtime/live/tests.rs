@@ -3,9 +3,9 @@
 mod edge;
 
 use super::*;
-use crate::app::Condition::{self, Draining, Ready};
 use crate::runtime::testing::{Load, Origin};
 use edge::Edge;
+use marathon_lb::app::Condition::{self, Draining, Ready};
 
 /// Follows until everything is done, except for the deletion of old servers.
 async fn settle(live: &mut Live, desired: Configuration) -> Followed {

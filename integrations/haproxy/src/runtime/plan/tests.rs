@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::configuration::Section;
-use crate::rows;
+use doubles::rows;
 use std::sync::Arc;
 
 /// The lines of servers: the last part of the address, and the condition.
@@ -34,7 +34,8 @@ fn running(servers: &[(&str, u8, Mode)]) -> Running {
     let server = |(id, &(name, host, mode)): (u32, &(&str, u8, Mode))| {
         let address = Some(address(host));
         let is_up = mode != Maintenance;
-        let server = Server { id, address, mode, is_up, lacks_checks: false, words: None };
+        let server =
+            Server { id, address, mode, weight: 1, is_up, lacks_checks: false, words: None };
         (name.to_owned(), server)
     };
     let servers = (1..).zip(servers).map(server).collect();
@@ -70,7 +71,11 @@ fn dynamic_servers_are_added_drained_and_deleted() {
     };
     check(&[("s1", 1, Ready)], &[(1, In)], &[]);
     // A replacement: the new server first, then the old one goes.
-    check(&[("s1", 1, Ready)], &[(2, In)], &["add server b/s2 10.0.0.2:80 id 2 check inter 2s"]);
+    check(
+        &[("s1", 1, Ready)],
+        &[(2, In)],
+        &["add server b/s2 10.0.0.2:80 id 2 pool-max-conn -1 pool-purge-delay 5s check inter 2s"],
+    );
     check(&[("s1", 1, Ready), ("s2", 2, Maintenance)], &[(2, In)], &["connect s2"]);
     check(&[("s1", 1, Ready), ("s2", 2, Ready)], &[(2, In)], &["set server b/s1 state maint"]);
     check(&[("s1", 1, Maintenance), ("s2", 2, Ready)], &[(2, In)], &["del server b/s1"]);
@@ -81,8 +86,8 @@ fn dynamic_servers_are_added_drained_and_deleted() {
         &[("s1", 1, Ready)],
         &[(1, In), (2, In), (3, In)],
         &[
-            "add server b/s2 10.0.0.2:80 id 2 check inter 2s",
-            "add server b/s3 10.0.0.3:80 id 3 check inter 2s",
+            "add server b/s2 10.0.0.2:80 id 2 pool-max-conn -1 pool-purge-delay 5s check inter 2s",
+            "add server b/s3 10.0.0.3:80 id 3 pool-max-conn -1 pool-purge-delay 5s check inter 2s",
         ],
     );
 }
@@ -218,7 +223,7 @@ fn maps_get_only_the_changed_entries() {
     let mut desired = configuration(true, &[]);
     let new =
         entries(&[("same", "b"), ("other", "b"), ("new", "b"), ("new", "x"), ("later", "unknown")]);
-    desired.maps = vec![Map { name: "m.map".into(), entries: new }].into();
+    desired.maps = vec![Map { name: "m.map".into(), entries: new, ..Map::default() }].into();
     let expected = [
         "add map /etc/haproxy/m.map new b",
         "set map /etc/haproxy/m.map other b",

@@ -3,9 +3,10 @@
 mod stored;
 
 use super::*;
-use crate::app::{App, Condition, Definition, Endpoint, Kind, Task};
-use crate::rows;
 use crate::settings::Runtime;
+use doubles::rows;
+use marathon_lb::app::{App, Condition, Definition, Endpoint, Kind, Task};
+use marathon_lb::routes::routes;
 use model::{AppCheck, Index};
 use proptest::prelude::*;
 use std::collections::BTreeMap;
@@ -89,16 +90,19 @@ fn any_change() -> impl Strategy<Value = Change> {
 
 fn options(keep_empty: bool, runtime: Runtime) -> Options {
     Options {
-        groups: vec!["external".into()],
-        bind_http_https: true,
-        checks: true,
-        http_bind: "*:80".into(),
-        https_bind: "*:443".into(),
-        ip_per_task_ports: (10000, 10003),
+        router: marathon_lb::Options {
+            groups: vec!["external".into()],
+            bind_http_https: true,
+            checks: true,
+            http_bind: "*:80".into(),
+            https_bind: "*:443".into(),
+            ip_per_task_ports: (10000, 10003),
+            keep_empty,
+            ..Default::default()
+        },
         // Enough for some servers only.
         open_files: Some(275),
         maxconn: 10,
-        keep_empty,
         runtime,
         ..Options::default()
     }
@@ -134,6 +138,7 @@ proptest! {
             }
             let now = Apps { apps: apps.values().cloned().collect(), diagnostics: Vec::new() };
             let mut inputs = Inputs {
+                index: model::Index(0),
                 owners: Arc::default(),
                 stored: Arc::default(),
                 fallback: None,
@@ -155,6 +160,36 @@ proptest! {
                 Arc::make_mut(&mut memory).accept(&built.routed);
             }
             last = Some(built);
+        }
+    }
+}
+
+#[test]
+fn the_structure_stays_while_an_app_loses_and_regains_its_tasks() {
+    let options = options(false, Runtime::Dynamic);
+    let structure = |routed: &Routed| {
+        render(&Plan::of_labels(&routed.routes), &options).configuration.structure()
+    };
+    let route = |apps: &[App], memory: &Memory| routes(apps, &options.router, memory);
+
+    let mut checked = definition(0);
+    checked.checks[0].port = Some(8081);
+
+    for definition in (0..6).map(definition).chain([checked]) {
+        let empty = App { definition: definition.into(), ..app(0, 0) };
+        let present = vec![App { tasks: vec![task(1, Condition::Ready)], ..empty.clone() }];
+        let relabelled = App { definition: Arc::default(), ..empty.clone() };
+
+        let mut memory = Memory::default();
+        memory.accept(&route(&present, &memory));
+        let loaded = structure(&route(&present, &memory));
+
+        for apps in [vec![empty], vec![], vec![], vec![relabelled], present] {
+            let routed = route(&apps, &memory);
+            assert_eq!(structure(&routed), loaded, "{apps:?}");
+            assert_eq!(routed.routes[0].is_vacant, apps.iter().all(|app| app.tasks.is_empty()));
+            assert_eq!(routed.diagnostics, []);
+            memory.accept(&routed);
         }
     }
 }

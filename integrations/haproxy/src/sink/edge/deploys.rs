@@ -2,13 +2,13 @@
 
 use super::{Edge, Loaded};
 use crate::configuration::Configuration;
-use crate::diagnostic::EdgeDiagnostic;
 use crate::process::{DeployError, Deployed};
 use crate::refusals::{Loading, Selection};
 use crate::settings::Options;
 use crate::sink::build::Built;
 use crate::sink::reviews::Reviews;
 use crate::sink::timers::Retry;
+use marathon_lb::EdgeDiagnostic;
 use rutter_core::Finding;
 use sinks::{Reload, Way};
 use std::sync::Arc;
@@ -43,8 +43,13 @@ pub(super) struct Deploying {
 }
 
 impl Edge {
-    pub(super) fn start_deploy(&mut self, built: &Built, reason: String) {
+    pub(super) fn start_deploy(&mut self, built: &Built, reason: String, is_silent: bool) {
         let mut selection = Selection::new(built.clone(), Arc::clone(&self.newest));
+
+        // A HAProxy that tells its identity but fails in other commands gets its reload at the second attempt.
+        selection.only_revives = is_silent && !self.was_needless && self.owed_reload().is_none();
+        self.forced = None;
+
         selection.expired = self.vacancies.take_expired(Instant::now());
         let loading = Arc::clone(&selection.loading);
 
@@ -78,22 +83,23 @@ impl Edge {
             return;
         };
 
-        let error = match result {
+        self.was_needless = matches!(result, Err(DeployError::Needless));
+        let diagnostic = match result {
             Ok((deployed, selection)) => return self.note_deployed(deployed, &selection, &reason),
-            Err(error) => error,
+            Err(DeployError::Needless) => return,
+            Err(DeployError::Template(fault)) => {
+                self.templates.reject(&options, fault);
+                None
+            }
+            Err(DeployError::Established { app, finding }) => {
+                Some(EdgeDiagnostic::about(&app, finding))
+            }
+            Err(DeployError::Other(finding)) => Some(finding.into()),
         };
+
         self.block.metrics.reloaded(Reload::Failed);
         self.retry.postpone();
-
-        let diagnostic = match error {
-            DeployError::Template(fault) => {
-                self.failure = None;
-                return self.templates.reject(&options, fault);
-            }
-            DeployError::Established { app, finding } => EdgeDiagnostic::about(&app, finding),
-            DeployError::Other(finding) => finding.into(),
-        };
-        self.failure = Some(Failure { structure, diagnostic });
+        self.failure = diagnostic.map(|diagnostic| Failure { structure, diagnostic });
     }
 
     fn note_deployed(&mut self, deployed: Deployed, selection: &Selection, reason: &str) {
@@ -114,7 +120,11 @@ impl Edge {
 
         let configuration = Arc::new(deployed.configuration);
         // A reload that changes nothing must not be repeated at once.
-        if self.loaded.as_ref().is_some_and(|loaded| loaded.configuration == configuration) {
+        if self
+            .loaded
+            .as_ref()
+            .is_some_and(|loaded| loaded.configuration.has_content_of(&configuration))
+        {
             self.retry.postpone();
         } else {
             self.retry = Retry::new();
@@ -126,8 +136,7 @@ impl Edge {
 
         self.live.loaded(Arc::clone(&configuration));
         let structure = configuration.structure();
-        let routed = Arc::clone(&selection.built.routed);
-        self.loaded = Some(Loaded { configuration, structure, routed });
+        self.loaded = Some(Loaded { configuration, structure, built: selection.built.clone() });
         self.last_build = None;
     }
 }

@@ -3,11 +3,11 @@
 use super::deploys::Failure;
 use super::{Edge, LastBuild};
 use crate::configuration::Configuration;
-use crate::diagnostic::EdgeDiagnostic;
-use crate::routes::is_for_router;
 use crate::runtime::{Followed, Mode, Server};
 use crate::sink::build::{Built, Inputs};
 use crate::sink::explanation;
+use marathon_lb::EdgeDiagnostic;
+use marathon_lb::routes::is_for_router;
 use rutter_core::Finding;
 use sinks::{ServerState, Way};
 use tokio::time::Instant;
@@ -35,12 +35,8 @@ impl Edge {
 
         let disagreeing = apps.apps.iter().filter(|app| app.has_disagreement());
         let published = disagreeing.filter(|app| {
-            is_for_router(app, options)
-                || built
-                    .routed
-                    .routes
-                    .iter()
-                    .any(|it| it.lane.is_none() && *it.app_name() == app.id)
+            is_for_router(app, &options.router)
+                || built.routed.routes.iter().any(|it| *it.app_name() == app.id)
         });
         diagnostics.extend(self.disagreements.update(published, Instant::now()));
 

@@ -11,55 +11,34 @@ use crate::sink::effect::{Comparison, InEffect};
 use crate::sink::old_workers::OldWorkers;
 use algorithms::sync::lock;
 use model::route::RouteName;
-use std::collections::BTreeSet;
-use std::path::PathBuf;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
-use tracing::{debug, warn};
+use tracing::debug;
 
-/// How often old workers are asked again while their idle connections hold back a route.
+/// How often old workers are asked again while their connections hold back a route.
 const OLD_WORKERS_INTERVAL: Duration = Duration::from_millis(250);
 
+#[derive(Default)]
 pub(super) struct Routing {
     pub lanes: Arc<Lanes>,
-    /// The backends to which HAProxy sent requests when it last responded.
-    pub busy: Arc<BTreeSet<String>>,
     /// When old workers are asked again; `None` unless they hold back a route.
     pub next_look: Option<Instant>,
-    closing: Closing,
+    pub closing: Closing,
     in_effect: Arc<InEffect>,
 }
 
 impl Routing {
-    /// Continues with the lanes of an earlier agent. Without its file, the servers of a lane are replaced in place.
-    pub fn load(process: &Process) -> Routing {
-        let text = std::fs::read(path(process)).unwrap_or_default();
+    /// See [`Lanes::observe`].
+    pub fn observe(&mut self, running: &Running, options: &Options) -> bool {
+        let values = running.route_entries(options).into_iter().flat_map(BTreeMap::values);
 
-        Routing {
-            lanes: Arc::new(serde_json::from_slice(&text).unwrap_or_default()),
-            busy: Arc::default(),
-            next_look: None,
-            closing: Closing::default(),
-            in_effect: Arc::default(),
-        }
-    }
-
-    /// Saves new lanes before HAProxy gets them. Otherwise the next agent could give a lane that is in use to another tag.
-    pub async fn keep(&mut self, lanes: &Lanes, process: &Process) {
-        if *self.lanes == *lanes {
-            return;
-        }
-        self.lanes = Arc::new(lanes.clone());
-
-        let lanes = Arc::clone(&self.lanes);
-        let path = path(process);
-        let save = move || os::files::replace(&path, serde_json::to_vec(&*lanes)?);
-
-        // A full disk must not hold up a switch. The configuration file is in the same directory, and has a finding then.
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
-            warn!(%error, "the tags of HAProxy's backends are not saved");
-        }
+        Arc::make_mut(&mut self.lanes).observe(
+            running.backends.keys(),
+            values,
+            Instant::now().into(),
+        )
     }
 
     /// Takes back the changes that an old worker could still contradict. Returns whether the same names are still listed.
@@ -93,12 +72,8 @@ impl Routing {
     }
 }
 
-fn path(process: &Process) -> PathBuf {
-    process.beside_config("lanes")
-}
-
 impl Edge {
-    /// Closes the connections that routes no longer allow, and publishes which routes are in effect.
+    /// Closes the connections that must end, and publishes which routes are in effect.
     ///
     /// Returns whether that list is current. A reader takes a route that a complete sink does not list for another's.
     pub(super) async fn note_routes(&mut self, built: &Built) -> bool {
@@ -106,10 +81,12 @@ impl Edge {
         let running = self.live.running();
         routing.next_look = None;
 
-        if let Some(running) = running {
-            let entries = running.route_entries(&built.inputs.options).into_iter().flatten();
-            routing.busy = Arc::new(entries.map(|(_, backend)| backend.clone()).collect());
-            routing.closing.follow(&self.process, running, built).await;
+        if let Some(running) = running
+            && !routing.closing.follow(&self.process, running, built, self.probes.silent()).await
+        {
+            // A route is not in effect while its former instances keep their clients.
+            routing.next_look = Some(Instant::now() + OLD_WORKERS_INTERVAL);
+            return false;
         }
 
         // During a reload it is unknown which worker has answered, and which ports the new one has opened.
@@ -122,7 +99,7 @@ impl Edge {
             Some(running) => {
                 let none = BTreeSet::new();
                 let closed = self.omissions.as_ref().map_or(&none, |omissions| &omissions.closed);
-                let loaded = self.loaded.as_ref().map(|loaded| &*loaded.routed);
+                let loaded = self.loaded.as_ref().map(|loaded| &loaded.built);
                 let mut next =
                     routing.in_effect.next(&Comparison::new(built, loaded, running, closed));
 

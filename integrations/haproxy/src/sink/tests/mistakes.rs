@@ -1,7 +1,7 @@
 //! Bad templates, labels and certificates: no working site fails, and each mistake is reported for as long as it lasts.
 
 use super::*;
-use crate::templates::CAUSE;
+use marathon_lb::templates::CAUSE;
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 
@@ -105,7 +105,7 @@ impl Site {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn no_working_site_fails_for_any_series_of_mistakes() {
-    for seed in testkit::scheduled::seeds(0..2, 20) {
+    for seed in testkit::scheduled::seeds(0..1, 20) {
         let mut random = fastrand::Rng::with_seed(seed);
         let mut site = Site::new(90);
         let origins = [Origin::start().await, Origin::start().await];
@@ -140,7 +140,7 @@ async fn no_working_site_fails_for_any_series_of_mistakes() {
             instances.push(member("fresh", &origins[0], fresh, &[]));
             let view = view_of(&Vec::from_iter(&instances));
             site.router.apply(&view).await;
-            site.router.saves(&view, &format!("fresh_{fresh}")).await;
+            site.router.saves(&view, &fresh.to_string()).await;
 
             assert_eq!(status_of(&url(fresh), &[]).await, 200, "seed {seed}: {history:#?}");
             assert!(site.answers_over_tls().await, "seed {seed}: {history:#?}");

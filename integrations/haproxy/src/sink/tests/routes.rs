@@ -11,7 +11,7 @@ pub(super) struct Site {
     pub router: Router,
     pub http: u16,
     pub https: u16,
-    commands: Vec<Command>,
+    pub commands: Vec<Command>,
 }
 
 impl Site {
@@ -45,12 +45,17 @@ impl Site {
             None => (target, None),
         };
 
-        let route = Route { name: name.parse().unwrap(), service: service.into(), tag, options };
+        let route = Route { tag, options, ..Route::new(name.parse().unwrap(), service.into()) };
         self.commands.push(Change::Set(route, None).by_operator());
     }
 
     pub fn remove(&mut self, name: &str) {
         self.commands.push(Change::Remove(name.parse().unwrap()).by_operator());
+    }
+
+    /// Lets the catalog store the exceptions of routes.
+    pub fn keep_names(&mut self) {
+        self.commands.push(Change::KeepNames.by_operator());
     }
 
     fn allow(&mut self, domain: &str, service: &str) {
@@ -85,7 +90,8 @@ impl Site {
         let (host, path) = request.split_once('/').unwrap_or((request, ""));
         let before = origin.map(Origin::requests);
 
-        let status = status_of(&format!("{base}/{path}"), &["-H", &format!("Host: {host}")]).await;
+        let arguments = ["--path-as-is", "-H", &format!("Host: {host}")];
+        let status = status_of(&format!("{base}/{path}"), &arguments).await;
         assert_eq!(status, if origin.is_some() { 200 } else { 503 }, "{request}");
         assert_eq!(origin.map(Origin::requests), before.map(|count| count + 1), "{request}");
     }
@@ -125,7 +131,8 @@ async fn a_request_takes_the_longest_path_of_its_own_host() {
         ("shop.test/API", Some(&web)),
         ("shop.test/admin/users", None),
         ("paths.test/api/", Some(&web)),
-        ("paths.test/other", None),
+        ("paths.test/other", Some(&wild)),
+        ("old.test./", Some(&labelled)),
         ("empty.test", None),
         ("any.test/api", Some(&wild)),
         ("old.test", Some(&labelled)),

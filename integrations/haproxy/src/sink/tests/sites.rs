@@ -2,6 +2,7 @@
 
 mod certificates;
 mod key_store;
+mod protection;
 mod requests;
 mod servers;
 

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 const REQUEST: &[u8] = b"GET / HTTP/1.1\r\nHost: a\r\n\r\n";
 
 /// Whether a request on an open connection is answered.
-async fn is_answered(connection: &mut TcpStream) -> bool {
+pub(super) async fn is_answered(connection: &mut TcpStream) -> bool {
     let mut response = Vec::new();
     let _ = connection.write_all(REQUEST).await;
 
@@ -23,7 +23,7 @@ async fn is_answered(connection: &mut TcpStream) -> bool {
     true
 }
 
-async fn connect(port: u16) -> TcpStream {
+pub(super) async fn connect(port: u16) -> TcpStream {
     TcpStream::connect(("127.0.0.1", port)).await.unwrap()
 }
 
@@ -77,10 +77,10 @@ async fn switches_need_no_reload_fail_no_request_and_survive_restarts() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
 async fn a_switch_that_needs_a_reload_fails_no_request() {
-    for (keys, is_sticky) in [("", true), (r#"runtime = "none""#, false)] {
+    for is_sticky in [true, false] {
         let options = RouteOptions { is_sticky, ..RouteOptions::default() };
         let (blue, green) = (Origin::start().await, Origin::start().await);
-        let mut site = Site::new(keys);
+        let mut site = Site::new(r#"runtime = "none""#);
         site.register("web", blue.port(), &["blue"]);
         site.register("web", green.port(), &["green"]);
         site.set_with("a", "web@blue", options.clone());
@@ -99,18 +99,37 @@ async fn a_switch_that_needs_a_reload_fails_no_request() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
-async fn a_sticky_client_stays_with_its_instance() {
-    let mut site = Site::new("");
-    let origins = [Origin::start().await, Origin::start().await];
-    origins.iter().for_each(|origin| site.register("web", origin.port(), &[]));
-    site.set_with("a", "web", RouteOptions { is_sticky: true, ..RouteOptions::default() });
-    site.apply().await;
+async fn a_sticky_client_stays_with_its_instance_until_that_drains() {
+    for keys in ["", r#"runtime = "slots""#] {
+        let mut site = Site::new(keys);
+        let origins = [Origin::start().await, Origin::start().await];
+        site.set_with("a", "web", RouteOptions { is_sticky: true, ..RouteOptions::default() });
+        site.apply().await;
+        origins.iter().for_each(|origin| site.register("web", origin.port(), &[]));
+        site.apply().await;
 
-    let jar = site.router.file("cookies").display().to_string();
-    for _ in 0..4 {
-        status_of(&url(site.http), &["-H", "Host: a", "-b", &jar, "-c", &jar]).await;
+        let jar = site.router.file("cookies").display().to_string();
+        let (address, arguments) =
+            (url(site.http), ["-H", "Host: a", "-b", &jar, "-b", "x=1", "-c", &jar]);
+        let visit = async || {
+            for _ in 0..4 {
+                assert_eq!(status_of(&address, &arguments).await, 200);
+            }
+        };
+        visit().await;
+        let chosen = origins.iter().find(|origin| origin.requests() == 4).expect(keys);
+        assert!(std::fs::read_to_string(&jar).unwrap().contains("#HttpOnly_"), "{keys}");
+
+        let key = rows::key("n", &format!("web-{}", chosen.port()));
+        let row = Arc::clone(site.view().instance(&key).unwrap().unwrap());
+        let drain = catalog::drain::check(&row, "", model::Timestamp(1));
+        site.commands.push(Command::PutCheck(Box::new(drain)));
+        site.apply().await;
+
+        visit().await;
+        assert_eq!(origins.each_ref().map(Origin::requests), [4, 4], "{keys}");
+        assert_eq!(site.router.status("reloads").await, 0, "{keys}");
     }
-    assert!(origins.iter().any(|origin| origin.requests() == 4));
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -130,7 +149,6 @@ async fn a_running_request_is_counted_and_finishes_after_two_switches() {
     let response = tokio::spawn(async move { is_answered(&mut client).await });
     let (mut at_blue, _) = tokio::time::timeout(LIMIT, blue.accept()).await.unwrap().unwrap();
 
-    // The second switch gives blue's lane to red.
     for (target, origin) in [("web@green", &green), ("web@red", &red)] {
         site.set("a", target);
         site.apply().await;
@@ -238,7 +256,6 @@ async fn switches_and_drains_wait_for_the_idle_connections_of_an_old_worker() {
     site.apply().await;
     assert_eq!(site.router.status("reloads").await, 1);
 
-    // Red gets the lane in which the old worker still has blue.
     for (target, origin) in [("web@green", &green), ("web@red", &red)] {
         site.set("a", target);
         site.set(&port, target);

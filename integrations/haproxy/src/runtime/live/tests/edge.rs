@@ -4,7 +4,7 @@ use super::*;
 use crate::configuration::{Backend, Bind, Section, ServerLine};
 use crate::process::Process;
 use crate::process::tests::edge::{end, open};
-use crate::rows;
+use doubles::rows;
 use tempfile::TempDir;
 
 /// A HAProxy with the backend `b`. It ends when this is dropped.
@@ -66,6 +66,7 @@ impl Edge {
         let section = |text: String| Section { text, backend: None }.into();
         let text = "backend b\n  balance roundrobin\n".to_owned();
         Configuration {
+            index: Index(0),
             route_map: None,
             has_whole_head: false,
             name: "edge".into(),

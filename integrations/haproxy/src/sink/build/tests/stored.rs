@@ -1,13 +1,14 @@
 //! The routes of the catalog, from a view to the configuration.
 
 use super::*;
-use crate::routes::stored::Context;
-use crate::rows::TaskRow;
+use crate::routes::Context;
+use crate::sink::relevance::is_irrelevant;
 use catalog::Command;
 use catalog::routes::Change as RouteChange;
+use doubles::rows::TaskRow;
 use model::route::Route as StoredRoute;
 use model::{Instance, Status, TaskPort};
-use std::collections::BTreeSet;
+use rutter_core::CatalogReader;
 
 fn route(name: &str, tag: Option<&str>) -> Command {
     let mut route = StoredRoute::new(name.parse().unwrap(), "web".into());
@@ -39,8 +40,11 @@ fn read(places: &[Place], before: Option<&Inputs>) -> Inputs {
     let options = match before {
         Some(before) => Arc::clone(&before.options),
         None => Arc::new(Options {
-            health_check: true,
-            service_port_address: Some([127, 0, 0, 1].into()),
+            router: marathon_lb::Options {
+                health_check: true,
+                service_port_address: Some([127, 0, 0, 1].into()),
+                ..options(false, Runtime::Dynamic).router
+            },
             ..options(false, Runtime::Dynamic)
         }),
     };
@@ -52,8 +56,9 @@ fn read(places: &[Place], before: Option<&Inputs>) -> Inputs {
         options: &options,
         owners: &Owners::default(),
         lanes: &before.map(|it| it.stored.lanes.clone()).unwrap_or_default(),
-        busy: &BTreeSet::new(),
+        now: std::time::Instant::now(),
         sibling_groups: &["sibling".to_owned()],
+        passwords: &Default::default(),
     };
     let stored = Stored::read(&context).unwrap();
     Inputs::read(places, stored, options, memory, Arc::default()).unwrap()
@@ -62,8 +67,9 @@ fn read(places: &[Place], before: Option<&Inputs>) -> Inputs {
 /// The addresses that get new connections for a key of the map.
 fn served(built: &Built, key: &str) -> Vec<String> {
     let map = built.configuration.route_map.as_ref().unwrap();
-    let (_, name) = map.entries.iter().find(|(own, _)| own == key).unwrap();
-    let backend = built.configuration.backends().find(|backend| backend.name == *name).unwrap();
+    let (_, value) = map.entries.iter().find(|(own, _)| own == key).unwrap();
+    let name = crate::routes::destination::backend_of(value);
+    let backend = built.configuration.backends().find(|backend| backend.name == name).unwrap();
 
     let ready = backend.servers.iter().filter(|server| server.condition == Condition::Ready);
     ready.map(|server| server.address.to_string()).collect()
@@ -143,6 +149,56 @@ fn each_tag_comes_from_the_first_datacenter_that_has_it() {
 }
 
 #[test]
+fn the_instance_of_a_dead_agent_gives_way_to_another_datacenter() {
+    let dead = rows::check("n", "", "serfHealth", Status::Critical);
+    let own = [instance("n", 1, "blue"), dead, route("a", None)];
+
+    for (distant, expected) in
+        [(vec![], "10.0.0.1:1"), (vec![instance("m", 2, "blue")], "10.0.0.2:2")]
+    {
+        let built = read(&[place(None, &own), place(Some("dc2"), &distant)], None).build();
+
+        assert_eq!(served(&built, "a/"), [expected]);
+    }
+}
+
+#[test]
+fn only_a_service_without_routes_and_labels_is_irrelevant() {
+    let of_other = |tag: &str| {
+        Command::PutInstance(Box::new(Instance {
+            node: "n".into(),
+            id: "other".into(),
+            service: "other".into(),
+            tags: [tag.into()].into(),
+            ..Instance::default()
+        }))
+    };
+    let (plain, labelled) = (of_other("plain"), of_other("HAPROXY_GROUP=external"));
+
+    for (earlier, change, expected) in [
+        (None, plain.clone(), true),
+        (Some(plain.clone()), rows::check("n", "other", "c", Status::Critical), true),
+        (None, labelled.clone(), false),
+        (Some(labelled), plain, false),
+        (None, instance("n", 2, "green"), false),
+        (None, rows::check("n", "", "disk", Status::Critical), false),
+        (None, rows::node("n", "10.0.0.9"), false),
+        (None, route("b", None), false),
+    ] {
+        let rows = [instance("n", 1, "blue"), route("a", None)].into_iter().chain(earlier);
+        let catalog = doubles::FakeCatalog::new(catalog::Acl::Off);
+        catalog.write(vec![rows::node("n", "10.0.0.1")]);
+        rows.for_each(|row| drop(catalog.write(vec![row])));
+        let before = catalog.view();
+        let stored = read(&[(None, Arc::clone(&before))], None).stored;
+
+        catalog.write(vec![change.clone()]);
+
+        assert_eq!(is_irrelevant(&before, &catalog.view(), &stored), expected, "{change:?}");
+    }
+}
+
+#[test]
 fn an_instance_without_an_ip_address_is_reported() {
     let commands = [rows::node("x", "x.example"), instance("x", 1, "blue"), route("a", None)];
 
@@ -161,7 +217,9 @@ fn instances_and_tags_change_no_structure_and_an_update_equals_a_whole_build() {
         (instance("n", 3, "green"), true),
         (route("a", Some("green")), true),
         (instance("n", 3, "blue"), true),
-        (route(":2000", Some("blue")), false),
+        (route("b", Some("blue")), true),
+        (route("b/api", None), true),
+        (route(":2000", Some("blue")), true),
     ] {
         commands.push(change);
         let mut inputs = read(&[place(None, &commands)], Some(&last.inputs));

@@ -204,3 +204,24 @@ async fn more_certificates_than_fit_a_response_arrive_also_with_grouped_hosts() 
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_renewal_that_cannot_be_saved_is_served_and_saved_later() {
+    let mut shop = Shop::new("", &["shop.test"]).await;
+    let (first, renewed) = (issue("shop.test"), issue("shop.test"));
+    shop.servers.deliver(&[&first]);
+    shop.serves("shop.test", &first).await;
+
+    // A directory in the place of its file stops even root from saving it.
+    let file = shop.directory().join(format!("{}.pem", renewed.fingerprint));
+    std::fs::create_dir(&file).unwrap();
+    shop.servers.deliver(&[&renewed]);
+    shop.serves("shop.test", &renewed).await;
+
+    std::fs::remove_dir(&file).unwrap();
+    let old = shop.directory().join(format!("{}.pem", first.fingerprint));
+    shop.site.router.apply_until(&shop.site.view(), |_| !old.exists()).await;
+    shop.reboot().await;
+    assert_eq!(shop.visit("shop.test").await, Visit::Served(renewed.fingerprint));
+}

@@ -37,7 +37,7 @@ async fn only_a_sink_that_trusts_no_service_has_keys() {
     shop.site.apply().await;
     shop.reports("shop.test: this load balancer trusts services").await;
     assert_matches!(shop.visit("shop.test").await, Visit::Failed(_));
-    shop.site.expect("shop.test", Some(&shop.origin)).await;
+    assert!(shop.plain("shop.test", &[]).await.starts_with("308"));
 
     shop.servers.fail(None);
     shop.servers.challenge("shop.test", &["token"]);
@@ -118,12 +118,12 @@ async fn a_barred_host_has_its_cause_and_remedy() {
     shop.is_barred("blog.test", " -group=external`").await;
     shop.until("shop.test", |it| it.https == HttpsState::Missing).await;
 
-    // A redirect to a port that another program has would take the site down.
+    // Visitors who have had HTTPS are not sent back to plain text, even while the port is taken.
     let occupant = std::net::TcpListener::bind(("127.0.0.1", shop.site.https)).unwrap();
     let certificate = issue("shop.test");
     shop.servers.deliver(&[&certificate]);
     shop.is_barred("shop.test", "cannot open its HTTPS port").await;
-    shop.site.expect("shop.test", Some(&shop.origin)).await;
+    assert!(shop.plain("shop.test", &[]).await.starts_with("308"));
     drop(occupant);
 
     let mut closed = Router::new();

@@ -1,6 +1,8 @@
 //! What becomes of requests: challenges, redirects and HTTP/2.
 
 use super::*;
+use crate::runtime::testing::CRASH;
+use model::route::{Exceptions, Options as RouteOptions};
 use model::site::Challenge;
 use pki::Algorithm;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -8,7 +10,7 @@ use tokio::net::TcpStream;
 
 impl Shop {
     /// The body of the response at port 80, or its status and target if it is a redirect.
-    async fn plain(&self, request: &str, arguments: &[&str]) -> String {
+    pub(super) async fn plain(&self, request: &str, arguments: &[&str]) -> String {
         let (host, path) = request.split_once('/').unwrap_or((request, ""));
         let url = format!("http://127.0.0.1:{}/{path}", self.site.http);
         let own = [&url, "-H", &format!("Host: {host}"), "-w", "\n%{http_code} %{redirect_url}"];
@@ -83,10 +85,19 @@ async fn expect_response(connection: &mut TcpStream, token: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
-async fn a_route_redirects_only_while_its_host_has_a_valid_certificate() {
+async fn a_route_redirects_as_soon_as_its_host_has_had_a_certificate() {
     let keys = r#"trusted_proxies = ["127.0.0.2"]"#;
-    let mut shop = Shop::new(keys, &["shop.test", "none.test", "old.test", "*.wild.test"]).await;
-    shop.site.set("shop.test/open", "web");
+    let hosts = ["shop.test", "none.test", "old.test", "far.test", "*.wild.test"];
+    let mut shop = Shop::new(keys, &hosts).await;
+    shop.servers.change(|delivery| delivery.withheld = vec!["far.test".parse().unwrap()]);
+    let exceptions = Exceptions { has_own_https: true, ..Exceptions::default() };
+    shop.site.keep_names();
+    shop.site.set_with(
+        "shop.test/open",
+        "web",
+        RouteOptions { exceptions, ..RouteOptions::default() },
+    );
+    shop.site.set("shop.test/shared", "web");
     shop.site.set("plain.wild.test", "web");
     shop.site.apply().await;
     assert_eq!(shop.plain("shop.test", &[]).await, "ok");
@@ -102,11 +113,19 @@ async fn a_route_redirects_only_while_its_host_has_a_valid_certificate() {
         ("shop.test:80/a/b?c=d%20e", vec!["--data", "x"], to("shop.test", "/a/b?c=d%20e")),
         ("shop.test/opened", vec![], to("shop.test", "/opened")),
         ("shop.test/open/a", vec![], ok()),
+        ("shop.test/open/../a", vec!["--path-as-is"], to("shop.test", "/a")),
+        ("shop.test/shared", vec![], to("shop.test", "/shared")),
         ("shop.test/.well-known/acme-challenge/own", vec![], ok()),
+        (
+            "shop.test/.well-known/acme-challenge/../../a",
+            vec!["--path-as-is"],
+            to("shop.test", "/a"),
+        ),
         ("a.wild.test", vec![], to("a.wild.test", "/")),
         ("plain.wild.test", vec![], ok()),
         ("none.test", vec![], ok()),
-        ("old.test", vec![], ok()),
+        ("old.test", vec![], to("old.test", "/")),
+        ("far.test", vec![], to("far.test", "/")),
         ("shop.test", secure.to_vec(), to("shop.test", "/")),
         ("shop.test", [secure, ["--interface", "127.0.0.2"]].concat(), ok()),
         ("shop.test", vec!["-H", "Forwarded: for=a;proto=https", "--interface", "127.0.0.2"], ok()),
@@ -128,13 +147,13 @@ async fn a_route_redirects_only_while_its_host_has_a_valid_certificate() {
 
     shop.servers.deliver(&[]);
     shop.until("shop.test", |it| it.https == HttpsState::Missing).await;
-    assert_eq!(shop.plain("shop.test", &[]).await, "ok");
+    assert!(shop.plain("shop.test", &[]).await.starts_with("308"));
     assert_eq!(shop.reloads().await, reloads);
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
-async fn http2_reaches_the_route_of_its_authority() {
+async fn http2_is_offered_where_it_is_safe_and_reaches_the_route_of_its_authority() {
     let mut shop = Shop::new("", &["shop.test"]).await;
     let api = Origin::start().await;
     shop.site.register("api", api.port(), &[]);
@@ -152,9 +171,10 @@ async fn http2_reaches_the_route_of_its_authority() {
     let url = format!("https://{authority}/api/users?a");
     let resolved = format!("{authority}:127.0.0.1");
     let arguments = [&url, "--resolve", &resolved, "-H", "X-Forwarded-Proto: forged"];
+    let is_safe = Version::of_program("haproxy").unwrap() >= Version::new(3, 0);
     assert_eq!(
         curl(&[&arguments[..], &["--http2", "-w", " %{http_version}"]].concat()).await,
-        "ok 2"
+        if is_safe { "ok 2" } else { "ok 1.1" }
     );
 
     let request = api.last_request();
@@ -162,4 +182,50 @@ async fn http2_reaches_the_route_of_its_authority() {
         assert!(request.contains(&format!("{part}\r\n")), "{request}");
     }
     assert!(!request.contains("forged"), "{request}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_post_that_breaks_its_instance_runs_once() {
+    for keys in ["", "reuse_connections = false"] {
+        check_post(keys).await;
+    }
+}
+
+async fn check_post(keys: &str) {
+    let mut shop = Shop::new(keys, &["shop.test"]).await;
+    let certificate = issue("shop.test");
+    shop.servers.deliver(&[&certificate]);
+    shop.serves("shop.test", &certificate).await;
+
+    // The pages leave connections to the instance, which the POST could reuse.
+    let authority = format!("shop.test:{}", shop.site.https);
+    let resolved = format!("{authority}:127.0.0.1");
+    let url = format!("https://{authority}{CRASH}");
+    for _ in 0..4 {
+        assert_eq!(curl(&[&format!("https://{authority}/"), "--resolve", &resolved]).await, "ok");
+    }
+    let before = shop.origin.requests();
+
+    let arguments = [&url, "--resolve", &resolved, "--http2", "-X", "POST", "-o", "/dev/null"];
+    let status = curl(&[&arguments[..], &["-w", "%{http_code}"]].concat()).await;
+
+    assert_eq!((status.as_str(), shop.origin.requests() - before), ("502", 1), "{keys}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_request_from_a_cdn_keeps_its_one_protocol_and_its_long_cookie() {
+    let mut shop = Shop::new(r#"trusted_proxies = ["127.0.0.1"]"#, &["shop.test"]).await;
+    let certificate = issue("shop.test");
+    shop.servers.deliver(&[&certificate]);
+    shop.serves("shop.test", &certificate).await;
+
+    let authority = format!("shop.test:{}", shop.site.https);
+    let cookie = format!("Cookie: a={}", "x".repeat(17_000));
+    let (url, resolved) = (format!("https://{authority}/"), format!("{authority}:127.0.0.1"));
+    let headers = ["-H", "X-Forwarded-Proto: https", "-H", &cookie];
+    assert_eq!(curl(&[&[&url, "--resolve", &resolved][..], &headers].concat()).await, "ok");
+
+    assert_eq!(shop.origin.last_request().matches("x-forwarded-proto").count(), 1);
 }

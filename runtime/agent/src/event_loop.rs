@@ -182,6 +182,8 @@ pub struct Outputs {
     pub fatal: watch::Sender<Option<FatalError>>,
     /// What this agent tells the other members of the cluster about its registrations.
     pub standing: watch::Sender<Standing>,
+    /// See [`Local::is_in_maintenance`].
+    pub maintenance: watch::Sender<bool>,
 }
 
 /// What a probe's task is working on. It is kept outside of the task, so that it survives a panic there.

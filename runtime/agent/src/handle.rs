@@ -190,6 +190,8 @@ fn launch(
     let outputs = Outputs::default();
     let fatal = outputs.fatal.subscribe();
     let standing = outputs.standing.subscribe();
+    outputs.maintenance.send_replace(local.is_in_maintenance());
+    let maintenance = outputs.maintenance.subscribe();
     let counted = Arc::clone(&metrics);
     let event_loop = EventLoop::new(config, access, local, store, publish, counted, outputs);
     let work = event_loop.run(request_receiver, report_receiver, done, stop.clone());
@@ -197,7 +199,7 @@ fn launch(
     let task = Task::fatal("agent").may_finish().spawn(work);
 
     let registrar = Arc::new(Handle { requests, reports, published });
-    Agent { registrar, metrics, stop, fatal, standing, task: Mutex::new(Some(task)) }
+    Agent { registrar, metrics, stop, fatal, standing, maintenance, task: Mutex::new(Some(task)) }
 }
 
 /// How an agent comes back.
@@ -216,6 +218,7 @@ pub struct Agent {
     stop: CancellationToken,
     fatal: watch::Receiver<Option<FatalError>>,
     standing: watch::Receiver<Standing>,
+    maintenance: watch::Receiver<bool>,
     task: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -238,6 +241,11 @@ impl Agent {
     /// What the other members must know about this agent, and its changes.
     pub fn standing(&self) -> watch::Receiver<Standing> {
         self.standing.clone()
+    }
+
+    /// Whether this node is in maintenance. Unlike the catalog, the agent knows that while the servers are down.
+    pub fn maintenance(&self) -> watch::Receiver<bool> {
+        self.maintenance.clone()
     }
 
     /// Registers the agent's metrics; `docs/manual/metrics.md` lists them.

@@ -183,6 +183,13 @@ impl Local {
         self.checks.get(id)
     }
 
+    /// Whether an operator has put the whole node into maintenance.
+    pub fn is_in_maintenance(&self) -> bool {
+        let id = catalog::assessment::maintenance_check_id(None).fold();
+
+        self.check(&id).is_some_and(|check| check.is_maintenance())
+    }
+
     /// Whether an operation would be accepted; changes nothing.
     pub fn admits(&self, operation: &Operation) -> Result<(), RegisterError> {
         match operation {

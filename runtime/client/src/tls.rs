@@ -109,7 +109,9 @@ fn authorities(tls: &Tls) -> Result<RootCertStore, String> {
 
 fn load<T>(file: &Path, parse: fn(&[u8]) -> Result<T, PemError>) -> Result<T, String> {
     let shown = file.display();
-    let bytes = std::fs::read(file).map_err(|error| format!("cannot load {shown}: {error}"))?;
+    let bytes = std::fs::File::open(file)
+        .and_then(algorithms::input::document)
+        .map_err(|error| format!("cannot load {shown}: {error}"))?;
 
     parse(&bytes).map_err(|error| format!("cannot load {shown}: {error}"))
 }

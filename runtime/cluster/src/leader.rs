@@ -13,6 +13,7 @@ pub(crate) mod holds;
 mod leases;
 pub(crate) mod member_sync;
 mod min_healthy;
+mod names;
 pub(crate) mod own_node;
 mod registration;
 mod renamed;
@@ -213,6 +214,7 @@ impl Runner {
                     () = self.follow_flapping() => {}
                     () = self.follow_leases() => {}
                     () = self.follow_min_healthy() => {}
+                    () = self.follow_names() => {}
                 }
             }
         };

@@ -38,6 +38,7 @@
 //! | events, keys, and when a node writes its coordinate | `pool`, `coordinates` |
 //! | recovery from a lost majority | `peers_file` |
 //! | servers of different versions | `formats` |
+//! | the blocks that all servers should have | `settings` |
 //! | metrics | `metrics`, `member_counts`, `margins` |
 //! | on which node a source or the writer of a sink runs | `leases` |
 //! | when sessions expire | `session_timers` |
@@ -88,6 +89,7 @@ mod proxies;
 mod reader;
 mod recall;
 mod session_timers;
+mod settings;
 #[cfg(test)]
 mod sim;
 mod sites;
@@ -113,5 +115,6 @@ pub use options::{DatacenterOptions, DatacenterProjection, Expect, Join, Network
 pub use peers_file::{PeersFileError, lacks_catalog};
 pub use pool::pool;
 pub use protocol::agents::ZoneRequest;
-pub use proxies::ClusterProxies;
+pub use protocol::servers::ClusterSettings;
+pub use proxies::{AnnouncedLoadBalancers, ClusterProxies};
 pub use tags::{VERSION_TAG, backup_tags};

@@ -50,10 +50,13 @@ pub(crate) enum Kind {
     Followers = 17,
     /// The version of the sender's recovery secret, or the secret itself.
     RecoverySecret = 18,
+    /// The sender's blocks for the whole cluster.
+    Settings = 19,
 }
 
 impl Kind {
-    pub const ALL: [Kind; 13] = [
+    pub const ALL: [Kind; 14] = [
+        Kind::Settings,
         Kind::RecoverySecret,
         Kind::Followers,
         Kind::Lease,

@@ -5,9 +5,13 @@
 //! count as proxies here (`followers`).
 
 mod followers;
+mod load_balancers;
 mod local;
+mod roster;
 
-use crate::protocol::proxies::{Question, Response, TOPIC};
+pub use load_balancers::AnnouncedLoadBalancers;
+
+use crate::protocol::proxies::{Question, Response, TOPIC, records};
 use algorithms::sync::lock;
 use gossip::{Gossip, Member, RequestError, Status, Tags};
 use local::LocalProxies;
@@ -37,6 +41,7 @@ const RESPONSE_LIMIT: Duration = Duration::from_secs(3);
 /// This node's access to all proxies of its datacenter.
 pub struct ClusterProxies {
     node: String,
+    reader: Arc<dyn CatalogReader>,
     local: Arc<LocalProxies>,
     gossip: Option<Gossip>,
     /// Keeps an older announcement from overwriting a newer one.
@@ -52,12 +57,13 @@ impl ClusterProxies {
         subscribers: Vec<Arc<dyn Subscribers>>,
         gossip: Option<Gossip>,
     ) -> ClusterProxies {
-        let local = Arc::new(LocalProxies::new(reader, sinks, subscribers));
+        let local = Arc::new(LocalProxies::new(Arc::clone(&reader), sinks, subscribers));
         if let Some(gossip) = &gossip {
             gossip.answer_topic(TOPIC, answerer(&local));
+            gossip.answer_topic(records::TOPIC, records_answerer(&reader));
         }
 
-        ClusterProxies { node, local, gossip, announcing: Mutex::default() }
+        ClusterProxies { node, reader, local, gossip, announcing: Mutex::default() }
     }
 
     /// Tells the other nodes whether this node runs proxies. Call it whenever the set of sinks may have changed.
@@ -73,6 +79,20 @@ impl ClusterProxies {
         if let Err(error) = result {
             warn!(%error, "cannot announce this node's proxies, so drains elsewhere ignore them");
         }
+
+        let result = match load_balancers::value(self.local.all().iter().map(|it| &*it.access)) {
+            Some(value) => gossip.set_extra_tags([(load_balancers::TAG.to_owned(), value)].into()),
+            None => gossip.remove_extra_tag(load_balancers::TAG),
+        };
+        if let Err(error) = result {
+            warn!(%error, "cannot announce the ports of this load balancer");
+        }
+    }
+
+    fn members(&self) -> Arc<Vec<Member>> {
+        let members = self.gossip.as_ref().map(|gossip| Arc::clone(&gossip.members().borrow()));
+
+        members.unwrap_or_default()
     }
 
     fn own_host(&self) -> Option<ProxyHost> {
@@ -117,11 +137,24 @@ impl ClusterProxies {
 
 impl Proxies for ClusterProxies {
     fn hosts(&self) -> Vec<ProxyHost> {
-        let members = self.gossip.as_ref().map(|gossip| Arc::clone(&gossip.members().borrow()));
-        let members = members.unwrap_or_default();
+        let members = self.members();
         let others = members.iter().filter(|member| member.name != self.node);
 
         self.own_host().into_iter().chain(others.filter_map(host)).collect()
+    }
+
+    fn roster(&self) -> BoxFuture<'_, Vec<ProxyHost>> {
+        Box::pin(async move {
+            let members = self.members();
+            let is_server = matches!(self.reader.view().holdings(), catalog::Holdings::Everything);
+            let records = match &self.gossip {
+                Some(gossip) if !is_server => roster::fetch(gossip, &members).await,
+                _ => roster::records_in(&self.reader.view()),
+            };
+
+            let others = roster::others(&self.node, &members, &records).await;
+            self.own_host().into_iter().chain(others).collect()
+        })
     }
 
     fn ask<'a>(
@@ -151,17 +184,33 @@ fn tags(host: &ProxyHost) -> Tags {
 
 fn host(member: &Member) -> Option<ProxyHost> {
     let serves_service_ports = member.tags.get(TAG)? == WITH_PORTS;
-    let reach = match member.status {
-        Status::Alive => ProxyReach::Alive,
-        Status::Failed => ProxyReach::Failed,
-        Status::Leaving | Status::Left => ProxyReach::Left,
-    };
+    let reach = reach(member);
     let route_support = match member.tags.get(ROUTES_TAG).map(String::as_str) {
         Some(WITH_HOSTS) => RouteSupport::HostsAndPorts,
         _ => RouteSupport::Ports,
     };
 
     Some(ProxyHost { node: member.name.clone(), reach, serves_service_ports, route_support })
+}
+
+fn reach(member: &Member) -> ProxyReach {
+    match member.status {
+        Status::Alive => ProxyReach::Alive,
+        Status::Failed => ProxyReach::Failed,
+        Status::Leaving | Status::Left => ProxyReach::Left,
+    }
+}
+
+/// Lists the load balancers for a client agent, whose view has no records.
+fn records_answerer(reader: &Arc<dyn CatalogReader>) -> gossip::Answerer {
+    let reader = Arc::downgrade(reader);
+
+    Box::new(move |_| {
+        let records = reader.upgrade().map(|reader| roster::records_in(&reader.view()));
+        let response = records.map(|records| records.encode_to_vec());
+
+        Box::pin(std::future::ready(response.ok_or_else(|| RequestError("it stops".to_owned()))))
+    })
 }
 
 /// Responds on the caller's runtime, so that the thread of gossip stays free for its probes.
@@ -174,7 +223,9 @@ fn answerer(local: &Arc<LocalProxies>) -> gossip::Answerer {
         let local = local.upgrade();
         let responding = runtime.spawn(async move {
             let question = Question::decode(&request[..]).ok()?.into();
-            let answer = timeout(RESPONSE_LIMIT, local?.answer(&question)).await.ok()?;
+            // An agent that has not started its sinks would say that it has no proxy.
+            let local = local.filter(|local| !local.are_pending())?;
+            let answer = timeout(RESPONSE_LIMIT, local.answer(&question)).await.ok()?;
 
             Some(Response::from(answer).encode_to_vec())
         });

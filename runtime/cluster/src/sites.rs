@@ -1,4 +1,4 @@
-//! Gives a load balancer the certificates and challenges of its sites, as soon as they change. Decision 0098.
+//! Gives a load balancer the certificates, challenges and password files of its sites, as soon as they change. Decision 0098.
 //!
 //! A server's own load balancer calls this directly. That of a client agent comes through `client/sites` and `agents/sites`.
 
@@ -12,6 +12,7 @@ use rutter_core::{
     BoxFuture, CatalogReader, Consistency, DeliveredCertificate, Delivery, DeliveryError,
     DeliveryRequest, Denied, KeyGrant, SiteCertificates, WriteError,
 };
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
@@ -23,7 +24,7 @@ pub(crate) const WAIT_LIMIT: Duration = Duration::from_secs(60);
 const PACE: Duration = Duration::from_millis(50);
 
 /// A response takes no further key once it has so many bytes of them, because it shares the agent's connection.
-const MAX_PEM_BYTES: usize = 512 << 10;
+const MAX_SECRET_BYTES: usize = 512 << 10;
 
 /// The certificates for the load balancer of a server.
 pub(crate) struct OwnSites(pub Arc<dyn CatalogReader>);
@@ -96,14 +97,14 @@ fn compose(view: &View, granted: KeyGrant, request: &DeliveryRequest) -> Deliver
     };
 
     let mut certificates = Vec::new();
-    let mut pem_bytes = 0;
+    let mut secret_bytes = 0;
     for chosen in view.certificates_to_deliver(Tenant::DEFAULT, serves) {
         let stored = chosen.certificate;
         let mut pem = None;
 
-        if !request.held.contains(&stored.fingerprint) && pem_bytes < MAX_PEM_BYTES {
+        if !request.held.contains(&stored.fingerprint) && secret_bytes < MAX_SECRET_BYTES {
             let text = format!("{}{}", stored.chain, stored.key.0);
-            pem_bytes += text.len();
+            secret_bytes += text.len();
             pem = Some(Secret(text.into()));
         }
 
@@ -115,10 +116,23 @@ fn compose(view: &View, granted: KeyGrant, request: &DeliveryRequest) -> Deliver
         });
     }
 
+    let mut passwords = BTreeMap::new();
+    for (fingerprint, users) in view.passwords_to_deliver(Tenant::DEFAULT, serves) {
+        let is_sent = !request.held.contains(&fingerprint) && secret_bytes < MAX_SECRET_BYTES;
+        if is_sent {
+            secret_bytes += users.file().0.len();
+        }
+        passwords.insert(fingerprint, is_sent.then_some(users));
+    }
+
+    let is_withheld = |group: Option<&Group>| group.is_none_or(belongs_to) && !serves(group);
+    let withheld = view.certificates_to_deliver(Tenant::DEFAULT, is_withheld);
+    let withheld = withheld.into_iter().flat_map(|chosen| chosen.names).collect();
+
     let open = view.all_orders(Tenant::DEFAULT).filter_map(|(_, row)| row.open.as_ref());
     let challenges = open.filter_map(|order| order.challenge.clone()).collect();
 
-    let delivery = Delivery { version: 0, granted, certificates, challenges };
+    let delivery = Delivery { version: 0, granted, certificates, withheld, challenges, passwords };
     Delivery { version: version_of(&delivery), ..delivery }
 }
 
@@ -132,6 +146,12 @@ fn version_of(delivery: &Delivery) -> u64 {
         for name in &certificate.names {
             add(name.as_str().as_bytes());
         }
+    }
+    for name in &delivery.withheld {
+        add(name.as_str().as_bytes());
+    }
+    for fingerprint in delivery.passwords.keys() {
+        add(&fingerprint.0);
     }
     for challenge in &delivery.challenges {
         add(challenge.host().as_str().as_bytes());

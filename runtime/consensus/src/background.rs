@@ -1,8 +1,9 @@
 //! The background task of a running server.
 //!
-//! While writes keep coming, each carries the previous commit index to the disk, and the log's thread appends to the
-//! mark. This task writes both when the writes pause, and syncs the mark. It also writes snapshots, on a separate thread
-//! while writes continue. A failed snapshot is not fatal, because the log is complete; it is retried later.
+//! It passes each commit index to the operating system, unless the next entry has carried it there. While writes keep
+//! coming, the log's thread appends to the mark. This task does so when they pause, and syncs the mark. It also writes
+//! snapshots, on a separate thread while writes continue. A failed snapshot is not fatal, because the log is complete; it
+//! is retried later.
 
 use std::io;
 use std::sync::Arc;
@@ -21,7 +22,7 @@ use crate::machine::{Machine, PendingSnapshot};
 use crate::shared::EngineState;
 use crate::snapshot::Snapshots;
 
-/// After this time without a sync or a commit, the commit index and the mark are written.
+/// After this time without a sync or a commit, the mark is written.
 const PAUSE: Duration = Duration::from_millis(100);
 /// The shortest time between two syncs of the mark.
 const SYNC_MARK_EVERY: Duration = Duration::from_secs(1);
@@ -135,7 +136,10 @@ impl<H: Host> BackgroundTask<H> {
                     snapshot = None;
                     plan.on_snapshot_end(succeeded, started.elapsed());
                 }
-                Event::Woken => plan.on_log_change(started.elapsed()),
+                Event::Woken => {
+                    self.write_commit_index().await;
+                    plan.on_log_change(started.elapsed());
+                }
                 Event::Due => {}
             }
             self.write_if_due(&mut plan, started.elapsed()).await;
@@ -176,16 +180,20 @@ impl<H: Host> BackgroundTask<H> {
         }
     }
 
-    /// Writes the commit index and the mark, if the writes have paused or the mark's sync is due.
+    /// A server that is killed and finds no majority serves the rows of this index, which must not be older than those that
+    /// it has served before.
+    async fn write_commit_index(&self) {
+        if let Err(error) = self.log.write_out().await {
+            debug!(%error, "cannot write the commit index");
+        }
+    }
+
+    /// Writes the mark, if the writes have paused or its sync is due.
     async fn write_if_due(&self, plan: &mut Plan, now: Duration) {
         let has_paused = plan.paused_at.take_if(|at| *at <= now).is_some();
         let sync = plan.sync_at.take_if(|at| *at <= now).is_some();
         if !has_paused && !sync {
             return;
-        }
-
-        if let Err(error) = self.log.write_out().await {
-            debug!(%error, "cannot write the commit index");
         }
 
         if sync {

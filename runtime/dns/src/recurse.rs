@@ -29,7 +29,7 @@ mod routes;
 mod srv;
 mod transport;
 
-pub(crate) use hosts::{HostRecord, Hosts, Resolution};
+pub(crate) use hosts::{Hosts, NameRecord, Resolution};
 pub(crate) use metrics::Metrics;
 pub(crate) use routes::{Route, Routes};
 pub use srv::{NoTargets, SrvResolver};

@@ -23,6 +23,7 @@ pub mod context;
 mod datacenter;
 pub mod diagnostics;
 pub mod dialect;
+pub mod effect;
 pub mod exposition;
 pub mod imported;
 pub mod logged_path;

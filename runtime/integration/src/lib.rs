@@ -124,6 +124,8 @@ pub struct Block {
     pub read: fn(Tree, &mut http::Extensions) -> Result<(), Vec<Diagnostic>>,
     /// The domain that it reserves.
     pub domain: fn(&http::Extensions) -> Option<String>,
+    /// All its keys if it concerns the whole cluster, so that new servers get it. Empty if it belongs to one machine.
+    pub cluster_keys: &'static [Key],
     /// The keys that need a restart.
     pub fixed: &'static [Key],
     /// The rows that a client agent with this block always holds.

@@ -5,6 +5,10 @@ use std::path::PathBuf;
 
 pub use sinks::Configured;
 
+/// An empty file in the data directory, which says that this agent may have virtual IPs in the kernel. Without it, a table
+/// there belongs to another agent on this machine.
+pub const KERNEL_MARKER: &str = "in-kernel";
+
 /// Whether this machine can run a sink.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Fitness {

@@ -10,7 +10,7 @@ pub use algorithms::Backoff;
 pub use login::Account;
 
 use crate::deadline::Deadline;
-use gocompat::settings::{ConfigError, Key, Settings};
+use gocompat::settings::{ConfigError, Key, Reach, Settings};
 use http::StatusCode;
 use http::header::AUTHORIZATION;
 use login::Login;
@@ -25,17 +25,20 @@ use std::time::Duration;
 use url::Url;
 
 const USER: Key = Key::text_or("user", "the user of HTTP basic authentication", "");
-const PASSWORD_FILE: Key = Key::text_or("password_file", "the file with that user's password", "");
+const PASSWORD_FILE: Key =
+    Key::text_or("password_file", "the file with that user's password", "").with_reach(Reach::File);
 const DCOS_CREDENTIALS_FILE: Key = Key::text_or(
     "dcos_credentials_file",
     "the JSON file of a DC/OS service account, instead of a user",
     "",
-);
+)
+.with_reach(Reach::File);
 const CA_FILE: Key = Key::text_or(
     "ca_file",
     "the PEM file of the CAs whose certificates are accepted instead of the system's",
     "",
-);
+)
+.with_reach(Reach::File);
 const INSECURE: Key = Key::truth("insecure", "whether any certificate is accepted", false);
 
 /// How often everything is read although no change was reported.

@@ -201,6 +201,11 @@ impl EventLoop {
         count(&self.metrics.changes);
         self.publish.send_replace(self.local.clone());
 
+        let is_in_maintenance = self.local.is_in_maintenance();
+        if *self.outputs.maintenance.borrow() != is_in_maintenance {
+            self.outputs.maintenance.send_replace(is_in_maintenance);
+        }
+
         for id in &touched.checks {
             self.watch(id);
             self.schedule_alias(id);

@@ -171,8 +171,8 @@ impl Guests {
             };
 
             let orphans = view.guests().filter(has_lost_host).cloned();
-            let (movable, stranded): (Vec<_>, Vec<_>) =
-                orphans.partition(|guest| portable::proves_itself(guest));
+            let (movable, stranded): (Vec<_>, Vec<_>) = orphans
+                .partition(|guest| portable::outlives_host(guest, view.acl(Tenant::DEFAULT)));
 
             self.take_over(&movable).await;
             self.withhold_stranded(&responding, &self.author()).await;

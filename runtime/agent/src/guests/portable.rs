@@ -3,6 +3,7 @@
 use crate::local::Local;
 use crate::probe;
 use catalog::Guest;
+use catalog::acl::Directory;
 use model::{Check, CheckDefinition, Folded, Instance, NodeName, Registration, Text, empty_tags};
 use std::net::IpAddr;
 
@@ -98,8 +99,11 @@ pub(super) fn is_same(one: &Instance, other: &Instance) -> bool {
 }
 
 /// Whether a guest may outlive its host. Without a check, nothing would notice that it was a container on that machine.
-pub(super) fn proves_itself(guest: &Guest) -> bool {
+///
+/// What a person has registered needs none, because external databases are registered that way.
+pub(super) fn outlives_host(guest: &Guest, access: Directory<'_>) -> bool {
     guest.checks.iter().any(|check| check.definition.is_some())
+        || guest.instance.author.is_some_and(|author| access.is_of_person(author))
 }
 
 /// Whether a check gets its status from heartbeats.

@@ -247,7 +247,7 @@ prop_compose! {
             port: numbers[0], meta: meta.map(|map| map.into_iter().collect()), details: InstanceDetails { kind: t(2), tagged_addresses: addresses.map(|by_tag| {
                 let at = |port| ServiceAddress { address: t(4), port };
                 by_tag.into_iter().map(|(tag, port)| (tag, at(port))).collect()
-            }), steered: model::Steered::NONE, socket_path: t(5), weights: Weights { passing: numbers[1], warning: numbers[2] }, enable_tag_override: flags[0], locality: flags[1].then(|| Box::new(Locality { region: t(6), availability_zone: t(7) })), proxy: flags[2].then(|| Opaque(Arc::from("{\"Mode\":\"direct\"}"))), connect: flags[3].then(|| Opaque(Arc::from("{}"))), phase: phases[phase], cloud_map: flags[4].then(|| Box::new(Membership {
+            }), steered: model::Steered::NONE, author: flags[0].then(model::NodeId::max), socket_path: t(5), weights: Weights { passing: numbers[1], warning: numbers[2] }, enable_tag_override: flags[0], locality: flags[1].then(|| Box::new(Locality { region: t(6), availability_zone: t(7) })), proxy: flags[2].then(|| Opaque(Arc::from("{\"Mode\":\"direct\"}"))), connect: flags[3].then(|| Opaque(Arc::from("{}"))), phase: phases[phase], cloud_map: flags[4].then(|| Box::new(Membership {
                 namespace: t(9),
                 ..Membership::default()
             })), ports: ports.into_iter().map(|(name, number, is_default)| NamedPort {

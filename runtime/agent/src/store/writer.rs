@@ -8,6 +8,7 @@
 use super::{Done, GROWTH, Loss, SMALL};
 use super::{frame, heartbeats};
 use os::files::Draft;
+use os::files::is_unwritable;
 use std::fs::File;
 use std::io::{self, Read, Write};
 use std::path::PathBuf;
@@ -101,13 +102,6 @@ pub struct OpenedFile {
     pub bytes: Vec<u8>,
     /// The file, opened for appending; or why the disk does not allow that.
     pub handle: io::Result<File>,
-}
-
-/// Whether an error means that the disk is full or read-only. That passes, and the agent works meanwhile.
-fn is_unwritable(error: &io::Error) -> bool {
-    use io::ErrorKind::{QuotaExceeded, ReadOnlyFilesystem, StorageFull};
-
-    matches!(error.kind(), StorageFull | QuotaExceeded | ReadOnlyFilesystem)
 }
 
 impl StoreFile {

@@ -100,7 +100,9 @@ mod tests {
                 "{missed} rotations missed"
             );
         }
-        assert!(rotated("rr", Vec::new()).0.bridges.is_empty());
+        // Laptops need them too, but a forced rotation is to end the trust in the earlier roots.
+        assert_eq!(rotated("rr", Vec::new()).0.bridges.len(), 2);
+        assert!(rotated("rf", Vec::new()).0.bridges.is_empty());
     }
 
     #[test]

@@ -100,19 +100,22 @@ pub(super) fn next(
     Ok((authority, Some(new.into_key())))
 }
 
-/// Lets other datacenters verify a new root, however long they are away.
+/// Lets laptops and other datacenters verify a new root, however long they are away.
 ///
-/// A forced rotation gets a bridge too if the old key exists. That gives the old key no power that it did not have.
+/// With other datacenters, a forced rotation gets a bridge too if the old key exists. That gives the old key no power that
+/// it did not have.
 fn add_bridge(
     authority: &mut Authority,
     active: &Active<'_>,
     new: &Certificate,
     now: i64,
 ) -> Result<(), CertificateError> {
-    let Ok(old) = active else { return Ok(()) };
-    if authority.peers.is_empty() {
+    if authority.settings.is_forced && authority.peers.is_empty() {
+        // The earlier bridges would lead nowhere.
+        authority.bridges.clear();
         return Ok(());
     }
+    let Ok(old) = active else { return Ok(()) };
 
     let bridge =
         old.cross_sign(&terms(authority, now, new.not_after)?, new).map_err(unavailable)?;

@@ -372,7 +372,7 @@ impl Signer {
             roots = authority.roots_pem();
         }
 
-        // Only servers connect to other datacenters.
+        // Only servers talk to laptops and to other datacenters.
         let mut peer_roots = String::new();
         if is_for_node && requester == Requester::Server {
             chain.extend(authority.bridges.iter().rev().map(|link| link.as_str()));

@@ -3,6 +3,8 @@
 
 use super::Archive;
 use crate::authority::AuthoritySetup;
+use crate::protocol::servers::ClusterSettings;
+use crate::settings::SettingsExchange;
 use crate::tags::datacenter;
 use gossip::{Gossip, Keyring, Status};
 use model::acl::Secret;
@@ -25,6 +27,8 @@ pub struct Recovery {
     pub primary: Option<String>,
     /// The WAN gossip addresses of servers in other datacenters.
     pub wan_servers: Vec<String>,
+    /// The blocks of the servers. Empty in a backup of 0.3.
+    pub settings: ClusterSettings,
 }
 
 /// Why a cluster cannot be rebuilt from an archive.
@@ -82,6 +86,7 @@ impl Recovery {
             keyring: Keyring { keys, version: note["KeyringVersion"].as_u64()? },
             primary: note["PrimaryDatacenter"].as_str().map(str::to_owned),
             wan_servers: serde_json::from_value(note["WanServers"].clone()).unwrap_or_default(),
+            settings: serde_json::from_value(note["Settings"].clone()).unwrap_or_default(),
         })
     }
 }
@@ -93,6 +98,7 @@ pub(crate) struct RecoverySource {
     /// The WAN pool, whose servers a backup names.
     pub wan: Option<Gossip>,
     pub retry_join_wan: Vec<String>,
+    pub settings: SettingsExchange,
 }
 
 impl RecoverySource {
@@ -124,6 +130,7 @@ impl RecoverySource {
             "KeyringVersion": keyring.version,
             "PrimaryDatacenter": self.setup.primary,
             "WanServers": self.wan_servers(),
+            "Settings": self.settings.of_cluster(),
         });
         note.to_string()
     }

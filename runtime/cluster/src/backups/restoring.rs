@@ -141,12 +141,11 @@ impl Restorer {
         let step = steps.next().expect("the last step exists");
         let preferred = Restore { id: Uuid::new_v4(), format, number: 0, step, authority, access };
 
-        let first = if needs_own_access {
-            self.write(preferred.clone(), &author, &credential).await?;
-            preferred
-        } else {
-            self.begin(preferred, &author, &credential).await?
-        };
+        let attempts = attempts(preferred, &contents, needs_own_access);
+        let first = self.begin(attempts, &author, &credential).await?;
+        if keeps_access && first.access != RestoredAccess::OfCluster {
+            warn!("not all servers are upgraded, so the restore brings back deleted tokens");
+        }
 
         let mut index = Index(0);
         for (number, step) in (1..).zip(steps) {
@@ -158,29 +157,24 @@ impl Restorer {
         Ok(Restored { revives_access: keeps_access && first.access != RestoredAccess::OfCluster })
     }
 
-    /// Writes the first chunk, and returns it as it was accepted.
-    ///
-    /// A server of 0.3 can neither keep the cluster's tokens nor record whose they are. While there is one, the restore does
-    /// without that.
+    /// Writes the first of these forms of the first chunk that all servers understand, and returns it.
     async fn begin(
         &self,
-        mut first: Restore,
+        attempts: Vec<Restore>,
         author: &Author,
         credential: &Credential,
     ) -> Result<Restore, BackupError> {
-        let written = self.write(first.clone(), author, credential).await;
-        let is_too_new = matches!(written, Err(BackupError::Write(WriteError::Unsupported(_))));
-        if !is_too_new || first.access == RestoredAccess::Unrecorded {
-            return written.map(|_| first);
-        }
+        let mut attempts = attempts.into_iter().peekable();
 
-        if first.access == RestoredAccess::OfCluster {
-            warn!("not all servers are upgraded, so the restore brings back deleted tokens");
-        }
-        first.access = RestoredAccess::Unrecorded;
+        loop {
+            let first = attempts.next().expect("the last attempt returns");
 
-        self.write(first.clone(), author, credential).await?;
-        Ok(first)
+            match self.write(first.clone(), author, credential).await {
+                Err(BackupError::Write(WriteError::Unsupported(_)))
+                    if attempts.peek().is_some() => {}
+                written => return written.map(|_| first),
+            }
+        }
     }
 
     /// Writes one step, and retries it for up to [`TIMEOUT`]. The request key keeps it from being applied twice.
@@ -241,6 +235,24 @@ impl Restorer {
             sleep(PAUSE).await;
         }
     }
+}
+
+/// The forms of a restore, the best first. A server of 0.3 keeps neither the cluster's tasks nor its tokens.
+fn attempts(preferred: Restore, contents: &Contents, needs_own_access: bool) -> Vec<Restore> {
+    let mut attempts = Vec::new();
+
+    // A cluster without Marathon needs no newer format for this. In the oldest formats, the number also means other things.
+    if contents.tables.contains_key("App") && preferred.format >= Restore::KEEPS_LAPTOPS {
+        let format = preferred.format.max(Restore::KEEPS_TASKS);
+        attempts.push(Restore { format, ..preferred.clone() });
+    }
+    attempts.push(preferred.clone());
+
+    if !needs_own_access {
+        attempts.push(Restore { access: RestoredAccess::Unrecorded, ..preferred });
+    }
+    attempts.dedup();
+    attempts
 }
 
 /// The format of the entries that restore a state of the format `stored`.

@@ -6,7 +6,7 @@
 //! | belonged to a removed node | any machine with a later invitation, which `reception` checks |
 //! | belongs to a server, even a failed one | no client agent |
 //! | belongs to a living node, or to a machine that is about to start | only the machine with that node's secret |
-//! | belongs to a node that has failed or left | any invited machine, which replaces that node |
+//! | belongs to a node that has failed or left | a machine whose invitation grants what that node has; it replaces the node |
 
 use crate::member_rows::{is_alive_in_catalog, is_server};
 use crate::tags::ServerTags;
@@ -15,6 +15,7 @@ use catalog::{NodeKey, View};
 use gossip::{Member, Status};
 use model::acl::{Admission, InvitedRole};
 use model::{Folded, Nanos, Tenant};
+use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use uuid::Uuid;
 
@@ -44,6 +45,11 @@ pub(super) enum Obstacle {
          starts, the name is free after {RESERVED_MINUTES} minutes"
     )]
     Reserved,
+    #[error(
+        "it belongs to a machine that is down, and has rights that this invitation lacks. Choose another name with -node; \
+         if that machine is gone for good, an operator can free the name with `rutter nodes remove`"
+    )]
+    OfAnotherTeam,
 }
 
 /// The name becomes a part of a policy's rules, of keys and of log lines, so it must need no escaping.
@@ -116,6 +122,27 @@ pub(super) fn check(view: &View, members: &[Member], new: &Admission) -> Result<
         if is_recent && !has_started && !is_released {
             return Err(Obstacle::Reserved);
         }
+        if !may_replace(Machine::new(view, former), new) {
+            return Err(Obstacle::OfAnotherTeam);
+        }
     }
     Ok(())
+}
+
+/// A machine that is down may only be rebooting, and would lose its access to a namesake.
+fn may_replace(former: Machine<'_>, new: &Admission) -> bool {
+    let record = former.record;
+
+    // The machines of an autoscaling group never return, and clouds give their names to those of any other group.
+    // A reinstalled machine uses its invitation again, which lacks what an operator has granted since.
+    if record.is_ephemeral
+        || record.invitation == new.invitation
+        || new.grant.role == InvitedRole::Server
+    {
+        return true;
+    }
+
+    let granted = BTreeSet::from_iter(new.grant.rights());
+    former.rights().is_subset(&granted)
+        && (new.grant.is_load_balancer || !record.grant.is_load_balancer)
 }

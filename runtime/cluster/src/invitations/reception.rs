@@ -15,6 +15,7 @@ use crate::protocol::invitations::{
     Application, Cause, Granted, Hello, Introduction, MAX_REQUEST_BYTES, Refusal, Verdict, receive,
     send,
 };
+use crate::settings::SettingsExchange;
 use algorithms::sync::lock;
 use catalog::acl::machines::{self, Mint};
 use catalog::acl::{Change, InvitationChange, Redemption, digest};
@@ -59,6 +60,7 @@ pub(crate) struct Reception {
     pub(super) signer: Arc<Signer>,
     /// Supplies what invited machines need from this process, once it runs.
     pub host: OnceLock<Arc<dyn Host>>,
+    settings: SettingsExchange,
     throttle: Mutex<Throttle>,
 }
 
@@ -70,8 +72,20 @@ struct Visit {
 }
 
 impl Reception {
-    pub fn new(access: CatalogAccess, members: Arc<Members>, signer: Arc<Signer>) -> Reception {
-        Reception { access, members, signer, host: OnceLock::new(), throttle: Mutex::default() }
+    pub fn new(
+        access: CatalogAccess,
+        members: Arc<Members>,
+        signer: Arc<Signer>,
+        settings: SettingsExchange,
+    ) -> Reception {
+        Reception {
+            access,
+            members,
+            signer,
+            settings,
+            host: OnceLock::new(),
+            throttle: Mutex::default(),
+        }
     }
 
     /// Holds the one conversation that this connection allows.
@@ -391,8 +405,9 @@ impl Reception {
             https_addresses.dedup();
         }
 
+        let is_server = admission.grant.role == InvitedRole::Server;
         let mut peers = datacenters::trusted_roots(authority);
-        if admission.grant.role != InvitedRole::Server {
+        if !is_server {
             peers.clear();
         }
 
@@ -416,6 +431,7 @@ impl Reception {
             primary: self.signer.setup.primary.clone(),
             wan_addresses: Vec::new(),
             peers,
+            settings: is_server.then(|| self.settings.of_cluster()),
         })
     }
 }

@@ -5,6 +5,7 @@ use super::{Invitation, RedeemError};
 use crate::protocol::invitations::{
     Application, Cause, Granted, Hello, Introduction, MAX_RESPONSE_BYTES, Verdict, receive, send,
 };
+use crate::protocol::servers::ClusterSettings;
 use algorithms::Backoff;
 use algorithms::backoff::jittered;
 use futures_util::StreamExt;
@@ -126,6 +127,8 @@ pub struct Welcome {
     pub wan_addresses: Vec<String>,
     /// For a server: the CAs of the other datacenters.
     pub peers: Vec<PeerAuthority>,
+    /// For a server: the blocks of the other servers.
+    pub settings: ClusterSettings,
 }
 
 /// Redeems an invitation at any of its servers, and retries while the obstacle may pass.
@@ -358,6 +361,7 @@ fn welcome(role: InvitedRole, granted: Granted, key: &Key) -> Welcome {
         primary: granted.primary,
         wan_addresses: granted.wan_addresses,
         peers: peers.collect(),
+        settings: granted.settings.unwrap_or_default(),
     }
 }
 

@@ -104,6 +104,46 @@ fn a_name_is_free_only_once_its_machine_is_gone() {
     }
 }
 
+#[test]
+fn a_failed_machine_is_replaced_only_by_one_with_its_rights() {
+    let member = |status| Member {
+        name: "A1".into(),
+        id: 2,
+        address: ([10, 0, 0, 1], 8301).into(),
+        tags: Default::default(),
+        status,
+    };
+
+    for (services, is_load_balancer, is_ephemeral, expected) in [
+        ("web", true, false, Ok(())),
+        ("web blog", true, false, Ok(())),
+        ("blog", true, false, Err(Obstacle::OfAnotherTeam)),
+        ("web", false, false, Err(Obstacle::OfAnotherTeam)),
+        ("blog", false, true, Ok(())),
+    ] {
+        let new = Admission {
+            name: "a1".into(),
+            digest: digest("other"),
+            invitation: model::acl::InvitationId(7),
+            grant: Grant {
+                services: services.split(' ').map(Into::into).collect(),
+                is_load_balancer,
+                ..Grant::default()
+            },
+            created: Timestamp(9 * MINUTE),
+            ..Admission::default()
+        };
+
+        for status in [Status::Failed, Status::Left] {
+            assert_eq!(
+                names::check(&admitted(is_ephemeral), &[member(status)], &new),
+                expected,
+                "{services}"
+            );
+        }
+    }
+}
+
 fn cleaned(view: &View, day: u64) -> View {
     after(view, cleanup::due(view, Timestamp(day * DAY)).into_iter().map(command))
 }

@@ -52,6 +52,8 @@ pub(super) struct Entry {
     pub last_success: Option<Timestamp>,
     /// The age of the source's rows; `None` until this leader has had a confirmation, or waited long enough for one.
     pub age: Option<Age>,
+    /// How the job has failed on any holder, unless it has succeeded since. A crash of the holder repairs nothing.
+    pub failure: Option<JobStatus>,
     /// When a holder last confirmed the source's rows, or this server began to lead.
     confirmed: Instant,
     /// When a node last said that it is on standby.
@@ -234,6 +236,10 @@ impl Term {
         }
     }
 
+    fn has_succeeded(&self) -> bool {
+        self.failing_since.is_none() && self.status.since_success.is_some()
+    }
+
     /// Whether the holder's last report is too old to count as the truth.
     pub fn is_silent(&self, now: Instant) -> bool {
         now > self.renewed + SILENCE
@@ -246,6 +252,7 @@ impl Entry {
             term: Term::new(term, now),
             last_success: None,
             age: None,
+            failure: None,
             confirmed: now,
             standby_seen: None,
             next_trial: now,
@@ -275,20 +282,25 @@ impl Entry {
 
         if term.status.is_failing {
             term.failing_since.get_or_insert(now.instant);
+            self.failure = Some(term.status.clone());
         } else {
             term.failing_since = None;
             term.offer = None;
+        }
+        if term.has_succeeded() {
+            self.failure = None;
         }
 
         let is_recent = |time: Instant| now.instant < time + OFFER_VALIDITY;
         let keeps_failing =
             term.failing_since.is_some_and(|since| now.instant >= since + FAILING_LIMIT);
         let offer = term.offer.as_ref().filter(|offer| keeps_failing && is_recent(offer.made));
+        let successor = offer.map(|offer| offer.node.clone());
 
         Reply {
             is_renewed: true,
-            successor: offer.map(|offer| offer.node.clone()),
-            has_standby: self.standby_seen.is_some_and(is_recent),
+            successor,
+            has_standby: self.has_standby(now.instant),
             last_success_ms: self.last_success.map(|time| time.0),
             ..Reply::default()
         }
@@ -310,7 +322,20 @@ impl Entry {
             self.next_trial = now + TRIAL_SPACING;
         }
 
-        let has_succeeded = !is_failing && term.status.since_success.is_some();
-        Reply { may_try, has_succeeded, ..Reply::default() }
+        let has_succeeded = term.has_succeeded();
+        if !has_succeeded && self.failure.is_none() {
+            self.failure = standby.failure.map(Into::into);
+        }
+        Reply {
+            may_try,
+            has_succeeded,
+            failure: self.failure.clone().map(Into::into),
+            ..Reply::default()
+        }
+    }
+
+    /// Whether a node would take the lease.
+    pub fn has_standby(&self, now: Instant) -> bool {
+        self.standby_seen.is_some_and(|seen| now < seen + OFFER_VALIDITY)
     }
 }

@@ -19,7 +19,7 @@
 
 use super::holder::{End, Grant, Holder};
 use super::{EXPIRY, Leases, PERIOD, is_alive, system};
-use crate::protocol::leases::{Operation, Standby};
+use crate::protocol::leases::{Operation, Standby, Status};
 use algorithms::Backoff;
 use catalog::{Interest, Lease, TakeLease, Tenure, View, Watch};
 use model::{Nanos, NodeName, Tenant, Timestamp};
@@ -66,6 +66,8 @@ pub(super) struct Candidate {
     abstention: Backoff,
     /// The earliest time of the next trial.
     next_trial: Instant,
+    /// See [`Standby::failure`].
+    known_failure: Option<Status>,
     /// The system that the job reaches from this node; `None` until the first request has ended.
     reached: watch::Sender<Option<SystemIdentity>>,
     /// Why the servers refused the last attempt to take the lease.
@@ -83,6 +85,7 @@ impl Candidate {
             holder: None,
             abstention: ABSTENTION,
             next_trial: now,
+            known_failure: None,
             reached: watch::Sender::default(),
             denial: None,
         }
@@ -328,8 +331,13 @@ impl Candidate {
             node: self.leases.node.to_string(),
             offers_trial: Instant::now() >= self.next_trial,
             is_ready: false,
+            failure: self.known_failure.clone(),
         };
-        let reply = self.leases.call(Operation::StandBy(standby.clone())).await.unwrap_or_default();
+        let reply = self.leases.call(Operation::StandBy(standby.clone())).await;
+        if let Ok(reply) = &reply {
+            self.known_failure.clone_from(&reply.failure);
+        }
+        let reply = reply.unwrap_or_default();
 
         // The job works on the present holder, so this node no longer needs to hold back its trials.
         if reply.has_succeeded {

@@ -27,7 +27,12 @@ fn of_lease(
     entry: Option<&Entry>,
     now: Moment,
 ) -> Option<LeaseReport> {
+    // A failure is still reported while the lease moves to another node, until that node has a result of its own.
+    let is_wanted = |entry: &&Entry| !lease.is_vacant() || entry.has_standby(now.instant);
+    let failure = entry.filter(is_wanted).and_then(|entry| entry.failure.clone());
+
     let state = match entry {
+        _ if let Some(failure) = failure => HolderState::Working(failure),
         _ if lease.is_vacant() => HolderState::Vacant,
         Some(entry) if entry.term.is_silent(now.instant) => HolderState::Silent,
         Some(entry) => HolderState::Working(entry.term.status.clone()),

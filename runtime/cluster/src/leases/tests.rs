@@ -210,6 +210,44 @@ fn other(node: &str) -> RunsOn {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_failure_is_reported_until_any_holder_succeeds_even_under_a_new_leader() {
+    let world = World::new();
+    let [_first, mut second] = world.pair().await;
+    let is_reported = || {
+        let now = Moment { instant: Instant::now(), time_of_day: Timestamp(1_000_000) };
+        let reply = world.shared.board.execute(
+            &world.catalog.access().reader.view(),
+            Operation::List(()),
+            now,
+        );
+        let mut states = reply.reports.into_iter().map(|report| LeaseReport::from(report).state);
+
+        states.any(
+            |state| matches!(state, rutter_core::HolderState::Working(status) if status.is_failing),
+        )
+    };
+
+    world.shared.failing.lock().unwrap().extend(["n1", "n2"]);
+    sleep(3 * PERIOD).await;
+
+    // The holder was the leader, and has crashed.
+    world.shared.cut_off.lock().unwrap().insert("n1");
+    world.set_alive("n1", false);
+    world.shared.board.clear();
+    sleep(PERIOD).await;
+
+    while *second.runs_on.borrow() != RunsOn::ThisNode {
+        sleep(PERIOD / 10).await;
+        assert!(is_reported());
+    }
+
+    world.shared.failing.lock().unwrap().clear();
+    wait(&mut second, RunsOn::ThisNode).await;
+    sleep(2 * PERIOD).await;
+    assert!(!is_reported());
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_single_server_takes_the_lease_and_keeps_it_when_others_come() {
     let world = World::new();
     world.set_alone(true);

@@ -27,6 +27,8 @@ pub(crate) struct Answers {
     pub root_keys: Arc<dyn Handler>,
     /// For [`Kind::RecoverySecret`].
     pub recovery_secret: Arc<dyn Handler>,
+    /// For [`Kind::Settings`].
+    pub settings: Arc<dyn Handler>,
     /// For [`Kind::Clock`].
     pub clock: Arc<dyn Handler>,
     /// For [`Kind::Claim`].
@@ -74,6 +76,7 @@ impl Answer for Answers {
             Kind::Claim => self.clones.answer(kind, request),
             Kind::RootKey => self.root_keys.answer(kind, request),
             Kind::RecoverySecret => self.recovery_secret.answer(kind, request),
+            Kind::Settings => self.settings.answer(kind, request),
             Kind::Agent => Arc::clone(&self.agents).answer(peer, request),
         };
 

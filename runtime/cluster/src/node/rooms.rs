@@ -18,6 +18,7 @@ use crate::liveness::Liveness;
 use crate::members::Members;
 use crate::network::secrets;
 use crate::options::{DatacenterOptions, Join, Network};
+use crate::settings::SettingsExchange;
 use rutter_core::CatalogAccess;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -41,6 +42,7 @@ pub(super) struct Rooms {
     pub certificates: Arc<Local>,
     pub reception: Arc<Reception>,
     pub backups: Arc<ServerBackups>,
+    pub settings: SettingsExchange,
     pub wan: Arc<ServerWan>,
     pub agents: Arc<Agents>,
     pub operator: Arc<Operator>,
@@ -66,11 +68,21 @@ impl Rooms {
             members.messenger.clone(),
         );
         let certificates = signer.local(setup.node.name.to_string());
-        let reception =
-            Arc::new(Reception::new(access.clone(), Arc::clone(members), Arc::clone(&signer)));
+        let settings = SettingsExchange::new(
+            setup.node.name.to_string(),
+            members.consensus.clone(),
+            members.messenger.clone(),
+        );
+        let reception = Arc::new(Reception::new(
+            access.clone(),
+            Arc::clone(members),
+            Arc::clone(&signer),
+            settings.clone(),
+        ));
 
         let wan = ServerWan::new(datacenters(&setup, members), Arc::clone(members), access);
-        let backups = Arc::new(backups(setup, access, members, Arc::clone(&signer)));
+        let backups =
+            Arc::new(backups(setup, access, members, Arc::clone(&signer), settings.clone()));
 
         let feeds = Arc::new(Feeds::new(Arc::clone(&access.reader), members.consensus.clone()));
         let findings = Arc::new(Findings::new(Arc::clone(&core.published), Arc::clone(&feeds)));
@@ -96,7 +108,7 @@ impl Rooms {
             api: Default::default(),
         });
 
-        Rooms { signer, certificates, reception, backups, wan, agents, operator }
+        Rooms { signer, certificates, reception, backups, settings, wan, agents, operator }
     }
 
     /// Connects each kind of request on the server port with the part that handles it.
@@ -114,6 +126,7 @@ impl Rooms {
             addresses: Arc::clone(&members.addresses),
             root_keys: self.signer.key_handler(),
             recovery_secret: Arc::new(self.backups.secret.clone()),
+            settings: Arc::new(self.settings.clone()),
             agents: Arc::<Agents>::clone(&self.agents),
             reception: Some(Arc::clone(&self.reception)),
             reader: Some(Arc::clone(&connected.access.reader)),
@@ -122,8 +135,8 @@ impl Rooms {
     }
 
     /// Starts the tasks that serve client agents, maintain the certificate authority and the recovery secret, and exchange
-    /// roots with other datacenters.
-    pub fn start_upkeep(&self) -> [JoinHandle<()>; 5] {
+    /// settings with the other servers and roots with other datacenters.
+    pub fn start_upkeep(&self) -> [JoinHandle<()>; 6] {
         let feeds = &self.agents.feeds;
         let trust = DatacenterTrust {
             access: self.wan.access.clone(),
@@ -137,6 +150,7 @@ impl Rooms {
             Task::fatal("feed-dispatcher").spawn(Arc::clone(feeds).dispatch()),
             Task::reported("certificate-authority").spawn(Arc::clone(&self.signer).maintain()),
             Task::reported("recovery-secret").spawn(self.backups.secret.clone().maintain()),
+            Task::reported("cluster-settings").spawn(self.settings.clone().maintain()),
             Task::reported("datacenter-trust").spawn(trust.run()),
         ]
     }
@@ -161,12 +175,14 @@ fn backups(
     access: &CatalogAccess,
     members: &Members,
     signer: Arc<Signer>,
+    settings: SettingsExchange,
 ) -> ServerBackups {
     let recovery = RecoverySource {
         setup: setup.authority,
         keys: setup.network.map(|network| network.keys.clone()),
         wan: members.wan.clone(),
         retry_join_wan: setup.wan_join.map(|join| join.addresses.clone()).unwrap_or_default(),
+        settings,
     };
 
     let consensus = members.consensus.clone();

@@ -10,6 +10,7 @@ use crate::leader::damping::Damping;
 use crate::leader::{Duties, own_node};
 use crate::members::Members;
 use crate::metrics::on_scrape;
+use crate::protocol::servers::ClusterSettings;
 use consensus::Consensus;
 use prometheus_client::registry::Registry;
 use rutter_core::{Backups, BoxFuture, CatalogAccess, Membership, Surroundings};
@@ -90,6 +91,11 @@ impl Cluster {
     /// Sets the description of this server's DNS zones that client agents get from now on.
     pub fn offer_zones(&self, offer: ZoneOffer) {
         *algorithms::sync::lock(&self.rooms.agents.zones) = Some(offer);
+    }
+
+    /// Sets the blocks of this server that backups and new servers get from now on.
+    pub fn share_settings(&self, settings: ClusterSettings) {
+        self.rooms.settings.set_own(settings);
     }
 
     /// Admits invited machines from now on. Only the first call has an effect.

@@ -41,6 +41,8 @@ pub(super) struct Listed {
     sink: Option<String>,
     #[prost(bool, tag = "10")]
     is_published: bool,
+    #[prost(string, tag = "11")]
+    route: String,
 }
 
 /// The hash by which a list of followers names an agent.
@@ -62,7 +64,7 @@ pub(crate) fn decode(bytes: Bytes) -> Vec<Finding> {
 impl Listed {
     pub fn new(finding: Finding) -> Listed {
         let text = finding.public_detail().to_owned();
-        let Subject { service, node, instance, component } = *finding.subject;
+        let Subject { service, node, instance, route, component } = *finding.subject;
         let (source, sink) = match component {
             Some(Component::Source(name)) => (Some(name), None),
             Some(Component::Sink(name)) => (None, Some(name)),
@@ -77,6 +79,7 @@ impl Listed {
             is_note: finding.severity == Severity::Note,
             service,
             instance,
+            route,
             source,
             sink,
             is_published: finding.is_published,
@@ -92,6 +95,7 @@ impl Listed {
             is_note,
             service,
             instance,
+            route,
             source,
             sink,
             is_published,
@@ -100,7 +104,7 @@ impl Listed {
 
         let severity = if is_note { Severity::Note } else { Severity::Problem };
         let component = source.map(Component::Source).or(sink.map(Component::Sink));
-        let subject = Box::new(Subject { service, node, instance, component });
+        let subject = Box::new(Subject { service, node, instance, route, component });
 
         Some(Finding { severity, subject, remedy, is_published, ..kind.finding(text) })
     }

@@ -129,6 +129,9 @@ pub(crate) struct Granted {
     /// The roots of other datacenters, by their names.
     #[prost(btree_map = "string, string", tag = "19")]
     pub peers: BTreeMap<String, String>,
+    /// For a server: the blocks of the other servers.
+    #[prost(message, optional, tag = "20")]
+    pub settings: Option<super::servers::ClusterSettings>,
 }
 
 /// Why the machine gets nothing.

@@ -50,6 +50,9 @@ pub(crate) struct Standby {
     /// Whether its trial has just succeeded.
     #[prost(bool, tag = "4")]
     pub is_ready: bool,
+    /// The last [`Reply::failure`], for a new leader that has not heard the holder itself.
+    #[prost(message, optional, tag = "5")]
+    pub failure: Option<Status>,
 }
 
 /// The response to any request.
@@ -75,6 +78,9 @@ pub(crate) struct Reply {
     pub has_succeeded: bool,
     #[prost(message, repeated, tag = "7")]
     pub reports: Vec<Report>,
+    /// For a node on standby: how the job has failed, unless it has succeeded since.
+    #[prost(message, optional, tag = "8")]
+    pub failure: Option<Status>,
 }
 
 /// A [`JobStatus`].

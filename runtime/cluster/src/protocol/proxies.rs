@@ -1,6 +1,8 @@
 //! The question to the proxies of another node, and its response. They travel over the TCP port of gossip.
 
+pub(crate) mod records;
 mod routes;
+mod traffic;
 
 use super::findings::Listed;
 use catalog::InstanceKey;
@@ -30,6 +32,8 @@ pub(crate) struct Question {
     /// The names of the routes whose states the sender wants.
     #[prost(string, repeated, tag = "5")]
     routes: Vec<String>,
+    #[prost(message, optional, tag = "6")]
+    traffic: Option<traffic::Wanted>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -51,6 +55,8 @@ pub(crate) struct Response {
     findings: Vec<ServiceFinding>,
     #[prost(message, repeated, tag = "4")]
     routes: Vec<SinkRoutes>,
+    #[prost(message, repeated, tag = "5")]
+    traffic: Vec<traffic::OfRoute>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]
@@ -109,6 +115,7 @@ impl From<&ProxyQuestion> for Question {
             instances: instances.collect(),
             services: question.services.clone(),
             routes: question.routes.iter().map(ToString::to_string).collect(),
+            traffic: question.traffic.as_ref().map(Into::into),
         }
     }
 }
@@ -127,6 +134,7 @@ impl From<Question> for ProxyQuestion {
             instances: instances.collect(),
             services: question.services,
             routes: question.routes.iter().filter_map(|name| name.parse().ok()).collect(),
+            traffic: question.traffic.map(Into::into),
         }
     }
 }
@@ -148,6 +156,7 @@ impl From<ProxyAnswer> for Response {
             routing: routing.map(i32::from),
             findings: findings.collect(),
             routes: answer.routes.into_iter().map(SinkRoutes::from).collect(),
+            traffic: traffic::as_much_as_fits(answer.traffic),
         }
     }
 }
@@ -170,6 +179,7 @@ impl From<Response> for ProxyAnswer {
             routing,
             findings: findings.collect(),
             routes: response.routes.into_iter().map(Into::into).collect(),
+            traffic: response.traffic.into_iter().filter_map(traffic::OfRoute::read).collect(),
         }
     }
 }
@@ -225,7 +235,7 @@ mod tests {
             delays: vec![ProxyDelay { sink: "haproxy/edge".into(), cause }],
             routing: Some(Routing::Intended),
             findings: vec![ProxyFinding { cause: "host is taken".into(), finding }],
-            routes: Vec::new(),
+            ..ProxyAnswer::default()
         }
     }
 

@@ -106,3 +106,37 @@ pub(crate) enum Comparison {
     /// They differ, and neither was ever replaced.
     Conflicting = 4,
 }
+
+/// The blocks of a configuration that concern the whole cluster. This crate does not interpret them.
+#[derive(Clone, PartialEq, Eq, Message, serde::Serialize, serde::Deserialize)]
+#[prost(skip_debug)]
+#[serde(default, rename_all = "PascalCase")]
+pub struct ClusterSettings {
+    /// The lines of each block, by its header. They can contain secrets.
+    #[prost(btree_map = "string, string", tag = "1")]
+    pub blocks: std::collections::BTreeMap<String, String>,
+    /// The blocks and keys that belong to one machine, in words.
+    #[prost(string, repeated, tag = "2")]
+    pub left_behind: Vec<String>,
+}
+
+impl std::fmt::Debug for ClusterSettings {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_list().entries(self.blocks.keys()).finish()
+    }
+}
+
+/// A server's settings for another server, which answers with one byte if it has accepted them.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct SettingsOffer {
+    /// The sender's ID in the log.
+    #[prost(uint64, tag = "1")]
+    pub by: u64,
+    #[prost(string, tag = "2")]
+    pub node: String,
+    #[prost(message, required, tag = "3")]
+    pub settings: ClusterSettings,
+    /// Whether the sender lacks the receiver's settings, as after a restart.
+    #[prost(bool, tag = "4")]
+    pub wants_yours: bool,
+}

@@ -32,6 +32,26 @@ pub(crate) struct Response {
     certificates: Vec<SentCertificate>,
     #[prost(message, repeated, tag = "5")]
     challenges: Vec<SentChallenge>,
+    #[prost(string, repeated, tag = "6")]
+    withheld: Vec<String>,
+    #[prost(message, repeated, tag = "7")]
+    passwords: Vec<SentPassword>,
+}
+
+#[derive(Clone, PartialEq, Message)]
+#[prost(skip_debug)]
+struct SentPassword {
+    #[prost(bytes = "vec", tag = "1")]
+    fingerprint: Vec<u8>,
+    #[prost(string, optional, tag = "2")]
+    file: Option<String>,
+}
+
+/// It leaves the hashes out.
+impl std::fmt::Debug for SentPassword {
+    fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        out.debug_tuple("SentPassword").field(&self.fingerprint).finish()
+    }
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -103,10 +123,17 @@ impl From<Delivery> for Response {
             response: it.response().to_owned(),
         });
 
+        let passwords = delivery.passwords.iter().map(|(fingerprint, users)| SentPassword {
+            fingerprint: fingerprint.0.to_vec(),
+            file: users.as_ref().map(|users| users.file().0.to_string()),
+        });
+
         let mut response = Response {
+            passwords: passwords.collect(),
             version: delivery.version,
             certificates: certificates.collect(),
             challenges: challenges.collect(),
+            withheld: delivery.withheld.iter().map(ToString::to_string).collect(),
             ..Response::default()
         };
 
@@ -127,7 +154,9 @@ impl Response {
         } else {
             KeyGrant::NoRecord
         };
-        let mut delivery = Delivery { version: self.version, granted, ..Delivery::default() };
+        let withheld = parse(&self.withheld)?;
+        let mut delivery =
+            Delivery { version: self.version, granted, withheld, ..Delivery::default() };
 
         for sent in self.certificates {
             delivery.certificates.push(DeliveredCertificate {
@@ -140,6 +169,11 @@ impl Response {
         for sent in self.challenges {
             let challenge = Challenge::new(sent.host.parse().ok()?, &sent.token, &sent.response)?;
             delivery.challenges.push(challenge);
+        }
+        for sent in self.passwords {
+            let users = sent.file.map(|file| file.parse()).transpose().ok()?;
+            let fingerprint = Fingerprint::try_from(&sent.fingerprint[..]).ok()?;
+            delivery.passwords.insert(fingerprint, users.map(std::sync::Arc::new));
         }
         Some(delivery)
     }

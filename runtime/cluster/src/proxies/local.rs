@@ -58,6 +58,10 @@ impl LocalProxies {
         LocalProxies { reader, sinks, followers, turns: Semaphore::new(MAX_QUESTIONS) }
     }
 
+    pub fn are_pending(&self) -> bool {
+        self.sinks.are_pending()
+    }
+
     pub fn all(&self) -> Vec<Proxy> {
         let proxies = self.sinks.positions().into_iter().filter_map(|(name, position)| {
             let (kind, own_name) = name.split_once('/')?;
@@ -78,6 +82,11 @@ impl LocalProxies {
 
         if !question.routes.is_empty() {
             answer.routes = self.routes(question).await;
+        }
+
+        if let Some(selection) = &question.traffic {
+            answer.traffic =
+                self.all().iter().flat_map(|proxy| proxy.access.traffic(selection)).collect();
         }
 
         // The findings are read last, so that they are at least as new as the states of the instances.
@@ -137,6 +146,7 @@ impl LocalProxies {
                 states.push(ProxyRoutes {
                     sink: name,
                     is_load_balancer,
+                    knows_protection: true,
                     groups,
                     is_applied,
                     routes,
@@ -214,7 +224,7 @@ impl Proxy {
         // Counting comes second, because a count of zero is final only after the withdrawal.
         Ok(match self.connections(instances).await? {
             Some(_) if still_serves => Some(DelayCause::Unapplied),
-            Some(0) if !is_applied && servers.is_empty() => Some(lag(&self.position)),
+            Some(0) if !is_applied && servers.is_empty() => Some(self.lag()),
             None | Some(0) => None,
             Some(count) => Some(DelayCause::Connections(count)),
         })
@@ -240,8 +250,13 @@ impl Proxy {
 
         Ok(Some(match withheld {
             Some(server) => DelayCause::Withheld(server.state.clone()),
-            None => lag(&self.position),
+            None => self.lag(),
         }))
+    }
+
+    /// A load balancer that is stuck goes on serving the old state, so it holds up a wait however long that lasts.
+    fn lag(&self) -> DelayCause {
+        if self.access.is_load_balancer() { DelayCause::Unapplied } else { lag(&self.position) }
     }
 
     /// Returns `None` if the proxy routes to none of the instances.

@@ -178,6 +178,7 @@ pub(super) async fn start(machine: Machine, setup: Setup) -> Result<Server, Star
         addresses: Arc::default(),
         root_keys: Arc::new(NoOperator),
         recovery_secret: Arc::new(NoOperator),
+        settings: Arc::new(NoOperator),
         reception: None,
         reader: None,
     };

@@ -20,10 +20,13 @@ use std::time::Duration;
 use testkit::scheduled;
 
 /// The number of seeds in `make test-full`.
-const SEEDS: u64 = 40;
+const SEEDS: u64 = 15;
 
 /// The number of seeds in `make scheduled`.
 const SCHEDULED_SEEDS: u64 = 600;
+
+/// So many seeds have each kind of event at least once.
+const SEEDS_FOR_ALL_EVENTS: u64 = 40;
 
 /// The longest run, in virtual time.
 const LONGEST: Duration = Duration::from_secs(900);
@@ -225,7 +228,9 @@ fn whole_servers_keep_all_invariants() {
     let failed = failed.into_inner().unwrap();
     println!("{total:#?}");
     assert!(failed.is_empty(), "seeds that failed: {failed:#?}");
-    if runs < SEEDS {
+
+    // Fewer seeds need not meet the rare events.
+    if runs < SEEDS_FOR_ALL_EVENTS {
         return;
     }
     let own = [("written", total.written), ("refused", total.refused), ("unknown", total.unknown)];

@@ -46,8 +46,8 @@ pub(crate) use memory::Memory;
 /// The most bytes of entries that are read at once.
 const READ_BYTES: usize = 1 << 20;
 /// The most appends that wait for their sync. raft-log's queue has space for 1,024 requests and
-/// would block the runtime's thread when full. An append needs one request, and two more for each
-/// file that it fills.
+/// would block the runtime's thread when full. An append needs one request, its commit index another,
+/// and each file that it fills two more.
 const APPENDS: usize = 256;
 /// More than the size of a record without its payload.
 const RECORD_BYTES: usize = 64;

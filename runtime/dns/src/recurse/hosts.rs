@@ -29,14 +29,14 @@ pub(crate) struct Hosts {
 pub(crate) struct Resolution {
     /// False if they deny the name, fail, or were not queried.
     pub exists: bool,
-    pub records: Vec<HostRecord>,
+    pub records: Vec<NameRecord>,
 }
 
 static UNRESOLVED: Resolution = Resolution { exists: false, records: Vec::new() };
 
 /// A record of a host, or a CNAME record that leads to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct HostRecord {
+pub(crate) struct NameRecord {
     /// Its owner in wire form.
     pub owner: Box<[u8]>,
     /// The queried type, or CNAME.
@@ -49,7 +49,7 @@ pub(crate) struct HostRecord {
 
 impl Resolution {
     /// The records with this owner.
-    pub fn of(&self, owner: &[u8]) -> impl Iterator<Item = &HostRecord> {
+    pub fn of(&self, owner: &[u8]) -> impl Iterator<Item = &NameRecord> {
         self.records.iter().filter(move |record| record.owner.eq_ignore_ascii_case(owner))
     }
 }
@@ -151,7 +151,7 @@ impl Recursion {
 }
 
 /// The records of this type and the CNAME records in a response; `None` if it is malformed.
-fn read(response: &Response, requested: u16, age: Age) -> Option<Vec<HostRecord>> {
+fn read(response: &Response, requested: u16, age: Age) -> Option<Vec<NameRecord>> {
     let message = Message::from_octets(response.message()).ok()?;
 
     let mut records = Vec::new();
@@ -166,7 +166,7 @@ fn read(response: &Response, requested: u16, age: Age) -> Option<Vec<HostRecord>
         record.data().compose_rdata(&mut data).ok()?;
         let owner = record.owner().to_vec().as_slice().into();
         let ttl = age.left(record.ttl().as_secs());
-        records.push(HostRecord { owner, rtype, ttl, data: data.into() });
+        records.push(NameRecord { owner, rtype, ttl, data: data.into() });
     }
     Some(records)
 }

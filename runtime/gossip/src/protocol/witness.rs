@@ -91,17 +91,35 @@ impl Protocol {
 
         witness.reporting = reporting;
         witness.absent.retain(|id, _| absent.contains(id));
+
+        // The agents that went missing together with a server may have reported to it, and be looking for another.
+        let is_lost_server = |id: &u128| {
+            !self.is_agent(*id) && !witness.absent.contains_key(id) && !written_off.contains(id)
+        };
+        let has_lost_server = absent.iter().any(is_lost_server);
+
         for id in absent {
             let has_shut_down = witness.shutting_down.remove(&id);
             if has_shut_down || (written_off.contains(&id) && self.living(id).is_none()) {
                 witness.absent.insert(id, Absentee::Dead);
             } else {
-                witness.absent.entry(id).or_insert(Absentee::Resting(Time::ZERO));
+                witness.absent.entry(id).or_insert_with(|| self.new_absentee(id, has_lost_server));
             }
         }
 
         self.witness = Some(witness);
         self.schedule_round(Time::ZERO);
+    }
+
+    fn new_absentee(&self, id: u128, may_be_moving: bool) -> Absentee {
+        match self.claim(id) {
+            Some(claim) if may_be_moving && self.is_agent(id) => {
+                let mut case = self.open_case(claim.run);
+                case.must_reconnect = true;
+                Absentee::Probed(case)
+            }
+            _ => Absentee::Resting(Time::ZERO),
+        }
     }
 
     /// The verdicts, if they may have changed since the last call.

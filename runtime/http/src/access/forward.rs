@@ -48,8 +48,12 @@ fn when(call: &Call) -> Option<When> {
         "/v1/rutter/weights/" | "/v1/rutter/service-ports/" | "/v1/rutter/session-keys/" => {
             When::Always
         }
-        "/v1/rutter/routes" | "/v1/rutter/route-domains/" => When::Always,
-        "/v1/rutter/route-acme" | "/v1/rutter/route-certificates" => When::Always,
+        "/v1/rutter/routes" | "/v1/rutter/route-domains/" | "/v1/rutter/route-effect" => {
+            When::Always
+        }
+        "/v1/rutter/route-acme" | "/v1/rutter/route-certificates" | "/v1/rutter/route-file" => {
+            When::Always
+        }
         "/v1/rutter/drains/" => When::Always,
         "/v1/rutter/drain-tag/" if call.request.head.method != Method::GET => When::Always,
         "/v1/query/" if call.rest.ends_with(b"/execute") => When::Distant,

@@ -19,6 +19,8 @@ pub(super) struct SinkRoutes {
     groups: Vec<String>,
     #[prost(message, repeated, tag = "6")]
     hosts: Vec<ServedHost>,
+    #[prost(bool, tag = "7")]
+    knows_protection: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -62,21 +64,37 @@ enum State {
 
 impl From<ProxyRoutes> for SinkRoutes {
     fn from(proxy: ProxyRoutes) -> SinkRoutes {
-        let ProxyRoutes { sink, is_load_balancer, groups, is_applied, routes, hosts } = proxy;
+        let ProxyRoutes {
+            sink,
+            is_load_balancer,
+            knows_protection,
+            groups,
+            is_applied,
+            routes,
+            hosts,
+        } = proxy;
         let hosts = hosts.into_iter().map(ServedHost::new).collect();
         let routes = routes.into_iter().map(ServedRoute::new).collect();
 
-        SinkRoutes { sink, is_load_balancer, groups, is_applied, routes, hosts }
+        SinkRoutes { sink, is_load_balancer, knows_protection, groups, is_applied, routes, hosts }
     }
 }
 
 impl From<SinkRoutes> for ProxyRoutes {
     fn from(sent: SinkRoutes) -> ProxyRoutes {
-        let SinkRoutes { sink, is_load_balancer, groups, is_applied, routes, hosts } = sent;
+        let SinkRoutes {
+            sink,
+            is_load_balancer,
+            knows_protection,
+            groups,
+            is_applied,
+            routes,
+            hosts,
+        } = sent;
         let hosts = hosts.into_iter().filter_map(ServedHost::read).collect();
         let routes = routes.into_iter().filter_map(ServedRoute::read).collect();
 
-        ProxyRoutes { sink, is_load_balancer, groups, is_applied, routes, hosts }
+        ProxyRoutes { sink, is_load_balancer, knows_protection, groups, is_applied, routes, hosts }
     }
 }
 
@@ -174,6 +192,7 @@ mod tests {
             (":5432", RouteState::Refused("the port is in use".into())),
         ] {
             let proxy = ProxyRoutes {
+                knows_protection: true,
                 sink: "haproxy/edge".into(),
                 is_load_balancer: true,
                 groups: vec!["external".into()],

@@ -70,7 +70,7 @@ fn question(goal: ProxyGoal) -> ProxyQuestion {
         index: Index(0),
         instances: vec![instance()],
         services: vec!["web".into()],
-        routes: Vec::new(),
+        ..ProxyQuestion::default()
     }
 }
 

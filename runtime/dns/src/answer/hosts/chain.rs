@@ -5,7 +5,7 @@ use crate::answer::{Answer, Context, Detour};
 use crate::encoded::{NodeFacts, ServiceRow};
 use crate::naming::Lookup;
 use crate::pick::RecordChoice;
-use crate::recurse::{HostRecord, Resolution};
+use crate::recurse::{NameRecord, Resolution};
 use crate::zone::ZoneMatch;
 use dnswire::{Name, rtype};
 use std::net::IpAddr;
@@ -162,7 +162,7 @@ impl<'a> Answer<'a, '_, '_> {
     }
 
     /// The records that recursors have for a host name outside our zones.
-    pub(in crate::answer) fn foreign_records(&mut self, host: &[u8]) -> &'a [HostRecord] {
+    pub(in crate::answer) fn foreign_records(&mut self, host: &[u8]) -> &'a [NameRecord] {
         self.resolution(host).map_or(&[], |resolution| &resolution.records)
     }
 

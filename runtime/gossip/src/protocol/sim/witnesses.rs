@@ -208,6 +208,23 @@ fn members_without_gossip_live_while_they_report_even_under_a_new_leader() {
 }
 
 #[test]
+fn an_agent_whose_port_has_just_closed_may_look_for_another_server() {
+    let mut site = Site::new();
+    site.run(SECOND);
+
+    // The agents 10 and 11 followed the server 1. The first loses gossip a moment before, and the second dies with it.
+    site.world.cut_off(&[10]);
+    site.power_off(1);
+    site.power_off(11);
+    for member in [1, 10, 11] {
+        site.links[member].listed_until = Time::ZERO;
+    }
+    site.links[10].next_report = site.world.now + 8 * SECOND;
+
+    site.expect_dead([1, 11], DEADLINE);
+}
+
+#[test]
 fn servers_that_were_cut_off_condemn_only_the_agent_that_does_not_return() {
     let mut site = Site::new();
     site.cut_off_servers();

@@ -4,7 +4,7 @@
 
 use crate::ca::{self, Refusal};
 use crate::limits::DEFAULT_NAMES_PER_WEEK;
-use crate::store;
+use crate::{errands, store};
 use api::AcmeChange;
 use catalog::View;
 use catalog::routes::Rights;
@@ -16,14 +16,9 @@ use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use std::time::Duration;
-use tokio::time::timeout;
 use url::Url;
 
 const LETS_ENCRYPT: &str = "https://acme-v02.api.letsencrypt.org/directory";
-
-/// How long the CA may take. A client agent waits twelve seconds for its server.
-const CA_LIMIT: Duration = Duration::from_secs(10);
 
 /// The most certificates whose renewal one entry requests.
 const RENEWALS_AT_ONCE: usize = 500;
@@ -48,9 +43,8 @@ pub async fn set(mut call: Call) -> Result<Answer, Problem> {
     drop(view);
 
     let settings = merged(&request, before.as_ref())?;
-    let account = timeout(CA_LIMIT, establish(settings, before.as_ref(), request.agree_tos)).await;
-    let account = account
-        .map_err(|_| Problem::bad("the CA has not responded in time; nothing changed"))??;
+    let work = establish(settings.clone(), before.clone(), request.agree_tos);
+    let account = errands::run(&call, settings, work).await?;
     if before.as_ref() != Some(&account) {
         store::write_for(&call, [Change::SetAccount(Some(account.clone()))]).await?;
     }
@@ -166,13 +160,13 @@ fn directory(given: &str) -> Result<String, Problem> {
 /// Makes the settings true at the CA, with a new account if necessary.
 async fn establish(
     settings: AcmeAccount,
-    before: Option<&AcmeAccount>,
+    before: Option<AcmeAccount>,
     agrees: bool,
-) -> Result<AcmeAccount, Problem> {
+) -> Result<AcmeAccount, String> {
     if !settings.url.is_empty() {
         // The limit is ours, and can be changed while the CA is down.
         let with_new_limit =
-            before.map(|it| AcmeAccount { names_per_week: settings.names_per_week, ..it.clone() });
+            before.map(|it| AcmeAccount { names_per_week: settings.names_per_week, ..it });
         if !agrees && with_new_limit.as_ref() == Some(&settings) {
             return Ok(settings);
         }
@@ -185,15 +179,15 @@ async fn establish(
     }
 
     if !agrees {
-        return Err(Problem::Bad(format!(
+        return Err(format!(
             "a new account at {} requires that you agree to the CA's terms of service, with -agree-tos; nothing changed",
             settings.directory
-        )));
+        ));
     }
     ca::register(settings.clone()).await.map_err(|refusal| refused(&settings, &refusal))
 }
 
-fn refused(settings: &AcmeAccount, refusal: &Refusal) -> Problem {
+fn refused(settings: &AcmeAccount, refusal: &Refusal) -> String {
     let advice = match refusal.kind {
         FailureKind::CaUnavailable if settings.directory_roots.is_empty() => {
             ". The servers must reach the directory, and a private CA also needs -directory-ca"
@@ -204,10 +198,7 @@ fn refused(settings: &AcmeAccount, refusal: &Refusal) -> Problem {
         _ => "",
     };
 
-    Problem::Bad(format!(
-        "no account at {}: {refusal}; nothing changed{advice}",
-        settings.directory
-    ))
+    format!("no account at {}: {refusal}; nothing changed{advice}", settings.directory)
 }
 
 /// Leaves no ordered certificate in use for long, because the reason may be a stolen key. Returns a note for the user.

@@ -126,6 +126,7 @@ mod tests {
     fn answer(tokens: Option<&[&str]>) -> ProxyAnswer {
         let challenges = tokens.map(|all| all.iter().map(ToString::to_string).collect());
         let balancer = ProxyRoutes {
+            knows_protection: true,
             sink: "haproxy/edge".into(),
             is_load_balancer: true,
             groups: Vec::new(),

@@ -11,6 +11,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use instant_acme::{
     Account, AccountBuilder, CertificateIdentifier, ExternalAccountKey, NewAccount,
+    RevocationRequest,
 };
 use model::acl::Secret;
 use model::site::{AcmeAccount, FailureKind, SiteCertificate};
@@ -94,6 +95,31 @@ pub(crate) async fn update(settings: &AcmeAccount) -> Result<(), Refusal> {
     while let Err(error) = session.account.update_contacts(&contact).await {
         attempts += 1;
         session.refusal(error).unless_nonce(attempts)?;
+    }
+    Ok(())
+}
+
+/// Revokes a certificate that this account has ordered. It is no error if that was done before.
+pub(crate) async fn revoke(
+    account: &AcmeAccount,
+    certificate: &SiteCertificate,
+) -> Result<(), Refusal> {
+    let session = Session::open(account).await?;
+    let leaf = pki::pem::each_certificate(certificate.chain.as_bytes()).next().and_then(Result::ok);
+    let leaf =
+        leaf.ok_or_else(|| Refusal::new(FailureKind::Other, "the certificate is unreadable"))?;
+
+    let mut attempts = 0;
+    while let Err(error) =
+        session.account.revoke(&RevocationRequest { certificate: &leaf, reason: None }).await
+    {
+        let refusal = session.refusal(error);
+        if refusal.special == Some(Special::AlreadyRevoked) {
+            break;
+        }
+
+        attempts += 1;
+        refusal.unless_nonce(attempts)?;
     }
     Ok(())
 }

@@ -4,6 +4,7 @@ use crate::explain::{Explainer, time_text};
 use crate::store;
 use api::{CertificateOutcome, CertificateUpload};
 use catalog::acl::{Access, Resource};
+use catalog::names::effect::{self, Consequence, Scope};
 use catalog::routes::Rights;
 use catalog::sites::{Change, MAX_CERTIFICATES, NameHolder};
 use catalog::{Authorizer, View};
@@ -15,6 +16,7 @@ use pki::site::{Issuers, SiteBundle};
 use rutter_core::Consistency;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
+use rutter_http::effect::{Mode, describe};
 use rutter_http::problem::Problem;
 
 /// The most bytes of an upload. A certificate with a thousand names and its chain have about half as many.
@@ -62,20 +64,32 @@ pub async fn upload(mut call: Call) -> Result<Answer, Problem> {
     unrouted.retain(|name| !has_route(&view, name));
     certificate.source = CertificateSource::Uploaded { unrouted };
 
+    // Whoever uploads a wildcard means the hosts that have no certificate of their own.
+    let is_asked = |it: &Consequence| {
+        let Some(host) = it.name.host() else { return false };
+        let has_own = view.certificate_for(TENANT, host).is_some_and(|it| it.names.contains(host));
+        certificate.names.contains(host) || !has_own
+    };
+    let change = Change::Upload(certificate.clone(), rights);
+    let (mut after, effect) = plan(&call, &view, &change, &certificate.names, is_asked)?;
+
     let changed = !is_stored(&view, &certificate);
-    if changed && !store::write_for(&call, [Change::Upload(certificate.clone(), rights)]).await? {
-        return Err(Problem::Bad(format!(
-            "a name has just got another owner, or the datacenter has {MAX_CERTIFICATES} certificates; nothing changed"
-        )));
+    if changed && !Mode::of(&call).dry_run {
+        if !store::write_for(&call, [change]).await? {
+            return Err(Problem::Bad(format!(
+                "a name has just got another owner, or the datacenter has {MAX_CERTIFICATES} certificates; nothing changed"
+            )));
+        }
+        after = View::clone(&call.here().reader.view());
     }
 
-    let after = call.here().reader.view();
     let explainer = Explainer::new(&after, call.here().reader.now());
     Ok(Answer::json(&CertificateOutcome {
         certificate: Some(explainer.describe(&certificate, &certificate.names)),
         changed,
-        routes: routes_with(&after, &call.authorizer(), certificate.fingerprint),
-        notes: notes_on_upload(&view, &certificate),
+        routes: routes_with(&after, &call.authorizer(), &certificate),
+        effect,
+        notes: notes_on_upload(&view, &after, &certificate),
     }))
 }
 
@@ -100,14 +114,31 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
     let holders = names.iter().map(|name| (name, view.name_holder(TENANT, name)));
     let needed = NameHolder::of_removal(holders.clone().map(|(_, holder)| holder));
     let rights = rights(&call.authorizer(), holders.filter(|(_, holder)| needed.contains(holder)))?;
-    if !store::write_for(&call, [Change::Remove(certificate.fingerprint, rights)]).await? {
-        return Err(Problem::bad("a name has just got another owner; nothing changed"));
+
+    // A site with HTTPS is never served in plain text again, so it fails unless the certificate of a wildcard stands in.
+    let of_wildcard = name.wildcard().and_then(|above| view.certificate_for(TENANT, &above));
+    let has_stand_in = of_wildcard.is_some_and(|it| it.fingerprint != certificate.fingerprint);
+    let is_asked = |it: &Consequence| {
+        (has_stand_in && it.name.host() == Some(&name))
+            || it.after.as_ref().is_none_or(|entry| !entry.exposure.is_https)
+    };
+    let change = Change::Remove(certificate.fingerprint, rights);
+    let (mut after, effect) = plan(&call, &view, &change, &names, is_asked)?;
+
+    if !Mode::of(&call).dry_run {
+        if !store::write_for(&call, [change]).await? {
+            return Err(Problem::bad("a name has just got another owner; nothing changed"));
+        }
+        after = View::clone(&call.here().reader.view());
     }
 
-    let after = call.here().reader.view();
     let explainer = Explainer::new(&after, call.here().reader.now());
     let hosts = after.https_hosts(TENANT);
-    let waiting = names.iter().filter_map(|name| explainer.order_for(name, hosts.get(name)?));
+    let waiting =
+        names.iter().filter_map(|name| Some((name, explainer.order_for(name, hosts.get(name)?)?)));
+    let notes_on_waiting = |(name, order): (&Host, api::CertificateOrder)| {
+        [order.text, format!("{name} cannot be reached until it has a certificate")]
+    };
 
     Ok(Answer::json(&CertificateOutcome {
         certificate: Some(api::SiteCertificate {
@@ -115,9 +146,28 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
             ..explainer.describe(certificate, &names)
         }),
         changed: true,
-        routes: routes_with(&view, &call.authorizer(), certificate.fingerprint),
-        notes: waiting.take(MAX_ROUTES).map(|order| order.text).collect(),
+        routes: routes_with(&view, &call.authorizer(), certificate),
+        effect,
+        notes: waiting.take(MAX_ROUTES).flat_map(notes_on_waiting).collect(),
     }))
+}
+
+/// The view after a change of the certificates for some names, and its effect. Refuses a harmful side effect.
+fn plan(
+    call: &Call,
+    view: &View,
+    change: &Change,
+    names: &[Host],
+    is_asked: impl Fn(&Consequence) -> bool,
+) -> Result<(View, api::Effect), Problem> {
+    let planned = view.after(vec![change.clone().into()], call.here().reader.now());
+    let scopes = Vec::from_iter(names.iter().map(|name| Scope::Name(name.clone().into())));
+
+    let consequences = effect::between(view, &planned, TENANT, &scopes)?;
+    let effect = describe(&consequences, &call.authorizer(), is_asked);
+
+    Mode::of(call).check(&effect)?;
+    Ok((planned, effect))
 }
 
 /// A certificate as the catalog stores it. Names that no route can have are left out.
@@ -172,7 +222,7 @@ async fn validate(pem: String, now: Timestamp) -> Result<SiteCertificate, Proble
 }
 
 /// Keeps a token that could change no certificate from learning which exist.
-fn must_own_any(call: &Call) -> Result<(), Problem> {
+pub(crate) fn must_own_any(call: &Call) -> Result<(), Problem> {
     let permissions = call.authorizer();
     let may_own = permissions.allows_any(Resource::Service, Access::Write);
 
@@ -180,7 +230,7 @@ fn must_own_any(call: &Call) -> Result<(), Problem> {
 }
 
 /// The rights with which the caller decides the certificate of these names.
-fn rights<'n>(
+pub(crate) fn rights<'n>(
     permissions: &Authorizer,
     holders: impl Iterator<Item = (&'n Host, NameHolder)>,
 ) -> Result<Rights, Problem> {
@@ -240,20 +290,34 @@ fn has_route(view: &View, name: &Host) -> bool {
 }
 
 /// One route of each host whose clients get a certificate.
-fn routes_with(view: &View, permissions: &Authorizer, fingerprint: Fingerprint) -> Vec<String> {
-    let mut routes = view.routes(TENANT).unwrap_or_default();
+pub(crate) fn routes_with(
+    view: &View,
+    permissions: &Authorizer,
+    certificate: &SiteCertificate,
+) -> Vec<String> {
+    let gets_it = |host: &Host| {
+        view.certificate_for(TENANT, host)
+            .is_some_and(|it| it.fingerprint == certificate.fingerprint)
+    };
+    let readable_route = |host: Host| {
+        let routes = view.routes_of_host(TENANT, &host).unwrap_or_default();
+        routes.into_iter().find(|it| permissions.service_read(it.route.service.as_str()))
+    };
 
-    routes.retain(|stored| {
-        let chosen = stored.route.name.host().and_then(|host| view.certificate_for(TENANT, host));
-        chosen.is_some_and(|it| it.fingerprint == fingerprint)
-            && permissions.service_read(stored.route.service.as_str())
-    });
-    routes.dedup_by(|one, other| one.route.name.host() == other.route.name.host());
-
-    routes.iter().take(MAX_ROUTES).map(|stored| stored.route.name.to_string()).collect()
+    // Only a wildcard can concern hosts that it does not name.
+    let hosts = match has_wildcard(certificate) {
+        true => view.named_hosts(TENANT).unwrap_or_default(),
+        false => certificate.names.iter().cloned().collect(),
+    };
+    let routes = hosts.into_iter().filter(gets_it).filter_map(readable_route);
+    routes.take(MAX_ROUTES).map(|stored| stored.route.name.to_string()).collect()
 }
 
-fn notes_on_upload(before: &View, certificate: &SiteCertificate) -> Vec<String> {
+fn has_wildcard(certificate: &SiteCertificate) -> bool {
+    certificate.names.iter().any(Host::is_wildcard)
+}
+
+fn notes_on_upload(before: &View, after: &View, certificate: &SiteCertificate) -> Vec<String> {
     let mut notes = Vec::new();
 
     if let CertificateSource::Uploaded { unrouted } = &certificate.source
@@ -261,6 +325,19 @@ fn notes_on_upload(before: &View, certificate: &SiteCertificate) -> Vec<String> 
     {
         notes.push(format!(
             "{name} has no route, so the load balancers of all groups get the key, for the sites of labels"
+        ));
+    }
+
+    let is_below =
+        |host: &Host| host.wildcard().is_some_and(|above| certificate.names.contains(&above));
+    let others =
+        after.site_certificates(TENANT).filter(|it| it.fingerprint != certificate.fingerprint);
+    let mut exact = others.flat_map(|it| after.chosen_names(TENANT, it));
+    if has_wildcard(certificate)
+        && let Some(host) = exact.find(is_below)
+    {
+        notes.push(format!(
+            "{host} keeps its own certificate; to use the wildcard there, run `rutter route certificate -remove={host}`"
         ));
     }
 

@@ -1,6 +1,6 @@
 //! Puts certificates and the states of their orders into words, for lists and findings alike. Pure.
 
-use crate::limits::{Held, Limit};
+use crate::limits::{Held, Initiator, Limit};
 use crate::plan::{Need, Needs, Unorderable};
 use crate::schedule;
 use api::{CertificateOrder, OrderState};
@@ -77,10 +77,11 @@ impl<'v> Explainer<'v> {
             },
             (Need::BackOff(next), Some(failure))
             | (Need::Held(Held { limit: Limit::Failures, until: next }), Some(failure)) => {
-                failed(host, failure, Some(next))
+                let held = self.needs.limit_of(host, Initiator::Cluster);
+                self.failed(host, failure, Some(held.map_or(next, |it| it.until.max(next))))
             }
             (Need::Held(held), _) => held_back(host, service, &held),
-            (Need::Order, Some(failure)) => failed(host, failure, None),
+            (Need::Order, Some(failure)) => self.failed(host, failure, None),
             (Need::Order | Need::BackOff(_), None) => CertificateOrder {
                 state: OrderState::Running,
                 text: format!("the certificate for {host} is being ordered"),
@@ -88,6 +89,25 @@ impl<'v> Explainer<'v> {
             },
         };
         Some(order)
+    }
+
+    fn failed(&self, host: &Host, failure: &Failure, next: Option<Timestamp>) -> CertificateOrder {
+        let own_retry = match next {
+            Some(time) => format!("the next try is at {}", time_text(time)),
+            None => "it is being retried".to_owned(),
+        };
+        let users_retry = match self.needs.limit_of(host, Initiator::User) {
+            Some(held) => {
+                format!("The CA's limits allow no retry before {}", time_text(held.until))
+            }
+            None => "To retry at once, set the route again with -https".to_owned(),
+        };
+
+        CertificateOrder {
+            state: OrderState::Failed,
+            text: format!("the order for {host} has failed, and {own_retry}: {}", failure.reason),
+            remedy: remedy(host, failure.kind, &users_retry),
+        }
     }
 
     pub(crate) fn failure_of(&self, host: &Host) -> Option<&'v Failure> {
@@ -109,23 +129,10 @@ fn impossible(host: &Host, cause: Unorderable) -> CertificateOrder {
     }
 }
 
-fn failed(host: &Host, failure: &Failure, next: Option<Timestamp>) -> CertificateOrder {
-    let retry = match next {
-        Some(time) => format!("the next try is at {}", time_text(time)),
-        None => "it is being retried".to_owned(),
-    };
-
-    CertificateOrder {
-        state: OrderState::Failed,
-        text: format!("the order for {host} has failed, and {retry}: {}", failure.reason),
-        remedy: remedy(host, failure.kind),
-    }
-}
-
-fn remedy(host: &Host, kind: FailureKind) -> String {
+fn remedy(host: &Host, kind: FailureKind, retry: &str) -> String {
     let fix = match kind {
         FailureKind::CaUnavailable => {
-            return "if that lasts, let the servers reach the CA by HTTPS, and check the URL that `rutter route acme` shows"
+            return "if that lasts, let the servers reach the CA by HTTPS, and check the CA's status page and the URL that `rutter route acme` shows"
                 .to_owned();
         }
         FailureKind::RateLimited => return "wait for the next try".to_owned(),
@@ -153,7 +160,7 @@ fn remedy(host: &Host, kind: FailureKind) -> String {
         FailureKind::Other => format!("check that {host} resolves to the load balancers"),
     };
 
-    format!("{fix}. To retry at once, set the route again with -https")
+    format!("{fix}. {retry}")
 }
 
 fn held_back(host: &Host, service: &Folded, held: &Held) -> CertificateOrder {

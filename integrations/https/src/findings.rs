@@ -142,6 +142,7 @@ fn of_trouble(view: &View, trouble: &Trouble, hosts: &[(Host, CertificateOrder)]
         .with_remedy(remedy)
         .note_if(trouble.is_note)
         .about_service(trouble.service.as_str())
+        .about_route(host)
 }
 
 fn of_upload(view: &View, chosen: &Chosen, now: Timestamp) -> Option<Finding> {
@@ -161,7 +162,7 @@ fn of_upload(view: &View, chosen: &Chosen, now: Timestamp) -> Option<Finding> {
         .note_if(!is_within(PROBLEM_MARGIN.min(lifetime / 6)));
 
     Some(match view.name_holder(Tenant::DEFAULT, name) {
-        NameHolder::Owner(service) => finding.about_service(service.as_str()),
+        NameHolder::Owner(service) => finding.about_service(service.as_str()).about_route(name),
         NameHolder::Wildcard | NameHolder::Nobody => finding,
     })
 }

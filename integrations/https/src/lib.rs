@@ -11,7 +11,7 @@
 //! | the steps of one order; the wait for the load balancers | `order`, `balancers` |
 //! | the CA's advice on renewals (RFC 9773) | `advice` |
 //! | the connection to the CA, and the meaning of its errors | `ca` |
-//! | the endpoints | `account`, `certificates` |
+//! | the endpoints; their requests to a slow CA | `account`, `certificates`, `revocation`; `errands` |
 //! | what users are told | `explain`, `findings` |
 
 mod account;
@@ -19,6 +19,7 @@ mod advice;
 mod balancers;
 mod ca;
 mod certificates;
+mod errands;
 mod explain;
 mod findings;
 mod limits;
@@ -26,6 +27,7 @@ mod order;
 mod orderer;
 mod plan;
 mod retry;
+mod revocation;
 #[cfg(test)]
 mod samples;
 mod schedule;
@@ -41,7 +43,7 @@ use rutter_http::admission::Class::{Bulk, Write};
 use rutter_http::blocked::Data::Services;
 use rutter_http::call::HttpState;
 use rutter_http::routes::Route;
-use rutter_http::routes::Verb::{Delete, Get, Put};
+use rutter_http::routes::Verb::{Delete, Get, Post, Put};
 use rutter_http::{act, wait};
 use std::sync::Arc;
 
@@ -52,7 +54,7 @@ pub static INTEGRATION: Integration =
 #[rustfmt::skip]
 const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/route-acme", Write, &[(Get, act!(account::get)), (Put, wait!(account::set)), (Delete, act!(account::remove))]),
-    Route::new("/v1/rutter/route-certificates", Bulk, &[(Get, act!(certificates::list)), (Put, act!(certificates::upload)), (Delete, act!(certificates::remove))]).showing(&[Services]),
+    Route::new("/v1/rutter/route-certificates", Bulk, &[(Get, act!(certificates::list)), (Put, act!(certificates::upload)), (Post, wait!(revocation::revoke)), (Delete, act!(certificates::remove))]).showing(&[Services]),
 ];
 
 fn run_for_ever(shared: Arc<HttpState>) -> BoxFuture<'static, ()> {

@@ -2,7 +2,7 @@
 //!
 //! | their limit | ours |
 //! |---|---|
-//! | 5 failed validations of a name in an hour | 4 unsuccessful orders |
+//! | 5 failed validations of a name in an hour | 4 unsuccessful orders, and a fifth if the user asks for it |
 //! | 5 certificates for the same name in a week | 4, but one with a third of its lifetime left is always renewed |
 //! | 50 new certificates in a registered domain in a week | 25 for each service |
 //! | 300 new orders of an account in 3 hours | 100 for each service |
@@ -35,6 +35,13 @@ pub(crate) enum Limit {
     Duplicates,
     NamesInDomain(Host),
     OrdersOfService,
+}
+
+/// Who wants an order. The cluster leaves one attempt to the user who has removed the cause of the failures.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Initiator {
+    Cluster,
+    User,
 }
 
 /// An order must wait.
@@ -106,12 +113,17 @@ impl Usage {
 pub(crate) fn check_host(
     attempts: &[Attempt],
     current: Option<&SiteCertificate>,
+    initiator: Initiator,
     now: Timestamp,
 ) -> Option<Held> {
     let times =
         |is_issued| attempts.iter().filter(move |it| it.is_issued == is_issued).map(|it| it.time);
 
-    if let Some(until) = full_until(times(false), FAILURES_PER_HOUR, HOUR, now) {
+    let most_failures = match initiator {
+        Initiator::Cluster => FAILURES_PER_HOUR,
+        Initiator::User => FAILURES_PER_HOUR + 1,
+    };
+    if let Some(until) = full_until(times(false), most_failures, HOUR, now) {
         return Some(Held { limit: Limit::Failures, until });
     }
 
@@ -192,8 +204,17 @@ mod tests {
         ] {
             let expected = expected.map(|(limit, until)| Held { limit, until: Timestamp(until) });
 
-            assert_eq!(check_host(attempts, current, Timestamp(now)), expected, "{now}");
+            assert_eq!(
+                check_host(attempts, current, Initiator::Cluster, Timestamp(now)),
+                expected,
+                "{now}"
+            );
         }
+
+        let by_user = |count| {
+            check_host(&vec![attempt(1, false); count], None, Initiator::User, Timestamp(5))
+        };
+        assert_eq!([by_user(4).is_some(), by_user(5).is_some()], [false, true]);
     }
 
     #[test]

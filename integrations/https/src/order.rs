@@ -12,7 +12,7 @@
 mod record;
 
 use crate::balancers::{self, Quorum};
-use crate::ca::{self, Refusal, Session};
+use crate::ca::{self, Refusal, Session, Special};
 use crate::plan::Assignment;
 use crate::schedule;
 use instant_acme::{AuthorizationStatus, ChallengeStatus, ChallengeType, OrderStatus};
@@ -33,6 +33,12 @@ const RUN_LIMIT: Duration = Duration::from_secs(120);
 /// The pauses between two reads of an order, unless the CA asks for others.
 const FIRST_POLL: Duration = Duration::from_millis(250);
 const LONGEST_POLL: Duration = Duration::from_secs(10);
+
+/// A CA that wants an order to be left alone for longer means the order's expiry, and not the end of its work.
+const LONGEST_HINT: Duration = Duration::from_secs(60);
+
+/// For so long a replica of the CA may not know an order or a certificate that another has made.
+const REPLICA_LAG: Duration = Duration::from_secs(30);
 
 /// What all orders share.
 #[derive(Clone)]
@@ -100,6 +106,7 @@ impl Run {
         let deadline = Instant::now() + RUN_LIMIT;
         let mut poll = FIRST_POLL;
         let mut bad_nonces = 0;
+        let mut missing_since = None;
 
         loop {
             let next = match self.record.open().cloned() {
@@ -110,7 +117,18 @@ impl Run {
             let pause = match next {
                 Ok(Next::Done) => return Ok(()),
                 Ok(Next::Continue) => Duration::ZERO,
-                Ok(Next::Poll) => session.requested_wait().unwrap_or_default().max(poll),
+                Ok(Next::Poll) => match session.requested_wait() {
+                    Some(hint) if hint <= LONGEST_HINT => hint.max(poll),
+                    _ => poll,
+                },
+                Err(Stop::Refused(refusal))
+                    if refusal.special == Some(Special::NotFound)
+                        && self.record.open().is_some()
+                        && missing_since.get_or_insert_with(Instant::now).elapsed()
+                            < REPLICA_LAG =>
+                {
+                    poll
+                }
                 Err(Stop::Refused(refusal)) => {
                     bad_nonces += 1;
                     refusal.unless_nonce(bad_nonces)?;

@@ -3,7 +3,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::limits::{self, Held, Usage};
+use crate::limits::{self, Held, Initiator, Usage};
 use crate::schedule;
 use catalog::View;
 use catalog::routes::Rights;
@@ -116,6 +116,14 @@ impl<'v> Needs<'v> {
         Needs { view, now, usage: OnceCell::new() }
     }
 
+    /// The limit of the host itself that forbids a new order now.
+    pub fn limit_of(&self, host: &Host, initiator: Initiator) -> Option<Held> {
+        let attempts = &self.view.orders_of(Tenant::DEFAULT, host)?.attempts;
+        let current = self.view.certificate_for(Tenant::DEFAULT, host);
+
+        limits::check_host(attempts, current.map(|it| &**it), initiator, self.now)
+    }
+
     /// The need of a host that belongs to `service`.
     pub fn of(&self, host: &Host, service: &Folded) -> Need {
         let current = self.view.certificate_for(Tenant::DEFAULT, host);
@@ -137,9 +145,13 @@ impl<'v> Needs<'v> {
             if orders.open.is_some() {
                 return Need::Order;
             }
-            if let Some(held) =
-                limits::check_host(&orders.attempts, current.map(|it| &**it), self.now)
-            {
+
+            // Only `retry_order` takes the failure from a row whose orders have been unsuccessful.
+            let is_requested = orders.unsuccessful > 0
+                && orders.failure.is_none()
+                && orders.next_attempt == Timestamp(0);
+            let initiator = if is_requested { Initiator::User } else { Initiator::Cluster };
+            if let Some(held) = self.limit_of(host, initiator) {
                 return Need::Held(held);
             }
         }

@@ -1,6 +1,8 @@
 //! Lets a user who has removed the cause of a failed order retry at once. The limits still apply.
 
-use crate::{limits, store};
+use crate::limits::Initiator;
+use crate::plan::Needs;
+use crate::store;
 use catalog::sites::{Change, Progress};
 use model::route::Host;
 use model::site::Orders;
@@ -16,9 +18,11 @@ pub async fn retry_order(call: &Call, host: &Host) -> Result<(), Problem> {
     let Some(failure) = &row.failure else { return Ok(()) };
 
     // The failure stays unless a new try follows, or the user would lose its reason.
-    let current = view.certificate_for(Tenant::DEFAULT, host).map(|it| &**it);
-    let is_limited = limits::check_host(&row.attempts, current, now).is_some();
-    if is_limited || row.next_attempt <= now || failure.retry_after > Some(now) {
+    let needs = Needs::new(&view, now);
+    let is_forbidden =
+        needs.limit_of(host, Initiator::User).is_some() || failure.retry_after > Some(now);
+    let is_held = row.open.is_none() && needs.limit_of(host, Initiator::Cluster).is_some();
+    if is_forbidden || (row.next_attempt <= now && !is_held) {
         return Ok(());
     }
 

@@ -12,6 +12,9 @@ const TYPE_PREFIX: &str = "urn:ietf:params:acme:error:";
 /// The most bytes of a reason. The CA's text can quote a site's response.
 const MAX_REASON_BYTES: usize = 600;
 
+/// The longest `Retry-After` of an outage that is obeyed. It stops the renewals of all hosts.
+const LONGEST_OUTAGE: Duration = Duration::from_secs(3600);
+
 /// Why a step has failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{reason}")]
@@ -30,6 +33,10 @@ pub(crate) enum Special {
     BadNonce,
     /// The CA has forgotten the account.
     NoAccount,
+    /// The CA does not know the URL, perhaps only for a moment.
+    NotFound,
+    /// An earlier request has revoked the certificate.
+    AlreadyRevoked,
 }
 
 impl Refusal {
@@ -61,11 +68,16 @@ impl Refusal {
 
         match last.status {
             Some(StatusCode::TOO_MANY_REQUESTS) => refusal.kind = FailureKind::RateLimited,
+            Some(StatusCode::NOT_FOUND) => {
+                refusal.special = refusal.special.or(Some(Special::NotFound))
+            }
             Some(status) if status.is_server_error() => refusal.kind = FailureKind::CaUnavailable,
             _ => {}
         }
-        if refusal.is_temporary() {
+        if refusal.kind == FailureKind::RateLimited {
             refusal.retry_after = last.retry_after;
+        } else if refusal.is_temporary() {
+            refusal.retry_after = last.retry_after.map(|wait| wait.min(LONGEST_OUTAGE));
         }
         refusal
     }
@@ -74,6 +86,7 @@ impl Refusal {
         let (kind, special) = match type_of(problem) {
             "badNonce" => (FailureKind::CaUnavailable, Some(Special::BadNonce)),
             "accountDoesNotExist" => (FailureKind::Account, Some(Special::NoAccount)),
+            "alreadyRevoked" => (FailureKind::Other, Some(Special::AlreadyRevoked)),
             "rateLimited" => (FailureKind::RateLimited, None),
             "caa" => (FailureKind::Caa, None),
             "dns" => (FailureKind::Dns, None),

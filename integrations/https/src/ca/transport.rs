@@ -5,7 +5,7 @@
 use super::Refusal;
 use algorithms::sync::lock;
 use bytes::Bytes;
-use http::header::{HeaderValue, USER_AGENT};
+use http::header::{HeaderValue, RETRY_AFTER, USER_AGENT};
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
 use instant_acme::{BodyWrapper, BytesResponse, Error, HttpClient};
@@ -79,6 +79,7 @@ impl Transport {
         let proxy = Proxy::for_url(&url).map_err(other)?;
         let client = self.client.for_servers(std::slice::from_ref(&url)).through(proxy);
         let is_head = head.method == Method::HEAD;
+        let is_get = head.method == Method::GET;
 
         let mut request = Request::new(head.method, url.into());
         request.limits = LIMITS;
@@ -99,6 +100,10 @@ impl Transport {
         let (mut parts, ()) = http::Response::new(()).into_parts();
         parts.status = response.status;
         parts.headers = response.headers;
+        if is_get {
+            // The library drops the advice on a renewal without this header, which RFC 9773 only recommends.
+            parts.headers.entry(RETRY_AFTER).or_insert(HeaderValue::from_static("21600"));
+        }
         Ok(BytesResponse { parts, body: Box::new(Bytes::from(body)) })
     }
 }

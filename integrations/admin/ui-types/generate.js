@@ -29,10 +29,8 @@ function resultOf(operation) {
   return hasFreeName && operation.responses[404] ? { anyOf: [schema, { type: "null" }] } : schema;
 }
 
-/** A schema with a property for each path that the scripts quote, such as `"rutter/why/"`. @param {any} paths */
-function readsOf(paths) {
-  const scripts = readScripts();
-
+/** A schema with a property for each path that the scripts quote, such as `"rutter/why/"`. @type {(paths: any, scripts: string) => object} */
+function readsOf(paths, scripts) {
   /** @type {Record<string, object>} */
   const properties = {};
   for (const pattern of Object.keys(paths).sort()) {
@@ -59,7 +57,14 @@ async function main() {
   const { schemas } = components;
   for (const [name, schema] of Object.entries(schemas)) schema.title = name;
 
-  const types = await compile({ ...readsOf(paths), components: { schemas } }, "Reads", {
+  // The scripts also name the responses to some writes.
+  const scripts = readScripts();
+  const definitions = Object.fromEntries(
+    Object.entries(schemas).filter(([name]) => new RegExp(`\\bApi\\.${name}\\b`).test(scripts)),
+  );
+
+  const types = await compile({ ...readsOf(paths, scripts), definitions, components: { schemas } }, "Reads", {
+    unreachableDefinitions: true,
     // Otherwise a misspelt field would pass the type check.
     additionalProperties: false,
     ignoreMinAndMaxItems: true,

@@ -34,7 +34,7 @@ declare namespace Ui {
   }
 
   /** A token, a policy or a role. It is empty while it is being created. */
-  type AclObject = Partial<Api.Token & Api.Policy & Api.Role>;
+  type AclObject = Partial<Api.Token & Api.Policy & Api.Role & { ExpirationTTL: string }>;
 
   /** What the editor of an ACL object knows besides that object. */
   interface AclLists {

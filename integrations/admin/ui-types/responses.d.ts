@@ -2,7 +2,20 @@
 
 declare namespace Api {
   export type Duration = string;
-  export type PortProtocol = "tcp" | "http";
+  export type ConsequenceKind =
+    | "down"
+    | "exposed"
+    | "plain"
+    | "unprotected"
+    | "certificate"
+    | "new"
+    | "switched"
+    | "restricted"
+    | "paused"
+    | "resumed";
+  export type Ejection = "failing" | "hanging";
+  export type WatchState = "running" | "passed" | "unjudged" | "undone" | "stranded" | "cancelled";
+  export type RouteProtocol = "tcp" | "http" | "grpc";
 
   export interface Reads {
     "acl/policies": Policy[];
@@ -21,7 +34,9 @@ declare namespace Api {
     "rutter/labels/": LabelList;
     "rutter/nodes": Machine[];
     "rutter/overview/": Overview;
+    "rutter/route-effect": Withdrawal;
     "rutter/route-states": RouteStates;
+    "rutter/route-traffic": Traffic;
     "rutter/routes": Route[];
     "rutter/session-keys/": string[];
     "rutter/sinks": Sink[];
@@ -208,6 +223,8 @@ declare namespace Api {
     Text: string;
     Urgency: string;
     Nodes: string[];
+    Services?: string[];
+    Routes?: string[];
     Remedy: string;
     Cause: string;
   }
@@ -246,6 +263,7 @@ declare namespace Api {
     Node?: string;
     Service?: string;
     ModifyIndex: number;
+    Text: string;
     Fields: ChangedField[];
   }
   export interface ChangedField {
@@ -443,6 +461,24 @@ declare namespace Api {
     IsWhole: boolean;
     Rows: unknown[][];
   }
+  export interface Withdrawal {
+    Consequences: Consequence[];
+    Omitted: number;
+    LeftBehind: string[];
+    Services: ServiceLoss[];
+    OmittedServices: number;
+  }
+  export interface Consequence {
+    Name: string;
+    Kind: ConsequenceKind;
+    IsSideEffect: boolean;
+    Text: string;
+  }
+  export interface ServiceLoss {
+    Service: string;
+    Lost: number;
+    Remaining: number;
+  }
   export interface RouteStates {
     Routes: RouteAtProxies[];
     LabelledServices: string[];
@@ -455,6 +491,7 @@ declare namespace Api {
     Tag: string;
     Group: string;
     IsGroupEmpty: boolean;
+    Paused?: boolean;
     TargetPort: string;
     HTTPS: boolean;
     Proxies: RouteAtProxy[];
@@ -468,24 +505,70 @@ declare namespace Api {
     CertificateExpires: string;
     Text: string;
   }
+  export interface Traffic {
+    Routes: RouteTraffic[];
+    Unanswered: string[];
+  }
+  export interface RouteTraffic {
+    Route: string;
+    Service: string;
+    Recent: RequestCounts;
+    Periods?: RequestCounts[];
+    Instances: InstanceTraffic[];
+  }
+  export interface RequestCounts {
+    Requests: number;
+    Failed: number;
+    Failures?: {
+      [k: string]: number;
+    };
+    ResponseMillis: number;
+  }
+  export interface InstanceTraffic {
+    ID: string;
+    Node: string;
+    Recent: RequestCounts;
+    LastFailure?: string;
+    IsPresent: boolean;
+    Unanswered: number;
+    Ejection?: Ejection;
+  }
   export interface Route {
     Route: string;
     Service: string;
     Tag: string;
     TargetPort?: string;
     HTTPS?: boolean;
+    Aliases?: string[];
+    RedirectAliases?: boolean;
+    AliasOf?: string;
+    HSTS?: boolean;
+    AllowFrom?: string[];
+    Htpasswd?: string;
+    Paused?: boolean;
+    Page?: string;
+    Protected?: boolean;
+    IgnoresProtection?: boolean;
     StripPrefix: boolean;
     Timeout: string;
     Sticky: boolean;
     Group: string;
     CloseConnections: boolean;
-    Protocol: PortProtocol;
+    NeverEjects?: boolean;
+    Watch?: RouteWatch;
+    Protocol: RouteProtocol;
     Owner: string;
     Instances: number;
     HealthyInstances: number;
     Certificate?: SiteCertificate;
     Order?: CertificateOrder;
     ModifyIndex: number;
+  }
+  export interface RouteWatch {
+    ID: number;
+    State: WatchState;
+    Until: string;
+    Text: string;
   }
   export interface SiteCertificate {
     Names: string[];
@@ -808,5 +891,17 @@ declare namespace Api {
   export interface SessionCheck {
     ID?: string;
     Namespace?: string;
+  }
+  export interface RouteOutcome {
+    Before?: Route;
+    After?: Route;
+    Index: number;
+    Effect: Effect;
+    Notes: string[];
+  }
+  export interface Effect {
+    Consequences: Consequence[];
+    Omitted: number;
+    LeftBehind: string[];
   }
 }

@@ -1,8 +1,8 @@
 // Uses the web UI as a person does, in the Chromium that `CHROMIUM` names.
 //
-//     node page.js CHAPTER HOST:PORT [PICTURE]
+//     node page.js CHAPTER ORIGIN [PICTURE]
 //
-// The first failure ends the program. A line `stop` or `start` on its output requests that of the server, and a line on
+// The first failure ends the program. A line such as `stop` on its output requests that of the test, and a line on
 // its input confirms it.
 "use strict";
 
@@ -15,10 +15,12 @@ const { MARKUP: markup, act, api, enter, isAccessible, opened, origin, passing, 
 
 /** @type {Record<string, (page: Page) => Promise<void>>} */
 const CHAPTERS = {
+  ...require("./edits.js"),
   ...require("./grants.js"),
   ...require("./instances.js"),
   ...require("./routes.js"),
   ...require("./settings.js"),
+  ...require("./site.js"),
   ...require("./status.js"),
 
   // With the keyboard alone.
@@ -44,7 +46,7 @@ const CHAPTERS = {
     await page.getByText("served", { exact: true }).waitFor();
     assert.equal(await passing("billing"), 1);
     await tab(page, "Time line");
-    await sees(page, /_service_maintenance:billing.* removed/);
+    await sees(page, "The maintenance of billing has ended");
     await page.getByRole("link", { name: /^index/ }).nth(1).click();
     for (const text of ["This is the state at index", "serves 0 of 1"]) await sees(page, text);
   },
@@ -71,10 +73,13 @@ const CHAPTERS = {
     await page.getByRole("dialog").getByRole("textbox").fill("7");
     await page.keyboard.press("Enter");
     await sees(await one(), "7 if passing");
+    await press(await one(), "Weight…");
+    assert.equal(await page.getByRole("dialog").getByRole("textbox").inputValue(), "7");
+    await press(page, "Cancel");
+    await act(page, await one(), "Remove weight…", "applies again", "Remove weight");
+    await page.getByText("7 if passing").waitFor({ state: "detached" });
     await act(page, await one(), "Drain…", "1 instance of web will still be served", "Drain");
     await sees(await one(), "it is draining");
-    // The next dialog counts the rows, which are read separately from the details.
-    await sees(page.locator("tr.instance"), "withheld");
     await act(page, await two(), "Maintenance…", "No instance of web will be served any more", "Begin maintenance");
     await sees(await two(), "it is in maintenance");
     assert.equal(await passing("web"), 0);
@@ -88,7 +93,7 @@ const CHAPTERS = {
     await act(page, await two(), "Deregister…", "cannot be undone", "Deregister");
     await page.getByRole("button", { name: "web-2" }).waitFor({ state: "detached" });
     await page.getByRole("link", { name: "host-1" }).click();
-    await act(page, page, "Maintenance of the node…", "web-1 will no longer be returned", "Begin maintenance");
+    await act(page, page, "Maintenance of the node…", "No instance of web will be served any more", "Begin maintenance");
     assert.equal(await passing("web"), 0);
     await act(page, page, "End maintenance of the node…", "served again", "End maintenance");
     assert.equal(await passing("web"), 1);
@@ -133,7 +138,7 @@ const CHAPTERS = {
       assert.equal(await api("GET", `kv/app/${name}?raw`), after);
     }
     await seesSaved(page);
-    await sees(page, /key app\/binary changed/);
+    await sees(page, "The key app/binary was changed");
     await act(page, page, "Delete…", "cannot be restored", "Delete");
     await sees(page, "This key does not exist");
   },
@@ -161,7 +166,7 @@ const CHAPTERS = {
     await press(dialog, "Save");
     await sees(dialog, "Nothing was changed");
     await enter(page, dialog, (await issue()).SecretID);
-    await press(dialog, "Save");
+    await act(page, page, "Save…", "+ typed before the restart", "Save");
     await seesSaved(page);
     assert.equal(await api("GET", "kv/motd?raw"), "typed before the restart");
     await register("secret", 1, "passing");
@@ -251,7 +256,8 @@ const CHAPTERS = {
 async function main() {
   // Playwright turns off the background traffic of the browser itself.
   const browser = await chromium.launch({ executablePath: process.env.CHROMIUM, args: ["--disable-gpu", "--disable-quic"] });
-  const page = await browser.newPage();
+  // A cluster has a CA of its own.
+  const page = await browser.newPage({ ignoreHTTPSErrors: true });
   page.setDefaultTimeout(60_000);
   /** @type {string[]} */
   const faults = [];

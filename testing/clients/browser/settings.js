@@ -156,7 +156,7 @@ module.exports = {
     await page.getByLabel("SecretID").fill(token.SecretID);
     await page.keyboard.press("Enter");
     await press(page, "Delete…");
-    await sees(page.getByRole("dialog"), "0 tokens and 1 role");
+    for (const text of ["0 tokens and 1 role", "your token lacks acl:write"]) await sees(page.getByRole("dialog"), text);
     await press(page.getByRole("dialog"), "Delete");
     await sees(page.getByRole("dialog"), /acl:write.*Nothing was changed/);
     await press(page, "Cancel");

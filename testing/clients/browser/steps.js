@@ -8,8 +8,7 @@ const axe = require("axe-core");
 
 /** @typedef {any} Page */
 
-const [, address, picture] = process.argv.slice(2);
-const origin = `http://${address}`;
+const [, origin, picture] = process.argv.slice(2);
 const input = readline.createInterface({ input: process.stdin })[Symbol.asyncIterator]();
 
 /** @type {(method: string, path: string, body?: any) => Promise<string>} */
@@ -54,6 +53,7 @@ async function act(page, within, opens, effect, verb) {
   await press(within, opens);
   const dialog = page.getByRole("dialog");
   await sees(dialog, effect);
+  await dialog.getByText("Asking the servers").waitFor({ state: "detached" });
   await press(dialog, verb);
   await dialog.waitFor({ state: "detached" });
 }
@@ -90,6 +90,33 @@ async function enter(page, within, secret) {
   await page.keyboard.press("Enter");
 }
 
+/** Replaces the token of the page. @type {(page: Page, secret: string) => Promise<void>} */
+async function changeToken(page, secret) {
+  await page.locator("#token").click();
+  await page.getByRole("dialog").getByLabel("SecretID").fill(secret);
+  await page.keyboard.press("Enter");
+}
+
+/** Returns the secret of a new token with these rules. @type {(name: string, rules: string) => Promise<string>} */
+async function tokenWith(name, rules) {
+  await api("PUT", "acl/policy", { Name: name, Rules: rules });
+  return JSON.parse(await api("PUT", "acl/token", { Description: name, Policies: [{ Name: name }] })).SecretID;
+}
+
+/** @type {(page: Page, text: string | RegExp) => Page} */
+const row = (page, text) => page.getByRole("row").filter({ hasText: text });
+
+/** Checks the page in both themes, on a desktop and on a phone. @type {(page: Page, name: string) => Promise<void>} */
+async function inspect(page, name) {
+  for (const [colorScheme, width] of [["dark", 360], ["light", 1280]]) {
+    await page.emulateMedia({ colorScheme });
+    await page.setViewportSize({ width, height: 800 });
+    await page.locator(`html[data-theme=${colorScheme}]`).waitFor();
+    await isAccessible(page, `${name}, ${colorScheme}`);
+    if (picture) await page.screenshot({ path: `${picture}-${name}-${colorScheme}.png`, fullPage: width === 360 });
+  }
+}
+
 /** Shows the details of an instance. @type {(page: Page, id: string) => Promise<Page>} */
 async function opened(page, id) {
   const toggle = page.getByRole("button", { name: id, exact: true });
@@ -100,4 +127,4 @@ async function opened(page, id) {
 /** Chooses a tab of a service or a node. @type {(page: Page, name: string) => Promise<void>} */
 const tab = (page, name) => page.getByRole("navigation", { name: "Views" }).getByRole("button", { name }).click();
 
-module.exports = { MARKUP, act, api, copied, enter, isAccessible, opened, origin, passing, picture, press, register, sees, seesAsText, seesSaved, server, tab };
+module.exports = { MARKUP, act, api, changeToken, copied, enter, inspect, isAccessible, opened, origin, passing, picture, press, register, row, sees, seesAsText, seesSaved, server, tab, tokenWith };

@@ -3,7 +3,7 @@
 // A secret is in no element until it is requested.
 
 import { propose } from "./actions.js";
-import { Failure, datacenter, following, place, read, tab, url } from "./api.js";
+import { Failure, datacenter, drafts, following, place, read, tab, url } from "./api.js";
 import { comparison } from "./code.js";
 import {
   badge,
@@ -173,6 +173,7 @@ class Editor {
         event.preventDefault();
         this.save();
       },
+      oninput: () => this.edited(),
     },
     this.about,
     this.fields,
@@ -181,8 +182,8 @@ class Editor {
   /** @type {import("./forms.js").Field[]} */
   form = [];
   /**
-   * The object as it is now, the version that the form was made from, the form's first value, and all three lists.
-   * @type {{ latest?: Ui.AclObject | null, base?: Ui.AclObject | null, unedited?: string, known: Ui.AclLists }}
+   * The object as it is now, the hash of the version that the form was made from, its first value, and all three lists.
+   * @type {{ latest?: Ui.AclObject | null, base?: string, unedited?: string, known: Ui.AclLists }}
    */
   state = { known: { tokens: [], policies: [], roles: [], datacenter: "" } };
   isRevealed = false;
@@ -198,6 +199,7 @@ class Editor {
     this.kind = kind;
     this.word = KINDS[kind];
     this.id = id;
+    this.slot = drafts.slot(`${kind}:${id}`);
   }
 
   /** The object, for the controls that are only shown while it exists. */
@@ -217,17 +219,27 @@ class Editor {
     this.setLatest(found, known);
   }
 
+  get isEdited() {
+    return this.form.length > 0 && JSON.stringify(this.value) !== this.state.unedited;
+  }
+
   /** Takes the present state. An edited form stays. */
   setLatest(/** @type {Ui.AclObject | null | undefined} */ latest, /** @type {Ui.AclLists} */ known) {
-    const { base, unedited } = this.state;
     this.state = { ...this.state, latest, known };
-    if (latest && (!base || (latest.ModifyIndex !== base.ModifyIndex && JSON.stringify(this.value) === unedited)))
+
+    const draft = latest && !this.form.length && drafts.get(this.slot);
+    if (draft) {
+      this.fill({ ...latest, ...draft.value });
+      this.state = { ...this.state, base: draft.base, unedited: draft.unedited };
+      this.keepDraft();
+    } else if (latest && !this.isEdited && (!this.form.length || latest.Hash !== this.state.base)) {
       this.reset();
+    }
     this.show();
   }
 
-  reset() {
-    this.form = FORMS[this.kind](this.latest, this.state.known);
+  fill(/** @type {Ui.AclObject} */ object) {
+    this.form = FORMS[this.kind](object, this.state.known);
     this.fields.replaceChildren(
       h(
         "div",
@@ -235,7 +247,23 @@ class Editor {
         this.form.map((field) => field.element),
       ),
     );
-    this.state = { ...this.state, base: this.state.latest, unedited: JSON.stringify(this.value) };
+  }
+
+  reset() {
+    this.fill(this.latest);
+    this.state = { ...this.state, base: this.latest.Hash, unedited: JSON.stringify(this.value) };
+    this.keepDraft();
+  }
+
+  keepDraft() {
+    const { base, unedited } = this.state;
+    drafts.set(this.slot, this.isEdited ? { base, unedited, value: this.value } : null);
+  }
+
+  edited() {
+    this.isSaved = false;
+    this.keepDraft();
+    this.show();
   }
 
   secret() {
@@ -264,7 +292,7 @@ class Editor {
       return update(this.buttons);
     }
     const users = usersOf(this.kind, id, known);
-    const hasConflict = latest.ModifyIndex !== base?.ModifyIndex;
+    const hasConflict = latest.Hash !== base;
     update(
       this.about,
       h("h2", {}, id ? [muted(`${capital(word)} `), short(nameOf(latest))] : `New ${word}`),
@@ -272,10 +300,7 @@ class Editor {
         ? notice(
             "warning",
             `Someone else has changed this ${word} since you began. Your form is kept and not saved. `,
-            button("Show their version", () => {
-              this.reset();
-              this.show();
-            }),
+            button("Show their version", () => this.discard()),
           )
         : this.isSaved && notice("passing", "Saved."),
       id &&
@@ -308,11 +333,30 @@ class Editor {
     update(
       this.buttons,
       h("button", { class: "primary" }, !id ? "Create…" : hasConflict ? "Overwrite their change…" : "Save…"),
+      this.isEdited &&
+        h("button", { type: "button", key: "discard", onclick: () => this.discard() }, "Discard my changes"),
       id && word === "token" && h("button", { type: "button", key: "clone", onclick: () => this.clone() }, "Clone…"),
       id &&
         !id.startsWith(BUILT_IN) &&
         h("button", { type: "button", key: "delete", class: "danger end", onclick: () => this.remove() }, "Delete…"),
     );
+  }
+
+  discard() {
+    this.reset();
+    this.show();
+  }
+
+  /** What an object grants, as lines that can be compared. A form has only the ids of policies and roles. */
+  written(/** @type {Ui.AclObject} */ it) {
+    if (this.word === "policy") return it.Rules ?? "";
+
+    const { policies, roles } = this.state.known;
+    /** @type {(all: (Api.Policy | Api.Role)[], links?: Api.Link[]) => Api.Link[]} */
+    const named = (all, links = []) => all.filter((one) => links.some((link) => link.ID === one.ID));
+    return grants({ ...it, Policies: named(policies, it.Policies), Roles: named(roles, it.Roles) })
+      .sort()
+      .join("\n");
   }
 
   /** The clients that a change concerns. */
@@ -338,13 +382,21 @@ class Editor {
       const saved = JSON.parse(response);
       if (saved.ModifyIndex !== latest.ModifyIndex) this.overwritten.add(latest.ModifyIndex);
 
-      this.state.unedited = JSON.stringify(value);
+      this.state = { ...this.state, base: saved.Hash, unedited: JSON.stringify(value) };
       this.isSaved = true;
+      this.keepDraft();
       this.setLatest(saved, this.state.known);
     };
 
     // A policy that was stored with an unknown rule can still be renamed.
-    const parameters = { "known-rules-only": word === "policy" && value.Rules !== latest.Rules };
+    const parameters = {
+      "known-rules-only": word === "policy" && value.Rules !== latest.Rules,
+      "if-hash": latest.Hash,
+    };
+    const showCreated = (/** @type {string} */ response) => {
+      drafts.set(this.slot, null);
+      this.follow(response);
+    };
 
     propose({
       title: id ? `Change the ${word} ${short(nameOf(latest))}` : `Create a ${word}`,
@@ -354,13 +406,16 @@ class Editor {
           : word === "token"
             ? "Its secret is generated, and can be copied afterwards."
             : "It has no effect until a token has it.",
+        id && latest.Hash !== this.state.base && h("b", {}, "This replaces the change that someone else has made."),
+        id && `It is saved only if nobody changes the ${word} meanwhile.`,
       ],
-      details: word === "policy" && comparison(latest.Rules ?? "", value.Rules),
+      writes: ["acl", ""],
+      details: comparison(this.written(latest), this.written(value)),
       verb: id ? "Save" : "Create",
       requests: () => [
         { method: "PUT", target: url(id ? `acl/${word}/` : `acl/${word}`, id, parameters), json: value },
       ],
-      done: id ? showSaved : this.follow,
+      done: id ? showSaved : showCreated,
     });
   }
 
@@ -369,6 +424,7 @@ class Editor {
     propose({
       title: `Clone the token ${short(name)}`,
       effects: ["A token with another secret is created. It has the saved rights of this one."],
+      writes: ["acl", ""],
       verb: "Clone",
       requests: () => [
         {
@@ -385,9 +441,13 @@ class Editor {
     propose({
       title: `Delete the ${this.word} ${short(nameOf(this.latest))}`,
       effects: ["The rights that it gives end. This cannot be undone.", this.concerned()],
+      writes: ["acl", ""],
       verb: "Delete",
       requests: () => [{ method: "DELETE", target: url(`acl/${this.word}/`, this.id) }],
-      done: () => void (location.hash = place("access", this.kind)),
+      done: () => {
+        drafts.set(this.slot, null);
+        location.hash = place("access", this.kind);
+      },
     });
   }
 }

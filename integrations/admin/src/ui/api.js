@@ -49,7 +49,61 @@ export const tab = {
       unsaved.set(name, value);
     }
   },
+  /** @type {() => string[]} */
+  names() {
+    try {
+      return [...unsaved.keys(), ...Object.keys(sessionStorage)];
+    } catch {
+      return [...unsaved.keys()];
+    }
+  },
 };
+
+/** The beginning of the names under which the tab keeps drafts. */
+const DRAFT = "draft:";
+
+/**
+ * The drafts of an earlier token, which are in no storage. A view asks for its draft only after it has read the draft's
+ * object, so a renewed token continues the edit, and any other sees nothing.
+ * @type {Map<string, string | null>}
+ */
+const suspended = new Map();
+
+/** The drafts that this page has made or shown. @type {Set<string>} */
+const touched = new Set();
+addEventListener("beforeunload", (event) => void (touched.size && event.preventDefault()));
+
+/** Edits that are not saved. They survive Back and a reload. */
+export const drafts = {
+  /** @type {(name: string) => string} */
+  slot: (name) => `${DRAFT}${datacenter()}:${name}`,
+  /** @type {(slot: string) => any} */
+  get: (slot) => JSON.parse(suspended.get(slot) ?? tab.get(slot) ?? "null"),
+  /** @type {(slot: string, draft: object | null) => void} */
+  set(slot, draft) {
+    suspended.delete(slot);
+    touched[draft ? "add" : "delete"](slot);
+    tab.set(slot, draft && JSON.stringify(draft));
+  },
+};
+
+/**
+ * Uses another token, or none, for all requests of this tab. All that the earlier token has read leaves the page.
+ * @type {(secret: string | null) => void}
+ */
+export function setToken(secret) {
+  for (const slot of tab.names().filter((name) => name.startsWith(DRAFT))) {
+    suspended.set(slot, tab.get(slot));
+    tab.set(slot, null);
+  }
+  if (!secret) {
+    suspended.clear();
+    touched.clear();
+  }
+
+  tab.set("token", secret);
+  dispatchEvent(new Event("rutter:token"));
+}
 
 /** What the last read has said about the cluster. */
 export const contact = { hasLeader: true, ageSeconds: 0 };
@@ -89,7 +143,7 @@ export function remember(settings) {
     if (value) parameters.set(name, value);
     else parameters.delete(name);
   }
-  history.replaceState(null, "", `${path || "#/"}${parameters.size ? "?" : ""}${parameters}`);
+  history.replaceState(history.state, "", `${path || "#/"}${parameters.size ? "?" : ""}${parameters}`);
 }
 
 /** The URL of the agent as the browser sees it. A proxy may have put a prefix before the path at which the agent has the page. */

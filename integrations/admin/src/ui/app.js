@@ -23,13 +23,16 @@ const SECTIONS = [
   "cluster",
 ];
 
-/**
- * The views besides the status and the two lists. They are loaded after the first view, which they would delay.
- * @type {typeof import("./views.js") | undefined}
- */
-let views;
+/** The module with most views. It is loaded after the first view, which it would delay. */
+const VIEWS = "./views.js";
 
-const loadViews = async () => void (views ??= await import("./views.js").catch(() => undefined));
+/** Many clusters have no routes, so their views are loaded on request. */
+const moduleOf = (/** @type {string} */ section) => (section === "routes" ? "./route-views.js" : VIEWS);
+
+/** @type {Record<string, typeof import("./views.js") | undefined>} */
+const modules = {};
+
+const load = async (/** @type {string} */ path) => (modules[path] ??= await import(path).catch(() => undefined));
 
 const find = (/** @type {string} */ selector) => /** @type {HTMLElement} */ (document.querySelector(selector));
 const choice = /** @type {HTMLSelectElement} */ (find("#datacenter"));
@@ -70,17 +73,16 @@ function viewOf(section, name) {
   if (section === "status") return status(parameters);
   if (!name && section === "services") return services(parameters);
   if (!name && section === "nodes") return nodes(parameters);
-  return views?.SECTIONS[section](name, parameters);
+  return modules[moduleOf(section)]?.SECTIONS[section](name, parameters);
 }
 
-/** What is shown until the other views are loaded. @type {() => View} */
-function loading() {
+/** What is shown until the module of a section is loaded. @type {(section: string) => View} */
+function loading(section) {
   const content = h("div");
   /** @type {View["update"]} */
-  const load = async (_, signal) => {
-    await loadViews();
+  const fetchModule = async (_, signal) => {
     // A browser does not try again to load a module.
-    if (!views)
+    if (!(await load(moduleOf(section))))
       update(
         content,
         notice(
@@ -91,12 +93,28 @@ function loading() {
       );
     else if (!signal.aborted) navigate();
   };
-  return { title: "Loading", content, update: load, pause: Infinity };
+  return { title: "Loading", content, update: fetchModule, pause: Infinity };
+}
+
+/** Where the page was scrolled to when the user left this address; `null` once it is there again. @type {number | null} */
+let formerScroll = null;
+
+function keepScroll() {
+  if (formerScroll === null) history.replaceState({ scroll: scrollY }, "");
+}
+
+/** The browser would restore the place before the view has its rows. */
+function restoreScroll() {
+  if (formerScroll) scrollTo(0, formerScroll);
+  formerScroll = null;
 }
 
 function navigate() {
+  for (const dialog of document.querySelectorAll("dialog")) dialog.remove();
+  formerScroll = history.state?.scroll ?? 0;
+
   const [section, name] = located();
-  view = viewOf(section, name) ?? loading();
+  view = viewOf(section, name) ?? loading(section);
   document.title = `${short(view.title)} · rutter`;
   const link = (/** @type {string} */ it) =>
     h("a", { href: place(it), "aria-current": it === section && "page" }, capital(it));
@@ -128,10 +146,13 @@ async function follow(signal) {
       failure = error instanceof Failure ? error : new Failure(-1, String(error));
     }
     if (signal.aborted) return;
-    if (!failure) updatedAt = Date.now();
+    if (!failure) {
+      updatedAt = Date.now();
+      restoreScroll();
+    }
     report(failure);
     if (!failure && !choice.options.length) await listDatacenters(signal);
-    if (!views) requestAnimationFrame(() => setTimeout(loadViews));
+    if (!modules[VIEWS]) requestAnimationFrame(() => setTimeout(() => load(VIEWS)));
     isFirst = Boolean(failure);
     // A request that the agent rejects is rejected again, until the token or its rights change.
     const pause = failure ? (failure.status >= 400 && failure.status < 500 ? 5000 : 1000) : (view.pause ?? 1000);
@@ -198,10 +219,13 @@ function applyTheme(chosen) {
   update(find("#theme"), theme === "dark" ? "Light" : "Dark");
 }
 
-addEventListener("hashchange", () => {
-  navigate();
-  find("main").focus({ preventScroll: true });
-});
+for (const name of ["hashchange", "rutter:token"])
+  addEventListener(name, () => {
+    navigate();
+    find("main").focus({ preventScroll: true });
+  });
+history.scrollRestoration = "manual";
+for (const name of ["scrollend", "click"]) addEventListener(name, keepScroll, { capture: true });
 addEventListener("keydown", (event) => {
   const isTyping =
     event.target instanceof Element && event.target.matches("input:not([type=checkbox]), textarea, select");

@@ -1,9 +1,9 @@
 // The state of the cluster and of this agent's sources and sinks, and the findings of the doctor.
 
 import { Failure, changed, datacenter, place, read } from "./api.js";
-import { badge, button, counted, duration, h, muted, notice, short, table, time, update } from "./dom.js";
+import { badge, button, counted, duration, h, muted, notice, short, table, time, update, withCode } from "./dom.js";
+import { findingList } from "./findings.js";
 import { searchable } from "./search.js";
-import { findingList } from "./status.js";
 
 /** @typedef {import("./api.js").View} View */
 /** @typedef {import("./dom.js").Child} Child */
@@ -143,7 +143,7 @@ export function cluster() {
     members.set((await own("agent/members")).sort((one, other) => one.Tags.role.localeCompare(other.Tags.role)));
     await fill(findings, "rutter/health", (health) => [
       h("p", {}, `${counted(health.FailureTolerance, "server")} may fail without stopping writes.`),
-      findingList(health.Findings),
+      findingList(health.Findings, "doctor"),
       health.Silences?.map(silence),
     ]);
     await fill(sources, "rutter/sources", sourceTable);
@@ -176,8 +176,8 @@ export function doctor() {
       it.Service && it.Node && " on ",
       it.Node && h("a", { href: place("nodes", it.Node) }, short(it.Node)),
     ],
-    short(it.Text),
-    it.Advice,
+    withCode(it.Text),
+    withCode(it.Advice),
   ];
   const list = searchable(
     {

@@ -15,8 +15,9 @@ import {
   severity,
   short,
   time,
+  withCode,
 } from "./dom.js";
-import { instanceButtons, mend, same } from "./operations.js";
+import { OF_QUERY, instanceButtons, mend, same } from "./operations.js";
 import { author } from "./timeline.js";
 
 /** @typedef {import("./dom.js").Child} Child */
@@ -167,8 +168,11 @@ export function details(why, instance, canChange) {
         h(
           "p",
           {},
-          `Remedy: ${cut(cause.Remedy)} `,
-          canChange && cause.Requests && button("Apply the remedy…", () => mend(why, instance, cause)),
+          ["Remedy: ", withCode(cut(cause.Remedy)), " "],
+          canChange &&
+            cause.Requests &&
+            !OF_QUERY.includes(cause.Name) &&
+            button("Apply the remedy…", () => mend(why, instance, cause)),
         ),
     );
   // The view of a node has the node's checks above all instances.
@@ -200,7 +204,7 @@ export function details(why, instance, canChange) {
   return h(
     "article",
     { "aria-label": `${short(ID)} on ${short(Node)}` },
-    held && notice("warning", held.Text),
+    held && notice("warning", withCode(held.Text)),
     instance.Causes.map((cause) => (isOnNode && cause.Name.startsWith("node_check") ? null : withheld(cause))),
     explained?.Policies && policies(explained.Policies),
     h(

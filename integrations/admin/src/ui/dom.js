@@ -59,7 +59,7 @@ export function update(parent, ...children) {
   const wanted = nodes(children).map((fresh) => {
     const old = unused.get(keyOf(fresh))?.shift();
     if (old === fresh) return fresh;
-    if (old instanceof HTMLElement && fresh instanceof HTMLElement) adapt(old, fresh);
+    if (isElement(old) && isElement(fresh)) adapt(old, fresh);
     else if (old && old.nodeValue !== fresh.nodeValue) old.nodeValue = fresh.nodeValue;
     return old ?? fresh;
   });
@@ -71,7 +71,10 @@ export function update(parent, ...children) {
   }
 }
 
-/** @type {(old: HTMLElement, fresh: HTMLElement) => void} */
+/** @type {(node: Node | undefined) => node is HTMLElement | SVGElement} */
+const isElement = (node) => node instanceof HTMLElement || node instanceof SVGElement;
+
+/** @type {(old: HTMLElement | SVGElement, fresh: HTMLElement | SVGElement) => void} */
 function adapt(old, fresh) {
   for (const name of old.getAttributeNames())
     if (name !== "open" && !fresh.hasAttribute(name)) old.removeAttribute(name);
@@ -219,3 +222,14 @@ export function copier(what, text) {
 
 /** A text with a button that copies it; nothing if it is empty. @type {(what: string, text?: string) => Child} */
 export const copyable = (what, text) => text && [h("code", {}, short(text)), copier(what, text)];
+
+/** The agent's sentences have commands between backticks. @type {(text: string) => Child} */
+export const withCode = (text) => text.split(/`([^`]+)`/).map((part, at) => (at % 2 ? h("code", {}, part) : part));
+
+/** @type {(tag: string, attributes: Record<string, string | number>, ...children: (Element | string)[]) => SVGElement} */
+export function svg(tag, attributes, ...children) {
+  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
+  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, String(value));
+  element.append(...children);
+  return element;
+}

@@ -1,7 +1,7 @@
 // A folder of keys: its names, and its deletion.
 
 import { propose } from "./actions.js";
-import { following, place, read, url } from "./api.js";
+import { changed, following, place, read, url } from "./api.js";
 import { copier, counted, digits, h, notice, short, table, update } from "./dom.js";
 import { searchable } from "./search.js";
 
@@ -52,6 +52,7 @@ async function remove(prefix, error) {
       "Their values cannot be restored: history keeps only their hashes.",
     ],
     details: h("pre", { tabindex: 0 }, [...names.slice(0, MOST_NAMES).map(short), ...more].join("\n")),
+    writes: ["key", prefix],
     verb: "Delete",
     requests: () => [{ method: "DELETE", target: url("kv/", prefix, { recurse: true }) }],
     done: () => void (location.hash = place("keys", prefix.replace(/[^/]*\/$/, ""))),
@@ -69,9 +70,18 @@ export function folder(prefix, parameters) {
       name === prefix ? "(the value of this folder)" : short(name.slice(prefix.length)),
     ),
   ];
+  /** A search covers all levels below the folder. @type {(isSearching: boolean) => string | null} */
+  const separator = (isSearching) => (isSearching ? null : "/");
+  const query = { keys: true, separator: separator(Boolean(parameters.get("q")?.trim())) };
+
   const list = searchable(
     {
       word: "name",
+      onsearch: (words) => {
+        if (query.separator === separator(words.length > 0)) return;
+        query.separator = separator(words.length > 0);
+        changed();
+      },
       text: (/** @type {string} */ name) => name.slice(prefix.length).toLowerCase(),
       render: (names) => names.length > 0 && table(["Key or folder"], names.map(cells)),
     },
@@ -98,5 +108,5 @@ export function folder(prefix, parameters) {
     error,
     list.element,
   ];
-  return { title: prefix || "Keys", content, update: following("kv/", prefix, { keys: true, separator: "/" }, show) };
+  return { title: prefix || "Keys", content, update: following("kv/", prefix, query, show) };
 }

@@ -125,9 +125,9 @@ function rules(old) {
 /** What only a new token can be given. @type {(old: Ui.AclObject) => Field[]} */
 function lifetime(old) {
   if (old.AccessorID) return [{ element: null, value: () => ({ Local: old.Local }) }];
-  const local = h("input", { type: "checkbox" });
+  const local = h("input", { type: "checkbox", checked: old.Local });
   return [
-    line("Expires after", "", (text) => (text ? { ExpirationTTL: text } : {}), {
+    line("Expires after", old.ExpirationTTL, (text) => (text ? { ExpirationTTL: text } : {}), {
       placeholder: "Never; or a duration such as 30m or 24h",
       pattern: "\\s*(\\d+(\\.\\d+)?[hms])+\\s*",
       title: "A duration in h, m or s, such as 24h",

@@ -6,6 +6,7 @@ import { place, remember } from "./api.js";
 import { details, endpoint, readDetails, source } from "./details.js";
 import { STATUSES, badge, capital, copier, counted, digits, grouped, h, muted, notice, short, update } from "./dom.js";
 import { searchBox, wordsOf } from "./search.js";
+import { selects } from "./tags.js";
 
 /** @typedef {import("./dom.js").Child} Child */
 
@@ -82,6 +83,10 @@ export class InstanceTable {
   matching = [];
   /** The details of the open row, or the error of their request. @type {Ui.OpenRow | Error | undefined} */
   opened;
+  /** One route for each tag to which routes lead. @type {Api.Route[]} */
+  routes = [];
+  /** For the key of each ejected instance, a route that avoids it. @type {Map<string, string>} */
+  ejections = new Map();
   /** The heights of a row and of the details, as last measured. */
   heights = { row: 32, details: 0 };
   /** The rows that are made. */
@@ -139,6 +144,16 @@ export class InstanceTable {
         why.Rows.length <= FEW && first.Withheld && !isOfNode(first, this.other === "service") ? keyOf(first) : "";
     this.select();
     await this.readOpen();
+  }
+
+  /** @type {(routes: Api.Route[], traffic: Api.RouteTraffic[]) => void} */
+  setRoutes(routes, traffic) {
+    const avoided = traffic.flatMap(({ Route, Instances }) =>
+      Instances.filter((it) => it.Ejection).map((it) => ({ ...it, Route })),
+    );
+    this.ejections = new Map(avoided.map((it) => [JSON.stringify([it.Node, it.ID]), it.Route]));
+    this.routes = [...grouped(routes, (route) => route.Tag).values()].map(([first]) => first);
+    this.draw(true);
   }
 
   order() {
@@ -268,6 +283,8 @@ export class InstanceTable {
     const other = isOnNode ? row.Service : row.Node;
     const address = endpoint(row);
     const cause = causeOf(row, isOnNode);
+    const ejectedFrom = this.ejections.get(key);
+    const isUnrouted = this.routes.length > 0 && !this.routes.some((route) => selects(route, row));
     const checks = row.Checks[0] + row.Checks[1] + row.Checks[2];
     const onclick = (/** @type {Event} */ event) => {
       const target = /** @type {Element} */ (event.target);
@@ -281,7 +298,15 @@ export class InstanceTable {
       h(
         "tr",
         { key, class: `instance${isOpen ? " is-open" : ""}`, "data-place": at, "aria-rowindex": at + 2, onclick },
-        cell("status", "", row.Withheld ? badge("critical", "withheld") : badge("passing", "served")),
+        cell(
+          "status",
+          "",
+          row.Withheld
+            ? badge("critical", "withheld")
+            : ejectedFrom
+              ? badge("warning", "ejected")
+              : badge("passing", "served"),
+        ),
         cell("name", short(row.ID), h("button", { type: "button", "aria-expanded": String(isOpen) }, short(row.ID))),
         cell(this.other, short(other), h("a", { href: place(`${this.other}s`, other) }, short(other))),
         cell("address", short(address), address && [copier("address", address), h("code", {}, short(address))]),
@@ -300,6 +325,9 @@ export class InstanceTable {
           "labels",
           [cause, ...labels].join("\n").trim(),
           cause && h("span", { class: "cause" }, cause),
+          ejectedFrom &&
+            h("a", { class: "cause", href: place("routes", ejectedFrom) }, `ejected from ${short(ejectedFrom)}`),
+          isUnrouted && badge("warning", "no route leads here"),
           labels.map((text, nth) => h("span", { class: nth < row.Tags.length ? "chip" : "pair" }, text)),
         ),
       ),

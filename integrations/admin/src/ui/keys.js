@@ -3,7 +3,7 @@
 // A draft belongs to the version that it was begun from, and is saved only if that is still the key's.
 
 import { propose } from "./actions.js";
-import { datacenter, read, tab, url } from "./api.js";
+import { drafts, read, url } from "./api.js";
 import { codeArea, comparison } from "./code.js";
 import { badge, copier, counted, h, muted, notice, short, update } from "./dom.js";
 import { crumbs } from "./folder.js";
@@ -21,10 +21,6 @@ import { timeline } from "./timeline.js";
  * @property {string} flags
  * @property {string} [session]
  */
-
-/** @type {Set<string>} */
-const drafts = new Set();
-addEventListener("beforeunload", (event) => void (drafts.size && event.preventDefault()));
 
 /** @type {(entry: Api.KeyEntry | undefined, json: string) => Version} */
 function version(entry, json) {
@@ -81,13 +77,7 @@ class Editor {
 
   constructor(/** @type {string} */ name) {
     this.name = name;
-    this.slot = `draft:${datacenter()}:${name}`;
-    const draft = JSON.parse(tab.get(this.slot) ?? "null");
-    if (draft) {
-      this.base = draft.base;
-      this.area.value = draft.text;
-      this.area.readOnly = false;
-    }
+    this.slot = drafts.slot(`key:${name}`);
   }
 
   get isEdited() {
@@ -118,14 +108,20 @@ class Editor {
 
   /** @param {Editor["outcome"]} [outcome] */
   remember(outcome) {
-    tab.set(this.slot, this.isEdited ? JSON.stringify({ base: this.base, text: this.area.value }) : null);
-    drafts[this.isEdited ? "add" : "delete"](this.slot);
+    drafts.set(this.slot, this.isEdited ? { base: this.base, text: this.area.value } : null);
     this.outcome = outcome;
     this.show();
   }
 
   /** Takes the key's present version. An edited text stays, unless it is that version. */
   receive(/** @type {Version} */ latest) {
+    const draft = !this.latest && drafts.get(this.slot);
+    if (draft) {
+      this.base = draft.base;
+      this.area.value = draft.text;
+      this.area.readOnly = false;
+    }
+
     // What was typed since a save continues the saved version, and is not in conflict with it.
     if (this.isOutdated && latest.index > 0 && latest.text === this.base?.text) this.base = latest;
     this.isOutdated = false;
@@ -223,6 +219,7 @@ class Editor {
         error && notice("warning", `The value is not valid JSON: ${error.text}.`),
         comparison(latest.text, text),
       ],
+      writes: ["key", this.name],
       verb: "Save",
       requests: () => [
         { method: "PUT", target: url("kv/", this.name, { cas: latest.index, flags: latest.flags }), bytes },
@@ -250,10 +247,16 @@ class Editor {
         "Its value cannot be restored: history keeps only its hash.",
       ],
       details: comparison(latest.text, ""),
+      writes: ["key", this.name],
       verb: "Delete",
       requests: () => [{ method: "DELETE", target: url("kv/", this.name, { cas: latest.index }) }],
       done: (response) => {
         this.isOutdated = true;
+        if (response === "true") {
+          // An edited text stays, as the draft of a new key.
+          if (!this.isEdited) this.area.value = "";
+          this.base = version(undefined, "");
+        }
         this.remember(
           response === "true"
             ? succeeded("Deleted.")

@@ -1,17 +1,21 @@
 // What can be done to an instance or a node, each with its effect.
 //
-// `why` is the explanation of the shown service or node, with all its instances as `Rows`.
+// `why` is the explanation of the shown service or node. Its rows depend on the explained query and on the token, so no
+// effect is derived from them.
 
-import { propose } from "./actions.js";
-import { datacenter, url } from "./api.js";
-import { button, counted, short } from "./dom.js";
+import { propose, sentence } from "./actions.js";
+import { datacenter, read, url } from "./api.js";
+import { button, counted, digits, h, short } from "./dom.js";
 
 /** @typedef {import("./actions.js").Request} Request */
 
 const NODE_MAINTENANCE = "_node_maintenance";
 
-/** The most instances that a dialog names. */
-const MOST_NAMED = 5;
+/** The most services or routes that a dialog names. */
+const MOST_NAMED = 10;
+
+/** The causes that come from the explained query, and withhold an instance from nobody else. */
+export const OF_QUERY = ["tag", "check_warning"];
 
 export const same = (/** @type {string} */ one, other = "") => one.toLowerCase() === other.toLowerCase();
 
@@ -29,30 +33,48 @@ const toCatalog = (path, fields) => ({
 const elsewhere = (node, command) =>
   `Only the agent on ${short(node)} can do this. Open its page, or run there: ${short(command)}`;
 
-/**
- * What is left of the services of these instances without them.
- * @type {(why: Ui.Why, instances: Ui.Row[]) => string[]}
- */
-function remaining(why, instances) {
-  const served = instances.filter((it) => !it.Withheld);
-  if (!served.length) return ["No answer changes: nothing of it is served now."];
-  const names =
-    served
-      .slice(0, MOST_NAMED)
-      .map((it) => short(it.ID))
-      .join(", ") + (served.length > MOST_NAMED ? ` and ${served.length - MOST_NAMED} more` : "");
-  const out = `${names} will no longer be returned by DNS, by health queries with ?passing, or to proxies.`;
-  if (why.Kind !== "service") return [out];
+/** @type {(loss: Api.ServiceLoss) => string} */
+const remaining = ({ Service, Remaining }) =>
+  Remaining > 0
+    ? `${counted(Remaining, "instance")} of ${short(Service)} will still be served.`
+    : `No instance of ${short(Service)} will be served any more.`;
 
-  // Withheld instances are listed first, so those that the list omits are served.
-  const left = why.Rows.filter((it) => !it.Withheld).length + why.More - served.length;
-  return [
-    out,
-    left > 0
-      ? `${counted(left, "instance")} of ${short(why.Name)} will still be served.`
-      : `No instance of ${short(why.Name)} will be served any more.`,
-  ];
+/**
+ * Asks the servers what services and routes lose without an instance, or without all on the node.
+ * @type {(node: string, instance?: Ui.Row) => Promise<import("./actions.js").Preview>}
+ */
+async function withdrawal(node, instance) {
+  const parameters = { node, service: instance?.Service, id: instance?.ID, stale: null };
+  let found;
+  try {
+    found = (await read("rutter/route-effect", "", parameters)).data;
+  } catch (error) {
+    // An operator must be able to take an instance out whatever else fails.
+    return {
+      effects: [
+        h("b", {}, "The effect is unknown, and a site may go down: ", sentence(/** @type {Error} */ (error).message)),
+      ],
+    };
+  }
+
+  const { Consequences, Omitted, Services, OmittedServices } = found;
+  const moreRoutes = Consequences.length + Omitted - MOST_NAMED;
+  const moreServices = Services.length + OmittedServices - MOST_NAMED;
+  return {
+    effects: [
+      ...Consequences.slice(0, MOST_NAMED).map((it) => h("b", { class: "harm" }, sentence(it.Text))),
+      moreRoutes > 0 && `${digits(moreRoutes)} more routes go down.`,
+      ...Services.slice(0, MOST_NAMED).map(remaining),
+      moreServices > 0 && `${digits(moreServices)} more services lose instances.`,
+      Services.length === 0
+        ? `No answer changes: ${instance ? "it is not served now" : "no instance that you may read is served from it"}.`
+        : `${instance ? "It" : "Its instances"} will not be returned by DNS, by health queries with ?passing, or to proxies.`,
+    ],
+  };
 }
+
+/** @type {(node: string, instance?: Ui.Row) => [string, string]} */
+const resourceOf = (node, instance) => (instance ? ["service", instance.Service] : ["node", node]);
 
 /**
  * Begins maintenance of an instance, or of the node without one.
@@ -71,10 +93,9 @@ function beginMaintenance(why, node, instance) {
   const path = instance ? "agent/service/maintenance/" : "agent/maintenance";
   propose({
     title: `Put ${short(instance?.ID ?? node)} into maintenance`,
-    effects: [
-      ...remaining(why, instance ? [instance] : why.Rows),
-      "It stays registered, and returns when the maintenance is ended.",
-    ],
+    preview: () => withdrawal(node, instance),
+    effects: ["It stays registered, and returns when the maintenance is ended."],
+    writes: resourceOf(node, instance),
     field: "Reason",
     verb: "Begin maintenance",
     requests: (reason) => [
@@ -111,45 +132,62 @@ function resume(why, node, check, instance) {
     effects: [
       isElsewhere ? elsewhere(node, `rutter maint -disable${instance ? ` -service=${instance.ID}` : ""}`) : effect,
     ],
+    writes: resourceOf(node, instance),
     verb: `End ${what}`,
     requests: () => (isElsewhere ? [] : [request]),
   });
 }
 
-/** @type {(why: Ui.Why, instance: Ui.Row) => void} */
-function drain(why, instance) {
-  // The endpoint takes a name as that of a service first.
-  const ofService = why.Rows.filter((it) => same(it.Node, instance.Node) && same(it.Service, instance.ID));
-  const drained = ofService.length ? ofService : [instance];
+/** @type {(instance: Ui.Row) => void} */
+function drain(instance) {
+  const { ID, Node } = instance;
+
   propose({
-    title: `Drain ${short(drained.map((it) => it.ID).join(", "))}`,
-    effects: [...remaining(why, drained), "Proxies finish their open connections, and open no new ones."],
+    title: `Drain ${short(ID)}`,
+    preview: () => withdrawal(Node, instance),
+    effects: ["Proxies finish their open connections, and open no new ones."],
+    writes: resourceOf(Node, instance),
     field: "Reason",
     verb: "Drain",
     requests: (reason) => [
-      { method: "PUT", target: url("rutter/drain/", `${instance.ID}@${instance.Node}`, { reason: reason || null }) },
+      { method: "PUT", target: url("rutter/drain/", `${ID}@${Node}`, { "by-id": true, reason: reason || null }) },
     ],
   });
 }
 
+/** @type {(instance: Ui.Row) => number} */
+const weightOf = ({ Details }) => Details?.Service.Weights?.Passing ?? 1;
+
 /** @type {(instance: Ui.Row) => void} */
-function setWeight({ ID, Node, Service }) {
-  /** @type {(weight: string) => Request} */
-  const request = (weight) => ({
-    method: weight ? "PUT" : "DELETE",
-    target: url("rutter/weights/", Service, { id: ID, node: Node, weight: weight || null }),
-  });
+function setWeight(instance) {
+  const { ID, Node, Service } = instance;
 
   propose({
     title: `Set the weight of ${short(ID)}`,
     effects: [
       `Each instance of ${short(Service)} gets a share of the traffic by its weight, from 1 to 256. The default is 1.`,
       "DNS will return one address at a time, chosen by weight.",
-      "Leave the field empty to remove a weight that was set here.",
     ],
+    writes: resourceOf(Node, instance),
     field: "Weight",
+    fieldAttributes: { value: weightOf(instance), required: true, inputmode: "numeric" },
     verb: "Set weight",
-    requests: (weight) => [request(weight.trim())],
+    requests: (weight) => [
+      { method: "PUT", target: url("rutter/weights/", Service, { id: ID, node: Node, weight: weight.trim() }) },
+    ],
+  });
+}
+
+/** @type {(instance: Ui.Row) => void} */
+function removeWeight(instance) {
+  const { ID, Node, Service } = instance;
+
+  propose({
+    title: `Remove the weight of ${short(ID)}`,
+    effects: ["A weight that was set for this instance is removed. That of its tag or its registration applies again."],
+    writes: resourceOf(Node, instance),
+    verb: "Remove weight",
+    requests: () => [{ method: "DELETE", target: url("rutter/weights/", Service, { id: ID, node: Node }) }],
   });
 }
 
@@ -163,12 +201,13 @@ function deregister(why, node, instance) {
   const returns = !isHere && /^(agent\/|source\/|leader$)/.test(Owner);
   const removed = instance
     ? "The instance and its checks are removed."
-    : `The node is removed with ${counted(why.Rows.length, "instance")}, its checks and its sessions.`;
+    : "The node is removed with its instances, its checks and its sessions.";
   propose({
     title: `Deregister ${short(instance?.ID ?? node)}`,
+    preview: () => withdrawal(node, instance),
+    writes: resourceOf(node, instance),
     effects: [
       `${removed} This cannot be undone.`,
-      ...remaining(why, instance ? [instance] : why.Rows),
       returns &&
         `Its owner ${short(Owner)} will register it again as long as it knows it. Remove it there, or drain it.`,
     ],
@@ -185,7 +224,7 @@ function deregister(why, node, instance) {
 export function mend(why, instance, cause) {
   const requests = cause.Requests ?? [];
   const other = requests.find((it) => it.Node && !same(it.Node, why.Agent));
-  const others = instance.Causes.filter((it) => it.Text !== cause.Text);
+  const others = instance.Causes.filter((it) => it.Text !== cause.Text && !OF_QUERY.includes(it.Name));
   const effect = others.length
     ? `It stays withheld: ${short(others[0].Text)}.`
     : `${short(instance.ID)} is served again at once. Be sure that it works.`;
@@ -210,8 +249,9 @@ export function instanceButtons(why, instance) {
       : button("Maintenance…", () => beginMaintenance(why, Node, instance)),
     draining
       ? button("End draining…", () => resume(why, Node, draining, instance))
-      : !datacenter() && button("Drain…", () => drain(why, instance)),
+      : !datacenter() && button("Drain…", () => drain(instance)),
     !datacenter() && button("Weight…", () => setWeight(instance)),
+    !datacenter() && weightOf(instance) !== 1 && button("Remove weight…", () => removeWeight(instance)),
     button("Deregister…", () => deregister(why, Node, instance), "danger"),
   ];
 }

@@ -6,6 +6,20 @@ import { button, counted, digits, h, muted, plural, update } from "./dom.js";
 /** The rows that a long list shows at first, and adds with each click. */
 const PAGE = 50;
 
+/** How long the typing must pause before it causes a request. */
+const TYPING_MS = 300;
+
+/** A handler of input that acts once the typing pauses. @type {(act: () => unknown) => () => void} */
+export function afterTyping(act) {
+  /** @type {ReturnType<typeof setTimeout> | undefined} */
+  let timer;
+
+  return () => {
+    clearTimeout(timer);
+    timer = setTimeout(act, TYPING_MS);
+  };
+}
+
 /** The words of a search; a match contains each. @type {(typed: string) => string[]} */
 export const wordsOf = (typed) => typed.toLowerCase().split(/\s+/).filter(Boolean);
 
@@ -36,7 +50,7 @@ export function searchBox(word, hint, value) {
 export function searchable({ word, hint, text, render, isUnhealthy, severity, onsearch, hasLabels }, parameters) {
   /** @type {T[] | undefined} */
   let all;
-  let most = PAGE;
+  let most = Math.max(Number(parameters?.get("rows")) || 0, PAGE);
   const search = searchBox(word, hint, parameters?.get("q"));
   const only = h("input", { type: "checkbox", checked: parameters?.has("unhealthy") });
   const worst = h("input", { type: "checkbox", checked: parameters?.get("worst") !== "0" });
@@ -61,13 +75,15 @@ export function searchable({ word, hint, text, render, isUnhealthy, severity, on
         { key: "more" },
         button(`Show ${Math.min(PAGE, found.length - most)} more`, () => {
           most += PAGE;
+          if (parameters) remember({ rows: String(most) });
           show();
         }),
       );
     update(rows, render(found.slice(0, most), search.value.trim()), more);
   };
   const oninput = () => {
-    if (parameters) remember({ q: search.value, unhealthy: only.checked ? "1" : "", worst: worst.checked ? "" : "0" });
+    if (parameters)
+      remember({ q: search.value, unhealthy: only.checked ? "1" : "", worst: worst.checked ? "" : "0", rows: "" });
     most = PAGE;
     show();
   };

@@ -1,8 +1,22 @@
 // A service or a node: the answer of `why` above tabs for its instances, its time line and more.
 
-import { Failure, ROOT, changed, following, place, read, remember } from "./api.js";
+import { Failure, ROOT, changed, datacenter, following, place, read, remember } from "./api.js";
 import { causes, checkList, metadata, traced } from "./details.js";
-import { badge, capital, copier, copyable, digits, facts, h, muted, notice, short, time, update } from "./dom.js";
+import {
+  badge,
+  capital,
+  copier,
+  copyable,
+  digits,
+  facts,
+  h,
+  muted,
+  notice,
+  short,
+  time,
+  update,
+  withCode,
+} from "./dom.js";
 import { EntryPoints } from "./entry-points.js";
 import { grants } from "./grants.js";
 import { InstanceTable } from "./instances.js";
@@ -59,12 +73,12 @@ function notices(why) {
         h("p", {}, `${short(it.ID)} on ${short(it.Node)} was removed `, traced(it.Removed), "."),
       ),
     (why.Denied ?? []).map((it) =>
-      notice("warning", `The token of ${it.Protocol.toUpperCase()} lacks ${short(it.Right)}. ${it.Reason}`),
+      notice("warning", `The token of ${it.Protocol.toUpperCase()} lacks ${short(it.Right)}: ${it.Reason}`),
     ),
     (why.DeniedToProxies ?? []).map((it) =>
-      notice("warning", `The token of ${short(it.Sink)} lacks ${short(it.Right)}. ${it.Reason}`),
+      notice("warning", `The token of ${short(it.Sink)} lacks ${short(it.Right)}: ${it.Reason}`),
     ),
-    (why.Warnings ?? []).map((/** @type {string} */ it) => notice("warning", it)),
+    (why.Warnings ?? []).map((/** @type {string} */ it) => notice("warning", withCode(it))),
   ];
 }
 
@@ -164,6 +178,13 @@ async function explain(kind, name, options, signal) {
   };
 }
 
+/** The instances are shown without it, too. @type {(signal: AbortSignal) => Promise<Api.RouteTraffic[]>} */
+async function trafficOfRoutes(signal) {
+  const found = datacenter() ? null : await read("rutter/route-traffic", "", {}, signal).catch(() => null);
+
+  return found?.data.Routes ?? [];
+}
+
 /** @type {(kind: string, name: string, at: string | null, tools?: HTMLElement) => Child} */
 const heading = (kind, name, at, tools) => [
   h("div", { class: "row title" }, h("h1", {}, muted(`${capital(kind)} `), short(name)), copier("name", name), tools),
@@ -183,7 +204,11 @@ export function service(name, parameters) {
   const picture = trend(name, at, past);
   const table = new InstanceTable("service", parameters);
   const tag = h("input", { size: 10, value: parameters.get("tag") });
-  const passing = h("input", { type: "checkbox" });
+  const passing = h("input", { type: "checkbox", checked: parameters.has("passing") });
+  const onchange = () => {
+    remember({ tag: tag.value.trim(), passing: passing.checked ? "1" : "" });
+    changed();
+  };
   const problems = h("div");
   const answers = h("div");
   const entryPoints = new EntryPoints();
@@ -197,7 +222,7 @@ export function service(name, parameters) {
   );
   const query = h(
     "div",
-    { class: "row query", onchange: changed },
+    { class: "row query", onchange },
     muted("Explain a query"),
     h("label", {}, "with the tag ", tag),
     h("label", {}, passing, " for passing instances only"),
@@ -207,7 +232,9 @@ export function service(name, parameters) {
     if (await changes.next(isFirst, signal)) {
       const options = { at, tag: tag.value.trim() || null, passing: passing.checked };
       const [why] = await Promise.all([explain("service", name, options, signal), picture.next(isFirst, signal)]);
-      rows = why.Rows;
+      // The groups show what the routes get, whatever query is explained.
+      const isNarrowed = options.tag || options.passing;
+      rows = isNarrowed ? (await read("rutter/instances", "", { service: name, at }, signal)).data.Rows : why.Rows;
       update(problems, notices(why));
       const healthy = why.Rows.filter((it) => !it.Withheld).length + why.More;
       update(
@@ -222,6 +249,7 @@ export function service(name, parameters) {
     // A reload can change the zones without a change of the service, so this is also read after an idle wait.
     if (present) {
       await Promise.all([entryPoints.refresh(name, signal), tagGroups.refresh(name, rows, signal)]);
+      table.setRoutes(tagGroups.routes, tagGroups.routes.length ? await trafficOfRoutes(signal) : []);
       panels.count({ "names and ports": entryPoints.count });
     }
   };

@@ -40,6 +40,7 @@ async function destroy(session) {
       session.LockDelay > 0 && `Nobody can acquire them for ${counted(session.LockDelay / 1e9, "second")}.`,
       "The program that uses it loses its locks, and must create another session.",
     ],
+    writes: ["session", session.Node],
     verb: "Destroy",
     requests: () => [{ method: "PUT", target: url("session/destroy/", session.ID) }],
   });

@@ -4,7 +4,8 @@
 
 import { tokenForm } from "./actions.js";
 import { datacenter, place, read, tab } from "./api.js";
-import { badge, capital, counted, digits, duration, h, muted, notice, short, update } from "./dom.js";
+import { badge, capital, counted, digits, duration, h, muted, notice, short, update, withCode } from "./dom.js";
+import { findingList } from "./findings.js";
 import { services } from "./lists.js";
 
 /** @typedef {import("./api.js").View} View */
@@ -18,9 +19,6 @@ const MOST_NAMED = 10;
 
 /** The kinds of findings that report a failed member. */
 const OF_FAILURES = ["members-failed", "server-down", "no-leader"];
-
-/** Further findings are folded, so that the worst services stay on the first screen. */
-const MOST_OPEN_FINDINGS = 3;
 
 /** @type {(parameters: URLSearchParams) => View} */
 export function status(parameters) {
@@ -57,7 +55,7 @@ async function poll(summary, login, signal) {
     try {
       const { data } = await read("rutter/status", "", { stale: null }, signal);
       login.hidden = !needsToken(data);
-      update(summary, verdict(data), findingList(data.Findings), tiles(data), silenced(data), unseen(data));
+      update(summary, verdict(data), findingList(data.Findings, "cluster"), tiles(data), silenced(data), unseen(data));
     } catch (error) {
       if (signal.aborted) return;
       // The last summary is removed, because it may say that all is well.
@@ -100,13 +98,16 @@ function belowMinimum({ Worst, Down, BelowMinimum = 0 }) {
   return names.length > 0 && notice("warning", title, links("services", names, BelowMinimum));
 }
 
+/** A link to the unhealthy rows of a list. @type {(section: string, ...children: Child[]) => HTMLElement} */
+const unhealthy = (section, ...children) => h("a", { href: place(section, "", { unhealthy: 1 }) }, children);
+
 /** @type {(section: string, names: string[], total: number) => Child} */
 function links(section, names, total) {
   const named = names.slice(0, MOST_NAMED);
 
   return [
     named.map((name, at) => [at > 0 && ", ", h("a", { href: place(section, name) }, short(name))]),
-    total > named.length && ` and ${digits(total - named.length)} more`,
+    total > named.length && [" and ", unhealthy(section, `${digits(total - named.length)} more`)],
   ];
 }
 
@@ -134,7 +135,7 @@ const detail = (...children) => h("div", { class: "muted" }, children);
 
 /** @type {(status: Api.ClusterStatus) => Child} */
 function leader({ Leader, FailureTolerance }) {
-  if (!Leader) return [badge("critical", "No leader"), detail("Changes will fail")];
+  if (!Leader) return [h("a", { href: place("cluster") }, badge("critical", "No leader")), detail("Changes will fail")];
 
   return [
     h("b", {}, Leader.Name ? links("nodes", [Leader.Name], 1) : Leader.Address),
@@ -155,7 +156,12 @@ function members(status) {
   return [
     h("b", {}, h("a", { href: place("cluster") }, count)),
     Members.Failed > 0 &&
-      h("div", {}, badge(colour, `${digits(Members.Failed)} failed`), links("nodes", failed, Members.Failed)),
+      h(
+        "div",
+        {},
+        unhealthy("cluster", badge(colour, `${digits(Members.Failed)} failed`)),
+        links("nodes", failed, Members.Failed),
+      ),
     Members.Versions.map((it) => detail(`${digits(it.Count)} × rutter ${short(it.Version ?? "0.1.0 or older")}`)),
   ];
 }
@@ -167,8 +173,8 @@ function serviceCounts(status) {
 
   return [
     h("b", {}, digits(Services.Total - Services.Down - Services.Degraded), " healthy "),
-    Services.Down > 0 && badge("critical", `${digits(Services.Down)} down`),
-    Services.Degraded > 0 && badge("warning", `${digits(Services.Degraded)} degraded`),
+    Services.Down > 0 && unhealthy("services", badge("critical", `${digits(Services.Down)} down`)),
+    Services.Degraded > 0 && unhealthy("services", badge("warning", `${digits(Services.Degraded)} degraded`)),
     detail(counted(Services.Instances, "instance")),
   ];
 }
@@ -177,7 +183,7 @@ function serviceCounts(status) {
 function security({ Security: { ACLs, AnonymousWrites, GossipEncrypted, NodeTLS, HTTPS } }) {
   const badges = [
     ACLs && badge(ACLs === "deny" ? "passing" : "", ACLs === "disabled" ? "ACLs off" : `ACLs ${ACLs} by default`),
-    AnonymousWrites && ACLs !== "disabled" && badge("warning", "Anyone can write"),
+    AnonymousWrites && ACLs !== "disabled" && h("a", { href: place("access") }, badge("warning", "Anyone can write")),
     GossipEncrypted === true && badge("passing", "Gossip encrypted"),
     GossipEncrypted === false && badge("", "Gossip not encrypted"),
     NodeTLS && badge(NodeTLS === "verified" ? "passing" : "", `Node TLS ${NodeTLS}`),
@@ -195,29 +201,6 @@ function backup(status) {
   return [
     h("b", { title: Time }, `${duration(AgeSeconds)} ago`),
     detail(Scheduled ? "Scheduled" : "Manual", Node && `, on ${short(Node)}`),
-  ];
-}
-
-/** @type {(finding: Api.HealthFinding) => Child} */
-function finding({ Urgency, Cause, Remedy }) {
-  return notice(
-    Urgency === "problem" ? "critical" : "warning",
-    withCode(Cause),
-    h("div", { class: "remedy" }, h("b", {}, "Remedy: "), withCode(Remedy)),
-  );
-}
-
-/** Findings put commands between backticks. @type {(text: string) => Child} */
-const withCode = (text) => text.split(/`([^`]+)`/).map((part, at) => (at % 2 ? h("code", {}, part) : part));
-
-/** Findings with their remedies. @type {(all: Api.HealthFinding[]) => Child} */
-export function findingList(all) {
-  const folded = all.slice(MOST_OPEN_FINDINGS);
-
-  return [
-    all.slice(0, MOST_OPEN_FINDINGS).map(finding),
-    folded.length > 0 &&
-      h("details", {}, h("summary", {}, counted(folded.length, "more finding")), folded.map(finding)),
   ];
 }
 

@@ -14,8 +14,23 @@ const MOST_NAMED = 5;
 /** The key of the group with all instances. A route without a tag leads there. */
 const ALL = "";
 
+/** Whether a route's tag selects an instance. Tags are compared without case. @type {(route: Api.Route, row: Ui.Row) => boolean} */
+export const selects = ({ Tag }, { Tags }) => Tag === ALL || Tags.some((it) => it.toLowerCase() === Tag.toLowerCase());
+
+/** The instances with each tag, which is in lower case. @type {(rows: Ui.Row[]) => Map<string, Ui.Row[]>} */
+export function byTag(rows) {
+  const memberships = rows.flatMap((row) =>
+    [...new Set([ALL, ...row.Tags.map((tag) => tag.toLowerCase())])].map((tag) => ({ tag, row })),
+  );
+
+  return new Map([...grouped(memberships, (it) => it.tag)].map(([tag, all]) => [tag, all.map((it) => it.row)]));
+}
+
 export class TagGroups {
   element = h("div");
+
+  /** The routes to the service, as last read. @type {Api.Route[]} */
+  routes = [];
 
   /**
    * Reads the routes again, and shows them with these instances.
@@ -25,8 +40,8 @@ export class TagGroups {
    */
   async refresh(service, rows, signal) {
     try {
-      const { data } = await read("rutter/routes", "", { service }, signal);
-      update(this.element, groups(rows, data));
+      this.routes = (await read("rutter/routes", "", { service }, signal)).data;
+      update(this.element, groups(rows, this.routes));
     } catch (error) {
       if (signal.aborted) return;
 
@@ -36,19 +51,13 @@ export class TagGroups {
   }
 }
 
-/** Routes compare tags without case, so the groups do too. @type {(rows: Ui.Row[], routes: Api.Route[]) => Child} */
+/** @type {(rows: Ui.Row[], routes: Api.Route[]) => Child} */
 function groups(rows, routes) {
   const routesOf = grouped(routes, (route) => route.Tag.toLowerCase());
-  const memberships = rows.flatMap((row) =>
-    [...new Set([ALL, ...row.Tags.map((tag) => tag.toLowerCase())])].map((tag) => ({ tag, row })),
-  );
-  const membersOf = grouped(memberships, (it) => it.tag);
+  const membersOf = byTag(rows);
 
   const tags = [...new Set([ALL, ...[...routesOf.keys()].sort(), ...[...membersOf.keys()].sort()])];
-  const lines = tags.slice(0, MOST_TAGS).map((tag) => {
-    const members = (membersOf.get(tag) ?? []).map((it) => it.row);
-    return cells(tag, members, routesOf.get(tag) ?? []);
-  });
+  const lines = tags.slice(0, MOST_TAGS).map((tag) => cells(tag, membersOf.get(tag) ?? [], routesOf.get(tag) ?? []));
 
   return [
     table(["Tag", "Served", "Instances", "Routes"], lines, "tag-groups"),
@@ -60,8 +69,7 @@ function groups(rows, routes) {
 function cells(tag, members, routes) {
   const served = members.filter((it) => !it.Withheld).length;
   const status = served === 0 ? "critical" : served < members.length ? "warning" : "passing";
-  const link = (/** @type {Api.Route} */ { Route }) =>
-    h("a", { href: place("routes", "", { q: Route }) }, short(Route));
+  const link = (/** @type {Api.Route} */ { Route }) => h("a", { href: place("routes", Route) }, short(Route));
 
   return [
     `tag ${tag}`,

@@ -1,7 +1,8 @@
 // What changed, when and by whom. Its blocking query also wakes the views that show one name.
 
-import { WAIT, changed, place, read } from "./api.js";
-import { badge, button, grouped, h, muted, severity, short, time, update } from "./dom.js";
+import { WAIT, changed, place, read, remember } from "./api.js";
+import { badge, button, capital, grouped, h, muted, severity, short, time, update } from "./dom.js";
+import { afterTyping, searchBox } from "./search.js";
 
 /** The changes that are shown at first, and added with each click. */
 const STEP = 30;
@@ -13,12 +14,28 @@ export function author(entry) {
   return `by ${short(entry.Actor ?? "") || "its agent"}${token}${through}${entry.Remote && ` from ${entry.Remote}`}`;
 }
 
-/** @type {(change: Api.Change) => import("./dom.js").Child} */
-function subject({ Kind, Name, Service, Node }) {
+/** The page of each kind of row that has one. @type {Record<string, (name: string) => string>} */
+const PAGES = {
+  node: (name) => place("nodes", name),
+  key: (name) => place("keys", name),
+  route: (name) => place("routes", name),
+  token: (name) => place("access", `tokens/${name}`),
+  policy: (name) => place("access", "policies", { q: name }),
+  role: (name) => place("access", "roles", { q: name }),
+};
+
+/** What has happened, with links to what it concerns. @type {(change: Api.Change) => import("./dom.js").Child} */
+function summary({ Kind, Name, Action, Text, Service, Node }) {
   const link = (/** @type {string} */ section, /** @type {string} */ name) =>
     h("a", { href: place(section, name) }, short(name));
-  const own = Kind === "node" || Kind === "key" ? link(`${Kind}s`, Name) : h("b", {}, short(Name));
-  return [`${Kind} `, own, Service && [" of ", link("services", Service)], Node && [" on ", link("nodes", Node)]];
+
+  // A server of 0.3 sends no text. Only an article is capitalised, because names keep their case.
+  const text = short(Text || `the ${Kind} ${Name} was ${Action}`).replace(/^the /, capital);
+  return [
+    PAGES[Kind] ? h("a", { href: PAGES[Kind](Name) }, text) : h("b", {}, text),
+    Service && [muted(" · service "), link("services", Service)],
+    Node && [muted(" · node "), link("nodes", Node)],
+  ];
 }
 
 /** @type {(change: Api.Change) => HTMLElement} */
@@ -36,7 +53,7 @@ function row(change) {
     );
   const fields = h("ul", {}, change.Fields.map(field));
   const ending = change.Fields.find((it) => it.Name === "Program")?.After;
-  const title = [subject(change), ` ${change.Action} `, ending && h("b", {}, `(the program ${short(ending)}) `)];
+  const title = [summary(change), " ", ending && h("b", {}, `(the program ${short(ending)}) `)];
   return h(
     "div",
     {},
@@ -48,8 +65,8 @@ function row(change) {
 }
 
 /**
- * The changes of the subject that these parameters name. `next` waits for one unless `isFirst`, and returns whether the
- * subject may have changed. `past` is the address of the subject at an index.
+ * The changes of the subject that these parameters name. `next` waits for one unless `isFirst` or `isPolled`, and returns
+ * whether the subject may have changed. `past` is the address of the subject at an index.
  * @param {import("./api.js").Parameters} parameters
  * @param {(index: number) => string} [past]
  */
@@ -58,11 +75,12 @@ export function timeline(parameters, past) {
   /** @type {Api.Change[]} */
   let changes = [];
   let index = 0;
-  let most = STEP;
+  let most = Math.max(Number(new URLSearchParams(location.hash.split("?")[1]).get("changes")) || 0, STEP);
   let hasMore = false;
   let oldest = "";
   const older = () => {
     most += STEP;
+    remember({ changes: String(most) });
     changed();
   };
   const show = () => {
@@ -85,9 +103,9 @@ export function timeline(parameters, past) {
         );
     update(element, items.length > 0 && h("ol", { class: "timeline" }, items), h("p", {}, end));
   };
-  /** @type {(isFirst: boolean, signal: AbortSignal) => Promise<boolean>} */
-  const next = async (isFirst, signal) => {
-    const waiting = isFirst ? {} : { since: index, index, wait: WAIT };
+  /** @type {(isFirst: boolean, signal: AbortSignal, isPolled?: boolean) => Promise<boolean>} */
+  const next = async (isFirst, signal, isPolled) => {
+    const waiting = isFirst ? {} : { since: index, ...(!isPolled && { index, wait: WAIT }) };
     const { data } = await read("rutter/history", "", { ...parameters, ...waiting, limit: most }, signal);
     const isWhole = isFirst || data.More || data.OldestIndex > index;
     if (data.More || isWhole) {
@@ -102,12 +120,21 @@ export function timeline(parameters, past) {
     show();
     return isWhole || data.Rows.length > 0;
   };
-  return { element, next };
+  return { element, next, changes: () => changes };
 }
 
-/** @type {() => import("./api.js").View} */
-export function everything() {
-  const all = timeline({});
-  const content = [h("h1", {}, "History"), all.element];
+/** @type {(_: string, parameters: URLSearchParams) => import("./api.js").View} */
+export function everything(_, parameters) {
+  const query = { search: parameters.get("q") };
+  const all = timeline(query);
+
+  const search = searchBox("change", "name, author or a word such as drained", query.search);
+  search.addEventListener("input", () => remember({ q: search.value }));
+  search.oninput = afterTyping(() => {
+    query.search = search.value.trim() || null;
+    changed();
+  });
+
+  const content = [h("h1", {}, "History"), h("div", { class: "row" }, search), all.element];
   return { title: "History", content, update: async (isFirst, signal) => void (await all.next(isFirst, signal)) };
 }

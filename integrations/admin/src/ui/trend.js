@@ -1,7 +1,7 @@
 // The picture of a service's instances by health, over the history's window.
 
 import { read } from "./api.js";
-import { STATUSES, digits, h, muted, short, time, update } from "./dom.js";
+import { STATUSES, digits, h, muted, short, svg, time, update } from "./dom.js";
 
 /**
  * The time in milliseconds, the index, and the passing, warning and critical instances from then on.
@@ -18,14 +18,6 @@ const HEIGHT = 100;
 const sum = (/** @type {number[]} */ counts) => counts.reduce((one, other) => one + other, 0);
 const healthy = (/** @type {Point} */ point) => point[2][0] + point[2][1];
 const moment = (/** @type {number} */ ms) => time(new Date(ms).toISOString());
-
-/** @type {(tag: string, attributes: Record<string, string>, ...children: Element[]) => SVGElement} */
-function svg(tag, attributes, ...children) {
-  const element = document.createElementNS("http://www.w3.org/2000/svg", tag);
-  for (const [name, value] of Object.entries(attributes)) element.setAttribute(name, value);
-  element.append(...children);
-  return element;
-}
 
 /**
  * The point for each column: the worst of its time, so that a short outage is visible. The last one is the present.

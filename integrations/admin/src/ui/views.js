@@ -4,7 +4,6 @@ import { access } from "./access.js";
 import { cluster, doctor } from "./cluster.js";
 import { folder } from "./folder.js";
 import { key } from "./keys.js";
-import { routes } from "./routes.js";
 import { node, service } from "./service.js";
 import { sessions } from "./sessions.js";
 import { everything } from "./timeline.js";
@@ -12,7 +11,6 @@ import { everything } from "./timeline.js";
 /** @type {Record<string, (name: string, parameters: URLSearchParams) => import("./api.js").View>} */
 export const SECTIONS = {
   services: service,
-  routes: (_, parameters) => routes(parameters),
   nodes: node,
   keys: (name, parameters) =>
     parameters.has("edit") || (name && !name.endsWith("/")) ? key(name) : folder(name, parameters),

@@ -204,3 +204,19 @@ tests:
       - expr: count(ALERTS{alertname="RutterServiceGone",alertstate="firing"})
         eval_time: 15m
         exp_samples: [{labels: '{}', value: 1}]
+  - name: RutterRouteFailing
+    interval: 1m
+    input_series:
+      - {series: 'rutter_route_requests_total{job="s",instance="a",route="shop"}', values: 0+1000x20}
+      - {series: 'rutter_route_failures_total{job="s",instance="a",route="shop",kind="5xx"}', values: 0+20x20}
+      # A quiet site, which two servers report, and one burst.
+      - {series: 'rutter_route_requests_total{job="s",instance="a",route="blog"}', values: 0+15x20}
+      - {series: 'rutter_route_requests_total{job="s",instance="b",route="blog"}', values: 0+15x20}
+      - {series: 'rutter_route_failures_total{job="s",instance="a",route="blog",kind="5xx"}', values: 0+1x20}
+      - {series: 'rutter_route_failures_total{job="s",instance="b",route="blog",kind="5xx"}', values: 0+1x20}
+      - {series: 'rutter_route_requests_total{job="s",instance="a",route="api"}', values: 0+1000x20}
+      - {series: 'rutter_route_failures_total{job="s",instance="a",route="api",kind="5xx"}', values: 0x11 900x8}
+    promql_expr_test:
+      - expr: count(ALERTS{alertname="RutterRouteFailing",alertstate="firing"})
+        eval_time: 15m
+        exp_samples: [{labels: '{}', value: 1}]

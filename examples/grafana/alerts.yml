@@ -161,3 +161,13 @@ groups:
         annotations:
           summary: The last instance of {{ $labels.service }} was deregistered within the last hour.
           description: "`rutter history` shows who did that."
+      - alert: RutterRouteFailing
+        # Each server reports the same counters, so one of them stands for all.
+        expr: >-
+          (sum by (job, route) (max without (instance) (increase(rutter_route_failures_total[5m]))) >= 10)
+          / (sum by (job, route) (max without (instance) (increase(rutter_route_requests_total[5m]))) >= 100) > 0.01
+        for: 6m
+        labels: {severity: warning}
+        annotations:
+          summary: The route {{ $labels.route }} fails {{ $value | humanizePercentage }} of its requests.
+          description: "`rutter why` shows the instances."

@@ -8,6 +8,7 @@ mod gauge;
 pub(super) mod own;
 mod routes;
 mod servers;
+mod traffic;
 mod visibility;
 
 pub(super) use servers::name;
@@ -63,13 +64,15 @@ pub(super) struct Silenced {
     pub findings: Vec<Finding>,
 }
 
-/// Publishes the findings of this node's sources and sinks. A server also watches the routes, and keeps the gauge current.
+/// Publishes the findings of this node's sources and sinks. A server also watches the routes and their switches, and keeps
+/// the gauge current.
 pub(super) fn run_for_ever(shared: Arc<HttpState>) -> BoxFuture<'static, ()> {
     Box::pin(async move {
         let context = &shared.context;
         tokio::join!(
             components::publish_for_ever(context),
             routes::publish_for_ever(context),
+            crate::routes::watch::judge_for_ever(context),
             gauge::count_for_ever(context)
         );
     })
@@ -81,10 +84,11 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     rutter_core::await_election(&*context.datacenters.here().reader).await;
 
     let members = members::of_datacenter(context);
-    let (examined, mut seen, leases, silences) = tokio::join!(
+    let (examined, mut seen, leases, of_traffic, silences) = tokio::join!(
         servers::examine(viewer, &members),
         seen_by_nodes(viewer),
         leases::reports_for(viewer),
+        traffic::findings(context),
         silences::active(&*context.datacenters.here().reader)
     );
 
@@ -101,6 +105,7 @@ pub(super) async fn report(viewer: &Viewer<'_>) -> Report {
     drop_false_failures(&mut findings, context.identity.node_name.as_str(), &servers);
     findings.extend(of_restore(&view));
     add_leases(&mut findings, &leases);
+    findings.extend(of_traffic);
     findings.extend(context.datacenters.wan().iter().flat_map(|wan| wan.problems()));
 
     // Silences select by the real names, so they are applied before any name is hidden.

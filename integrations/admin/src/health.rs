@@ -9,6 +9,7 @@ use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
 use rutter_http::read::time_text;
+use std::collections::BTreeSet;
 
 /// The most causes that one entry names; the others are counted.
 const NAMED_MAX: usize = 5;
@@ -83,16 +84,18 @@ fn entry(findings: &[&Finding]) -> api::HealthFinding {
         causes[..1].make_ascii_uppercase();
     }
 
-    let mut nodes =
-        Vec::from_iter(named.iter().map(|it| it.subject.node.as_str()).filter(|it| !it.is_empty()));
-    nodes.sort_unstable();
-    nodes.dedup();
+    let names = |name: fn(&Finding) -> &String| {
+        let given = named.iter().map(|finding| name(finding)).filter(|it| !it.is_empty());
+        BTreeSet::from_iter(given).into_iter().cloned().collect()
+    };
 
     api::HealthFinding {
         kind: first.kind.word().to_owned(),
         text: format!("{causes}. Remedy: {}.", first.remedy()),
         urgency: first.severity.word().to_owned(),
-        nodes: nodes.into_iter().map(str::to_owned).collect(),
+        nodes: names(|finding| &finding.subject.node),
+        services: names(|finding| &finding.subject.service),
+        routes: names(|finding| &finding.subject.route),
         remedy: first.remedy().to_owned(),
         cause: causes,
     }

@@ -3,10 +3,12 @@
 //! All three read the history until their view, so `?at=` sets their end. A token sees the changes of the rows that it
 //! may read. Decision 0032.
 
+mod access;
 mod fields;
 pub mod limits;
 mod similar;
 mod subject;
+mod wording;
 
 use super::why::authors;
 use api::{Action, BlamedField, BlamedRow, History};
@@ -26,7 +28,7 @@ const DEFAULT_CHANGES: usize = 100;
 /// The most changes or rows in a response.
 const MAX_ROWS: usize = 10_000;
 
-/// `GET history`: the changes, the newest first. A blocking query waits for the next one.
+/// `GET history`: the changes with all words of `search`, the newest first. A blocking query waits for the next one.
 pub fn history(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let subject = subject::of(input)?;
     // A time before the history means all of it. The response says how far that reaches.
@@ -38,12 +40,18 @@ pub fn history(input: &ReadInput) -> Result<ReadOutput, Stop> {
     };
     let limit = input.call.query.given("limit").map_or(Ok(DEFAULT_CHANGES), str::parse);
     let limit = limit.map_err(|_| Problem::bad("Invalid limit: it must be a whole number"))?;
+    let search = input.call.query.given("search").unwrap_or_default().to_lowercase();
+    let words = Vec::from_iter(search.split_whitespace());
+
     let mut rows = Vec::new();
     let mut last = None;
     let mut more = false;
     for change in input.view.changes_of(&subject, since)? {
         let index = change.index;
         let Some(shape) = shape(input, &subject, change) else { continue };
+        if !words.is_empty() && !has_words(&shape, &words) {
+            continue;
+        }
         // An entry is completed, so that the next page can begin before its index.
         more = rows.len() == MAX_ROWS || rows.len() >= limit && last != Some(index);
         if more {
@@ -85,9 +93,10 @@ pub fn blame(input: &ReadInput) -> Result<ReadOutput, Stop> {
     };
     for change in changes {
         let Some(known) = entries.get_mut(&change.row) else { continue };
-        for field in
-            differences(&fields_of(change.before.as_ref()), &fields_of(change.after.as_ref()))
-        {
+        for field in differences(
+            &fields_of(input, change.before.as_ref()),
+            &fields_of(input, change.after.as_ref()),
+        ) {
             known.entry(field.name).or_insert(change.index);
         }
     }
@@ -98,7 +107,10 @@ pub fn blame(input: &ReadInput) -> Result<ReadOutput, Stop> {
         };
         BlamedRow {
             row: identify(version),
-            fields: fields(version).into_iter().map(field).collect(),
+            fields: fields(version, input.view.acl(input.tenant()))
+                .into_iter()
+                .map(field)
+                .collect(),
         }
     });
     respond(input, &subject, Index(0), blamed.collect(), more)
@@ -113,8 +125,9 @@ fn since(input: &ReadInput) -> Result<Option<At>, Problem> {
         .transpose()
 }
 
-fn fields_of(version: Option<&Version>) -> Fields {
-    let mut fields = version.map(fields).unwrap_or_default();
+fn fields_of(input: &ReadInput, version: Option<&Version>) -> Fields {
+    let objects = input.view.acl(input.tenant());
+    let mut fields = version.map(|version| fields(version, objects)).unwrap_or_default();
 
     if let Some(Version::Check(check)) = version
         && let Some(ending) = Ending::of(check)
@@ -135,13 +148,31 @@ fn shape(input: &ReadInput, subject: &Subject, change: Change) -> Option<api::Ch
         (Some(_), Some(after)) => (Action::Changed, after),
         (Some(before), None) => (Action::Removed, before),
     };
-    let fields = differences(&fields_of(before.as_ref()), &fields_of(after.as_ref()));
-    // A check is written again when the tags of its instance change.
-    if fields.is_empty() && matches!(version, Version::Check(_)) {
+    let fields = differences(&fields_of(input, before.as_ref()), &fields_of(input, after.as_ref()));
+    // A check is written again when the tags of its instance change, and a path when its site does.
+    if fields.is_empty() && matches!(version, Version::Check(_) | Version::Route(_)) {
         return None;
     }
     let trace = authors::trace_of_entry(input, change.index, &change.entry);
-    Some(api::Change { trace, action, row: identify(version), fields })
+    let row = identify(version);
+    let text = wording::clause(&row, &action, before.as_ref(), after.as_ref());
+    Some(api::Change { trace, action, row, text, fields })
+}
+
+/// Whether each of these words, which are in lower case, occurs in what the caller sees of a change.
+fn has_words(change: &api::Change, words: &[&str]) -> bool {
+    let api::Change { trace, row, text, fields, .. } = change;
+    let author = [&trace.actor, &trace.actor_description, &trace.remote].into_iter().flatten();
+    let values = fields
+        .iter()
+        .flat_map(|field| [Some(&field.name), field.before.as_ref(), field.after.as_ref()]);
+
+    let parts = [text, &row.name, &row.service, &row.node]
+        .into_iter()
+        .chain(author)
+        .chain(values.flatten());
+    let parts = Vec::from_iter(parts.map(|part| part.to_lowercase()));
+    words.iter().all(|word| parts.iter().any(|part| part.contains(word)))
 }
 
 fn respond<T: Serialize>(

@@ -54,6 +54,7 @@ pub async fn create(mut call: Call) -> Result<Answer, Problem> {
         addresses: request.addresses,
         is_proxy: request.proxy,
     };
+    let terms = Invitation { creator: call.authorizer().accessor(), ..terms };
     let draft = securing(&call)?.draft_invitation(&view, terms, instructions).await;
     let draft = draft.map_err(|error| Problem::Bad(error.to_string()))?;
 

@@ -33,6 +33,7 @@ mod reset_time;
 mod response;
 mod restart;
 mod route_states;
+mod route_traffic;
 mod routes;
 mod rows;
 mod secure;
@@ -47,6 +48,7 @@ mod stream;
 mod subscribers;
 mod trend;
 mod ui;
+mod waits;
 mod weights;
 mod why;
 
@@ -140,7 +142,10 @@ const ROUTES: &[Route] = &[
     Route::new("/v1/rutter/restart", Write, &[(Get, act!(restart::start_id)), (Put, act!(restart::restart))]),
     Route::new("/v1/rutter/retire", Write, &[(Post, act!(nodes::own::retire))]),
     Route::new("/v1/rutter/route-domains/", Write, &[(Get, act!(routes::domains::list)), (Put, act!(routes::domains::allow)), (Delete, act!(routes::domains::disallow))]).showing(&[Services]),
+    Route::new("/v1/rutter/route-effect", Read, &[(Get, act!(routes::withdrawal::effect))]).showing(&[Services]),
+    Route::new("/v1/rutter/route-file", Bulk, &[(Get, search(routes::export::export)), (Put, wait!(routes::file::apply))]).showing(&[Services]),
     Route::new("/v1/rutter/route-states", Read, &[(Get, wait!(route_states::states))]).showing(&[Services, Nodes]),
+    Route::new("/v1/rutter/route-traffic", Read, &[(Get, wait!(route_traffic::traffic))]).showing(&[Services, Nodes]),
     Route::new("/v1/rutter/routes", Bulk, &[(Get, search(routes::list)), (Put, wait!(routes::change::set)), (Delete, act!(routes::change::remove))]).showing(&[Services]),
     Route::new("/v1/rutter/rows", Bulk, &[(Get, Handler::Query(|call| Box::pin(rows::rows(call))))]).with_dc(),
     Route::new("/v1/rutter/secure", Bulk, &[(Get, act!(secure::progress))]),

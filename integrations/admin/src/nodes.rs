@@ -5,11 +5,14 @@
 //! | `rutter nodes list`, and which machine a name means | `list` |
 //! | `rutter nodes grant` and `revoke`; the names of rights | `grants`; `rights` |
 //! | `rutter nodes remove` | `removal` |
+//! | what goes with a machine, and what is only listed | `instances`, `leftovers` |
 //! | what a machine asks about itself, and `rutter reset` | `own` |
 //!
 //! The changes themselves are in `catalog/acl/machines`. Decision 0089.
 
 pub mod grants;
+mod instances;
+mod leftovers;
 pub mod list;
 pub mod own;
 pub mod removal;

@@ -70,7 +70,12 @@ impl<'h> Audience<'h> {
 
 /// A proxy on a node that the token may not read is waited for, but not named.
 pub(crate) fn shown_node<'h>(permissions: &Authorizer, host: &'h ProxyHost) -> &'h str {
-    if permissions.node_read(&host.node) { &host.node } else { "another node" }
+    shown_name(permissions, &host.node)
+}
+
+/// The same for the name of the node.
+pub(crate) fn shown_name<'n>(permissions: &Authorizer, node: &'n str) -> &'n str {
+    if permissions.node_read(node) { node } else { "another node" }
 }
 
 /// The answer of each host; `None` if it has not responded within `limit`, which holds for all hosts together.

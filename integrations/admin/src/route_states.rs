@@ -8,42 +8,30 @@
 mod request;
 mod verdict;
 
-use crate::proxies::{ask_all, shown_node};
-use crate::routes::parse;
+use crate::proxies::shown_node;
+use crate::routes::{Describer, parse};
+use crate::waits::{self, Reply, Round};
 use api::{RouteAtProxies, RouteStates};
+use catalog::names::Entry;
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, View};
 use model::route::{Group, RouteName};
 use model::{Index, Tenant, Timestamp};
 use request::Request;
-use rutter_core::{ProxyAnswer, ProxyHost, ProxyQuestion, ProxyReach, RouteSupport};
+use rutter_core::{ProxyHost, ProxyQuestion};
 use rutter_http::Context;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
-use std::time::Duration;
 
 /// The most routes of one request.
 pub(crate) const MAX_ROUTES: usize = 100;
-
-/// The most nodes that are asked. Load balancers come first; the others run the proxy for ports.
-const MAX_NODES: usize = 1024;
-
-/// How long all nodes together may take. The state at the others is unknown.
-const ROUND_LIMIT: Duration = Duration::from_secs(3);
 
 /// A name that the proxies are asked for.
 pub(crate) struct Wanted {
     pub name: RouteName,
     /// `None` if the name has no route, so that no proxy should serve it.
     pub stored: Option<StoredRoute>,
-}
-
-/// What one node has said.
-struct Reply {
-    host: ProxyHost,
-    /// `None` if it cannot be asked, or has not responded.
-    answer: Option<ProxyAnswer>,
 }
 
 /// Reports on each `route`, or on the route that a `request` takes. With `index`, this agent first catches up to it.
@@ -86,10 +74,17 @@ pub async fn states(mut call: Call) -> Result<Answer, Problem> {
         });
     }
 
+    let mut states = survey(&call.context, &permissions, &found.wanted).await;
+    for (route, wanted) in states.routes.iter_mut().zip(&found.wanted) {
+        if found.paused.contains(&wanted.name) {
+            verdict::note_pause(route);
+        }
+    }
+
     Ok(Answer::json(&RouteStates {
         labelled_services: found.labelled_services,
         other_routes: found.other_routes,
-        ..survey(&call.context, &permissions, &found.wanted).await
+        ..states
     }))
 }
 
@@ -112,6 +107,8 @@ async fn from_server(call: &mut Call) -> Option<Answer> {
 struct Found {
     index: Index,
     wanted: Vec<Wanted>,
+    /// The names among them that are paused, by their routes or by their sites.
+    paused: Vec<RouteName>,
     labelled_services: Vec<String>,
     other_routes: Vec<String>,
 }
@@ -126,32 +123,46 @@ impl Found {
                 found.wanted.push(Wanted { name: name.clone(), stored });
             }
         }
-        Ok(found)
+        found.with_pauses(view, permissions)
     }
 
-    /// Decides as a load balancer does: the routes of the exact name come first, then labels, and then a wildcard.
+    fn with_pauses(mut self, view: &View, permissions: &Authorizer) -> IfCached<Found> {
+        let mut describer = Describer::new(view, permissions);
+
+        for StoredRoute { route, .. } in self.wanted.iter().filter_map(|it| it.stored.as_ref()) {
+            if route.options.site.is_guarded()
+                && describer.entry(route)?.is_some_and(|it| it.serving.is_paused)
+            {
+                self.paused.push(route.name.clone());
+            }
+        }
+        Ok(self)
+    }
+
+    /// Decides as a load balancer does, by the table of names.
     fn by_request(view: &View, permissions: &Authorizer, request: &Request) -> IfCached<Found> {
         let Request { name, path } = request;
         let tenant = permissions.tenant();
         let mut found = Found { index: view.index(), ..Found::default() };
 
-        if view.is_name_free(tenant, name)? {
-            let labelled = view.labelled(tenant, name)?;
-            if !labelled.is_empty() {
-                found.labelled_services.extend(labelled.iter().map(ToString::to_string));
-                found.labelled_services.retain(|service| permissions.service_read(service));
-                return Ok(found);
+        let (taken, labelled) = match name.host() {
+            Some(host) => {
+                let site = view.site_of_requests(tenant, host)?;
+                let taken = site.entry_of_request(path).and_then(Entry::route).cloned();
+                (taken, site.holds.into_iter().map(|hold| hold.label.service).collect())
             }
-        }
-
-        let taken = match name.host() {
-            Some(host) => view.lookup(tenant, host, path)?,
-            None => view.route(tenant, name)?,
+            None => (view.route(tenant, name)?, view.labelled(tenant, name)?),
         };
 
         match (taken, name.host()) {
             (Some(stored), _) if may_read(permissions, &stored) => {
                 found.wanted.push(Wanted { name: stored.route.name.clone(), stored: Some(stored) });
+            }
+            (None, _) if !labelled.is_empty() => {
+                found.labelled_services.extend(labelled.iter().map(ToString::to_string));
+                found
+                    .labelled_services
+                    .retain(|service| !service.is_empty() && permissions.service_read(service));
             }
             (None, Some(host)) => {
                 let others = view.routes_of_host(tenant, host)?;
@@ -161,7 +172,7 @@ impl Found {
             }
             _ => {}
         }
-        Ok(found)
+        found.with_pauses(view, permissions)
     }
 }
 
@@ -175,15 +186,9 @@ pub(crate) async fn survey(
     permissions: &Authorizer,
     wanted: &[Wanted],
 ) -> RouteStates {
-    let mut hosts = context.lifecycle.proxies().map(|it| it.hosts()).unwrap_or_default();
-    hosts.retain(|host| wanted.iter().any(|route| verdict::concerns(host, &route.name)));
-    hosts.sort_by_cached_key(|host| {
-        (host.route_support != RouteSupport::HostsAndPorts, host.node.clone())
-    });
-
-    let unasked_nodes = hosts.len().saturating_sub(MAX_NODES);
-    hosts.truncate(MAX_NODES);
-    let replies = ask(context, hosts, wanted).await;
+    let is_concerned =
+        |host: &ProxyHost| wanted.iter().any(|route| verdict::concerns(host, &route.name));
+    let Round { replies, unasked: unasked_nodes } = ask(context, wanted, is_concerned).await;
 
     let now = context.datacenters.here().reader.now();
     let routes = wanted.iter().map(|route| describe(route, &replies, permissions, now)).collect();
@@ -192,38 +197,62 @@ pub(crate) async fn survey(
 
 /// Whether a load balancer says that it belongs to a group. `name` is a route that it would then serve.
 pub(crate) async fn has_group(context: &Context, name: &RouteName, group: &Group) -> bool {
-    let mut hosts = context.lifecycle.proxies().map(|it| it.hosts()).unwrap_or_default();
-    hosts.retain(|host| host.route_support == RouteSupport::HostsAndPorts);
-    hosts.truncate(MAX_NODES);
-
-    let replies = ask(context, hosts, &[Wanted { name: name.clone(), stored: None }]).await;
+    let wanted = [Wanted { name: name.clone(), stored: None }];
+    let Round { replies, .. } = ask(context, &wanted, ProxyHost::is_load_balancer).await;
 
     let mut answers = replies.iter().filter_map(|reply| reply.answer.as_ref());
     answers.any(|answer| verdict::is_in_group(answer, group))
 }
 
-/// The replies in the order of the hosts.
-async fn ask(context: &Context, hosts: Vec<ProxyHost>, wanted: &[Wanted]) -> Vec<Reply> {
-    let Some(proxies) = context.lifecycle.proxies() else { return Vec::new() };
+/// A load balancer that does not know the protection of routes.
+pub(crate) struct OlderBalancer {
+    /// Its node, as the caller may know it.
+    pub node: String,
+    groups: Vec<String>,
+}
+
+impl OlderBalancer {
+    pub fn is_in(&self, group: &Group) -> bool {
+        verdict::has_group(&self.groups, group)
+    }
+}
+
+/// The load balancers of release 0.3 that respond. `name` is any route of a host.
+pub(crate) async fn older_balancers(
+    context: &Context,
+    permissions: &Authorizer,
+    name: &RouteName,
+) -> Vec<OlderBalancer> {
+    let wanted = [Wanted { name: name.clone(), stored: None }];
+    let Round { replies, .. } = ask(context, &wanted, ProxyHost::is_load_balancer).await;
+
+    let mut older = Vec::new();
+    for Reply { host, answer } in replies {
+        for proxy in answer.into_iter().flat_map(|answer| answer.routes) {
+            if proxy.is_load_balancer && !proxy.knows_protection {
+                older.push(OlderBalancer {
+                    node: shown_node(permissions, &host).to_owned(),
+                    groups: proxy.groups,
+                });
+            }
+        }
+    }
+    older
+}
+
+async fn ask(
+    context: &Context,
+    wanted: &[Wanted],
+    is_concerned: impl Fn(&ProxyHost) -> bool,
+) -> Round {
+    let Some(proxies) = context.lifecycle.proxies() else { return Round::default() };
 
     // The newest index would be a moving target for the proxies of a busy cluster.
     let index = wanted.iter().filter_map(|route| Some(route.stored.as_ref()?.modified)).max();
     let names = wanted.iter().map(|route| route.name.clone()).collect();
     let question = ProxyQuestion::for_routes(names, index.unwrap_or_default());
 
-    let askable = Vec::from_iter(hosts.iter().filter(|host| can_be_asked(host)).cloned());
-    let mut answers = ask_all(&*proxies, &askable, &question, ROUND_LIMIT).await.into_iter();
-
-    let mut replies = Vec::new();
-    for host in hosts {
-        let answer = if can_be_asked(&host) { answers.next().flatten() } else { None };
-        replies.push(Reply { host, answer });
-    }
-    replies
-}
-
-fn can_be_asked(host: &ProxyHost) -> bool {
-    matches!(host.reach, ProxyReach::Local | ProxyReach::Alive)
+    waits::ask(&*proxies, &question, is_concerned).await
 }
 
 fn describe(

@@ -1,19 +1,37 @@
 //! `/v1/rutter/routes`: which service a host name or a port leads to. This runs on servers.
 //!
-//! This file lists the routes. `change` sets and removes one, `request` reads what the caller wants, `rights` decides whether
-//! the caller may do that, `guards` refuses likely mistakes, and `domains` has the operator's rules. Decision 0096.
+//! This file lists the routes. Decision 0096.
+//!
+//! | module | job |
+//! |---|---|
+//! | `change` | sets and removes one route |
+//! | `file`, `export` | apply and describe many routes at once |
+//! | `request`, `contents` | read what the caller wants |
+//! | `rights` | decides whether the caller may do that |
+//! | `guards`, `harms` | refuse likely mistakes, and the harm that nobody has asked for |
+//! | `outcome` | reports what has changed |
+//! | `watch` | goes back from a switch whose target fails |
+//! | `domains` | the rules for domains, and handovers |
+//! | `withdrawal` | tells which routes depend on some instances |
 
 pub mod change;
+pub(crate) mod contents;
 pub mod domains;
+pub mod export;
+pub mod file;
 mod guards;
+mod harms;
+mod outcome;
 mod request;
 pub(crate) mod rights;
+pub(crate) mod watch;
+pub mod withdrawal;
 
-use api::PortProtocol;
-use catalog::assessment::policy::{HAPROXY, Treatment};
+use api::RouteProtocol;
+use catalog::names::{Entry, Site};
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, ServiceKey, View, Watch};
-use model::route::{InvalidRoute, PortName, Route, RouteName, Tag};
+use model::route::{Host, InvalidRoute, PortName, Route, RouteName, Tag};
 use model::{Folded, Index, Timestamp};
 use rutter_http::answer::json;
 use rutter_http::problem::{Problem, Stop};
@@ -26,15 +44,7 @@ use std::time::Duration;
 pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
     let ReadInput { call, view, auth } = input;
     let tenant = input.tenant();
-    let only_name: Option<RouteName> = call.query.given("route").map(parse).transpose()?;
-
-    let mut routes = match call.query.given("service") {
-        Some(service) => view.routes_of_service(&ServiceKey::new(tenant, &service.into()))?,
-        None => view.routes(tenant)?,
-    };
-    if let Some(name) = only_name {
-        routes.retain(|stored| name.includes(&stored.route.name));
-    }
+    let mut routes = selected(input)?;
 
     let count = routes.len();
     routes.retain(|stored| auth.service_read(stored.route.service.as_str()));
@@ -56,9 +66,47 @@ pub fn list(input: &ReadInput) -> Result<ReadOutput, Stop> {
     })
 }
 
+/// The routes that the parameters `service` and `route` select. An alias comes only if it is asked for.
+fn selected(input: &ReadInput) -> Result<Vec<StoredRoute>, Stop> {
+    let ReadInput { call, view, .. } = input;
+    let tenant = input.tenant();
+    let only_name: Option<RouteName> = call.query.given("route").map(parse).transpose()?;
+
+    let mut routes = match call.query.given("service") {
+        Some(service) => view.routes_of_service(&ServiceKey::new(tenant, &service.into()))?,
+        None => view.routes(tenant)?,
+    };
+    match only_name {
+        Some(name) => routes.retain(|stored| name.includes(&stored.route.name)),
+        None => routes.retain(|stored| stored.route.alias_of.is_none()),
+    }
+    Ok(routes)
+}
+
+/// What a route carries.
+pub(crate) fn protocol(route: &Route) -> RouteProtocol {
+    match (route.options.is_grpc, route.carries_http()) {
+        (true, _) => RouteProtocol::Grpc,
+        (false, true) => RouteProtocol::Http,
+        (false, false) => RouteProtocol::Tcp,
+    }
+}
+
+/// Each value as its text.
+pub(crate) fn texts<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
+    values.into_iter().map(|value| value.to_string()).collect()
+}
+
 /// Parses a name, a host, a tag or a group.
 pub(crate) fn parse<T: FromStr<Err = InvalidRoute>>(given: &str) -> Result<T, Problem> {
     given.parse().map_err(|mistake: InvalidRoute| Problem::Bad(mistake.to_string()))
+}
+
+/// The refusal of what servers of 0.3 cannot store.
+fn needs_kept_names(what: &str) -> Problem {
+    rutter_http::effect::conflict(format!(
+        "{what} needs format 23; nothing changed. Upgrade all servers and remove their max_format, and then try again"
+    ))
 }
 
 /// A timeout as Go prints it.
@@ -104,12 +152,14 @@ pub(crate) struct Describer<'d> {
     view: &'d View,
     permissions: &'d Authorizer,
     tallies: BTreeMap<Target, Tally>,
+    /// The host that was described last. The routes of a host follow each other.
+    site: Option<(Host, Site)>,
     certificates: Option<https::Explainer<'d>>,
 }
 
 impl<'d> Describer<'d> {
     pub fn new(view: &'d View, permissions: &'d Authorizer) -> Self {
-        Describer { view, permissions, tallies: BTreeMap::new(), certificates: None }
+        Describer { view, permissions, tallies: BTreeMap::new(), site: None, certificates: None }
     }
 
     /// Also describes the certificates of hosts, as they are at the time `now`.
@@ -131,6 +181,11 @@ impl<'d> Describer<'d> {
             }
         }
 
+        let site = &options.site;
+        let entry = self.entry(route)?;
+        let protected = entry.is_some_and(|entry| !entry.protection.is_empty());
+        let paused = entry.is_some_and(|entry| entry.serving.is_paused);
+
         Ok(api::Route {
             certificate,
             order,
@@ -139,17 +194,43 @@ impl<'d> Describer<'d> {
             tag: route.tag.as_ref().map(ToString::to_string).unwrap_or_default(),
             target_port: options.target_port.as_ref().map(ToString::to_string).unwrap_or_default(),
             https: options.is_https,
+            aliases: texts(&site.aliases),
+            redirect_aliases: site.redirects_aliases,
+            alias_of: route.alias_of.as_ref().map(ToString::to_string).unwrap_or_default(),
+            hsts: site.has_hsts,
+            allow_from: texts(&site.networks),
+            htpasswd: contents::password_reference(route).unwrap_or_default(),
+            page: contents::page_reference(route).unwrap_or_default(),
+            paused,
+            protected,
+            ignores_protection: options.exceptions.is_unprotected,
             strip_prefix: options.strips_prefix,
             timeout: options.timeout.map(timeout_text).unwrap_or_default(),
             sticky: options.is_sticky,
             group: options.group.as_ref().map(ToString::to_string).unwrap_or_default(),
             close_connections: options.closes_connections,
-            protocol: if route.carries_http() { PortProtocol::Http } else { PortProtocol::Tcp },
+            never_ejects: options.never_ejects,
+            watch: stored.watch.as_ref().map(|watch| watch::describe(watch, self.permissions)),
+            protocol: protocol(route),
             owner: self.owner(route)?,
             instances: tally.all,
             healthy_instances: tally.healthy,
             modify_index: stored.modified.0,
         })
+    }
+
+    /// The entry of a host's route in the table of names.
+    pub fn entry(&mut self, route: &Route) -> IfCached<Option<&Entry>> {
+        let RouteName::Host(host, path) = &route.name else { return Ok(None) };
+
+        self.site.take_if(|(known, _)| known != host);
+        let (_, site) = match &mut self.site {
+            Some(known) => known,
+            unknown => {
+                unknown.insert((host.clone(), self.view.site(self.permissions.tenant(), host)?))
+            }
+        };
+        Ok(site.entry_at(path.as_str()))
     }
 
     fn owner(&self, route: &Route) -> IfCached<String> {
@@ -175,8 +256,7 @@ impl<'d> Describer<'d> {
         for offer in offers.iter().filter(|offer| route.selects(offer.instance)) {
             tally.all += 1;
 
-            let treatment = HAPROXY.treat(self.view.assess(tenant, offer.instance));
-            if matches!(treatment, Treatment::Serve | Treatment::LastResort) {
+            if self.view.is_routable(tenant, offer.instance) {
                 tally.healthy += 1;
             }
         }

@@ -1,7 +1,9 @@
-//! `GET /v1/rutter/service-metrics`: the instances of each service by status, in the text format of Prometheus.
+//! `GET /v1/rutter/service-metrics`: the instances of each service by status, and the traffic of its routes, in the text
+//! format of Prometheus.
 //!
 //! They are not among the agent's own metrics, because those are not filtered by what a token may read.
 
+use crate::route_traffic;
 use api::ServiceCounts;
 use catalog::acl::{Access, Resource};
 use catalog::departures::Groups;
@@ -10,6 +12,7 @@ use catalog::{Authorizer, Health, IfCached, Interest, NodeKey, View};
 use http::StatusCode;
 use model::{Folded, Instance, Tenant};
 use rutter_core::Consistency;
+use rutter_core::traffic::Selection;
 use rutter_http::answer::{Answer, Content};
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -28,6 +31,14 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
     let permissions = call.authorizer();
     call.must_be_known(&permissions)?;
 
+    // Only the load balancers of this datacenter can be asked.
+    let mut of_routes = String::new();
+    if call.remote.is_none() {
+        let survey = route_traffic::readable(&call.context, &permissions, Selection::Sums).await;
+        route_traffic::metrics::write(&mut of_routes, survey, &permissions)
+            .expect("a string takes any text");
+    }
+
     let evaluate = |view: &View| -> Result<ReadOutput, Stop> {
         view.require(Interest::Registry(permissions.tenant()))?;
         view.require(Interest::ConfigEntries(permissions.tenant()))?;
@@ -36,7 +47,7 @@ pub async fn service_metrics(call: Call) -> Result<Answer, Problem> {
         let departed = count_departed(view, &permissions)?;
         let text = render(services, &departed, MAX_SERVICES).expect("a string takes any text");
         Ok(ReadOutput {
-            body: Body::Raw(text.into()),
+            body: Body::Raw((text + &of_routes).into()),
             index: view.index(),
             watches: Vec::new(),
             filtered: false,
@@ -156,7 +167,7 @@ fn add_minimums(services: &mut Vec<ServiceCounts>, view: &View, permissions: &Au
     }
 }
 
-fn label_value(text: &str) -> String {
+pub(crate) fn label_value(text: &str) -> String {
     text.replace('\\', r"\\").replace('"', r#"\""#).replace('\n', r"\n")
 }
 

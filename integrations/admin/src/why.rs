@@ -13,7 +13,7 @@ mod options;
 mod outcome;
 mod own;
 mod policies;
-mod quoting;
+pub(crate) mod quoting;
 mod remedy;
 mod requests;
 mod subject;

@@ -23,6 +23,7 @@ pub static INTEGRATION: Integration = Integration {
             Ok(())
         },
         domain: |_| None,
+        cluster_keys: keys::KEYS,
         fixed: &[keys::PORT, keys::LISTENER, keys::HEALTH_CHECK_INTERVAL],
         holds: &[catalog::Interest::CloudMap(model::Tenant::DEFAULT)],
     }),

@@ -58,6 +58,7 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     // These are two separate writes, as in Consul. If the sidecar's fails, the service stays registered.
     for mut registration in registrations.into_iter().flatten() {
         registration.instance.node = node.clone();
+        registration.instance.set_author(author_to_record(&call, &authorizer));
         registration.token = call.token_to_keep();
         for check in &mut registration.checks {
             check.node = node.clone();
@@ -65,6 +66,15 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
         registrar.register(registration, existing, call.author()).await?;
     }
     Ok(Answer::empty())
+}
+
+/// The instances of a client agent's own machine go with its node. A server's can move to another server.
+fn author_to_record(call: &Call, authorizer: &catalog::Authorizer) -> Option<uuid::Uuid> {
+    let accessor = authorizer.accessor()?;
+    let is_own =
+        !call.context.identity.server && call.context.settings.access.tokens.is_grantee(accessor);
+
+    (!is_own).then_some(accessor)
 }
 
 /// `PUT service/deregister/:id`; also removes its sidecar.

@@ -44,9 +44,13 @@ pub async fn register(mut call: Call) -> Result<Answer, Problem> {
     validate(&mut given)?;
     check_names(&given)?;
 
-    let commands = commands(given);
     let view = access.reader.view();
     let authorizer = view.authorizer(&call.token);
+    if let Some(instance) = &mut given.service {
+        instance.set_author(authorizer.accessor());
+    }
+
+    let commands = commands(given);
     copies::admit_write(&view, authorizer.tenant(), &commands, &|instance| {
         authorizer.service_read(instance.service.as_str())
     })?;

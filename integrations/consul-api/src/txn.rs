@@ -155,6 +155,12 @@ async fn write(call: &Call, mut ops: Vec<Op>) -> Result<Answer, Problem> {
     let mut view = access.reader.view();
     let settings = &call.context.settings;
     let auth = view.authorizer(&call.token);
+    for op in &mut ops {
+        if let Subject::Service(instance) = &mut op.subject {
+            instance.set_author(auth.accessor());
+        }
+    }
+
     if auth.is_enforced() {
         let holding = |view: &View| {
             ops.iter().try_for_each(|op| plan::holds_replaced(op, view, &auth))?;

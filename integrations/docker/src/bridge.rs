@@ -27,8 +27,14 @@ const DNS_PORT: Key =
 
 const KEYS: &[Key] = &[BRIDGE, HTTP_PORT, DNS_PORT];
 
-pub const BLOCK: Block =
-    Block { name: "containers", read, domain: |_| None, fixed: KEYS, holds: &[] };
+pub const BLOCK: Block = Block {
+    name: "containers",
+    read,
+    domain: |_| None,
+    cluster_keys: &[],
+    fixed: KEYS,
+    holds: &[],
+};
 
 const DAEMON_CONFIG: &str = "/etc/docker/daemon.json";
 const DEFAULT_BRIDGE: &str = "docker0";

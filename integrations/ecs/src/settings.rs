@@ -1,7 +1,7 @@
 //! The keys of the block `source "ecs"`, and their values in the form in which they are used.
 
 use super::documents::{Addresses, last_segment};
-use gocompat::settings::{Key, Settings};
+use gocompat::settings::{Key, Reach, Settings};
 use model::Text;
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -91,20 +91,25 @@ const HOST_ATTRIBUTE: Key = Key::text_or(
     "the attribute of a container instance that has its address",
     "sd.ip",
 );
-const QUEUE_URL: Key = Key::text_or("queue_url", "the SQS queue that receives the events", "");
+const QUEUE_URL: Key =
+    Key::text_or("queue_url", "the SQS queue that receives the events", "").with_reach(Reach::Url);
 const EVENTS_SECRET_FILE: Key = Key::text_or(
     "events_secret_file",
     "the file with the secret for events by HTTP, which are refused without it",
     "",
-);
-const ENDPOINT: Key = Key::text_or("endpoint", "the URL of the ECS API", "");
-const EC2_ENDPOINT: Key = Key::text_or("ec2_endpoint", "the URL of the EC2 API", "");
+)
+.with_reach(Reach::File);
+const ENDPOINT: Key = Key::text_or("endpoint", "the URL of the ECS API", "").with_reach(Reach::Url);
+const EC2_ENDPOINT: Key =
+    Key::text_or("ec2_endpoint", "the URL of the EC2 API", "").with_reach(Reach::Url);
 const PROFILE: Key = Key::text_or("profile", "the profile in the shared files of AWS", "");
 const ACCESS_KEY_ID: Key = Key::text_or("access_key_id", "the id of an access key", "");
 const SECRET_ACCESS_KEY_FILE: Key =
-    Key::text_or("secret_access_key_file", "the file with the secret of that key", "");
+    Key::text_or("secret_access_key_file", "the file with the secret of that key", "")
+        .with_reach(Reach::File);
 const SESSION_TOKEN_FILE: Key =
-    Key::text_or("session_token_file", "the file with its session token, if it has one", "");
+    Key::text_or("session_token_file", "the file with its session token, if it has one", "")
+        .with_reach(Reach::File);
 const ANONYMOUS: Key = Key::truth("anonymous", "whether requests are sent unsigned", false);
 const ASSUME_ROLE_ARN: Key = Key::text_or("assume_role_arn", "a role that is assumed", "");
 const EXTERNAL_ID: Key = Key::text_or("external_id", "the external id that this role requires", "");

@@ -23,7 +23,14 @@ const KEYS: &[Key] = &[ALLOWED_NETWORKS];
 
 /// What it adds to the program.
 pub static INTEGRATION: Integration = Integration {
-    block: Some(Block { name: NAME, read, domain: |_| None, fixed: KEYS, holds: &[] }),
+    block: Some(Block {
+        name: NAME,
+        read,
+        domain: |_| None,
+        cluster_keys: KEYS,
+        fixed: KEYS,
+        holds: &[],
+    }),
     extension: |setup| Some(Box::new(setup.blocks.get::<ExternalChecks>()?.clone())),
     ..Integration::new("external-checks")
 };

@@ -1,29 +1,34 @@
 //! The configuration keys that say where an API server is, and with which credentials it is called.
 
-use gocompat::settings::{Key, Settings};
+use gocompat::settings::{Key, Reach, Settings};
 use std::path::PathBuf;
 
 pub const KUBECONFIG: Key = Key::text_or(
     "kubeconfig",
     "the file that kubectl would read; without it, `context` and `url`, the account of the Pod in which rutter runs",
     "",
-);
+).with_reach(Reach::File);
 pub const CONTEXT: Key = Key::text_or(
     "context",
     "the context in that file instead of its current one; alone, in `KUBECONFIG` or `~/.kube/config`",
     "",
 );
-pub const URL: Key = Key::text_or("url", "the API server, instead of `kubeconfig`", "");
+pub const URL: Key =
+    Key::text_or("url", "the API server, instead of `kubeconfig`", "").with_reach(Reach::Url);
 pub const CA_FILE: Key = Key::text_or(
     "ca_file",
     "with `url`: the PEM file of the cluster's CA, instead of the system's",
     "",
-);
+)
+.with_reach(Reach::File);
 pub const TOKEN_FILE: Key =
-    Key::text_or("token_file", "with `url`: the file with a bearer token", "");
+    Key::text_or("token_file", "with `url`: the file with a bearer token", "")
+        .with_reach(Reach::File);
 pub const CERT_FILE: Key =
-    Key::text_or("cert_file", "with `url`: the PEM file of a client certificate", "");
-pub const KEY_FILE: Key = Key::text_or("key_file", "the PEM file of its key", "");
+    Key::text_or("cert_file", "with `url`: the PEM file of a client certificate", "")
+        .with_reach(Reach::File);
+pub const KEY_FILE: Key =
+    Key::text_or("key_file", "the PEM file of its key", "").with_reach(Reach::File);
 
 /// How an API server is reached. Files are read at each new connection.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -42,6 +42,7 @@ use tokio::sync::watch;
 pub const FACTORY: SinkFactory = SinkFactory {
     kind: "kubernetes",
     about: "Services in a namespace of Kubernetes",
+    is_for_cluster: true,
     keys: settings::KEYS,
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
     reader: rutter_core::Reader::Sink,

@@ -40,7 +40,9 @@ impl Run for MesosDnsConfig {
     /// Prints the converted file, or all its errors.
     fn execute(self) -> Outcome {
         let shown = self.file.display().to_string();
-        let bytes = std::fs::read(&self.file).with_context(|| format!("cannot read {shown}"))?;
+        let bytes = std::fs::File::open(&self.file)
+            .and_then(algorithms::input::document)
+            .with_context(|| format!("cannot read {shown}"))?;
         output::print(&convert(&bytes, &shown)?);
         Ok(())
     }

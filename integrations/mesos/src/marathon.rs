@@ -36,7 +36,7 @@ pub use follow::follow;
 pub use stream::StreamUpdate;
 
 use api::Servers;
-use gocompat::settings::{ConfigError, Key, Settings};
+use gocompat::settings::{ConfigError, Key, Reach, Settings};
 use rutter_core::{BoxFuture, Publisher, Source};
 use sources::tokens::TOKEN;
 use sources::upstream::{self, KEYS, RESYNC, Upstream};
@@ -45,7 +45,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use url::Url;
 
-const URLS: Key = Key::texts("urls", "the URLs of the Marathon servers, which are tried in order");
+const URLS: Key = Key::texts("urls", "the URLs of the Marathon servers, which are tried in order")
+    .with_reach(Reach::Url);
 
 /// The source.
 pub const FACTORY: SourceFactory = SourceFactory {

@@ -30,7 +30,7 @@ mod tasks;
 mod tracker;
 pub mod zookeeper;
 
-use gocompat::settings::{ConfigError, Key, Settings};
+use gocompat::settings::{ConfigError, Key, Reach, Settings};
 use leader::Leaders;
 use masters::Masters;
 use rutter_core::{BoxFuture, Publisher, Source};
@@ -45,12 +45,14 @@ const MASTERS: Key = Key::texts_or(
     "masters",
     "the URLs of the masters, such as `http://10.0.0.1:5050`; one is enough, the others are found",
     &[],
-);
+)
+.with_reach(Reach::Url);
 const ZK: Key = Key::text_or(
     "zk",
     "the masters' directory in ZooKeeper, such as `zk://10.0.0.1:2181,10.0.0.2:2181/mesos`",
     "",
-);
+)
+.with_reach(Reach::Url);
 
 /// The source.
 pub const FACTORY: SourceFactory = SourceFactory {

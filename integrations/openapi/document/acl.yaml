@@ -137,8 +137,15 @@ paths:
           required: true
           schema: { type: string, format: uuid }
           description: The accessor ID of the token.
+        - name: if-hash
+          in: query
+          schema: { type: string }
+          description: Replaces it only if it still has this `Hash`, and answers 409 otherwise. Not in Consul.
       requestBody: { required: true, content: { application/json: { schema: { $ref: "#/components/schemas/Token" } } } }
       responses:
+        "409":
+          description: It has another hash than `if-hash`.
+          content: { text/plain: {} }
         "200":
           description: The changed token.
           content: { application/json: { schema: { $ref: "#/components/schemas/Token" } } }
@@ -258,10 +265,17 @@ paths:
           in: query
           schema: { type: boolean, enum: [true] }
           description: Refuses a policy with an unknown rule, which would have no effect. Not in Consul.
+        - name: if-hash
+          in: query
+          schema: { type: string }
+          description: Replaces it only if it still has this `Hash`, and answers 409 otherwise. Not in Consul.
       requestBody:
         required: true
         content: { application/json: { schema: { $ref: "#/components/schemas/Policy" } } }
       responses:
+        "409":
+          description: It has another hash than `if-hash`.
+          content: { text/plain: {} }
         "200":
           description: The changed policy.
           content: { application/json: { schema: { $ref: "#/components/schemas/Policy" } } }
@@ -366,8 +380,15 @@ paths:
           required: true
           schema: { type: string, format: uuid }
           description: The ID of the role.
+        - name: if-hash
+          in: query
+          schema: { type: string }
+          description: Replaces it only if it still has this `Hash`, and answers 409 otherwise. Not in Consul.
       requestBody: { required: true, content: { application/json: { schema: { $ref: "#/components/schemas/Role" } } } }
       responses:
+        "409":
+          description: It has another hash than `if-hash`.
+          content: { text/plain: {} }
         "200":
           description: The changed role.
           content: { application/json: { schema: { $ref: "#/components/schemas/Role" } } }

@@ -65,6 +65,7 @@ x-traits:
       - { name: node, in: query, schema: { type: string }, description: Selects a node. }
       - { name: key, in: query, schema: { type: string }, description: Selects a key. }
       - { name: prefix, in: query, schema: { type: string }, description: Selects the keys with this prefix. }
+      - { name: route, in: query, schema: { type: string }, description: "Selects this route, and the paths below it." }
       - { name: sessions, in: query, schema: { type: boolean, enum: [true] }, description: Selects all sessions. }
 
 components:

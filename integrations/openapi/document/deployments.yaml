@@ -246,6 +246,22 @@ paths:
           description: The state of each route at each proxy that is meant to serve it.
           content: { application/json: { schema: { $ref: "#/components/schemas/RouteStates" } } }
 
+  /v1/rutter/route-traffic:
+    get:
+      operationId: readRouteTraffic
+      tags: [deployments]
+      summary: Ask the load balancers how the requests of routes have ended
+      x-permissions: Shows only services with `service:read`, and names only instances on nodes with `node:read`.
+      parameters:
+        - name: route
+          in: query
+          schema: { type: string }
+          description: The name of one route, to get its periods and its instances too.
+      responses:
+        "200":
+          description: The traffic of the last five minutes.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Traffic" } } }
+
   /v1/rutter/flapping/{instances}:
     delete:
       operationId: releaseFlapping

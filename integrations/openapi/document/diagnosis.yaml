@@ -79,6 +79,10 @@ paths:
           in: query
           schema: { type: integer, minimum: 0 }
           description: The number of changes after which the list ends with the current write. The default is 100.
+        - name: search
+          in: query
+          schema: { type: string }
+          description: Returns only the changes whose text, names, fields or author contain each of these words.
       responses:
         "200":
           description: The changes, the newest first.
@@ -106,6 +110,10 @@ paths:
           in: query
           schema: { type: integer, minimum: 0 }
           description: The number of changes after which the list ends with the current write. The default is 100.
+        - name: search
+          in: query
+          schema: { type: string }
+          description: Returns only the changes whose text, names, fields or author contain each of these words.
       responses:
         "200":
           description: The changes, the newest first.
@@ -159,7 +167,7 @@ paths:
       operationId: blame
       tags: [diagnosis]
       summary: Find who set each field
-      description: One of `service`, `node`, `key`, `prefix` and `sessions` is required.
+      description: One of `service`, `node`, `key`, `prefix`, `route` and `sessions` is required.
       x-permissions: >-
         Shows only entries that you may read. A single name needs `service:read`, `node:read` or `key:read`.
       x-traits: [dc, consistency, blocking, past, subject]

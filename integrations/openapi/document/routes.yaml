@@ -23,12 +23,15 @@ paths:
     put:
       operationId: setRoute
       tags: [routes]
-      summary: Create or change a route
+      summary: Create, change or pause a route
       x-permissions: >-
-        `service:write` on the target. A new path or another target also needs it on the owner of the host or port. A name
-        that labels serve, or served in the last ten minutes, also needs it on their services. `operator:write` replaces these
-        further rights, and is needed for a wildcard or in a reserved domain, unless the domain allows the service.
+        `service:write` on the target. A new path, another target, or a path that becomes less strict than its host also needs
+        it on the owner of the host or port, who can hand a path over. A name that labels hold or that a wildcard reserves also
+        needs it on their services. `operator:write` replaces these further rights, and is needed for a wildcard or in a
+        reserved domain, unless the domain allows the service.
       x-traits: [body]
+      parameters:
+        - { name: cas, in: query, schema: { type: integer, minimum: 0 }, description: "The `ModifyIndex` that the route must have; 0 if it must not exist." }
       requestBody:
         description: The name, the service, and the fields to change.
         required: true
@@ -38,7 +41,9 @@ paths:
           description: The route is stored. Load balancers may not serve it yet.
           content: { application/json: { schema: { $ref: "#/components/schemas/RouteOutcome" } } }
         "409":
-          description: The new target has no healthy instance, the port is outside the allowed range, or others keep changing the route.
+          description: >-
+            The change would take a name down or expose it, the new service needs a tag, the port is outside the allowed range,
+            or others have changed the route.
           content: { text/plain: {} }
 
     delete:
@@ -49,13 +54,68 @@ paths:
       x-permissions: "`service:write` on the owner of the host or port, or `operator:write`."
       parameters:
         - { name: route, in: query, required: true, schema: { type: string }, description: "`HOST`, `HOST/PATH` or `:PORT`." }
+        - { name: cas, in: query, schema: { type: integer, minimum: 0 }, description: "The `ModifyIndex` that the route must have." }
+        - { name: force, in: query, schema: { type: boolean }, description: Accepts the harmful side effects. }
+        - { name: dry-run, in: query, schema: { type: boolean }, description: Returns the outcome without changing anything. }
       responses:
         "200":
           description: There is no such route any more.
           content: { application/json: { schema: { $ref: "#/components/schemas/RouteOutcome" } } }
         "409":
-          description: Others keep changing the route.
+          description: The removal would expose a name and `force` is not given, or others have changed the route.
           content: { text/plain: {} }
+
+  /v1/rutter/route-file:
+    get:
+      operationId: exportRoutes
+      tags: [routes]
+      summary: Export routes
+      description: Applying the response changes nothing. It has only references to password files and pages.
+      x-permissions: Shows only routes to services with `service:write`, or for a token without any, with `service:read`.
+      x-traits: [blocking, consistency, past]
+      parameters:
+        - { name: route, in: query, schema: { type: string }, description: "Selects this route, and the paths below it." }
+        - { name: service, in: query, schema: { type: string }, description: Selects the routes to this service. }
+      responses:
+        "200":
+          description: The routes, by name.
+          content: { application/json: { schema: { $ref: "#/components/schemas/RouteFile" } } }
+
+    put:
+      operationId: applyRoutes
+      tags: [routes]
+      summary: Set many routes at once
+      description: All routes change, or none does.
+      x-permissions: "`service:write` on the service of each route, and whatever setting or removing that route alone needs."
+      x-traits: [body]
+      requestBody:
+        description: The routes as they should be.
+        required: true
+        content: { application/json: { schema: { $ref: "#/components/schemas/RouteFile" } } }
+      responses:
+        "200":
+          description: The routes are stored. Load balancers may not serve them yet.
+          content: { application/json: { schema: { $ref: "#/components/schemas/RouteFileOutcome" } } }
+        "409":
+          description: The changes would take a name down, expose it or remove its protection, or others keep changing the routes.
+          content: { text/plain: {} }
+
+  /v1/rutter/route-effect:
+    get:
+      operationId: readWithdrawalEffect
+      tags: [routes]
+      summary: Read what depends on some instances
+      description: It tells what services and routes lose if the selected instances go. Give `service`, `node` or both.
+      x-permissions: Shows only routes to services with `service:read`.
+      parameters:
+        - { name: service, in: query, schema: { type: string }, description: Selects the instances of this service. }
+        - { name: node, in: query, schema: { type: string }, description: Selects the instances on this node. }
+        - { name: id, in: query, schema: { type: string }, description: Selects the instances with this ID. }
+        - { name: tag, in: query, schema: { type: string }, description: Selects the instances with this tag. }
+      responses:
+        "200":
+          description: A consequence of the kind `down` for each route, and what is left of each service.
+          content: { application/json: { schema: { $ref: "#/components/schemas/Withdrawal" } } }
 
   /v1/rutter/route-acme:
     get:
@@ -113,6 +173,9 @@ paths:
       description: It replaces the certificates of all its names, unless clients would reject it.
       x-permissions: "`service:write` on the owner of each name. A wildcard or a name without a route needs `operator:write`."
       x-traits: [body]
+      parameters:
+        - { name: force, in: query, schema: { type: boolean }, description: Accepts the harmful side effects. }
+        - { name: dry-run, in: query, schema: { type: boolean }, description: Returns the outcome without changing anything. }
       requestBody:
         description: The certificate with its chain and key.
         required: true
@@ -121,6 +184,29 @@ paths:
         "200":
           description: The certificate is stored. Load balancers may not present it yet.
           content: { application/json: { schema: { $ref: "#/components/schemas/CertificateOutcome" } } }
+        "409":
+          description: The change would harm another name, and `force` is not given.
+          content: { text/plain: {} }
+
+    post:
+      operationId: revokeSiteCertificate
+      tags: [routes]
+      summary: Revoke an ordered certificate, and order its successor
+      x-permissions: "`service:write` on the owner of the host, or `operator:write`."
+      parameters:
+        - { name: name, in: query, required: true, schema: { type: string }, description: The host. }
+        - { name: force, in: query, schema: { type: boolean }, description: Revokes it although no successor can be ordered yet. }
+        - { name: dry-run, in: query, schema: { type: boolean }, description: Returns the outcome without changing anything. }
+      responses:
+        "200":
+          description: The certificate is revoked. Load balancers present it until its successor arrives.
+          content: { application/json: { schema: { $ref: "#/components/schemas/CertificateOutcome" } } }
+        "409":
+          description: The limits allow no successor yet, and `force` is not given.
+          content: { text/plain: {} }
+        "503":
+          description: The CA is still working. Repeat the request.
+          content: { text/plain: {} }
 
     delete:
       operationId: removeSiteCertificate
@@ -129,10 +215,15 @@ paths:
       x-permissions: "`service:write` on the owners of its names, or `operator:write`."
       parameters:
         - { name: name, in: query, required: true, schema: { type: string }, description: One of its host names or wildcards. }
+        - { name: force, in: query, schema: { type: boolean }, description: Accepts the harmful side effects. }
+        - { name: dry-run, in: query, schema: { type: boolean }, description: Returns the outcome without changing anything. }
       responses:
         "200":
           description: The name has no certificate any more.
           content: { application/json: { schema: { $ref: "#/components/schemas/CertificateOutcome" } } }
+        "409":
+          description: The change would harm another name, and `force` is not given.
+          content: { text/plain: {} }
 
   /v1/rutter/route-domains/:
     get:
@@ -149,10 +240,10 @@ paths:
     get:
       operationId: readDomainRule
       tags: [routes]
-      summary: Read which services may claim a domain
-      x-permissions: "`operator:read`."
+      summary: Read which services may claim a domain or a path
+      x-permissions: "`operator:read` for a domain. For a path, it shows the services with `service:read`, or all to the owner."
       parameters:
-        - { name: domain, in: path, required: true, schema: { type: string }, description: The domain. }
+        - { name: domain, in: path, required: true, schema: { type: string }, description: "The domain, or `HOST/PATH`." }
       responses:
         "200":
           description: The rule for exactly this domain, or an empty list.
@@ -161,17 +252,20 @@ paths:
     put:
       operationId: allowDomain
       tags: [routes]
-      summary: Reserve a domain for services
+      summary: Reserve a domain for services, or hand a path over
       description: >-
         Only the allowed services and operators can then claim the domain, the hosts below it, and their wildcards. Existing
-        routes stay. If several rules match a host, the longest domain decides.
-      x-permissions: "`operator:write`."
+        routes stay. If several rules match a host, the longest domain decides. With a path, the services may serve that path of
+        another service's host.
+      x-permissions: "`operator:write`. For a path, `service:write` on the owner of the host is enough."
       parameters:
-        - { name: domain, in: path, required: true, schema: { type: string }, description: The domain. }
+        - { name: domain, in: path, required: true, schema: { type: string }, description: "The domain, or `HOST/PATH`." }
         - name: service
           in: query
           schema: { type: array, items: { type: string } }
-          description: The services to allow besides the earlier ones.
+          description: The services to allow besides the earlier ones. For a domain, a final `*` makes a name a prefix.
+        - { name: force, in: query, schema: { type: boolean }, description: Accepts the harmful side effects. }
+        - { name: dry-run, in: query, schema: { type: boolean }, description: Returns the outcome without changing anything. }
       responses:
         "200":
           description: The rule as it is now.
@@ -181,13 +275,15 @@ paths:
       operationId: disallowDomain
       tags: [routes]
       summary: Remove services from a domain, or stop reserving it
-      x-permissions: "`operator:write`."
+      x-permissions: "`operator:write`. For a path, `service:write` on the owner of the host is enough."
       parameters:
-        - { name: domain, in: path, required: true, schema: { type: string }, description: The domain. }
+        - { name: domain, in: path, required: true, schema: { type: string }, description: "The domain, or `HOST/PATH`." }
         - name: service
           in: query
           schema: { type: array, items: { type: string } }
           description: The services to remove. Without this parameter, the domain is open to all services again.
+        - { name: force, in: query, schema: { type: boolean }, description: Accepts the harmful side effects. }
+        - { name: dry-run, in: query, schema: { type: boolean }, description: Returns the outcome without changing anything. }
       responses:
         "200":
           description: The rule as it is now, or an empty list.

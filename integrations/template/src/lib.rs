@@ -57,6 +57,7 @@ pub const FACTORY: SinkFactory = SinkFactory {
     kind: "template",
     about: "renders a file from the catalog, and runs a command when it changes",
     holds: &[],
+    is_for_cluster: false,
     keys: settings::KEYS,
     reader: rutter_core::Reader::Template,
     exclusive: |_| vec![settings::DESTINATION],

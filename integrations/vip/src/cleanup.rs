@@ -5,16 +5,16 @@ use crate::kernel::Kernel;
 use crate::routes::Routes;
 use crate::settings::{Datapath, Options};
 use gocompat::settings::Settings;
-use integration::sink_review::{Cleanup, CleanupError};
+use integration::sink_review::{Cleanup, CleanupError, KERNEL_MARKER};
 use std::collections::BTreeSet;
 use std::io;
+use std::path::Path;
+use tracing::info;
 
 /// Removes the block's virtual IPs from the kernel.
 pub fn clean_up(settings: &Settings) -> Result<Cleanup, CleanupError> {
-    let (options, _) = Options::of(settings);
-
-    // Such a sink writes nothing to the kernel, so a table there is another agent's.
-    if options.is_loopback() || options.datapath == Datapath::None {
+    // A table there is another agent's.
+    if !may_use_kernel(settings) {
         return Ok(Cleanup::default());
     }
 
@@ -32,6 +32,37 @@ pub fn clean_up(settings: &Settings) -> Result<Cleanup, CleanupError> {
         }
     };
     Ok(Cleanup { notes: vec![note], files: Vec::new() })
+}
+
+/// Removes the virtual IPs of a block that the user has deleted, also if no agent ran at that time. Blocks.
+///
+/// Nothing would update them any more, so they would lead to instances that are long gone.
+pub fn follow_block(block: Option<&Settings>, data: &Path) -> io::Result<()> {
+    let marker = data.join(KERNEL_MARKER);
+
+    match block {
+        Some(settings) if may_use_kernel(settings) && !marker.exists() => {
+            std::fs::write(marker, "")
+        }
+        None if marker.exists() => {
+            match remove() {
+                Ok(()) => {
+                    info!("the sink is gone, so its virtual IPs were removed from the kernel")
+                }
+                // This agent could not write them either.
+                Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {}
+                Err(error) => return Err(error),
+            }
+            std::fs::remove_file(marker)
+        }
+        _ => Ok(()),
+    }
+}
+
+fn may_use_kernel(settings: &Settings) -> bool {
+    let (options, _) = Options::of(settings);
+
+    !options.is_loopback() && options.datapath != Datapath::None
 }
 
 fn remove() -> io::Result<()> {

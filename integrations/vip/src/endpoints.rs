@@ -18,6 +18,8 @@ pub struct Endpoint {
     pub standing: Standing,
     /// Its share of new connections, while it gets any; at least 1.
     pub weight: u32,
+    /// Whether the agent of its node has failed, so that the whole machine may be dead.
+    pub has_failed_node: bool,
     /// The instance.
     pub instance: Arc<Row<Instance>>,
     /// Its node.
@@ -85,9 +87,12 @@ impl Endpoint {
         Some(Endpoint::new(offer, address, judge(view, Tenant::DEFAULT, offer.instance)?))
     }
 
-    fn new(offer: &Offer, address: SocketAddr, (standing, weight): (Standing, u32)) -> Endpoint {
+    fn new(offer: &Offer, address: SocketAddr, judged: Judged) -> Endpoint {
+        let Judged { standing, weight, has_failed_node } = judged;
         let instance = Arc::clone(offer.instance);
-        Endpoint { address, standing, weight, instance, node: Arc::clone(offer.node) }
+        let node = Arc::clone(offer.node);
+
+        Endpoint { address, standing, weight, has_failed_node, instance, node }
     }
 
     /// What the endpoint is part of: its app, or else its service.
@@ -165,8 +170,16 @@ impl Service {
     }
 }
 
+/// What all endpoints of an instance have in common.
+#[derive(Clone, Copy)]
+struct Judged {
+    standing: Standing,
+    weight: u32,
+    has_failed_node: bool,
+}
+
 /// Whether an instance gets connections, and its weight; `None` if it does not run, or cannot be reached.
-fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, u32)> {
+fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<Judged> {
     let assessment = view.assess(tenant, instance);
     let standing = match policy::VIRTUAL_IP.treat(assessment) {
         Treatment::Serve => Standing::Ready,
@@ -182,7 +195,11 @@ fn judge(view: &View, tenant: Tenant, instance: &Instance) -> Option<(Standing, 
 
     // A weight of 0 for warnings means that it gets no connections then.
     let standing = if weight <= 0 { standing.max(Standing::Unhealthy) } else { standing };
-    Some((standing, weight.clamp(1, u16::MAX.into()) as u32))
+    Some(Judged {
+        standing,
+        weight: weight.clamp(1, u16::MAX.into()) as u32,
+        has_failed_node: assessment.has(Reason::AgentDown),
+    })
 }
 
 /// Where a port of an instance is reached.

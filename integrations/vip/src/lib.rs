@@ -25,6 +25,7 @@ mod datapaths;
 mod endpoints;
 mod entry_points;
 mod explanation;
+mod extension;
 mod kernel;
 mod local;
 mod naming;
@@ -54,7 +55,7 @@ pub static INTEGRATION: Integration = Integration {
     routes: api::ROUTES,
     add_entry_points: entry_points::add,
     adopt_names: zones::adopt_names,
-    extension: |_| Some(Box::new(zones::Zones)),
+    extension: |_| Some(Box::new(extension::VirtualIps::default())),
     ..Integration::new("vip")
 };
 
@@ -63,6 +64,7 @@ const FACTORY: SinkFactory = SinkFactory {
     kind: "vip",
     about: "balances connections to virtual IPs and service ports on this node, and serves their names",
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
+    is_for_cluster: false,
     keys: settings::KEYS,
     reader: rutter_core::Reader::Sink,
     exclusive: |_| Vec::new(),

@@ -61,13 +61,26 @@ pub struct Planned {
     pub diagnostics: Vec<Finding>,
 }
 
+impl Planned {
+    /// The TCP endpoints on failed nodes, whose connections would hang if the machine were dead.
+    pub fn on_failed_nodes(&self) -> BTreeSet<SocketAddr> {
+        let served = self.served.iter().filter(|(front, _)| front.protocol == Protocol::Tcp);
+        let endpoints = served.flat_map(|(_, served)| served.connected());
+
+        endpoints.filter(|it| it.has_failed_node).map(|it| it.address).collect()
+    }
+}
+
 /// Follows views.
 pub struct Planner {
     options: Options,
     node: NodeName,
     /// The addresses of this machine.
     own: BTreeSet<IpAddr>,
-    has_new_own: bool,
+    /// The addresses on failed nodes that do not answer. They are no targets, so their connections are reset.
+    silent: BTreeSet<SocketAddr>,
+    /// Whether `own` or `silent` has changed, on which the targets of all fronts depend.
+    has_new_addresses: bool,
     zone: Option<Text>,
     table: Table,
     routed: RoutedPorts,
@@ -88,7 +101,8 @@ impl Planner {
             options,
             node,
             own,
-            has_new_own: false,
+            silent: BTreeSet::new(),
+            has_new_addresses: false,
             zone: None,
             table,
             routed: RoutedPorts::default(),
@@ -105,13 +119,23 @@ impl Planner {
         self.table = Table::new(self.options.service_ports.is_some());
         self.routed = RoutedPorts::default();
         self.view = Arc::default();
-        self.has_new_own = true;
+        self.has_new_addresses = true;
     }
 
     /// Sets the addresses of this machine, at which no virtual IP may be.
     pub fn set_own(&mut self, own: BTreeSet<IpAddr>) {
-        self.has_new_own |= own != self.own;
+        self.has_new_addresses |= own != self.own;
         self.own = own;
+    }
+
+    /// Sets the addresses of [`Planned::on_failed_nodes`] that do not answer.
+    pub fn set_silent(&mut self, silent: BTreeSet<SocketAddr>) {
+        self.has_new_addresses |= silent != self.silent;
+        self.silent = silent;
+    }
+
+    fn is_dead(&self, endpoint: &Endpoint) -> bool {
+        endpoint.has_failed_node && self.silent.contains(&endpoint.address)
     }
 
     /// Sets who owns the ports of this machine.
@@ -131,9 +155,9 @@ impl Planner {
         }
         has_changed |= self.planned.leaving.values().any(|(_, until)| *until <= now);
         has_changed |= std::mem::take(&mut self.has_new_machine_ports);
-        let has_new_own = std::mem::take(&mut self.has_new_own);
+        let has_new_addresses = std::mem::take(&mut self.has_new_addresses);
         self.view = Arc::clone(view);
-        if has_changed || has_new_own || self.has_outdated_former() {
+        if has_changed || has_new_addresses || self.has_outdated_former() {
             let own = view.node_row(&NodeKey::new(TENANT, &self.node)).ok().flatten();
             let configured = Some(&self.options.availability_zone).filter(|zone| !zone.is_empty());
             let zone = own.and_then(|node| node.availability_zone());
@@ -141,7 +165,7 @@ impl Planner {
             let is_same_zone = std::mem::replace(&mut self.zone, zone) == self.zone;
             let own_addresses = self.own.iter().filter(|ip| !ip.is_loopback()).copied().collect();
             let mut planned = Planned { own_addresses, ..Planned::default() };
-            self.add_vips(&mut planned, is_same_zone && !has_new_own);
+            self.add_vips(&mut planned, is_same_zone && !has_new_addresses);
             self.add_ports(&mut planned);
             planned.plan =
                 planned.served.iter().map(|(at, it)| (*at, Arc::clone(&it.targets))).collect();
@@ -257,7 +281,8 @@ impl Planner {
                     && is_here
                     && it.address.port() == front.address.port()
         };
-        let usable = || endpoints.iter().filter(fits).filter(|it| !is_front(it));
+        let usable =
+            || endpoints.iter().filter(fits).filter(|it| !is_front(it) && !self.is_dead(it));
         let has_ready = usable().any(|it| it.standing == Standing::Ready);
         let highest = usable().map(|it| it.weight).fold(u32::from(MAX_WEIGHT), u32::max);
         let target = |it: &Endpoint| Target {
@@ -310,7 +335,10 @@ impl Planner {
             // A leaving endpoint keeps the service port open, which a local instance may need now.
             let is_displaced = self.options.service_ports == Some(front.address.ip())
                 && self.machine_ports.occupant(front.address).is_some();
-            let is_ended = *until <= now || is_displaced || planned.closes_connections(front);
+            let is_ended = *until <= now
+                || is_displaced
+                || planned.closes_connections(front)
+                || self.silent.contains(address);
             let stays = !is_ended && targets.iter().all(|it| it.address != *address);
             if stays {
                 let own = Target::weightless(*address);

@@ -14,6 +14,7 @@ use model::Tenant;
 use model::route::RouteName;
 use rutter_core::{Applied, AtEdge, BoxFuture, Finding, Page, RouteAtEdge, Sink, SinkAccess};
 use sinks::ports::PortWatch;
+use sinks::probes::Probes;
 use sinks::{Metrics, ServerState, Tools, Way};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -32,6 +33,7 @@ struct VipSink {
     tools: Tools,
     planner: Planner,
     ports: PortWatch,
+    probes: Probes,
     access: Arc<Access>,
     monitor: Option<Monitor>,
     is_table_foreign: bool,
@@ -66,6 +68,7 @@ pub fn open(_: &str, settings: &Settings, tools: &Tools) -> Box<dyn Sink> {
             own.into_iter().chain(tools.address).collect(),
         ),
         ports: PortWatch::new(tools, settings),
+        probes: Probes::default(),
         access: Arc::new(Access {
             datapaths,
             in_effect: Mutex::default(),
@@ -108,7 +111,7 @@ impl Sink for VipSink {
     }
 
     fn changed(&mut self) -> BoxFuture<'_, ()> {
-        Box::pin(async {
+        let table_or_clock = async {
             if !self.is_table_foreign
                 && let Some(monitor) = &mut self.monitor
             {
@@ -119,6 +122,13 @@ impl Sink for VipSink {
                 self.next = self.repaired.map_or_else(Instant::now, |at| at + RETRY);
             }
             tokio::time::sleep_until(self.next.into()).await;
+        };
+
+        Box::pin(async {
+            tokio::select! {
+                () = table_or_clock => {}
+                () = self.probes.changed() => {}
+            }
         })
     }
 
@@ -142,7 +152,11 @@ impl VipSink {
             }
         }
         self.planner.set_machine_ports(self.ports.owners(view));
+        self.planner.set_silent(self.probes.silent());
         let planned = self.planner.follow(view, now);
+        if !Arc::ptr_eq(&self.last.0, &planned) {
+            self.probes.watch(&planned.on_failed_nodes());
+        }
         if repairs {
             self.repaired = Some(now);
         }

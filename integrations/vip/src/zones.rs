@@ -2,8 +2,7 @@
 
 use crate::naming::Directory;
 use crate::{FACTORY, settings};
-use catalog::View;
-use integration::{Extension, Schemes, Setup};
+use integration::{Schemes, Setup};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -16,21 +15,18 @@ struct Description {
 }
 
 /// Serves the directory zones while the sink is configured.
-pub struct Zones;
-
-impl Extension for Zones {
-    fn add_names(&self, setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
-        if let Some(directory) = configured(setup) {
-            dns.schemes.extend(directory.schemes()?);
-        }
-        Ok(())
+pub fn add_names(setup: &Setup, dns: &mut dns::Config) -> Result<(), dns::BadDomain> {
+    if let Some(directory) = configured(setup) {
+        dns.schemes.extend(directory.schemes()?);
     }
+    Ok(())
+}
 
-    fn describe_names(&self, setup: &Setup, _: Option<&View>) -> Option<Value> {
-        let Directory { ranges, cluster_id, .. } = configured(setup)?;
-        let ranges = ranges.iter().map(ToString::to_string).collect();
-        serde_json::to_value(Description { ranges, cluster_id }).ok()
-    }
+/// What [`adopt_names`] reads on a client agent.
+pub fn describe_names(setup: &Setup) -> Option<Value> {
+    let Directory { ranges, cluster_id, .. } = configured(setup)?;
+    let ranges = ranges.iter().map(ToString::to_string).collect();
+    serde_json::to_value(Description { ranges, cluster_id }).ok()
 }
 
 /// Serves the names of the servers' virtual IPs, without a datapath.

@@ -25,11 +25,12 @@ mod tracker;
 use catalog::{InstanceKey, Interest, ServiceKey, View, Watch};
 use integration::{ConfigError, Integration};
 use model::Tenant;
-use rutter_core::{Applied, BoxFuture, Finding, Job, Page, Sink, SinkAccess};
+use rutter_core::traffic::Trouble;
+use rutter_core::{Applied, BoxFuture, Finding, Job, Page, Proxies, Sink, SinkAccess};
 use sender::Sender;
 use sinks::SinkFactory;
 use sinks::permissions::{Permissions, denied};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 use tracker::{Observation, Tracker};
 
@@ -40,6 +41,7 @@ pub static INTEGRATION: Integration =
 const FACTORY: SinkFactory = SinkFactory {
     kind: "webhook",
     about: "a receiver of alerts",
+    is_for_cluster: true,
     keys: settings::KEYS,
     holds: ROWS,
     reader: rutter_core::Reader::Sink,
@@ -51,12 +53,18 @@ const FACTORY: SinkFactory = SinkFactory {
         Box::new(Webhook {
             sender: Arc::new(Sender::new(name, settings, tools)),
             permissions: tools.tokens.of_sink(settings),
+            proxies: Arc::clone(&tools.proxies),
+            troubles: Vec::new(),
+            next_survey: Instant::now(),
         })
     },
 };
 
 /// How often the services are examined. Following each change would cost more, and alerts are delayed on purpose anyway.
 const PERIOD: Duration = Duration::from_secs(1);
+
+/// How often the load balancers are asked.
+const SURVEY_PERIOD: Duration = Duration::from_secs(4);
 
 /// The rows that the sink reads. Config entries have the minimums of services, and the history has the crashes.
 const ROWS: &[Interest] = &[
@@ -72,9 +80,23 @@ const FETCH_LIMIT: Duration = Duration::from_secs(5);
 struct Webhook {
     sender: Arc<Sender>,
     permissions: Permissions,
+    proxies: Arc<OnceLock<Weak<dyn Proxies>>>,
+    /// What the load balancers have said last.
+    troubles: Vec<Trouble>,
+    next_survey: Instant,
 }
 
 impl Webhook {
+    /// Asks the load balancers for failing requests, if that is due.
+    async fn survey(&mut self) {
+        let Some(proxies) = self.proxies.get().and_then(Weak::upgrade) else { return };
+
+        if Instant::now() >= self.next_survey {
+            self.troubles = Trouble::all(&*proxies).await;
+            self.next_survey = Instant::now() + SURVEY_PERIOD;
+        }
+    }
+
     /// Gives the newest view to the tracker. Returns a finding for each service that the block names and the token may
     /// not read. Fails if the token may read no instance at all.
     async fn observe(&self) -> Result<Vec<Finding>, Finding> {
@@ -88,7 +110,14 @@ impl Webhook {
 
         let view = &reader.view();
         let permissions = &self.permissions.of(view, false)?;
-        let seen = Observation { view, permissions, now: Instant::now(), log_time: reader.now() };
+        let troubles = &self.troubles;
+        let seen = Observation {
+            view,
+            permissions,
+            troubles,
+            now: Instant::now(),
+            log_time: reader.now(),
+        };
 
         self.sender.tracker.send_modify(|tracker| tracker.update(&seen));
 
@@ -123,6 +152,8 @@ impl Sink for Webhook {
 
     fn apply<'a>(&'a mut self, _: &'a Arc<View>) -> BoxFuture<'a, Applied> {
         Box::pin(async move {
+            self.survey().await;
+
             match self.observe().await {
                 // No traffic depends on an alert, so a receiver that fails must not hold up `converge` or `drain`.
                 Ok(mut diagnostics) => {

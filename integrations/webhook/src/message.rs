@@ -20,7 +20,7 @@ const MAX_SLACK_TEXT: usize = 3_900;
 /// What is wrong with a service.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Level {
-    /// It has fewer healthy instances than it needs, or some of its instances keep crashing.
+    /// It has fewer healthy instances than it needs, or some of its instances keep crashing or failing requests.
     Degraded,
     /// It has no healthy instance, or keeps losing its last one.
     #[default]

@@ -1,7 +1,7 @@
 //! The block of the sink.
 
 use crate::message::Template;
-use gocompat::settings::{Key, Settings};
+use gocompat::settings::{Key, Reach, Settings};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{HeaderMap, HeaderValue};
 use model::Folded;
@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 use url::Url;
 
-const URL: Key = Key::text("url", "where the POST requests go");
+const URL: Key = Key::text("url", "where the POST requests go").with_reach(Reach::Url);
 const BODY: Key = Key::text_or(
     "body",
     "`json`, `slack`, `alertmanager`, or a JSON document with placeholders",

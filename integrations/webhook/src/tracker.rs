@@ -9,6 +9,7 @@ use catalog::ending::{EndingKind, PastEnding};
 use catalog::why::Trace;
 use catalog::{Authorizer, Interest, ServiceKey, ServiceMark, View};
 use model::{Folded, Index, Tenant, Timestamp};
+use rutter_core::traffic::Trouble;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -31,6 +32,8 @@ pub struct Tracker {
 pub struct Observation<'o> {
     pub view: &'o View,
     pub permissions: &'o Authorizer,
+    /// What the load balancers see, for all services.
+    pub troubles: &'o [Trouble],
     pub now: Instant,
     /// The same moment on the clock of the log.
     pub log_time: Timestamp,
@@ -43,13 +46,15 @@ struct Tracked {
     min_healthy: u32,
     /// Follows the times without any healthy instance.
     down: Alarm,
-    /// Follows these too, and also the times below the minimum and all crashes.
+    /// Follows these too, and also the times below the minimum or with failing requests, and all crashes.
     degraded: Alarm,
     /// Whether something has been wrong since the alarm `down` became clear.
     is_still_degraded: bool,
     /// The last crash of the present trouble, and the last other ending after it.
     last_crash: Option<String>,
     last_stop: Option<String>,
+    /// What is wrong with its requests.
+    trouble: Option<String>,
     /// The number of its instances at the previous update.
     last_size: u32,
     loss: Option<Loss>,
@@ -99,6 +104,7 @@ impl Tracker {
 
         let is_first_reading = self.read_up_to.is_none();
         let mut endings = self.read_endings(seen);
+        let mut troubles = seen.troubles_by_service();
         self.add_present_services(seen);
 
         // A program that crashes as it starts comes and goes between two updates.
@@ -134,6 +140,7 @@ impl Tracker {
                     tracked.record_ending(past, now);
                 }
             }
+            tracked.trouble = troubles.remove(service);
             tracked.observe(now);
 
             let is_expected = tracked.min_healthy > 0 || self.named.contains(service);
@@ -208,6 +215,7 @@ impl Tracker {
         let tracked = self.services.get(service).filter(|tracked| tracked.mark.is_some())?;
 
         let mut parts = Vec::from_iter(tracked.census.shortage(tracked.min_healthy));
+        parts.extend(tracked.trouble.clone());
         parts.extend(tracked.degraded.repetition(now).or_else(|| tracked.down.repetition(now)));
         if parts.is_empty() {
             parts.push("it has not fully recovered yet".to_owned());
@@ -216,6 +224,22 @@ impl Tracker {
         parts.extend(tracked.last_crash.clone());
         parts.extend(tracked.last_stop.clone());
         Some(parts.join("; "))
+    }
+}
+
+impl Observation<'_> {
+    /// Describes the first trouble of each service, without the instances that the token may not read.
+    fn troubles_by_service(&self) -> BTreeMap<Folded, String> {
+        let mut texts = BTreeMap::new();
+
+        for trouble in self.troubles {
+            texts.entry(trouble.service.clone()).or_insert_with(|| {
+                let mut readable = trouble.clone();
+                readable.instance.take_if(|it| !self.permissions.node_read(it.key.node.as_str()));
+                readable.describe(self.view)
+            });
+        }
+        texts
     }
 }
 
@@ -230,6 +254,7 @@ impl Tracked {
             is_still_degraded: false,
             last_crash: None,
             last_stop: None,
+            trouble: None,
             last_size: 0,
             loss: None,
             last_seen: now,
@@ -305,13 +330,13 @@ impl Tracked {
     }
 
     fn observe(&mut self, now: Instant) {
-        let lacks_instances = self.census.healthy < self.min_healthy.max(1);
+        let is_degraded = self.census.healthy < self.min_healthy.max(1) || self.trouble.is_some();
         self.down.observe(self.census.healthy == 0, now);
-        self.degraded.observe(lacks_instances, now);
+        self.degraded.observe(is_degraded, now);
 
         if self.down.verdict(now) != Verdict::Clear {
             self.is_still_degraded = false;
-        } else if lacks_instances {
+        } else if is_degraded {
             self.is_still_degraded = true;
         }
 
@@ -425,7 +450,13 @@ mod tests {
             now += Duration::from_secs(1);
             let view = &catalog.access().reader.view();
             let permissions = &view.authorizer(&Token::default());
-            tracker.update(&Observation { view, permissions, now, log_time: view.time() });
+            tracker.update(&Observation {
+                view,
+                permissions,
+                troubles: &[],
+                now,
+                log_time: view.time(),
+            });
 
             let Some(change) = tracker.changes(|_| reported, now).pop() else {
                 result.push('.');

@@ -36,6 +36,7 @@ pub const BLOCK: Block = Block {
     name: "xds",
     read,
     domain: |_| None,
+    cluster_keys: &[],
     fixed: KEYS,
     holds: &[catalog::Interest::ConfigEntries(model::Tenant::DEFAULT)],
 };

@@ -115,7 +115,9 @@ impl integration::Run for Xds {
 }
 
 fn read_token(path: &Path) -> Result<String, String> {
-    let bytes = std::fs::read(path).map_err(|why| client::output::file_error(&why))?;
+    let bytes = std::fs::File::open(path)
+        .and_then(algorithms::input::document)
+        .map_err(|why| client::output::file_error(&why))?;
     let text = algorithms::text::decode(&bytes).map_err(|why| why.to_string())?;
 
     match text.trim() {

@@ -1,18 +1,15 @@
 //! Asks the proxies of all hosts about some instances, and puts their responses into words.
 
-use crate::proxies::{Audience, DETAILS_NEED, ask_all, shown_node};
+use crate::proxies::{Audience, DETAILS_NEED};
+use crate::waits::{self, Reply, Silence, why_silent};
 use api::{DrainUse, UnknownProxy, UseState};
 use rutter_core::{
     DelayCause, ProxyAnswer, ProxyDelay, ProxyGoal, ProxyHost, ProxyQuestion, ProxyReach, Routing,
 };
 use rutter_http::call::Call;
 use std::collections::BTreeSet;
-use std::time::Duration;
 
-/// How long all hosts together may take. Those that have not responded by then are unknown.
-const ROUND_LIMIT: Duration = Duration::from_secs(5);
-
-/// The most nodes that one text names. The others are counted.
+/// The most nodes that a report names for one reason.
 const MAX_NAMED: usize = 5;
 
 /// The most entries in each list of a report.
@@ -47,26 +44,21 @@ impl Survey {
             *self = Survey { question: Some(question.clone()), finished: BTreeSet::new() };
         }
 
-        let mut hosts = proxies.hosts();
-        hosts.retain(|host| !self.finished.contains(&host.node));
-        let mut report = Report::default();
-        report.add_unaskable(call, &hosts);
-
-        hosts.retain(|host| match host.reach {
-            ProxyReach::Alive => true,
+        let is_concerned = |host: &ProxyHost| {
             // A drain counts the connections of all this agent's sinks by itself.
-            ProxyReach::Local => question.goal == ProxyGoal::Served,
-            ProxyReach::Failed | ProxyReach::Left => false,
-        });
+            let is_counted = host.reach == ProxyReach::Local && question.goal == ProxyGoal::Unused;
+            !is_counted && !self.finished.contains(&host.node)
+        };
+        let round = waits::ask(&*proxies, &question, is_concerned).await;
 
-        let answers = ask_all(&*proxies, &hosts, &question, ROUND_LIMIT).await;
         let permissions = call.authorizer();
         let service = question.services.first().map_or("", String::as_str);
+        let mut report = Report::default();
 
-        for (host, answer) in hosts.iter().zip(answers) {
-            let audience = Audience::new(&permissions, host, service);
+        for Reply { host, answer } in round.replies {
+            let audience = Audience::new(&permissions, &host, service);
             let Some(answer) = answer else {
-                report.add_unresponsive(audience.node);
+                report.add_silent(&host, audience.node);
                 continue;
             };
 
@@ -76,6 +68,13 @@ impl Survey {
             report.add_answer(&audience, &answer);
         }
 
+        if round.unasked > 0 {
+            let text = format!("the proxies of {} further nodes were not asked", round.unasked);
+            report.unknown.insert(0, UnknownProxy { is_temporary: false, text });
+        }
+
+        // Those that may respond decide how long a wait goes on, so they must not be cut off.
+        report.unknown.sort_by_key(|proxy| !proxy.is_temporary);
         report.delays.truncate(MAX_ENTRIES);
         report.unknown.truncate(MAX_ENTRIES);
         report.warnings.truncate(MAX_ENTRIES);
@@ -136,37 +135,24 @@ impl Report {
         self.delays.push(delay);
     }
 
-    fn add_unresponsive(&mut self, node: &str) {
+    fn add_silent(&mut self, host: &ProxyHost, node: &str) {
+        let text = why_silent(host, node);
         self.has_silent_host = true;
-        self.add_temporary(format!(
-            "the state of the proxies on {node} is unknown: its agent does not respond on its gossip port"
-        ));
+
+        match Silence::of(host) {
+            Silence::LeftBehind => self.delays.push(DrainUse {
+                by: format!("haproxy@{node}"),
+                state: UseState::Unknown,
+                text,
+                ..DrainUse::default()
+            }),
+            Silence::Unresponsive => self.add_temporary(text),
+            Silence::Down => self.unknown.push(UnknownProxy { is_temporary: false, text }),
+        }
     }
 
     fn add_temporary(&mut self, text: String) {
         self.unknown.push(UnknownProxy { is_temporary: true, text });
-    }
-
-    fn add_unaskable(&mut self, call: &Call, hosts: &[ProxyHost]) {
-        let is_down =
-            |host: &&ProxyHost| matches!(host.reach, ProxyReach::Failed | ProxyReach::Left);
-        let hosts = Vec::from_iter(hosts.iter().filter(is_down));
-        if hosts.is_empty() {
-            return;
-        }
-        self.has_silent_host = true;
-
-        let named = hosts.iter().take(MAX_NAMED).map(|host| shown_node(&call.authorizer(), host));
-        let mut nodes = Vec::from_iter(named).join(", ");
-        if hosts.len() > MAX_NAMED {
-            nodes = format!("{nodes} and {} more nodes", hosts.len() - MAX_NAMED);
-        }
-
-        let text = format!(
-            "the state of any proxies on {nodes} is unknown: the agent is down; `rutter force-leave -prune` forgets a \
-             retired node"
-        );
-        self.unknown.push(UnknownProxy { is_temporary: false, text });
     }
 }
 

@@ -2,10 +2,11 @@
 
 use super::describe_instance;
 use super::proxies::{Report, Survey};
+use crate::waits::has_agent;
 use api::{DrainedInstance, Serving};
 use catalog::{Health, NodeKey, View};
 use model::{Folded, Instance, Tenant};
-use rutter_core::{Consistency, ProxyGoal, ProxyQuestion, ProxyReach, Routing};
+use rutter_core::{Consistency, ProxyGoal, ProxyQuestion, Routing};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
@@ -61,7 +62,7 @@ pub async fn served(call: Call) -> Result<Answer, Problem> {
             index,
             instances: vec![key.node_key().instance(&row.id)],
             services: vec![row.service.to_string()],
-            routes: Vec::new(),
+            ..ProxyQuestion::default()
         };
         let report = Survey::default().ask(&call, question).await;
         add_verdict(&mut serving, report, asks_for_proxy(row));
@@ -120,10 +121,7 @@ fn add_verdict(serving: &mut Serving, report: Report, asks_for_proxy: bool) {
 fn lacks_port_proxy(call: &Call) -> bool {
     let Some(proxies) = call.context.lifecycle.proxies() else { return false };
 
-    proxies.hosts().iter().all(|host| match host.reach {
-        ProxyReach::Local | ProxyReach::Alive => !host.serves_service_ports,
-        ProxyReach::Failed | ProxyReach::Left => true,
-    })
+    !proxies.hosts().iter().any(|host| has_agent(host) && host.serves_service_ports)
 }
 
 #[cfg(test)]

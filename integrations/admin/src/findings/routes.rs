@@ -1,4 +1,4 @@
-//! Publishes the routes whose clients reach no instance. Only the leader does this, so each route is reported once.
+//! Publishes the routes whose clients reach no instance, or that are paused. Only the leader does this, so each route is reported once.
 //!
 //! Plain service ports are left out. They stay reserved while their service is stopped, and need no proxy.
 
@@ -41,11 +41,12 @@ pub(super) async fn publish_for_ever(context: &Context) {
     loop {
         let view = reader.view();
         let mut routes = view.routes(Tenant::DEFAULT).unwrap_or_default();
-        routes.retain(|stored| !stored.is_service_port);
+        routes.retain(|stored| !stored.is_service_port && stored.route.alias_of.is_none());
 
         let mut findings = Vec::new();
         if reader.leadership().is_leader && !routes.is_empty() {
             let permissions = view.authorizer(&token);
+            findings.extend(paused(&routes));
             findings.extend(without_instance(&view, &permissions, &routes).unwrap_or_default());
             findings.extend(without_proxy(context, &permissions, &routes).await);
         }
@@ -60,6 +61,19 @@ pub(super) async fn publish_for_ever(context: &Context) {
     }
 }
 
+fn paused(routes: &[StoredRoute]) -> impl Iterator<Item = Finding> {
+    let paused =
+        routes.iter().map(|stored| &stored.route).filter(|route| route.options.site.is_paused);
+
+    paused.map(|Route { name, service, .. }| {
+        FindingKind::RoutePaused
+            .finding(format!("the route {name} is paused, and answers 503"))
+            .with_remedy(format!("end the pause with `rutter route pause {name} -undo`"))
+            .about_service(service.as_str())
+            .about_route(name)
+    })
+}
+
 fn without_instance(
     view: &View,
     permissions: &Authorizer,
@@ -68,9 +82,20 @@ fn without_instance(
     let mut describer = Describer::new(view, permissions);
 
     let mut findings = Vec::new();
-    for alike in grouped(routes, Target::of) {
-        let route = &alike[0].route;
+    for same_target in grouped(routes, Target::of) {
+        let route = &same_target[0].route;
         if describer.tally(route)?.healthy > 0 {
+            continue;
+        }
+
+        // A site is usually paused in order to stop its instances.
+        let mut alike = Vec::new();
+        for stored in same_target {
+            if describer.entry(&stored.route)?.is_none_or(|entry| !entry.serving.is_paused) {
+                alike.push(stored);
+            }
+        }
+        if alike.is_empty() {
             continue;
         }
 
@@ -82,7 +107,7 @@ fn without_instance(
         );
 
         let finding = FindingKind::RouteDown.finding(detail);
-        findings.push(finding.about_service(service.as_str()));
+        findings.push(finding.about_service(service.as_str()).about_route(&alike[0].route.name));
     }
     Ok(findings)
 }
@@ -124,7 +149,7 @@ async fn without_proxy(
                     "add one with `rutter invite -load-balancer -group={group}`, or change the route's group"
                 )),
         };
-        findings.push(finding.about_service(route.service.as_str()));
+        findings.push(finding.about_service(route.service.as_str()).about_route(&route.name));
     }
     findings
 }

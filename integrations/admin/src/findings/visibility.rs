@@ -42,8 +42,7 @@ impl Visibility<'_> {
             |service| self.shows_service(service),
         );
         if !self.shows_service(&finding.subject.service) {
-            finding.subject.service.clear();
-            finding.subject.instance.clear();
+            finding.subject.hide_service();
         }
 
         finding

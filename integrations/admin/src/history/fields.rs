@@ -2,9 +2,12 @@
 //!
 //! The names are those of Consul's JSON, with a dot between the levels. Fields with their default value are omitted.
 
+use super::access;
 use crate::response::shortened;
-use crate::routes::timeout_text;
+use crate::routes::contents::{page_reference, password_reference};
+use crate::routes::{protocol, texts, timeout_text};
 use api::{ChangedField, HistoryRow, RowKind};
+use catalog::acl::Directory;
 use catalog::timeline::{Subject, Version};
 use catalog::{Authorizer, ValueDigest};
 use consul_api::types::{BareCheck, NodeService, NodeShape, SessionShape};
@@ -47,6 +50,7 @@ pub fn identify(version: &Version) -> HistoryRow {
         Version::Query(row) => (RowKind::Query, row.id.to_string(), ""),
         Version::ConfigEntry(row) => (RowKind::Config, format!("{}/{}", row.kind, row.name), ""),
         Version::Invitation(row) => (RowKind::Invitation, row.id.to_string(), ""),
+        Version::Access(row) => (access::kind(row), access::name(row), ""),
         Version::Route(row) => (RowKind::Route, row.name.to_string(), ""),
         Version::DomainRule(row) => (RowKind::Domain, row.domain.to_string(), ""),
     };
@@ -73,6 +77,7 @@ fn is_blocked(settings: &rutter_http::Settings, version: &Version) -> bool {
         Version::Query(_) => (Data::Queries, name),
         Version::ConfigEntry(_) => (Data::ConfigEntries, name),
         Version::Invitation(_) => return settings.blocks(b"/v1/rutter/invitations"),
+        Version::Access(row) => return settings.blocks(access::endpoint(row)),
         Version::Route(_) if settings.blocks(b"/v1/rutter/routes") => return true,
         Version::Route(_) => (Data::Services, service),
         Version::DomainRule(_) => return settings.blocks(b"/v1/rutter/route-domains/"),
@@ -94,7 +99,7 @@ fn is_permitted(auth: &Authorizer, subject: &Subject, version: &Version) -> bool
         }
         Version::Session(row) => auth.session_read(row.node.as_str()),
         Version::Query(row) => query::may_read(auth, row),
-        Version::Invitation(_) => auth.acl_read(),
+        Version::Invitation(_) | Version::Access(_) => auth.acl_read(),
         Version::Route(row) => !row.is_hidden() && auth.service_read(row.service.as_str()),
         Version::DomainRule(_) => auth.operator_read(),
         Version::ConfigEntry(row) => {
@@ -104,7 +109,7 @@ fn is_permitted(auth: &Authorizer, subject: &Subject, version: &Version) -> bool
 }
 
 /// The fields of a row.
-pub fn fields(version: &Version) -> Fields {
+pub fn fields(version: &Version, objects: Directory) -> Fields {
     let owned = |mut value: Value, owner: &Owner| {
         value["Owner"] = owner.as_str().into();
         value
@@ -163,6 +168,7 @@ pub fn fields(version: &Version) -> Fields {
             "LastUsedBy": row.last_used_by,
             "RootRotations": row.lineage.len().saturating_sub(1),
         }),
+        Version::Access(row) => access::fields(row, objects),
         Version::Route(row) => route_fields(row),
         Version::DomainRule(row) => {
             json!({ "Services": Vec::from_iter(row.services.iter().map(Folded::as_str)) })
@@ -179,6 +185,11 @@ pub fn fields(version: &Version) -> Fields {
 
 fn route_fields(route: &Route) -> Value {
     let options = &route.options;
+    let site = &options.site;
+    let if_set = |flag: bool| flag.then_some(true);
+    // The value `false` would be omitted as a default.
+    let if_off = |is_off: bool| is_off.then_some("false");
+    let unless_empty = |texts: Vec<String>| (!texts.is_empty()).then_some(texts);
 
     json!({
         "Service": route.service.as_str(),
@@ -190,7 +201,18 @@ fn route_fields(route: &Route) -> Value {
         "Sticky": options.is_sticky,
         "Group": options.group.as_ref().map(Group::as_str),
         "CloseConnections": options.closes_connections,
-        "Protocol": options.is_http.then_some("http"),
+        "Protocol": (options.is_http || options.is_grpc).then(|| protocol(route)),
+        "Eject": if_off(options.never_ejects),
+        "Protected": if_off(options.exceptions.is_unprotected),
+        "Watch": route.watch.as_ref().map(|watch| crate::routes::watch::outcome(watch)),
+        "Aliases": unless_empty(texts(&site.aliases)),
+        "AliasOf": route.alias_of.as_ref().map(ToString::to_string),
+        "RedirectAliases": if_set(site.redirects_aliases),
+        "HSTS": if_set(site.has_hsts),
+        "AllowFrom": unless_empty(texts(&site.networks)),
+        "Htpasswd": password_reference(route),
+        "Paused": if_set(site.is_paused),
+        "Page": page_reference(route),
     })
 }
 

@@ -9,8 +9,8 @@ use rutter_http::blocked::{Data, reject_if};
 use rutter_http::problem::{Problem, Stop};
 use rutter_http::read::ReadInput;
 
-/// The subject in the parameters `service`, `node`, `key`, `prefix` or `sessions`, or else in the path; without any it
-/// is everything.
+/// The subject in the parameters `service`, `node`, `key`, `prefix`, `route` or `sessions`, or else in the path; without
+/// any it is everything.
 pub fn of(input: &ReadInput) -> Result<Subject, Stop> {
     let query = &input.call.query;
     let tenant = input.tenant();
@@ -19,11 +19,13 @@ pub fn of(input: &ReadInput) -> Result<Subject, Stop> {
         (Some(name), on) => Some(service(input, name, on)),
         (None, on) => on.map(|name| node(input, name)),
     };
+    let route = query.given("route").map(crate::routes::parse).transpose()?;
     let name = input.call.name();
     let given = [
         of_registry,
         query.given("key").map(key).map(Subject::Key),
         query.first("prefix").map(key).map(Subject::Prefix),
+        route.map(|name| Subject::Route(tenant, name)),
         query.has("sessions").then_some(Subject::Sessions(tenant)),
     ];
     let mut given = given.into_iter().flatten();
@@ -32,7 +34,7 @@ pub fn of(input: &ReadInput) -> Result<Subject, Stop> {
         (None, _) => named(input, &name)?,
         (Some(subject), None) if name.is_empty() => subject,
         _ => {
-            let text = "Conflicting parameters: give one of a name, service and node, key, prefix or sessions";
+            let text = "Conflicting parameters: give one of a name, service and node, key, prefix, route or sessions";
             return Err(Problem::bad(text).into());
         }
     };

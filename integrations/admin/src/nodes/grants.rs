@@ -1,11 +1,14 @@
 //! `/v1/rutter/grants/NAME`: gives a machine services, policies and groups, and takes them away.
 
+use super::instances::Instances;
+use super::leftovers;
 use super::list::Roster;
 use super::{Amended, amend, rights};
+use crate::invitations::log_time;
 use api::{MachineChange, MachineRights};
+use catalog::View;
 use catalog::acl::machines::{Machine, Mint};
 use catalog::acl::{Access, Resource};
-use catalog::{Command, NodeKey, View};
 use model::acl::{Admission, GLOBAL_MANAGEMENT, InvitedRole, Right, TokenPurpose};
 use model::{Instance, Tenant};
 use rutter_http::answer::Answer;
@@ -16,12 +19,14 @@ use uuid::Uuid;
 /// The most services and policies of one machine. Each is a link in two of its tokens.
 const MAX_RIGHTS: usize = 1024;
 
-/// The most instances that one entry deregisters.
-const DEREGISTERED_AT_ONCE: usize = 256;
-
 /// `PUT :name`.
 pub async fn grant(mut call: Call) -> Result<Answer, Problem> {
     let request = Request::read(&mut call).await?;
+    if request.named.load_balancer {
+        return Err(Problem::bad(
+            "only an invitation makes a load balancer; run `rutter invite -load-balancer`",
+        ));
+    }
     let datacenter = call.context.datacenters.own();
 
     let amended = amend(&call, |view, now| {
@@ -42,6 +47,9 @@ pub async fn grant(mut call: Call) -> Result<Answer, Problem> {
 /// `DELETE :name`. The machine's instances of the services that it loses are deregistered.
 pub async fn revoke(mut call: Call) -> Result<Answer, Problem> {
     let request = Request::read(&mut call).await?;
+    if request.named.load_balancer {
+        return end_load_balancer(&call, &request).await;
+    }
 
     let amended = amend(&call, |view, now| {
         let rights = request.rights(view)?;
@@ -57,9 +65,33 @@ pub async fn revoke(mut call: Call) -> Result<Answer, Problem> {
     let machine = Machine::new(view, &record);
 
     let mut result = request.result(&call, &amended)?;
-    result.deregistered = deregister(&call, forbidden_instances(view, machine, &rights)).await?;
     result.warnings = remaining_ways(&call, view, machine, &rights);
+
+    // This does not depend on the machine's earlier tokens, so that a repeated request completes an interrupted one.
+    let is_forbidden = |instance: &Instance| {
+        let service = instance.service.as_str();
+        rights.iter().any(|right| covers(view, right, service)) && !machine.registers(service)
+    };
+    let mut forbidden = Instances::of(view, &record);
+    forbidden.retain(is_forbidden);
+
+    forbidden.withdraw(&call, view, &mut result).await?;
     Ok(Answer::json(&result))
+}
+
+async fn end_load_balancer(call: &Call, request: &Request) -> Result<Answer, Problem> {
+    if !is_only_load_balancer(&request.named) {
+        return Err(Problem::bad("revoke the load balancer in a request of its own"));
+    }
+
+    let amended = amend(call, |view, now| {
+        let record = request.admitted(call, view)?;
+        Ok(record
+            .grant
+            .is_load_balancer
+            .then(|| Machine::new(view, &record).end_load_balancer(now)))
+    });
+    Ok(Answer::json(&request.result(call, &amended.await?)?))
 }
 
 /// The machine and the rights that an operator has named.
@@ -70,11 +102,15 @@ struct Request {
 
 impl Request {
     async fn read(call: &mut Call) -> Result<Request, Problem> {
-        Problem::unless(call.authorizer().acl_write(), "acl:write", "")?;
+        // The user of a node may give up its load balancer, which that user can stop anyway.
+        let is_operator = call.authorizer().acl_write();
+        Problem::unless(is_operator || is_from_user_of_node(call), "acl:write", "")?;
         let name = call.required_name("machine")?;
 
         let named: MachineRights = serde_json::from_slice(&call.body().await?)
             .map_err(|error| Problem::Decode(error.to_string()))?;
+        Problem::unless(is_operator || is_only_load_balancer(&named), "acl:write", "")?;
+
         if named == MachineRights::default() {
             return Err(Problem::bad("name at least one service, policy or group"));
         }
@@ -124,6 +160,18 @@ impl Request {
             ..MachineChange::default()
         })
     }
+}
+
+/// Whether the request has the token of the user of the node that it names.
+fn is_from_user_of_node(call: &Call) -> bool {
+    let view = call.here().reader.view();
+    let user = Machine::node(&view, &call.name()).and_then(|it| it.token(TokenPurpose::User));
+
+    user.is_some_and(|held| call.authorizer().accessor() == Some(held.token.accessor))
+}
+
+fn is_only_load_balancer(named: &MachineRights) -> bool {
+    *named == MachineRights { load_balancer: true, ..MachineRights::default() }
 }
 
 fn has_same_rights(old: Machine<'_>, new: Machine<'_>) -> bool {
@@ -186,33 +234,6 @@ fn check_revocation(record: &Admission, rights: &[Right]) -> Result<(), Problem>
     Ok(())
 }
 
-/// The instances that the node has registered under one of these rights, and may no longer write.
-///
-/// This does not depend on the machine's earlier tokens, so that a repeated request completes an interrupted one. If a
-/// program has registered such an instance with a token of its own, the agent puts the instance back.
-fn forbidden_instances<'v>(
-    view: &'v View,
-    machine: Machine<'_>,
-    revoked: &[Right],
-) -> Vec<&'v Instance> {
-    if !machine.record.grant.role.is_member() {
-        return Vec::new();
-    }
-
-    let node = NodeKey::new(Tenant::DEFAULT, &machine.record.name.as_str().into());
-    let mut instances = view.stored_on(&node).unwrap_or_default();
-
-    instances.retain(|row| {
-        let service = row.service.as_str();
-        let registrant = row.owner.as_agent().or_else(|| row.owner.as_source()?.node);
-
-        registrant.as_ref() == Some(&node.node)
-            && revoked.iter().any(|right| covers(view, right, service))
-            && !machine.registers(service)
-    });
-    instances.into_iter().map(|row| &row.claim).collect()
-}
-
 /// Whether a right lets its holder register this service.
 fn covers(view: &View, right: &Right, service: &str) -> bool {
     let service = service.to_lowercase();
@@ -232,19 +253,6 @@ fn covers(view: &View, right: &Right, service: &str) -> bool {
         }
         Right::Group(_) => false,
     }
-}
-
-/// Removes instances from the catalog, and returns their IDs.
-async fn deregister(call: &Call, instances: Vec<&Instance>) -> Result<Vec<String>, Problem> {
-    // `acl:write` can create any token, so it needs no further permission for this.
-    let unchecked = View::default().authorizer(&catalog::Token::default());
-
-    for some in instances.chunks(DEREGISTERED_AT_ONCE) {
-        let removals =
-            some.iter().map(|it| Command::RemoveInstance(it.node.clone(), it.id.clone()));
-        call.write(call.here(), &unchecked, removals.collect(), "").await?;
-    }
-    Ok(instances.iter().map(|instance| instance.id.to_string()).collect())
 }
 
 /// The ways in which the machine can still do what an operator has just revoked.
@@ -269,6 +277,17 @@ fn remaining_ways(
         {
             warnings
                 .push(format!("{name} may still register {service}, through a policy or a role."));
+        }
+    }
+
+    let is_revoked = |service: &str| revoked.iter().any(|right| covers(view, right, service));
+    for token in leftovers::created_tokens(view, machine.record, log_time(call, view)) {
+        if let Some(identity) = token.links.services.iter().find(|it| is_revoked(&it.name)) {
+            warnings.push(format!(
+                "A token that its user has created may still register {}. To end it, run `{}`.",
+                identity.name,
+                leftovers::deletion(token)
+            ));
         }
     }
 

@@ -1,10 +1,12 @@
 //! `DELETE /v1/rutter/nodes/NAME`: ends all access of a machine.
 //!
 //! One entry deletes the tokens and shuts the node out. Gossip then counts the node as left, and the leader removes its
-//! vote and its rows. So an interrupted request has either changed nothing, or completes by itself.
+//! vote and its rows. So an interrupted request has either changed nothing, or completes by itself. Only the instances that
+//! the machine has registered elsewhere need the request to be repeated.
 
+use super::instances::Instances;
 use super::list::Roster;
-use super::{Amended, amend};
+use super::{Amended, amend, leftovers};
 use crate::invitations::log_time;
 use crate::secure::must_manage;
 use api::MachineChange;
@@ -71,12 +73,17 @@ pub async fn remove(call: Call) -> Result<Answer, Problem> {
         warnings.push(format!("{name} was set up by hand, so delete its tokens yourself with `rutter acl token delete`."));
     }
 
-    Ok(Answer::json(&MachineChange {
-        machine: roster.describe(roster.stored(&record).unwrap_or(&record)),
+    let ended = roster.stored(&record).unwrap_or(&record);
+    let mut result = MachineChange {
+        machine: roster.describe(ended),
         changed: record.removed().is_none(),
         warnings,
         ..MachineChange::default()
-    }))
+    };
+
+    Instances::of(view, ended).without_own_node(ended).withdraw(&call, view, &mut result).await?;
+    leftovers::report_all(view, ended, log_time(&call, view), &mut result);
+    Ok(Answer::json(&result))
 }
 
 /// Stops this server if it has removed itself. The leader may drop it before it has learnt that its removal is committed.

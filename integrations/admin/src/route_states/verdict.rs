@@ -2,33 +2,42 @@
 
 use super::Wanted;
 use crate::routes::selection;
-use api::{RouteAtProxy, RouteCondition};
+use crate::waits::{Silence, has_agent, why_silent};
+use api::{RouteAtProxies, RouteAtProxy, RouteCondition};
 use model::Timestamp;
 use model::route::{Group, RouteName};
-use rutter_core::{
-    HttpsState, ProxyAnswer, ProxyHost, ProxyReach, ProxyRoutes, RouteState, RouteSupport,
-};
+use rutter_core::{HttpsState, ProxyAnswer, ProxyHost, ProxyRoutes, RouteState};
 use rutter_http::read::time_text;
 
 /// Whether a node may be meant to serve a route of this name.
 pub(super) fn concerns(host: &ProxyHost, name: &RouteName) -> bool {
-    let is_load_balancer = host.route_support == RouteSupport::HostsAndPorts;
-
-    match host.reach {
-        // HAProxy outlives its agent, whereas the proxy for ports has ended with it.
-        ProxyReach::Failed | ProxyReach::Left => is_load_balancer,
-        ProxyReach::Local | ProxyReach::Alive => match host.route_support {
-            RouteSupport::HostsAndPorts => true,
-            RouteSupport::Ports => host.serves_service_ports && name.port().is_some(),
-        },
-    }
+    // HAProxy outlives its agent, whereas the proxy for ports has ended with it.
+    host.is_load_balancer()
+        || (has_agent(host) && host.serves_service_ports && name.port().is_some())
 }
 
 /// Whether a node says that one of its load balancers belongs to a group.
 pub(super) fn is_in_group(answer: &ProxyAnswer, group: &Group) -> bool {
-    let mut groups = answer.routes.iter().flat_map(|proxy| &proxy.groups);
+    answer.routes.iter().any(|proxy| has_group(&proxy.groups, group))
+}
 
-    groups.any(|own| own == "*" || own == group.as_str())
+/// Whether the groups of a load balancer include one.
+pub(super) fn has_group(groups: &[String], group: &Group) -> bool {
+    groups.iter().any(|own| own == "*" || own == group.as_str())
+}
+
+/// Corrects the states of a paused route. Its proxies know only that they have its instances.
+pub(super) fn note_pause(route: &mut RouteAtProxies) {
+    route.paused = true;
+
+    for proxy in &mut route.proxies {
+        if matches!(proxy.state, RouteCondition::Serving | RouteCondition::Empty) {
+            proxy.text = format!(
+                "{} on {} answers 503, because the route is paused",
+                proxy.sink, proxy.node
+            );
+        }
+    }
 }
 
 /// Whether a node belongs to a group, or is a load balancer that has not told its groups.
@@ -39,7 +48,7 @@ pub(super) fn may_be_in_group(
 ) -> bool {
     match answer {
         Some(answer) => is_in_group(answer, group),
-        None => host.route_support != RouteSupport::Ports && host.reach != ProxyReach::Left,
+        None => Silence::of(host) == Silence::LeftBehind,
     }
 }
 
@@ -62,21 +71,11 @@ pub(super) fn of_host(
             .collect();
     }
 
-    let mut state = RouteCondition::Unknown;
-    let text = if host.reach == ProxyReach::Left {
-        state = RouteCondition::Left;
-        format!(
-            "the agent on {node} has left, but its HAProxy may still serve older routes; \
-             `rutter force-leave -prune` forgets a retired node"
-        )
-    } else if host.reach == ProxyReach::Failed {
-        format!(
-            "the agent on {node} has failed, and its HAProxy may still serve older routes; \
-             start it, or run `rutter force-leave` if it is gone for good"
-        )
-    } else {
-        format!("the agent on {node} does not respond on its gossip port")
+    let state = match Silence::of(host) {
+        Silence::LeftBehind | Silence::Unresponsive => RouteCondition::Unknown,
+        Silence::Down => RouteCondition::Left,
     };
+    let text = why_silent(host, node);
 
     vec![RouteAtProxy { node: node.to_owned(), state, text, ..RouteAtProxy::default() }]
 }
@@ -186,12 +185,14 @@ mod tests {
     use model::Index;
     use model::route::Route;
     use rutter_core::RouteAtEdge;
+    use rutter_core::{ProxyReach, RouteSupport};
 
     /// The route with this name; it was written at the index 10, unless it is removed.
     fn wanted(name: &str, exists: bool) -> Wanted {
         let name: RouteName = name.parse().unwrap();
         let route = Route::new(name.clone(), "web".into());
-        let stored = StoredRoute { route, modified: Index(10), is_service_port: false };
+        let stored =
+            StoredRoute { route, modified: Index(10), is_service_port: false, watch: None };
 
         Wanted { name, stored: exists.then_some(stored) }
     }
@@ -215,6 +216,7 @@ mod tests {
                 is_loopback_only: false,
             });
             let proxy = ProxyRoutes {
+                knows_protection: true,
                 sink: "haproxy/edge".into(),
                 is_load_balancer: true,
                 groups: Vec::new(),
@@ -243,6 +245,7 @@ mod tests {
                 is_loopback_only,
             };
             let proxy = ProxyRoutes {
+                knows_protection: true,
                 sink: "haproxy/edge".into(),
                 is_load_balancer: true,
                 groups: Vec::new(),
@@ -279,7 +282,7 @@ mod tests {
 
     #[test]
     fn a_local_proxy_never_stands_in_for_the_load_balancers_of_a_group() {
-        use ProxyReach::{Alive, Failed, Left};
+        use ProxyReach::{Alive, Failed, Gone, Left};
         use RouteSupport::{HostsAndPorts, Ports};
 
         for (route_support, reach, own_groups, expected) in [
@@ -287,7 +290,8 @@ mod tests {
             (HostsAndPorts, Alive, Some(vec!["*"]), true),
             (HostsAndPorts, Alive, Some(vec!["external"]), false),
             (HostsAndPorts, Failed, None, true),
-            (HostsAndPorts, Left, None, false),
+            (HostsAndPorts, Left, None, true),
+            (HostsAndPorts, Gone, None, false),
             (Ports, Alive, Some(vec![]), false),
             (Ports, Alive, None, false),
         ] {
@@ -295,6 +299,7 @@ mod tests {
                 ProxyHost { node: "n1".into(), reach, serves_service_ports: true, route_support };
             let answer = own_groups.map(|groups| ProxyAnswer {
                 routes: vec![ProxyRoutes {
+                    knows_protection: true,
                     sink: "any/one".into(),
                     is_load_balancer: route_support == HostsAndPorts,
                     groups: groups.into_iter().map(str::to_owned).collect(),
@@ -313,13 +318,14 @@ mod tests {
 
     #[test]
     fn a_node_without_a_reply_counts_if_it_may_serve_the_route() {
-        use ProxyReach::{Alive, Failed, Left};
+        use ProxyReach::{Alive, Failed, Gone, Left};
         use RouteSupport::{HostsAndPorts, Ports};
 
         for (name, reach, route_support, expected) in [
             ("shop.example", Alive, HostsAndPorts, Some(RouteCondition::Unknown)),
             ("shop.example", Failed, HostsAndPorts, Some(RouteCondition::Unknown)),
-            ("shop.example", Left, HostsAndPorts, Some(RouteCondition::Left)),
+            ("shop.example", Left, HostsAndPorts, Some(RouteCondition::Unknown)),
+            ("shop.example", Gone, HostsAndPorts, Some(RouteCondition::Left)),
             ("shop.example", Alive, Ports, None),
             (":5432", Alive, Ports, Some(RouteCondition::Unknown)),
             (":5432", Failed, Ports, None),

@@ -1,33 +1,129 @@
-//! Refuses the changes that would take a working name down or expose it. `-force` skips these checks.
+//! Refuses the likely mistakes that the table of names cannot show. `-force` skips only those of [`check`].
 
-use super::change::conflict;
 use super::{Describer, Target, selection};
-use crate::route_states;
-use catalog::routes::StoredRoute;
+use crate::{route_states, service_ports};
+use catalog::routes::{AliasConflict, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, StoredRoute};
 use catalog::{Authorizer, ServiceKey, View};
-use model::route::Route;
-use model::{Instance, is_haproxy_label};
+use model::route::{Host, Route, RouteName};
+use model::{Folded, Instance, Tenant, is_haproxy_label};
 use rutter_http::call::Call;
+use rutter_http::effect::conflict;
 use rutter_http::problem::Problem;
+use std::collections::BTreeSet;
 
-/// The endings of the labels that restrict who may use a site. A route has no such settings.
+/// The endings of the labels that restrict who may use a site.
 const PROTECTIONS: [&str; 2] = ["_AUTH", "_NETWORK_ALLOWED_ACL"];
 
-/// Checks the change from `before` to `route`.
+/// The most tags that a refusal suggests.
+const MAX_SUGGESTED: usize = 5;
+
+/// Checks the change from `before` to `route`, which leads from `view` to `planned`.
 pub(super) async fn check(
+    call: &Call,
+    view: &View,
+    planned: &View,
+    before: Option<&StoredRoute>,
+    route: &Route,
+) -> Result<(), Problem> {
+    let permissions = call.authorizer();
+    check_publication(planned, &permissions, before, route)?;
+
+    let Some(StoredRoute { route: before, .. }) = before else { return Ok(()) };
+    check_switch(view, &permissions, before, route)?;
+    check_group(call, before, route).await
+}
+
+/// Refuses a route that the catalog would not store.
+pub(super) fn check_storable(
     call: &Call,
     view: &View,
     before: Option<&StoredRoute>,
     route: &Route,
 ) -> Result<(), Problem> {
-    let permissions = call.authorizer();
-    check_switch(view, &permissions, before, route)?;
-    check_publication(view, &permissions, before, route)?;
+    let tenant = call.authorizer().tenant();
 
-    match before {
-        Some(before) => check_group(call, &before.route, route).await,
-        None => check_protection(view, &permissions, route),
+    if let (Some(port), None) = (route.name.port(), before) {
+        service_ports::check_range(call, port)?;
     }
+    if !view.has_room_for_route(tenant, route)? {
+        return Err(Problem::Bad(format!(
+            "a service can have {MAX_ROUTES_OF_SERVICE} routes, and a datacenter {MAX_ROUTES}; nothing changed"
+        )));
+    }
+
+    match view.alias_conflict(tenant, route)? {
+        None => Ok(()),
+        Some(AliasConflict::Taken { alias, of }) => Err(is_alias(&alias, &of)),
+        Some(AliasConflict::OwnSite(alias)) => Err(conflict(format!(
+            "{alias} has paths or aliases of its own, so it cannot become an alias; nothing changed. Remove those first"
+        ))),
+    }
+}
+
+pub(super) fn is_alias(alias: &Host, of: &Host) -> Problem {
+    conflict(format!(
+        "{alias} is an alias of {of}, and shares its routes; nothing changed. Change {of} instead, or take the name from its \
+         -alias"
+    ))
+}
+
+/// Whether a route gets a password or networks that it has not had.
+pub(super) fn gains_protection(before: Option<&StoredRoute>, route: &Route) -> bool {
+    let new = &route.options.site;
+    let old = before.map(|before| &before.route.options.site);
+
+    new.is_private()
+        && old.is_none_or(|old| old.password != new.password || old.networks != new.networks)
+}
+
+/// Refuses to protect routes while one of their load balancers runs 0.3, which could only refuse all their requests.
+pub(super) async fn check_enforced(call: &Call, routes: &[&Route]) -> Result<(), Problem> {
+    let Some(first) = routes.first() else { return Ok(()) };
+    let older = route_states::older_balancers(&call.context, &call.authorizer(), &first.name).await;
+
+    for Route { name, options, .. } in routes {
+        if let Some(balancer) =
+            older.iter().find(|it| options.group.as_ref().is_none_or(|group| it.is_in(group)))
+        {
+            return Err(conflict(format!(
+                "the load balancer on {} runs rutter 0.3, which cannot protect {name}; nothing changed. Upgrade it first",
+                balancer.node
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Refuses a route without a tag to a service that has several versions. Call it if the route has lost its tag unasked.
+///
+/// A route forgets its tag with its service. So the way back from a maintenance page would release every version.
+pub(super) fn check_all_versions(
+    view: &View,
+    tenant: Tenant,
+    route: &Route,
+    remedy: &str,
+) -> Result<(), Problem> {
+    let key = ServiceKey::new(tenant, &route.service);
+
+    // No route can select by a label.
+    let tags_of = |instance: &Instance| {
+        BTreeSet::from_iter(
+            instance.tags.iter().filter(|tag| !is_haproxy_label(tag)).map(|tag| Folded::new(tag)),
+        )
+    };
+    let sets = Vec::from_iter(view.service(&key)?.iter().map(|offer| tags_of(offer.instance)));
+    let mut differing = BTreeSet::from_iter(sets.iter().flatten());
+    differing.retain(|tag| sets.iter().any(|set| !set.contains(tag)));
+    if differing.is_empty() {
+        return Ok(());
+    }
+
+    let shown = Vec::from_iter(differing.iter().take(MAX_SUGGESTED).map(|tag| tag.as_str()));
+    Err(conflict(format!(
+        "the instances of {} differ in their tags ({}); nothing changed. {remedy}",
+        route.service,
+        shown.join(", ")
+    )))
 }
 
 /// Refuses to move a route to a group without a load balancer, which is most often a typo.
@@ -51,30 +147,9 @@ async fn check_group(call: &Call, before: &Route, route: &Route) -> Result<(), P
     )))
 }
 
-/// Refuses to take a name from labels that ask for a password or limit the clients' networks.
-fn check_protection(view: &View, permissions: &Authorizer, route: &Route) -> Result<(), Problem> {
-    let tenant = permissions.tenant();
-    if !view.is_name_free(tenant, &route.name)? {
-        return Ok(());
-    }
-
-    for service in view.labelled(tenant, &route.name.root())? {
-        let offers = view.service(&ServiceKey { tenant, service })?;
-
-        if let Some(label) = offers.iter().find_map(|offer| protecting_label(offer.instance)) {
-            return Err(conflict(format!(
-                "the service whose labels serve {} is protected by {label:?}, and a route would open it to everyone; \
-                 nothing changed. Use -force to set the route anyway",
-                route.name.root()
-            )));
-        }
-    }
-    Ok(())
-}
-
-/// Refuses to publish a service that asks for a password or limits the clients' networks, because a route does neither.
+/// Refuses to publish a protected service under a name to which its protection does not apply.
 fn check_publication(
-    view: &View,
+    planned: &View,
     permissions: &Authorizer,
     before: Option<&StoredRoute>,
     route: &Route,
@@ -83,16 +158,32 @@ fn check_publication(
     let was_public = before.is_some_and(|StoredRoute { route: before, .. }| {
         is_public(before) && before.service.fold() == route.service.fold()
     });
-    if was_public || !is_public(route) {
+    if was_public || !is_public(route) || route.options.exceptions.is_unprotected {
         return Ok(());
     }
 
-    let offers = view.service(&ServiceKey::new(permissions.tenant(), &route.service))?;
-    match offers.iter().find_map(|offer| protecting_label(offer.instance)) {
+    // Labels that protect only a path of the host leave the rest of it open on purpose.
+    let tenant = permissions.tenant();
+    if let RouteName::Host(host, _) = &route.name
+        && planned.site(tenant, host)?.entries.iter().any(|entry| {
+            entry.route().is_some_and(|it| it.route.name == route.name)
+                && !entry.protection.is_empty()
+        })
+    {
+        return Ok(());
+    }
+
+    let offers = planned.service(&ServiceKey::new(tenant, &route.service))?;
+    let mut selected = offers.iter().filter(|offer| route.selects(offer.instance));
+    let remedy = match route.name {
+        RouteName::Host(..) => "Add the host to its label HAPROXY_0_VHOST",
+        RouteName::Port(_) => "Publish it with the labels HAPROXY_GROUP and HAPROXY_0_PORT instead",
+    };
+    match selected.find_map(|offer| protecting_label(offer.instance)) {
         Some(label) => Err(conflict(format!(
-            "{} is protected by {label:?}, and a route would open it to everyone; nothing changed. Publish it with the \
-             labels HAPROXY_GROUP and HAPROXY_0_VHOST instead, or use -force",
-            route.service
+            "{} is protected by {label:?}, which does not apply to {}, so the route would open it to everyone; nothing \
+             changed. {remedy}, or use -force",
+            route.service, route.name
         ))),
         None => Ok(()),
     }
@@ -108,21 +199,14 @@ fn protecting_label(instance: &Instance) -> Option<&str> {
     })
 }
 
-/// Refuses to move traffic to a target without a healthy instance. A name that nothing serves yet has no traffic to lose.
+/// Refuses to switch a route to a target without a healthy instance, even if the route is down already.
 fn check_switch(
     view: &View,
     permissions: &Authorizer,
-    before: Option<&StoredRoute>,
+    before: &Route,
     route: &Route,
 ) -> Result<(), Problem> {
-    let is_switch = match before.map(|before| &before.route) {
-        Some(before) => Target::of(before) != Target::of(route),
-        None if view.is_name_free(permissions.tenant(), &route.name)? => {
-            !view.labelled(permissions.tenant(), &route.name.root())?.is_empty()
-        }
-        None => false,
-    };
-    if !is_switch {
+    if Target::of(before) == Target::of(route) {
         return Ok(());
     }
 

@@ -17,24 +17,64 @@ pub(crate) fn command(
     name: &RouteName,
     change: Change,
 ) -> Result<Command, Problem> {
-    let permissions = call.authorizer();
-    let now = call.here().reader.now();
     let mut rights = Rights::default();
+    add(&mut rights, call, view, name, &change)?;
 
-    for requirement in view.requirements(permissions.tenant(), &change, now)? {
-        match requirement.service() {
-            Some(service) if permissions.service_write(service.as_str()) => {
-                rights.services.push(service.clone());
-            }
-            _ if permissions.operator_write() => rights.is_operator = true,
-            Some(service) if !permissions.service_read(service.as_str()) => {
-                return Err(refusal_without_name(name));
-            }
-            _ => return Err(refusal(name, &requirement)),
+    Ok(view.route_command(call.authorizer().tenant(), Request { change, rights })?)
+}
+
+/// Adds the rights that a change of the route `name` needs, if the caller has them.
+pub(super) fn add(
+    rights: &mut Rights,
+    call: &Call,
+    view: &View,
+    name: &RouteName,
+    change: &Change,
+) -> Result<(), Problem> {
+    // The aliases come first, so that a refusal names the one that is taken.
+    if let Change::Set(route, _) = change {
+        for copy in route.options.site.aliases.iter().map(|alias| route.for_alias(alias)) {
+            add(rights, call, view, &copy.name.clone(), &Change::Set(copy, None))?;
         }
     }
 
-    Ok(view.route_command(permissions.tenant(), Request { change, rights })?)
+    let permissions = call.authorizer();
+    let now = call.here().reader.now();
+    for requirement in view.requirements(permissions.tenant(), change, now)? {
+        let services = requirement.services();
+
+        if let Some(service) = services.iter().find(|it| permissions.service_write(it.as_str())) {
+            if !rights.services.contains(service) {
+                rights.services.push((*service).clone());
+            }
+        } else if permissions.operator_write() {
+            rights.is_operator = true;
+        } else if services.first().is_some_and(|it| !permissions.service_read(it.as_str())) {
+            return Err(refusal_without_name(name));
+        } else {
+            return Err(refusal(name, &requirement));
+        }
+    }
+    Ok(())
+}
+
+/// Tells the owner of a host, who may not publish another team's service, how both teams can agree on a path.
+pub(super) fn advise_handover(
+    denied: Problem,
+    call: &Call,
+    name: &RouteName,
+    service: &str,
+) -> Problem {
+    let view = call.here().reader.view();
+    let permissions = call.authorizer();
+    let owner = name.host().and_then(|host| view.site_owner(permissions.tenant(), host));
+
+    if name.parent().is_none() || !owner.is_some_and(|it| permissions.service_write(it.as_str())) {
+        return denied;
+    }
+    denied.because(format!(
+        "only its own team may publish a service; let that team route the path with `rutter route allow {name} {service}`"
+    ))
 }
 
 fn refusal(name: &RouteName, requirement: &Requirement) -> Problem {
@@ -42,9 +82,14 @@ fn refusal(name: &RouteName, requirement: &Requirement) -> Problem {
     let minutes = LABEL_MEMORY.positive().unwrap_or(Duration::ZERO).as_secs() / 60;
 
     match requirement {
-        Requirement::Owner(service) => Problem::denied("service:write", service.as_str())
-            .because(format!("{root} belongs to that service"))
-            .advising(ASK_OWNER.to_owned()),
+        Requirement::UnderWildcard(service) => Problem::denied("service:write", service.as_str())
+            .because(format!("a wildcard of that service reserves {root}"))
+            .advising(how_to_allow(&root.to_string())),
+        Requirement::Owner(service) | Requirement::OwnerOrGuest { owner: service, .. } => {
+            Problem::denied("service:write", service.as_str())
+                .because(format!("{root} belongs to that service"))
+                .advising(ASK_OWNER.to_owned())
+        }
         Requirement::Label(service) => Problem::denied("service:write", service.as_str())
             .because(format!(
                 "a label of that service serves {root}, or did so in the last {minutes} minutes"
@@ -63,7 +108,7 @@ fn refusal(name: &RouteName, requirement: &Requirement) -> Problem {
     }
 }
 
-fn refusal_without_name(name: &RouteName) -> Problem {
+pub(super) fn refusal_without_name(name: &RouteName) -> Problem {
     let root = name.root();
 
     needs_operator(format!("{root} is taken by a service that the token may not read"))

@@ -13,7 +13,8 @@ const MAX_PORT: Key = Key::whole("max_port", "the highest service port", 65_535,
 
 const KEYS: &[Key] = &[MIN_PORT, MAX_PORT];
 
-pub const BLOCK: Block = Block { name: NAME, read, domain: |_| None, fixed: KEYS, holds: &[] };
+pub const BLOCK: Block =
+    Block { name: NAME, read, domain: |_| None, cluster_keys: KEYS, fixed: KEYS, holds: &[] };
 
 fn read(tree: Tree, blocks: &mut http::Extensions) -> Result<(), Vec<Diagnostic>> {
     let (_, range) = block::read(NAME, block::members(NAME, tree)?, KEYS, |settings, errors| {

@@ -88,7 +88,12 @@ fn shows_details(permissions: &Authorizer, finding: &Finding) -> bool {
     let node = &finding.subject.node;
 
     match finding.kind {
-        FindingKind::RouteDown | FindingKind::RouteUnserved | FindingKind::MembersFailed => true,
+        FindingKind::RouteDown
+        | FindingKind::RouteFailing
+        | FindingKind::InstanceEjected
+        | FindingKind::RoutePaused
+        | FindingKind::RouteUnserved
+        | FindingKind::MembersFailed => true,
         _ => finding.is_published && !node.is_empty() && permissions.agent_read(node),
     }
 }
@@ -102,8 +107,7 @@ fn hide_details(finding: &mut Finding) {
 
     finding.detail = format!("{subject} has a finding of this kind");
     finding.remedy = Some(ASK_AN_OPERATOR.to_owned());
-    finding.subject.service.clear();
-    finding.subject.instance.clear();
+    finding.subject.hide_service();
     finding.subject.component = None;
 }
 

@@ -1,7 +1,7 @@
 //! The keys of the block `cloud_map` for the API, and the values that `aws_compat` gives them.
 
 use super::dns;
-use gocompat::settings::Key;
+use gocompat::settings::{Key, Reach};
 
 pub const PORT: Key = Key::whole(
     "port",
@@ -14,7 +14,7 @@ pub const LISTENER: Key = Key::text_or(
     "listener",
     "the addresses of that port, separated by spaces; if it is not set, those of the agent's HTTP port",
     "",
-);
+).with_reach(Reach::Machine);
 pub const ACCOUNT: Key =
     Key::text_or("account", "the account in ARNs, twelve digits", "123456789012");
 pub const REGION: Key = Key::text_or(

@@ -64,11 +64,12 @@ pub async fn copied(call: &Call, key: Key, object: Option<&Object>) {
     }
     let own = &call.context.datacenters.here().reader;
     let changes = own.subscribe(&[Watch::Acl(Tenant::DEFAULT)]);
-    // The catalog adds the digest, and a copy has no auth method.
+    // The catalog adds the digest, and a copy has neither an auth method nor a creator.
     let plain = |object: &Object| match object.clone() {
         Object::Token(token) => Object::Token(model::acl::Token {
             digest: Default::default(),
             auth_method: Default::default(),
+            creator: None,
             ..token
         }),
         other => other,

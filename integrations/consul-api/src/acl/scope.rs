@@ -4,9 +4,10 @@ use super::super::error::invalid_uuid;
 use super::{admit, shape};
 use catalog::acl::{Change, Directory, Stored};
 use catalog::{Authorizer, View};
+use http::StatusCode;
 use model::Timestamp;
 use model::acl::{Key, Kind, Object, Secret};
-use rutter_core::Consistency;
+use rutter_core::{Consistency, WriteError};
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::{Problem, Stop};
@@ -110,7 +111,7 @@ impl<'v> Scope<'v> {
     /// The change that creates or replaces an object within the limits. A new token needs its secret.
     pub fn put(
         &self,
-        object: Object,
+        mut object: Object,
         is_new: bool,
         secret: Option<Secret>,
     ) -> Result<Change, Stop> {
@@ -131,7 +132,32 @@ impl<'v> Scope<'v> {
                 format!("the {noun} was not created: {most} are the limit, so delete some first");
             return Err(Problem::Invalid(text).into());
         }
+
+        if let Object::Token(token) = &mut object {
+            token.creator = self.auth.accessor();
+        }
         Ok(Change::Create(object, secret))
+    }
+
+    /// The form of an update that fails unless its object still has this `Hash`. An index would not do, because a copy in
+    /// another datacenter has its own.
+    fn only_if_unchanged(
+        &self,
+        change: &Change,
+        hash: Option<&str>,
+    ) -> Result<Option<Change>, Problem> {
+        let (Change::Update(object), Some(hash)) = (change, hash) else { return Ok(None) };
+
+        match self.objects.get(object.key()) {
+            Some(row) if shape::row(self.objects, row, None)["Hash"] == hash => {
+                Ok(Some(Change::UpdateUnchanged(object.clone(), row.modified)))
+            }
+            _ => Err(Problem::Own {
+                status: StatusCode::CONFLICT,
+                code: "Changed",
+                text: format!("the {} has changed since you have read it", noun(object.kind())),
+            }),
+        }
     }
 
     /// The secret of a token, which an agent may have to fetch.
@@ -177,8 +203,22 @@ pub async fn commit(
 ) -> Result<Change, Problem> {
     let access = call.access()?;
     for _ in 0..MAX_ATTEMPTS {
-        let (change, auth) = evaluate(call, |scope| Ok((plan(scope)?, scope.auth.clone()))).await?;
-        if call.change_acl(&access, &auth, change.clone()).await? {
+        let (change, conditional, auth) = evaluate(call, |scope| {
+            let change = plan(scope)?;
+            let conditional = scope.only_if_unchanged(&change, call.query.given("if-hash"))?;
+            Ok((change, conditional, scope.auth.clone()))
+        })
+        .await?;
+
+        let write = |change| call.change_acl(&access, &auth, change);
+        let mut written = write(conditional.clone().unwrap_or_else(|| change.clone())).await;
+
+        // A server of 0.3 cannot test the condition, which then holds only for the view above.
+        let is_too_new = matches!(written, Err(Problem::Write(WriteError::Unsupported(_))));
+        if is_too_new && conditional.is_some() {
+            written = write(change.clone()).await;
+        }
+        if written? {
             return Ok(change);
         }
     }
@@ -195,7 +235,7 @@ pub async fn respond(
     let is_bootstrap = matches!(change, Change::Bootstrap { .. });
     let (object, secret) = match change {
         Change::Create(object, secret) => (object, secret),
-        Change::Update(object) => (object, secret),
+        Change::Update(object) | Change::UpdateUnchanged(object, _) => (object, secret),
         Change::Bootstrap { token, secret, .. } => (Object::Token(token), Some(secret)),
         Change::Remove(_) | Change::Invitation(_) => {
             super::primary::copied(call, change.key(), None).await;

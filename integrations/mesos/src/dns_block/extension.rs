@@ -11,6 +11,7 @@ pub const BLOCK: Block = Block {
     name: super::BLOCK,
     read: |tree, blocks| MesosDns::read(tree).map(|block| _ = blocks.insert(block)),
     domain: |blocks| blocks.get().map(|block: &MesosDns| block.zone.domain.clone()),
+    cluster_keys: keys::KEYS,
     fixed: &[keys::DOMAIN, keys::HTTP_PORT, keys::HTTP_LISTENER],
     holds: &[catalog::Interest::Registry(model::Tenant::DEFAULT)],
 };

@@ -1,6 +1,6 @@
 //! The keys of the block `mesos_dns`, and where the subjects of Mesos-DNS's other keys are configured.
 
-use gocompat::settings::Key;
+use gocompat::settings::{Key, Reach};
 
 pub const DOMAIN: Key = Key::text_or("domain", "the domain of all names", "mesos");
 pub const HTTP_PORT: Key = Key::whole(
@@ -14,7 +14,7 @@ pub const HTTP_LISTENER: Key = Key::text_or(
     "http_listener",
     "the addresses of the HTTP API, separated by spaces; if it is not set, those of the agent's HTTP port",
     "",
-);
+).with_reach(Reach::Machine);
 pub const TTL: Key = Key::whole(
     "ttl",
     "how long resolvers may cache records, in seconds; a longer time delays changes",

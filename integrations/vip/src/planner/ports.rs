@@ -4,7 +4,7 @@
 //! targets without weight, so that their connections go on. A route that closes connections leaves them out.
 
 use super::{Planned, Planner};
-use crate::endpoints::Endpoint;
+use crate::endpoints::{Endpoint, Standing};
 use crate::plan::{Front, Protocol, Target};
 use crate::port_routes::{self, Selection};
 use crate::service_ports;
@@ -93,8 +93,17 @@ impl Planner {
         if !route.options.closes_connections {
             served.former = self.former_endpoints(front, &selection.endpoints);
 
-            let weightless = served.former.iter().map(|former| Target::weightless(former.address));
+            let living = served.former.iter().filter(|former| !self.is_dead(former));
+            let weightless = living.map(|former| Target::weightless(former.address));
             served.targets = served.targets.iter().copied().chain(weightless).collect();
+        } else if route.tag.is_some() && serving > 0 {
+            // A failed primary cannot give up its tag, and must lose its clients to its successor all the same.
+            let has_failed = |target: &Target| {
+                let mut failed =
+                    selection.endpoints.iter().filter(|it| it.standing == Standing::Unhealthy);
+                failed.any(|it| it.address == target.address)
+            };
+            served.targets = served.targets.iter().copied().filter(|it| !has_failed(it)).collect();
         }
 
         if !served.endpoints.is_empty() || !served.former.is_empty() {

@@ -225,3 +225,32 @@ fn a_change_of_another_service_makes_no_new_plan() {
 
     assert!(Arc::ptr_eq(&before, &rig.planned()));
 }
+
+#[test]
+fn a_failed_primary_loses_its_connections_to_a_successor_or_to_silence() {
+    let failure = |id| doubles::rows::check("n2", "", id, Status::Critical);
+
+    for (route, check, has_successor, is_silent, keeps) in [
+        (closing("pg", "primary"), "disk", false, false, true),
+        (closing("pg", "primary"), "disk", true, false, false),
+        (route("pg", "primary"), "disk", true, false, true),
+        (route("pg", "primary"), "serfHealth", true, false, true),
+        (route("pg", "primary"), "serfHealth", false, true, false),
+    ] {
+        let mut rig = database();
+        rig.set(route);
+        let primary = rig.planned().plan.values().next().unwrap()[0].address;
+
+        rig.catalog.write(vec![failure(check)]);
+        if has_successor {
+            rig.put(tagged("n3", "pg", "primary"));
+        }
+        if is_silent {
+            let watched = rig.planned().on_failed_nodes();
+            rig.planner.set_silent(watched);
+        }
+
+        let has_primary = rig.shares().contains(&format!("{primary}=0"));
+        assert_eq!(has_primary, keeps, "{check} {has_successor} {is_silent}");
+    }
+}

@@ -40,7 +40,7 @@ pub enum CaCommand {
 
 #[derive(Args)]
 pub struct Change {
-    /// Do not let the old root sign the new one; clients then reject new certificates until they have the new root
+    /// Do not let the old root sign the new one; services then reject new certificates until they have the new root, whereas nodes follow
     #[arg(long)]
     force_without_cross_signing: bool,
     #[command(flatten)]

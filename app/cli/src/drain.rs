@@ -7,6 +7,7 @@ use super::failure::{CommandFailure, Outcome};
 use super::flags::ClientFlags;
 use super::output::{self, Format, escaped};
 use super::progress::{self, Wait};
+use super::route::effect::Dependents;
 use super::status;
 use api::{DrainRule, DrainedInstance};
 use clap::Args;
@@ -158,7 +159,9 @@ impl Drain {
         let query = query.with_some("scope", self.scope.as_deref());
         let query = query.with_flag("force", self.force && self.tag.is_some());
 
+        let dependents = self.dependents(client, target).await;
         let instances = change(client, Method::PUT, target, &query).await?;
+        dependents.warn();
         if instances.is_empty() {
             output::print("No instance has that tag yet; those that get it will be draining");
             return Ok(());
@@ -186,6 +189,20 @@ impl Drain {
             }
         }
         Ok(())
+    }
+
+    async fn dependents(&self, client: &Client, target: &Target) -> Dependents {
+        let (name, node) = self.service_and_node();
+        let mut selection =
+            Query::new().with_some("node", node).with_some("tag", self.tag.as_deref());
+
+        // The name can be that of a service or the id of an instance, and only the agent knows which.
+        let found = client.get_typed::<api::Drain>(&target.path, &target.query).await;
+        selection = match found.as_ref().map(|found| found.body.instances.as_slice()) {
+            Ok([only]) => Query::new().with("node", &only.node).with("id", &only.id),
+            _ => selection.with("service", name),
+        };
+        Dependents::of(client, selection).await
     }
 
     async fn end(&self, client: &Client, target: &Target, wait: &Wait) -> Outcome {

@@ -233,7 +233,7 @@ impl Create {
     fn intentions(&self) -> Result<Vec<Value>, CommandFailure> {
         if self.file {
             let read = |file| {
-                let text = algorithms::text::decode(&std::fs::read(file)?)?;
+                let text = algorithms::text::read(std::fs::File::open(file)?)?;
                 anyhow::Ok(Value::Object(serde_json::from_str(&text)?))
             };
             return self

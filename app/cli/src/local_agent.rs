@@ -14,7 +14,7 @@ use server::wiring::RESTART_SIGNAL;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io;
+use std::io::{self, BufRead, BufReader};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -143,6 +143,33 @@ fn parse_lock(line: &str) -> Option<HeldLock> {
         device: device.to_owned(),
         inode: inode.parse().ok()?,
     })
+}
+
+/// The TCP ports on which a process listens; `None` if it is in another network, or this user may not inspect it.
+pub fn listening_ports(process: Pid) -> Option<Vec<u16>> {
+    const LISTEN: &str = "0A";
+
+    let network_of = |process: &str| fs::read_link(format!("/proc/{process}/ns/net")).ok();
+    if network_of(&process.to_string())? != network_of("self")? {
+        return None;
+    }
+
+    let own = BTreeSet::from_iter(open_files(process));
+    let mut ports = Vec::new();
+    for table in
+        ["tcp", "tcp6"].iter().filter_map(|name| File::open(format!("/proc/net/{name}")).ok())
+    {
+        for line in BufReader::new(table).lines().skip(1).map_while(Result::ok) {
+            let words = Vec::from_iter(line.split_whitespace());
+            // The listeners come first, and a busy machine has very many connections after them.
+            let [_, address, _, LISTEN, _, _, _, _, _, inode, ..] = words[..] else { break };
+
+            if own.contains(Path::new(&format!("socket:[{inode}]"))) {
+                ports.push(u16::from_str_radix(address.rsplit_once(':')?.1, 16).ok()?);
+            }
+        }
+    }
+    Some(ports)
 }
 
 fn open_files(process: Pid) -> Vec<PathBuf> {

@@ -4,6 +4,7 @@ use super::failure::Outcome;
 use super::instance_name;
 use super::output::{self, cell};
 use super::requests::Common;
+use super::route::effect::Dependents;
 use clap::Args;
 use client::{Client, Query, path};
 use serde_json::Value;
@@ -73,19 +74,27 @@ impl Maint {
         let query = Query::new().with("enable", self.enable);
         let query = query.with_some("reason", Some(&self.reason));
         if self.service.is_empty() {
+            let dependents = self.dependents(client, None).await;
             let changed = client.put("/v1/agent/maintenance", &query, "").await;
             changed.map_err(|error| format!("cannot {verb} node maintenance: {error}"))?;
             output::print(&format!("Node maintenance is now {done}"));
+            dependents.warn();
             return Ok(());
         }
 
         let id = instance_name::own_id(client, &self.service).await?;
         let path = path("/v1/agent/service/maintenance/", &id);
+        let dependents = self.dependents(client, Some(&id)).await;
         let changed = client.put(&path, &query, "").await;
         changed.map_err(|error| format!("cannot {verb} service maintenance: {error}"))?;
         let id = gocompat::quote(&id);
         output::print(&format!("Service maintenance is now {done} for {id}"));
+        dependents.warn();
         Ok(())
+    }
+
+    async fn dependents(&self, client: &Client, id: Option<&str>) -> Dependents {
+        if self.enable { Dependents::of_own(client, id).await } else { Dependents::default() }
     }
 }
 

@@ -4,7 +4,9 @@ use super::failure::Outcome;
 use super::local_time;
 use super::output::{self, Format, escaped};
 use super::requests::{Common, cannot};
-use api::{InvitationRole, Machine, MachineChange, MachineRights, MachineStatus};
+use api::{
+    InvitationRole, Leftover, LeftoverKind, Machine, MachineChange, MachineRights, MachineStatus,
+};
 use clap::{Args, Subcommand};
 use client::{Query, Typed, path};
 use http::Method;
@@ -112,8 +114,12 @@ impl ChangeRights {
 
         let client = self.common.client()?;
         let path = path("/v1/rutter/grants/", &self.name);
-        let rights =
-            MachineRights { services: self.service, policies: self.policy, groups: self.group };
+        let rights = MachineRights {
+            services: self.service,
+            policies: self.policy,
+            groups: self.group,
+            load_balancer: false,
+        };
 
         let body = serde_json::json!(rights).to_string();
         let response = client.request(method, &path, &Query::new(), body).await;
@@ -150,36 +156,60 @@ fn load_balancer_advice(method: &Method, name: &str) -> String {
         );
     }
 
-    format!(
-        "To end it, run `rutter reset` on {name} and `rutter nodes remove {name}`. Then join again with an invitation \
-         without -load-balancer."
-    )
+    format!("To end it, run `rutter reset -load-balancer` on {name}, which also stops its HAProxy.")
 }
 
-fn new_rights(MachineChange { machine, changed, deregistered, .. }: &MachineChange) -> String {
+fn new_rights(change: &MachineChange) -> String {
+    let MachineChange { machine, changed, .. } = change;
     let name = escaped(&machine.name);
     let rights = match grants(machine) {
         none if none.is_empty() => "no grants".to_owned(),
         some => some,
     };
 
-    let mut text = if *changed {
+    let done = if *changed {
         format!("{name} now has {rights}.")
     } else {
         format!("Nothing changed: {name} has {rights}.")
     };
+    done + &consequences(change)
+}
+
+/// The lines about what has gone with the machine, and what has not.
+fn consequences(MachineChange { deregistered, left_behind, .. }: &MachineChange) -> String {
+    let mut text = String::new();
     if !deregistered.is_empty() {
         text += &format!("\nDeregistered its instances: {}.", escaped(&deregistered.join(", ")));
+    }
+
+    for same_kind in left_behind.chunk_by(|one, other| one.kind == other.kind) {
+        let heading = match same_kind[0].kind {
+            LeftoverKind::Instance => "The instances that its user has registered are still served",
+            LeftoverKind::SiteKey => "It had the private keys of these sites",
+            LeftoverKind::Token => "The tokens that its user has created still work",
+            LeftoverKind::Invitation => "The invitations that its user has created are still valid",
+            LeftoverKind::Laptop => "The people whom its user has invited still have access",
+            LeftoverKind::Other(_) => "It has also left these behind",
+        };
+        let rows = Vec::from_iter(same_kind.iter().map(|Leftover { name, command, .. }| {
+            vec![format!("  {}", escaped(name)), escaped(command).into_owned()]
+        }));
+
+        text += &format!("\n{heading}. To end them:\n{}", output::columns(&rows).trim_end());
     }
     text
 }
 
-fn removal(MachineChange { machine, changed, .. }: &MachineChange) -> String {
-    let name = escaped(&machine.name);
-    let done =
-        if *changed { format!("Removed {name}.") } else { format!("{name} was already removed.") };
+fn removal(change: &MachineChange) -> String {
+    let name = escaped(&change.machine.name);
+    let mut done = if change.changed {
+        format!("Removed {name}.")
+    } else {
+        format!("{name} was already removed.")
+    };
+    done += &consequences(change);
 
-    let advice = match machine.role {
+    let advice = match change.machine.role {
         InvitationRole::Server => {
             "If you do not trust that machine, replace what every server knows:\n\n  \
              the gossip key       rutter keyring -install, -use and -remove\n  \
@@ -193,8 +223,8 @@ fn removal(MachineChange { machine, changed, .. }: &MachineChange) -> String {
              used on it."
         }
         InvitationRole::Operator => {
-            "If you do not trust its user, check `rutter acl token list` and `rutter invite list` for what that user has\n\
-             created. An operator can also have read all other tokens, and the gossip key."
+            "If you do not trust its user, also check `rutter acl token list`. An operator can have read all other tokens and\n\
+             the gossip key, and can have used them to create more."
         }
         _ => return done,
     };

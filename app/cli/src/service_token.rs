@@ -1,8 +1,8 @@
 //! Replaces an operator's token by a token that can register only one service (decision 0072).
 //!
 //! An agent stores the token of each registration on its disk, and needs it whenever it writes the instance to the
-//! catalog. The accessor of the narrow token is derived from the service's name, so all instances, machines and
-//! operators share one token, and no crash leaves another behind. Its secret is random.
+//! catalog. The accessor of the narrow token is derived from the service's name and the operator's token. So no crash leaves
+//! another token behind, and the servers can tell whose instances these are. Its secret is random.
 
 use crate::output::text;
 use crate::wrapper::trouble::is_refusal;
@@ -26,7 +26,7 @@ pub async fn in_place_of_operator(
         return Ok(None);
     }
 
-    let accessor = accessor(services);
+    let accessor = accessor(services, &client.token().unwrap_or_default());
     let token_path = path("/v1/acl/token/", &accessor.to_string());
     let token = match find(client, &token_path).await {
         Ok(Some(token)) => token,
@@ -91,8 +91,9 @@ async fn is_operator(client: &Client, services: &[&str]) -> Result<bool, ClientE
         && decisions.iter().all(|decision| decision["Allow"] == true))
 }
 
-fn accessor(services: &[&str]) -> Uuid {
-    let digest = Sha256::digest(format!("registration of {}", json!(services)));
+fn accessor(services: &[&str], operators_secret: &str) -> Uuid {
+    let digest =
+        Sha256::digest(format!("registration of {} by {operators_secret}", json!(services)));
     let bytes = digest[..16].try_into().expect("the digest has 32 bytes");
 
     uuid::Builder::from_custom_bytes(bytes).into_uuid()
@@ -105,7 +106,7 @@ async fn definition(
     services: &[&str],
 ) -> Result<Value, ClientError> {
     let description =
-        format!("Registers {} in place of an operator's token", services.join(" and "));
+        format!("Registers {} {}", services.join(" and "), model::acl::Token::STAND_IN);
 
     // A local token can be created while the primary datacenter is unreachable.
     let mut token =

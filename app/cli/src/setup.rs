@@ -11,6 +11,7 @@
 //! | the steps that both share, and their order | `installation` |
 //! | the directories; the system service | `place`; `systemd` |
 //! | the configuration that is written; the agent's flags in it | `configuration`; `flags` |
+//! | the blocks that a new server gets from the others, or from a backup | `cluster_settings` |
 //! | the file and the checks of a load balancer | `load_balancer` |
 //! | what `-proxy` and `-docker` add | `proxy`, `docker` |
 //! | what a repeated command remembers | `state` |
@@ -19,6 +20,7 @@
 //!
 //! Decision 0069.
 
+mod cluster_settings;
 mod configuration;
 mod datacenter;
 mod docker;

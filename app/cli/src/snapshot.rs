@@ -231,9 +231,9 @@ impl Save {
 impl Restore {
     async fn run(self) -> Outcome {
         let client = client(&self.connection, self.secret_file.as_deref())?;
-        let mut archive = Vec::new();
-        let read = open(&self.file, "Reading")?.read_to_end(&mut archive);
-        read.map_err(|error| unopened(&self.file, &error))?;
+        let length = self.file.metadata().map_or(0, |file| file.len());
+        let read = algorithms::input::archive(open(&self.file, "Reading")?, length);
+        let archive = read.map_err(|error| unopened(&self.file, &error))?;
         let progress =
             progress::waiting(format!("Restoring {}", DecimalBytes(archive.len() as u64)));
         let query = self.connection.write().with_flag("force", self.force).with_timeout(TIMEOUT);

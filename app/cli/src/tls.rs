@@ -161,9 +161,11 @@ impl CreateCertificate {
             .ok_or("Could not find a filename that doesn't already exist")?;
         let [ca_file, key_file] =
             [&self.ca, &self.key].map(|it| it.replacen("#DOMAIN#", &self.domain, 1));
-        let ca =
-            fs::read(&ca_file).map_err(|error| format!("cannot read CA: {ca_file}: {error}"))?;
-        let key = fs::read(&key_file)
+        let ca = fs::File::open(&ca_file)
+            .and_then(algorithms::input::document)
+            .map_err(|error| format!("cannot read CA: {ca_file}: {error}"))?;
+        let key = fs::File::open(&key_file)
+            .and_then(algorithms::input::document)
             .map_err(|error| format!("cannot read CA key: {key_file}: {error}"))?;
         if self.server {
             output::print(SERVER_WARNING);

@@ -14,7 +14,7 @@ use std::path::PathBuf;
 #[derive(Args)]
 #[command(
     long_about = "Checks configuration files without starting an agent and reports every error with its line. \
-                  Files may define services and checks.",
+                  Files may define services and checks. If their agent runs on this machine, its new ports are tried.",
     after_help = "Examples:\n  $ rutter validate /etc/consul.d"
 )]
 pub struct ValidateFlags {
@@ -82,6 +82,7 @@ impl ValidateFlags {
         } else {
             inputs.load()
         };
+        let loaded = loaded.and_then(|loaded| check_ports(&inputs, &loaded).map(|()| loaded));
 
         let upgrade_steps = match &loaded {
             Ok(loaded) if !is_quiet => upgrade::steps_of(loaded),
@@ -122,6 +123,22 @@ fn load_running(inputs: &Inputs) -> Option<anyhow::Result<Loaded>> {
     let data = inputs.written().data_dir?;
 
     next_start::load(local_agent::find(&data)?)
+}
+
+/// Fails if two listeners have one port, or if an agent runs with these files and its next start could not open a port.
+///
+/// Without an agent, the files may be meant for another machine, or for the time after Consul has stopped.
+fn check_ports(inputs: &Inputs, loaded: &Loaded) -> anyhow::Result<()> {
+    let agent = inputs.written().data_dir.and_then(|data| local_agent::find(&data));
+    let Some(own_ports) = agent.and_then(local_agent::listening_ports) else {
+        return server::check_ports(loaded, None);
+    };
+
+    // The agent's flags can override the ports in the files.
+    match load_running(inputs) {
+        Some(Ok(next)) => server::check_ports(&next, Some(&own_ports)),
+        _ => server::check_ports(loaded, None),
+    }
 }
 
 impl Report {

@@ -234,6 +234,9 @@ impl Why {
         }
         if let Some(way) = way {
             found.json["Way"] = way.states.json.clone();
+            if let Some(traffic) = &way.traffic {
+                found.json["Traffic"] = json!(traffic);
+            }
         }
 
         match self.format {

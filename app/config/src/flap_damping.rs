@@ -56,7 +56,7 @@ const MAX_PERCENT: Key = Key::whole(
     90,
 );
 
-const KEYS: &[Key] = &[ENABLED, FAILURES, WINDOW, STABLE_TIME, MAX_TIME, MAX_PERCENT];
+pub const KEYS: &[Key] = &[ENABLED, FAILURES, WINDOW, STABLE_TIME, MAX_TIME, MAX_PERCENT];
 
 /// Reads the block. The error is everything that is wrong with it.
 pub fn read(block: Tree) -> Result<Settings, Vec<Diagnostic>> {

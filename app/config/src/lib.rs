@@ -12,6 +12,7 @@
 //! | what parses but misses its aim is reported | `near_misses` |
 //! | an agent that strangers could use is refused | `exposure` |
 //! | rutter's own blocks become an [`Own`] | `blocks` |
+//! | which of them concern the whole cluster | `cluster_blocks` |
 //! | blocks for one thing in several files are merged | `layers` |
 //! | what the previous release needs: its names, and the steps of an upgrade | `retired`, `upgrade` |
 
@@ -20,6 +21,7 @@ mod addresses;
 mod audit;
 mod autopilot;
 mod blocks;
+pub mod cluster_blocks;
 mod config;
 mod connect;
 mod definitions;

@@ -47,7 +47,7 @@ impl Contents {
 /// Reads a file in the given format; without one, a name that ends in `.json` means JSON, any other HCL.
 pub fn read_file(file: &Path, format: Option<Format>) -> Contents {
     let shown = file.display();
-    let text = match std::fs::read(file) {
+    let text = match std::fs::File::open(file).and_then(algorithms::input::document) {
         Ok(bytes) => algorithms::text::decode(&bytes),
         Err(error) => return Contents::refused(format!("cannot read {shown}: {error}")),
     };

@@ -179,7 +179,8 @@ impl Consul {
             return Err("-follow and -back need a running Consul, not a snapshot".to_owned());
         }
 
-        let bytes = std::fs::read(url).map_err(|error| format!("cannot read {url}: {error}"))?;
+        let bytes = os::files::read_archive(url.as_ref())
+            .map_err(|error| format!("cannot read {url}: {error}"))?;
         let snapshot = snapshot::Snapshot::new(bytes).map_err(|why| format!("{url} {why}"))?;
         Ok(InventoryReader::new(System::of_snapshot(url), Some(snapshot)))
     }

@@ -43,7 +43,7 @@ impl Tokens {
             _ => None,
         };
         let mut tokens = Tokens { file, ..Tokens::default() };
-        if let Some(file) = tokens.file.as_ref().filter(|file| file.exists()) {
+        if let Some(file) = tokens.file.as_ref().filter(|file| os::files::has_content(file)) {
             let bytes =
                 fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
             // The parser's error may quote a secret.

@@ -16,9 +16,9 @@ use tracing::warn;
 
 /// The files and directories that rutter creates in the data directory.
 const OWN: &str = "acl-tokens.json admission.json adopting agent ca clone cluster defaults.json held held-changes \
-                   identity incomplete joinable left lock log members node-id node-secret raft recovery.generation \
-                   recovery.keys recovery.secret removed reserve secure.json serf servers services.token snapshots \
-                   synced wan-members zones.json";
+                   identity in-kernel incomplete joinable left lock log members node-id node-secret raft \
+                   recovery.generation recovery.keys recovery.secret removed reserve secure.json serf servers \
+                   services.token snapshots synced wan-members zones.json";
 
 /// Operators often keep their own certificates in a directory of this name, beside the one file that rutter creates.
 const TLS: &str = "tls";
@@ -109,6 +109,10 @@ pub fn move_data(data: &Path, destination: &Path) -> io::Result<()> {
 pub fn roots(data: &Path) -> anyhow::Result<String> {
     let file = data.join(issued::FILE);
     let bytes = fs::read(&file).with_context(|| format!("cannot read {}", file.display()))?;
+
+    if bytes.is_empty() {
+        return Ok(String::new());
+    }
 
     // The parser's error may quote the key.
     let own = serde_json::from_slice::<issued::Own>(&bytes).ok();

@@ -34,6 +34,11 @@ impl Extensions {
         Extensions { all: all.collect(), setup }
     }
 
+    /// Their ports, as configured.
+    pub fn ports(&self) -> impl Iterator<Item = Port> {
+        self.all.iter().flat_map(|(_, extension)| extension.ports(&self.setup))
+    }
+
     /// Binds their ports; `with_tls` is `tls.dialects`.
     pub fn bind(
         &self,

@@ -34,7 +34,7 @@ pub fn node_id(config: &Config) -> anyhow::Result<Uuid> {
 
     let text = fs::read_to_string(&file).with_context(|| format!("cannot read {shown}"))?;
     if text.trim().is_empty() {
-        // An empty file has no id to keep. A server whose log needs its old id was refused above.
+        // An empty file has no id to keep. A server has taken its id from its log above.
         files::replace(&file, line).with_context(|| format!("cannot write {shown}"))?;
         return Ok(config.node_id);
     }
@@ -48,6 +48,13 @@ pub fn node_id(config: &Config) -> anyhow::Result<Uuid> {
 fn check_owner(config: &Config, data: &Path) -> anyhow::Result<()> {
     let Some(owner) = consensus::owner(data).map(Uuid::from_u128) else { return Ok(()) };
     let file = data.join(FILE);
+
+    // Whoever wants a new ID for a copy deletes the file, so an empty one is an accident.
+    if !config.node_id_given && file.exists() && !files::has_content(&file) {
+        files::replace(&file, format!("{owner}\n"))
+            .with_context(|| format!("cannot write {}", file.display()))?;
+    }
+
     let stored = || fs::read_to_string(&file).ok()?.trim().parse().ok();
     let (id, remedy) = match config.node_id_given {
         true => (Some(config.node_id), "set node_id to that ID".to_owned()),

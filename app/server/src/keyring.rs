@@ -34,7 +34,10 @@ pub fn load(config: &Config) -> anyhow::Result<Keys> {
     };
 
     let file = data.join(KEYRING_FILE);
-    let keyring = if file.exists() {
+    // Without a configured key, an empty file must not turn the encryption off.
+    let is_stored =
+        if configured.is_some() { os::files::has_content(&file) } else { file.exists() };
+    let keyring = if is_stored {
         read(&file).with_context(|| format!("cannot use {}", file.display()))?
     } else {
         let keyring = Keyring { keys: Vec::from_iter(configured.clone()), version: 0 };

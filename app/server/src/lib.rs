@@ -18,6 +18,7 @@ mod access;
 mod admission;
 mod adoption;
 pub mod banner;
+mod cluster_blocks;
 pub mod data_directory;
 mod exposure;
 mod extensions;
@@ -41,4 +42,5 @@ mod watches;
 pub mod wiring;
 mod zones;
 
+pub use sockets::trial::check_ports;
 pub use sockets::{covers, reachable};

@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use std::path::{Path, PathBuf};
+use tracing::warn;
 
 /// The file, which is removed when this value is dropped.
 pub struct File(Option<PathBuf>);
@@ -9,12 +10,18 @@ pub struct File(Option<PathBuf>);
 impl File {
     /// Writes the file, if one is configured.
     pub fn write(path: Option<&Path>) -> anyhow::Result<File> {
-        if let Some(path) = path {
-            let number = std::process::id().to_string();
-            std::fs::write(path, number)
-                .with_context(|| format!("cannot write pid_file {}", path.display()))?;
+        let Some(path) = path else { return Ok(File(None)) };
+
+        match std::fs::write(path, std::process::id().to_string()) {
+            // The sites of a load balancer matter more than a script that sends a signal.
+            Err(error) if os::files::is_unwritable(&error) => {
+                warn!(%error, file = %path.display(), "the agent runs without its pid_file");
+            }
+            result => {
+                result.with_context(|| format!("cannot write pid_file {}", path.display()))?
+            }
         }
-        Ok(File(path.map(Path::to_owned)))
+        Ok(File(Some(path.to_owned())))
     }
 
     /// Leaves the file in place, for a restart that keeps the id.

@@ -14,6 +14,7 @@ use crate::watches;
 use crate::wiring::Successor;
 use crate::zones::{self, Zones};
 use algorithms::sync::lock;
+use config::cluster_blocks::ClusterBlocks;
 use config::{Fingerprint, Inputs, Loaded, Own};
 use rutter_core::{
     BoxFuture, CompletedBackup, Datacenters, FindingKind, Lifecycle, LogMonitor, PortSecurity,
@@ -67,10 +68,14 @@ pub struct Process {
     pub extensions: Extensions,
     /// The DNS zones of the servers.
     pub zones: Zones,
+    /// The blocks of the last reload, which a server shares with the others.
+    pub cluster_blocks: tokio::sync::watch::Sender<ClusterBlocks>,
     /// The parts that accept new settings; empty until they run.
     parts: OnceLock<Parts>,
     /// The proxies of all hosts; empty until the parts run.
     proxies: OnceLock<Arc<cluster::ClusterProxies>>,
+    /// The same for the sinks, which exist before them.
+    pub proxies_for_sinks: Arc<OnceLock<std::sync::Weak<dyn rutter_core::Proxies>>>,
     /// Empty until the HTTP API runs.
     watches: OnceLock<watches::Running>,
     adapters: std::sync::Mutex<Adapters>,
@@ -117,8 +122,13 @@ impl Process {
         let rates = Arc::new(Rates::default());
         rates.set(loaded.config.http_api.rates);
         let setup = loaded.own.setup(&loaded.config);
+        let extensions = Extensions::new(setup.clone());
+
         Process {
-            successor: Successor::find(&inputs),
+            successor: Successor::find(
+                &inputs,
+                crate::sockets::trial::needed(&loaded.config, &extensions),
+            ),
             restarting: CancellationToken::new(),
             advertised: loaded.config.advertise,
             is_moving: AtomicBool::new(false),
@@ -132,13 +142,15 @@ impl Process {
             rejection: Reporter::immediate(),
             pending_restart: Reporter::immediate(),
             last_backup: LastBackup::default(),
-            extensions: Extensions::new(setup.clone()),
+            extensions,
             zones: Zones::new(zones::Settings { setup, choice: loaded.own.server_zones }),
+            cluster_blocks: tokio::sync::watch::Sender::new(ClusterBlocks::of(loaded)),
             level,
             leaving: CancellationToken::new(),
             manager: Manager::from_environment(),
             parts: OnceLock::new(),
             proxies: OnceLock::new(),
+            proxies_for_sinks: Arc::default(),
             watches: OnceLock::new(),
             adapters: Default::default(),
             reloading: Mutex::new(()),
@@ -172,6 +184,7 @@ impl Process {
         });
 
         // The parts are started once.
+        let _ = self.proxies_for_sinks.set(Arc::<cluster::ClusterProxies>::downgrade(&proxies));
         let _ = self.proxies.set(proxies);
         let _ = self.parts.set(parts);
     }
@@ -319,6 +332,7 @@ impl Process {
             self.follow(&loaded.own);
             self.extensions.reconfigure(&setup);
             self.zones.reconfigure(zones);
+            self.cluster_blocks.send_replace(ClusterBlocks::of(loaded));
         }
         if let Some(running) = self.watches.get() {
             running.follow(&loaded.own.watches);

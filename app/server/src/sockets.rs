@@ -2,6 +2,7 @@
 //! anything.
 
 mod bridge;
+pub mod trial;
 mod unix;
 
 pub use bridge::{ContainerApi, covers};

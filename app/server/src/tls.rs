@@ -132,7 +132,9 @@ impl Protection {
             server_name,
             ..Inputs::default()
         };
-        protection.change(|old| *old = inputs)?;
+        protection
+            .change(|old| *old = inputs)
+            .map_err(|error| issued::explain(error, config.data.as_deref()))?;
         let applied = protection.applied();
         for file in open_keys(&config.tls) {
             warn!(file = %file.display(), hint = "chmod o-r", "every user of this machine can read the private key");

@@ -241,13 +241,16 @@ fn serve(
     let datacenters = Datacenters::only(&config.datacenter, access.clone()).with(cluster.wan());
     let (mut tasks, shared) =
         process.extensions.start(&sockets.bound.added, &access, sources.clone(), &checks, process);
+    let given =
+        sinks::Tools { shared, maintenance: Some(agent.maintenance()), ..sinks::Tools::default() };
     let sinks =
-        start_sinks(config, &sockets.bound, shared, &datacenters, &cluster, &sources, process);
+        start_sinks(config, &sockets.bound, given, &datacenters, &cluster, &sources, process);
     sinks.expect(&loaded.own.sinks);
 
     let mut numbers = numbers(&cluster, &agent, &sources, &sinks);
     secrets.tls.register(&mut numbers.registry);
     process.rates.register(&mut numbers.registry);
+    cluster.share_blocks(process);
     let snapshots =
         cluster.schedule(config, &loaded.own, &process.last_backup, &mut numbers.registry);
 
@@ -420,11 +423,11 @@ fn start_sources(
     Ok(Arc::new(sources::Running::new(access, prober, this, tools)))
 }
 
-/// The sinks of this process, not started yet.
+/// The sinks of this process, not started yet. `given` has the tools that only the caller can provide.
 fn start_sinks(
     config: &Config,
     bound: &Bound,
-    shared: http::Extensions,
+    given: sinks::Tools,
     datacenters: &Datacenters,
     cluster: &Role,
     sources: &Arc<sources::Running>,
@@ -437,13 +440,13 @@ fn start_sinks(
     let ports = sinks::ports::NodePorts::open(
         Arc::clone(&access.reader),
         bound.listeners(),
+        cluster.gossip().map(|gossip| Arc::new(cluster::AnnouncedLoadBalancers(gossip)) as _),
         config.data.as_deref(),
     );
 
     let tools = sinks::Tools {
         http: reachable(&bound.http),
         ports: Arc::new(ports),
-        shared,
         tokens: sinks::Tokens::new(process.tokens(), config.node.name.clone()),
         node: config.node.name.clone(),
         address: Some(config.advertise),
@@ -451,7 +454,8 @@ fn start_sinks(
         datacenters: Some(datacenters.clone()),
         certificates: (!config.connect.guards.lacks_authority).then_some(certificates),
         site_certificates: Some(cluster.site_certificates()),
-        ..sinks::Tools::default()
+        proxies: Arc::clone(&process.proxies_for_sinks),
+        ..given
     };
     Arc::new(sinks::Running::new(Arc::clone(&access.reader), sources, tools))
 }

@@ -75,6 +75,8 @@ fn returns_nothing(reply: &Reply) -> bool {
     let empty = matches!(reply.body.as_str(), "[]" | "{}" | "null" | "")
         || reply.body == r#"{"Node":null,"Services":null}"#
         || reply.body == r#"{"a":[]}"#
+        || reply.body == r#"{"Routes":[]}"#
+        || reply.body == r#"{"Routes":[],"Unanswered":[]}"#
         || reply.body.starts_with(r#"{"Routes":[],"LabelledServices":[],"OtherRoutes":[],"#)
         || reply.body == "Intention not found"
         || reply

@@ -70,7 +70,7 @@ fn only_searches_always_need_a_permit() {
         API.routes().iter().filter(searches).map(|route| route.pattern).collect();
     assert_eq!(
         patterns,
-        "audit blame blame/ diff diff/ history history/ quotas digest entry-points/ import/managed instances labels/ routes trend why/"
+        "audit blame blame/ diff diff/ history history/ quotas digest entry-points/ import/managed instances labels/ route-file routes trend why/"
             .split(' ')
             .map(|it| format!("/v1/rutter/{it}"))
             .collect::<Vec<_>>()

@@ -54,6 +54,7 @@ pub fn sample(pattern: &str) -> (String, &'static str) {
         "/v1/rutter/route-acme" => "{}",
         "/v1/rutter/route-certificates" => return (format!("{pattern}?name=a.example"), "{}"),
         "/v1/rutter/route-states" => return (format!("{pattern}?request=a.example"), ""),
+        "/v1/rutter/route-file" => r#"{"Routes":[{"Route":"a.example","Service":"web"}]}"#,
         "/v1/rutter/routes" => {
             return (
                 format!("{pattern}?route=a.example"),

@@ -115,7 +115,7 @@ impl Server {
         }
         self.answered_at = view.index();
 
-        let servers = haproxy::ready_servers(&view).into_iter();
+        let servers = marathon_lb::ready_servers(&view).into_iter();
         self.answers = servers.map(|(port, servers)| (Route::Haproxy(port), servers)).collect();
         self.add_vips(&view);
         for route in routes {
@@ -202,7 +202,7 @@ async fn balance(marathon: Arc<Marathon>, answers: watch::Sender<Answers>) {
         let mut written = Vec::new();
         loop {
             if let Some(apps) = read(&marathon, &tracker).await.filter(|apps| *apps != written) {
-                let servers = haproxy::ready_servers_of(&apps).into_iter();
+                let servers = marathon_lb::ready_servers_of(&apps).into_iter();
                 answers.send_replace(
                     servers.map(|(port, all)| (Route::MarathonLb(port), all)).collect(),
                 );

@@ -1,7 +1,8 @@
 //! The waits of a rollout: until nothing uses an old instance, and until all proxies serve a new one.
 //!
-//! They print nothing, because `rutter run` shares them. A proxy whose state is unknown delays a wait only for a while, and
-//! then becomes a warning: one broken host must not stop all deployments.
+//! They print nothing, because `rutter run` shares them. A load balancer that may serve the old state fails a wait. Any
+//! other proxy whose state is unknown delays it only for a while, and then becomes a warning: one broken laptop must not
+//! stop all deployments.
 
 use crate::output::escaped;
 use crate::progress::Wait;

@@ -17,7 +17,6 @@ use super::failure::Outcome;
 use super::output;
 use clap::Subcommand;
 use std::fs::File;
-use std::io::Read;
 
 /// Reads and writes the key-value store.
 #[derive(Subcommand)]
@@ -75,15 +74,13 @@ fn open(file: &str) -> Result<File, String> {
 
 /// Reads the data that an argument names: `@FILE`, `-` for stdin, or the argument itself.
 pub(super) fn read_data(argument: &str) -> Result<Vec<u8>, String> {
-    let mut bytes = Vec::new();
     if let Some(file) = argument.strip_prefix('@') {
-        let read = open(file)?.read_to_end(&mut bytes);
-        read.map_err(|error| format!("Failed to read file: read {file}: {error}"))?;
+        let read = algorithms::input::document(open(file)?);
+        read.map_err(|error| format!("Failed to read file: read {file}: {error}"))
     } else if argument == "-" {
-        let read = std::io::stdin().lock().read_to_end(&mut bytes);
-        read.map_err(|error| format!("Failed to read stdin: {error}"))?;
+        let read = algorithms::input::document(std::io::stdin().lock());
+        read.map_err(|error| format!("Failed to read stdin: {error}"))
     } else {
-        bytes.extend_from_slice(argument.as_bytes());
+        Ok(argument.as_bytes().to_vec())
     }
-    Ok(bytes)
 }

@@ -1,15 +1,24 @@
 //! `rutter route acme`: shows, sets or removes the cluster's account at a CA.
 
-use super::{Common, read_pem, send, warn};
+use super::{Common, read_pem, warn};
 use crate::failure::{CommandFailure, Outcome};
 use crate::{kv, output};
 use api::{AcmeAccount, AcmeChange};
 use clap::Args;
-use client::Query;
+use client::{Client, ClientError, Query, Typed};
 use http::Method;
+use serde::de::DeserializeOwned;
 use std::path::PathBuf;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
 
 const PATH: &str = "/v1/rutter/route-acme";
+
+/// A little longer than a server gives the CA.
+const CA_LIMIT: Duration = Duration::from_secs(200);
+
+/// The pause before a request is repeated.
+const PAUSE: Duration = Duration::from_millis(500);
 
 #[derive(Args)]
 #[command(
@@ -73,11 +82,35 @@ impl Acme {
             (Method::PUT, serde_json::json!(change).to_string())
         };
 
-        let account = send::<AcmeAccount>(&client, method, PATH, &Query::new(), body).await?;
+        let account = ask_ca::<AcmeAccount>(&client, method, PATH, &Query::new(), &body).await?;
         self.common.format.print(&account.json, || summary(&account.body, change.renew_all))?;
 
         warn(&account.body.notes);
         Ok(())
+    }
+}
+
+/// Sends a request for which a server asks the CA. While a slow CA is working, the server wants it to be repeated.
+pub(super) async fn ask_ca<T: DeserializeOwned>(
+    client: &Client,
+    method: Method,
+    path: &str,
+    query: &Query,
+    body: &str,
+) -> Result<Typed<T>, String> {
+    let deadline = Instant::now() + CA_LIMIT;
+
+    loop {
+        match client.request(method.clone(), path, query, body.to_owned()).await {
+            Err(ClientError::ErrorStatus { code: 503, .. }) if Instant::now() < deadline => {
+                sleep(PAUSE).await
+            }
+            response => {
+                return response
+                    .and_then(|response| response.typed())
+                    .map_err(crate::status::reason);
+            }
+        }
     }
 }
 

@@ -1,7 +1,9 @@
-//! `rutter route certificate`: stores a user's own certificate, and lists or removes certificates.
+//! `rutter route certificate`: stores a user's own certificate, and lists, revokes or removes certificates.
 //!
 //! A server validates the files, so that the command and the HTTP API accept the same.
 
+use super::acme::ask_ca;
+use super::effect::ModeFlags;
 use super::wait::WaitFlag;
 use super::{Common, read_pem, send, warn};
 use crate::failure::Outcome;
@@ -10,7 +12,7 @@ use crate::output::{self, escaped};
 use crate::wording::abridged;
 use api::{CertificateOutcome, CertificateUpload, SiteCertificate};
 use clap::Args;
-use client::{Client, Query};
+use client::{Client, Query, Typed};
 use http::Method;
 use jiff::tz::TimeZone;
 use std::path::PathBuf;
@@ -37,6 +39,11 @@ pub struct Certificate {
     /// Remove the certificate of this host or wildcard, for all its names
     #[arg(long, visible_alias = "undo", value_name = "HOST", conflicts_with = "cert")]
     remove: Option<String>,
+    /// Revoke the ordered certificate of this host at the CA, and order one with a new key
+    #[arg(long, value_name = "HOST", conflicts_with_all = ["cert", "remove"])]
+    revoke: Option<String>,
+    #[command(flatten)]
+    mode: ModeFlags,
     #[command(flatten)]
     wait: WaitFlag,
     #[command(flatten)]
@@ -47,6 +54,9 @@ impl Certificate {
     pub(super) async fn run(self) -> Outcome {
         let client = self.common.client()?;
 
+        if let Some(name) = &self.revoke {
+            return self.revoke(&client, name).await;
+        }
         match &self.remove {
             Some(name) => self.remove(&client, name).await,
             None if self.cert.is_empty() => self.list(&client).await,
@@ -69,38 +79,62 @@ impl Certificate {
         }
 
         let body = serde_json::json!(upload).to_string();
-        let outcome =
-            send::<CertificateOutcome>(client, Method::PUT, PATH, &Query::new(), body).await?;
+        let query = self.mode.add_to(Query::new(), client).await?;
+        let outcome = send::<CertificateOutcome>(client, Method::PUT, PATH, &query, body).await?;
         let certificate = outcome.body.certificate.clone().unwrap_or_default();
 
         let verb =
             if outcome.body.changed { "Stored" } else { "Nothing changed: the servers have" };
         let expires = local_time::time(&certificate.expires, &TimeZone::system());
-        self.common.format.print(&outcome.json, || {
-            format!(
-                "{verb} the certificate for {}, valid until {expires}",
-                escaped(&names(&certificate))
-            )
-        })?;
-        warn(&outcome.body.notes);
+        let text =
+            format!("{verb} the certificate for {}, valid until {expires}", names(&certificate));
+        self.report(&text, &outcome)?;
 
+        if self.mode.dry_run {
+            return Ok(());
+        }
         self.wait.until_presented(client, &outcome.body.routes, &certificate.fingerprint).await
     }
 
     async fn remove(&self, client: &Client, name: &str) -> Outcome {
-        let query = Query::new().with("name", name);
+        let query = self.mode.add_to(Query::new().with("name", name), client).await?;
         let outcome = send::<CertificateOutcome>(client, Method::DELETE, PATH, &query, "").await?;
 
         let text = match &outcome.body.certificate {
             Some(removed) => format!("Removed the certificate for {}", names(removed)),
             None => format!("{name} has no certificate; nothing changed"),
         };
-        self.common.format.print(&outcome.json, || escaped(&text).into_owned())?;
+        self.report(&text, &outcome)?;
 
-        warn(&outcome.body.notes);
-
+        if self.mode.dry_run {
+            return Ok(());
+        }
         let removed = outcome.body.certificate.unwrap_or_default();
         self.wait.until_withdrawn(client, &outcome.body.routes, &removed.fingerprint).await
+    }
+
+    async fn revoke(&self, client: &Client, name: &str) -> Outcome {
+        let query = self.mode.add_to(Query::new().with("name", name), client).await?;
+        let outcome = ask_ca::<CertificateOutcome>(client, Method::POST, PATH, &query, "").await?;
+        self.report(&format!("Revoked the certificate for {name}"), &outcome)?;
+
+        if self.mode.dry_run {
+            return Ok(());
+        }
+        let revoked = outcome.body.certificate.unwrap_or_default();
+        self.wait.until_withdrawn(client, &outcome.body.routes, &revoked.fingerprint).await
+    }
+
+    fn report(&self, summary: &str, outcome: &Typed<CertificateOutcome>) -> Outcome {
+        // The summary has said that the certificate's own names get another one.
+        let mut effect = outcome.body.effect.clone();
+        effect.consequences.retain(|it| it.is_side_effect || self.mode.dry_run);
+        effect.omitted = if self.mode.dry_run { effect.omitted } else { 0 };
+
+        let summary = escaped(summary).into_owned();
+        self.common.format.print(&outcome.json, || self.mode.text(summary, &effect, ""))?;
+        warn(&outcome.body.notes);
+        Ok(())
     }
 }
 

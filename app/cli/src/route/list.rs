@@ -1,16 +1,22 @@
 //! `rutter route list`: the routes whose services the token may read.
 
-use super::{Common, ROUTES, send, warn};
+use super::{Common, ROUTES, contents, send, traffic, warn};
 use crate::failure::Outcome;
 use crate::{local_time, output};
-use api::{ANY, OrderState, PortProtocol, Route};
+use api::{ANY, OrderState, Route, RouteProtocol, RouteTraffic, WatchState};
 use clap::Args;
 use client::Query;
 use http::Method;
 use jiff::tz::TimeZone;
+use model::Folded;
+use serde_json::json;
+use std::collections::BTreeMap;
 
 /// The most orders whose trouble is printed below the list. `route list HOST` shows that of any host.
 const MAX_TROUBLES: usize = 5;
+
+/// The most aliases or networks that a line shows.
+const MAX_VALUES: usize = 4;
 
 #[derive(Args)]
 #[command(after_help = "Examples:\n  $ rutter route list\n  $ rutter route list -service=web")]
@@ -31,29 +37,55 @@ impl List {
             .with_some("route", self.route.as_deref())
             .with_some("service", self.service.as_deref());
 
-        let routes = send::<Vec<Route>>(&client, Method::GET, ROUTES, &query, "").await?;
-        self.common.format.print(&routes.json, || table(&routes.body))?;
+        let (routes, traffic) = tokio::join!(
+            send::<Vec<Route>>(&client, Method::GET, ROUTES, &query, ""),
+            traffic::fetch(&client, None)
+        );
+        let mut routes = routes?;
+
+        let traffic = traffic.unwrap_or_default();
+        let by_route = BTreeMap::from_iter(
+            traffic.routes.iter().map(|it| ((&*it.route, it.service.clone()), it)),
+        );
+        let of_routes = Vec::from_iter(routes.body.iter().map(|route| {
+            by_route.get(&(&*route.route, Folded::new(&route.service).to_string())).copied()
+        }));
+        for (position, own) in of_routes.iter().enumerate() {
+            if let Some(own) = own {
+                routes.json[position]["Traffic"] = json!(own);
+            }
+        }
+        self.common.format.print(&routes.json, || table(&routes.body, &of_routes))?;
 
         warn(&troubles(&routes.body));
+        warn(traffic::gap(&traffic).as_slice());
         Ok(())
     }
 }
 
-fn table(routes: &[Route]) -> String {
+/// `traffic` has an entry for each route.
+fn table(routes: &[Route], traffic: &[Option<&RouteTraffic>]) -> String {
     const COLUMNS: [&str; 6] = ["Route", "Service", "Tag", "Healthy", "Owner", "Options"];
     if routes.is_empty() {
         return "No route found".to_owned();
     }
 
     let has_https = routes.iter().any(|route| route.https || route.certificate.is_some());
+    let has_traffic = traffic.iter().any(Option::is_some);
+
+    // A new column comes last, because scripts count the others.
     let mut rows = vec![COLUMNS.map(str::to_owned).to_vec()];
     if has_https {
         rows[0].push("Certificate".to_owned());
     }
 
-    for route in routes {
+    if has_traffic {
+        rows[0].push("Traffic (5 min)".to_owned());
+    }
+
+    for (route, own) in routes.iter().zip(traffic) {
         let mut row = vec![
-            route.route.clone(),
+            name(route),
             route.service.clone(),
             or_else(&route.tag, ANY),
             format!("{}/{}", route.healthy_instances, route.instances),
@@ -63,10 +95,28 @@ fn table(routes: &[Route]) -> String {
         if has_https {
             row.push(certificate(route));
         }
+        if has_traffic {
+            row.push(own.map_or("-".to_owned(), traffic::cell));
+        }
         rows.push(row);
     }
 
     output::columns(&rows)
+}
+
+fn name(route: &Route) -> String {
+    let mut name = route.route.clone();
+
+    if !route.alias_of.is_empty() {
+        name += &format!(" (alias of {})", route.alias_of);
+    }
+    if route.paused {
+        name += " (paused)";
+    }
+    if route.watch.as_ref().is_some_and(|watch| watch.state == WatchState::Running) {
+        name += " (watched)";
+    }
+    name
 }
 
 fn certificate(route: &Route) -> String {
@@ -103,6 +153,31 @@ pub(super) fn options(route: &Route) -> String {
     if route.https {
         flags.push("-https".to_owned());
     }
+    if route.hsts {
+        flags.push("-hsts".to_owned());
+    }
+    if !route.aliases.is_empty() {
+        flags.push(format!("-alias={}", abbreviated(&route.aliases)));
+    }
+    if route.redirect_aliases {
+        flags.push("-redirect-aliases".to_owned());
+    }
+
+    if !route.allow_from.is_empty() {
+        flags.push(format!("-allow-from={}", abbreviated(&route.allow_from)));
+    }
+    if !route.htpasswd.is_empty() {
+        flags.push(format!("-htpasswd={}", contents::reference(&route.htpasswd)));
+    }
+    if route.ignores_protection {
+        flags.push("-protected=false".to_owned());
+    } else if route.protected && route.allow_from.is_empty() && route.htpasswd.is_empty() {
+        flags.push("-protected".to_owned());
+    }
+
+    if !route.page.is_empty() {
+        flags.push(format!("-page={}", contents::reference(&route.page)));
+    }
     if !route.target_port.is_empty() {
         flags.push(format!("-port={}", route.target_port));
     }
@@ -121,10 +196,22 @@ pub(super) fn options(route: &Route) -> String {
     if route.close_connections {
         flags.push("-close-connections".to_owned());
     }
+    if route.never_ejects {
+        flags.push("-eject=false".to_owned());
+    }
 
-    // A host always carries HTTP.
-    if route.route.starts_with(':') && route.protocol != PortProtocol::Tcp {
+    let default =
+        if route.route.starts_with(':') { RouteProtocol::Tcp } else { RouteProtocol::Http };
+    if route.protocol != default {
         flags.push(format!("-protocol={}", route.protocol.name()));
     }
     flags.join(" ")
+}
+
+/// The first values of a list. `route export` shows them all.
+fn abbreviated(values: &[String]) -> String {
+    match values.split_at_checked(MAX_VALUES) {
+        Some((shown, [_, ..])) => format!("{},…", shown.join(",")),
+        _ => values.join(","),
+    }
 }

@@ -1,17 +1,26 @@
-//! `-wait` of `route set`, `route remove` and `route certificate`: waits until every proxy has applied the change.
+//! `-wait` of the commands for routes: waits until every proxy has applied the change.
 
-use super::order_of;
+use super::{order_of, order_state, warn};
 use crate::failure::{CommandFailure, Outcome};
 use crate::progress::{self, Observation};
 use crate::status::{self, HAS_DIAGNOSTICS};
 use crate::{local_time, output};
-use api::{RouteAtProxies, RouteAtProxy, RouteCondition, RouteOutcome, RouteStates};
+use api::{
+    ConsequenceKind, OrderState, RouteAtProxies, RouteAtProxy, RouteCondition, RouteOutcome,
+    RouteStates,
+};
 use clap::Args;
-use client::{Client, Query};
+use client::{Client, ClientError, Query};
+use std::collections::BTreeSet;
 use std::time::Duration;
+
+const STATES: &str = "/v1/rutter/route-states";
 
 /// The most proxies that a message names. The others are counted.
 const MAX_NAMED: usize = 10;
+
+/// The most routes of one request.
+const MAX_ROUTES: usize = 100;
 
 /// The flag.
 #[derive(Args)]
@@ -22,6 +31,11 @@ pub struct WaitFlag {
 }
 
 impl WaitFlag {
+    /// The same flag, with this limit if it was not given.
+    pub fn or(&self, limit: Duration) -> WaitFlag {
+        WaitFlag { wait: self.wait.or(Some(limit)) }
+    }
+
     /// Returns at once without the flag. The change stays in effect if the wait fails.
     pub async fn until_applied(
         &self,
@@ -33,16 +47,51 @@ impl WaitFlag {
             return Ok(());
         }
 
-        let query = Query::new().with("route", name).with("index", outcome.index);
-        let states = self.poll(client, &query, |states| obstacle(outcome, states)).await?;
+        let own = Query::new().with("route", name).with("index", outcome.index);
+        let query =
+            followers(outcome).into_iter().fold(own, |query, path| query.with("route", path));
+        let states = self.poll(client, &query, |states| obstacle(outcome, &states.routes)).await?;
 
-        let proxies = states.routes.iter().flat_map(|route| &route.proxies);
-        let departed = proxies.filter(|proxy| proxy.state == RouteCondition::Left).take(MAX_NAMED);
-        progress::warn(&Vec::from_iter(departed.map(|proxy| output::escaped(&proxy.text).into())));
+        warn_of_unasked(&states);
+        self.until_aliases_served(client, std::slice::from_ref(outcome)).await
+    }
 
-        if states.unasked_nodes > 0 {
-            let count = states.unasked_nodes;
-            progress::warn(&[format!("the proxies of {count} further nodes were not asked")]);
+    /// Waits for each of the routes of a file. Returns at once without the flag.
+    pub async fn until_all_applied(&self, client: &Client, outcomes: &[RouteOutcome]) -> Outcome {
+        if self.wait.is_none() {
+            return Ok(());
+        }
+
+        let mut last = RouteStates::default();
+        for part in outcomes.chunks(MAX_ROUTES) {
+            let index = Query::new().with("index", part[0].index);
+            let query =
+                part.iter().fold(index, |query, outcome| query.with("route", name_of(outcome)));
+
+            last = self.poll(client, &query, |states| first_obstacle(part, states)).await?;
+        }
+
+        warn_of_unasked(&last);
+        self.until_aliases_served(client, outcomes).await
+    }
+
+    /// Waits until the aliases of these routes are as the routes say.
+    ///
+    /// A missing certificate of an alias is only a warning. Its DNS record may come days later, and must not stop deployments.
+    async fn until_aliases_served(&self, client: &Client, outcomes: &[RouteOutcome]) -> Outcome {
+        let routes =
+            outcomes.iter().flat_map(|outcome| outcome.before.iter().chain(&outcome.after));
+        let aliases = Vec::from_iter(BTreeSet::from_iter(routes.flat_map(|route| &route.aliases)));
+
+        for part in aliases.chunks(MAX_ROUTES) {
+            let index = Query::new().with("index", outcomes[0].index);
+            let query = part.iter().fold(index, |query, alias| query.with("route", alias));
+            self.poll(client, &query, |states| listed(pending(&states.routes))).await?;
+
+            let ordered = progress::poll("the certificates of aliases", self.wait, async || {
+                aliases_without_certificate(client, &query).await
+            });
+            warn(&ordered.await.map(|it| it.value).unwrap_or_default());
         }
         Ok(())
     }
@@ -89,13 +138,12 @@ impl WaitFlag {
         find_obstacle: impl Fn(&RouteStates) -> Option<String>,
     ) -> Result<RouteStates, CommandFailure> {
         let found = progress::poll("the load balancers", self.wait, async || {
-            let states =
-                client.get_typed::<RouteStates>("/v1/rutter/route-states", query).await?.body;
+            let states = client.get_typed::<RouteStates>(STATES, query).await?.body;
             let mut obstacle = find_obstacle(&states);
 
             // The load balancers know only that a certificate is missing, and the servers know why.
             if let Some(obstacle) = &mut obstacle
-                && let Some(route) = states.routes.first().filter(|it| lacks_certificate(it))
+                && let Some(route) = states.routes.iter().find(|it| lacks_certificate(it))
                 && let Some(order) = order_of(client, &route.route).await
             {
                 *obstacle += &format!("; {order}");
@@ -115,6 +163,77 @@ impl WaitFlag {
         let text = format!("The change is stored, but not in effect everywhere: {obstacle}");
         Err(CommandFailure { text, code: HAS_DIAGNOSTICS })
     }
+}
+
+fn warn_of_unasked(states: &RouteStates) {
+    let proxies = states.routes.iter().flat_map(|route| &route.proxies);
+    let departed = proxies.filter(|proxy| proxy.state == RouteCondition::Left);
+    let texts =
+        BTreeSet::from_iter(departed.map(|proxy| output::escaped(&proxy.text).into_owned()));
+    progress::warn(&Vec::from_iter(texts.into_iter().take(MAX_NAMED)));
+
+    if states.unasked_nodes > 0 {
+        let count = states.unasked_nodes;
+        progress::warn(&[format!("the proxies of {count} further nodes were not asked")]);
+    }
+}
+
+/// Why some aliases have no certificate. Only an order that has not failed is worth waiting for.
+async fn aliases_without_certificate(
+    client: &Client,
+    query: &Query,
+) -> Result<Observation<Vec<String>>, ClientError> {
+    let states = client.get_typed::<RouteStates>(STATES, query).await?.body;
+    let mut found = Observation { obstacle: None, value: Vec::new() };
+
+    for alias in states.routes.iter().filter(|it| lacks_certificate(it)).take(MAX_NAMED) {
+        let text = format!("the alias {} has no certificate yet", alias.route);
+
+        match order_state(client, &alias.route).await {
+            Some(order) if order.state != OrderState::Running => {
+                found.value.push(format!("{text}; {}", order.with_remedy()));
+            }
+            _ => {
+                found.obstacle = Some(text.clone());
+                found.value.push(text);
+            }
+        }
+    }
+    Ok(found)
+}
+
+fn name_of(outcome: &RouteOutcome) -> &str {
+    outcome.after.as_ref().or(outcome.before.as_ref()).map_or("", |route| &route.route)
+}
+
+/// Why the wait for several routes is not over.
+fn first_obstacle(outcomes: &[RouteOutcome], states: &RouteStates) -> Option<String> {
+    outcomes.iter().find_map(|outcome| {
+        let name = name_of(outcome);
+        let own = states.routes.iter().find(|route| route.route == name);
+
+        Some(format!("{name}: {}", obstacle(outcome, own.map_or(&[], std::slice::from_ref))?))
+    })
+}
+
+/// The proxies that have not applied the last change of these routes.
+fn pending(routes: &[RouteAtProxies]) -> Vec<String> {
+    let mut texts = Vec::new();
+
+    for route in routes {
+        let pending = route.proxies.iter().filter(|proxy| proxy.state == RouteCondition::Pending);
+        texts.extend(pending.map(|proxy| format!("{} for {}", proxy.text, route.route)));
+    }
+    texts
+}
+
+/// The paths that have followed a route into another group, HTTPS, protection or pause, and those of its aliases.
+fn followers(outcome: &RouteOutcome) -> BTreeSet<&str> {
+    let Some(own) = &outcome.after else { return BTreeSet::new() };
+    let others = outcome.effect.consequences.iter().filter(|it| it.name != own.route);
+
+    let followed = others.filter(|it| it.kind != ConsequenceKind::Certificate);
+    followed.take(MAX_ROUTES - 1).map(|it| it.name.as_str()).collect()
 }
 
 fn lacks_certificate(route: &RouteAtProxies) -> bool {
@@ -153,9 +272,9 @@ fn with_certificate(states: &RouteStates, fingerprint: &str) -> Option<String> {
     listed(texts)
 }
 
-/// Why the wait is not over.
-fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
-    let Some(route) = states.routes.first() else {
+/// Why the wait is not over. The first of `routes` is that of the outcome, and the others have followed it.
+fn obstacle(outcome: &RouteOutcome, routes: &[RouteAtProxies]) -> Option<String> {
+    let Some((route, followers)) = routes.split_first() else {
         return Some("the route now leads to a service that the token may not read".to_owned());
     };
 
@@ -165,6 +284,7 @@ fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
             own.service != route.service
                 || own.tag != route.tag
                 || own.target_port != route.target_port
+                || own.paused != route.paused
         }
         None => !route.service.is_empty(),
     };
@@ -172,7 +292,7 @@ fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
         return Some("someone else has changed the route meanwhile".to_owned());
     }
 
-    // Waiting for a machine that an operator has retired would stop every deployment.
+    // Waiting for a machine that serves nothing would stop every deployment.
     let members =
         Vec::from_iter(route.proxies.iter().filter(|it| it.state != RouteCondition::Left));
     if outcome.after.is_some() && members.is_empty() {
@@ -186,7 +306,9 @@ fn obstacle(outcome: &RouteOutcome, states: &RouteStates) -> Option<String> {
 
     let has_instances = outcome.after.as_ref().is_some_and(|own| own.healthy_instances > 0);
     let behind = members.iter().filter(|proxy| !is_ready(proxy, has_instances));
-    listed(behind.map(|proxy| proxy.text.clone()).collect())
+    let mut texts = Vec::from_iter(behind.map(|proxy| proxy.text.clone()));
+    texts.extend(pending(followers));
+    listed(texts)
 }
 
 fn listed(mut texts: Vec<String>) -> Option<String> {
@@ -234,7 +356,7 @@ mod tests {
             let present = json!({ "Service": "web", "Tag": present_tag, "Proxies": proxies });
 
             let outcome = from_value(json!({ "After": own })).unwrap();
-            let states = from_value(json!({ "Routes": [present] })).unwrap();
+            let states = [from_value(present).unwrap()];
 
             assert_eq!(obstacle(&outcome, &states).as_deref(), expected, "{at_proxies:?}");
         }
@@ -247,7 +369,7 @@ mod tests {
         });
 
         let outcome = from_value(json!({ "After": { "Service": "db" } })).unwrap();
-        let states = from_value(json!({ "Routes": [present] })).unwrap();
+        let states = [from_value(present).unwrap()];
 
         let expected = "no load balancer of the group inner serves the route";
         assert_eq!(obstacle(&outcome, &states).as_deref(), Some(expected));

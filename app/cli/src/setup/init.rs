@@ -136,9 +136,13 @@ fn found(
     }
 
     let machine = installation.describe(true, &[])?;
-    let loaded = installation.configure(&machine, &cluster)?;
+    let mut loaded = installation.configure(&machine, &cluster)?;
     installation.claim_data()?;
     founding::check_ports(&loaded).context("no cluster was created")?;
+
+    if let Some(Backup { recovery, .. }) = &backup {
+        loaded = super::cluster_settings::draft(&mut installation, loaded, &recovery.settings)?;
+    }
 
     state.node = loaded.config.node.name.to_string();
     state.datacenter.clone_from(&loaded.config.datacenter);
@@ -217,7 +221,7 @@ impl BackupFile {
     fn read(file: &Path) -> anyhow::Result<BackupFile> {
         let failure = format!("cannot read the backup {}; nothing changed", file.display());
 
-        let bytes = Bytes::from(std::fs::read(file).context(failure.clone())?);
+        let bytes = Bytes::from(os::files::read_archive(file).context(failure.clone())?);
         let archive = inspect(&bytes[..]).context(failure)?;
         Ok(BackupFile { bytes, archive })
     }

@@ -173,9 +173,14 @@ impl Installation {
         Ok(())
     }
 
+    /// Reads the configuration with the pending files.
+    pub fn load(&self) -> anyhow::Result<Loaded> {
+        self.with_inputs(|inputs| inputs.load())
+    }
+
     /// Reads the configuration with the pending files, and checks that it is still that of the recorded node.
     pub fn load_as(&self, state: &State) -> anyhow::Result<Loaded> {
-        let loaded = self.with_inputs(|inputs| inputs.load())?;
+        let loaded = self.load()?;
 
         ensure!(
             loaded.config.node.name.as_str() == state.node
@@ -318,7 +323,7 @@ impl Installation {
         }
         self.files.insert(MEMBERSHIP, configuration::membership(machine, cluster));
 
-        let loaded = self.with_inputs(|inputs| inputs.load())?;
+        let loaded = self.load()?;
         let config = &loaded.config;
         let domain = cluster.domain.trim_matches('.');
 

@@ -21,7 +21,7 @@ pub(super) const ALREADY_SET_UP: &str = "This node is already set up, and keeps 
 
 /// Sets up the node unless that is done, and starts it. A node that is set up needs no invitation.
 pub fn join(invitation: anyhow::Result<Invitation>, flags: SetupFlags) -> anyhow::Result<()> {
-    let may_be_set_up = flags.dir.is_some() || flags.is_in_image || flags.docker;
+    let may_be_set_up = flags.dir.is_some() || flags.is_in_image || flags.docker || flags.proxy;
     let invitation = match invitation {
         Ok(invitation) if invitation.role.is_remote() => {
             return super::laptop::join(&invitation, &flags);
@@ -196,6 +196,7 @@ fn configure(
     load_balancer::set_token(installation, invitation, welcome)?;
 
     let loaded = installation.configure(machine, &membership(invitation, welcome))?;
+    let loaded = super::cluster_settings::draft(installation, loaded, &welcome.settings)?;
     load_balancer::warn_of_other_group(installation, invitation, &loaded);
 
     let state = State {

@@ -6,15 +6,13 @@ use super::installation::Installation;
 use super::place::Place;
 use super::systemd;
 use crate::output;
-use anyhow::Context;
 use catalog::vip::LOOPBACK_RANGE;
 use config::Loaded;
+use integration::sink_review::KERNEL_MARKER;
 use std::fs;
+use std::path::Path;
 
 pub const FILE: &str = "proxy.hcl";
-
-/// An empty file among the node's records, which says that the node has been given a proxy that changes the kernel.
-const MARKER: &str = "kernel-proxy";
 
 /// The drop-in that lets the system service change nftables and routes.
 pub const DROP_IN: &str = "proxy.conf";
@@ -60,6 +58,16 @@ pub fn yield_ports(installation: &mut Installation) {
     installation.files.insert(FILE, without_ports(&text));
 }
 
+/// Lets a proxy open the service ports again, because the load balancer is gone.
+pub fn take_back_ports(place: &Place) -> anyhow::Result<()> {
+    match fs::read_to_string(place.config().join(FILE)) {
+        Ok(text) if text.contains(LEAVES_PORTS) => {
+            place.write_config(FILE, &text.replace(LEAVES_PORTS, OPENS_PORTS))
+        }
+        _ => Ok(()),
+    }
+}
+
 fn without_ports(text: &str) -> String {
     let mut edited = String::new();
 
@@ -74,28 +82,20 @@ fn without_ports(text: &str) -> String {
     edited
 }
 
-/// Gives the system service the capability that a newly drafted proxy needs, and records the proxy for `reset`.
+/// Gives the system service the capability that a newly drafted proxy needs.
 pub fn prepare(installation: &Installation) -> anyhow::Result<()> {
     let is_new =
         installation.files.contains_key(FILE) && !installation.place.config().join(FILE).exists();
 
-    if !is_new || !may_change_network() {
-        return Ok(());
-    }
-
-    if installation.place == Place::Service {
+    if is_new && may_change_network() && installation.place == Place::Service {
         systemd::write_drop_in(DROP_IN, DROP_IN_TEXT)?;
     }
-
-    let marker = installation.place.records().join(MARKER);
-    fs::write(&marker, "").with_context(|| format!("cannot write {}", marker.display()))
+    Ok(())
 }
 
 /// The block of a proxy whose file the user has deleted, if that proxy may have left virtual IPs in the kernel.
-///
-/// Without the marker, the kernel's table may belong to another agent on this machine.
-pub fn deleted_block(place: &Place) -> Option<String> {
-    let is_deleted = place.records().join(MARKER).exists() && !place.config().join(FILE).exists();
+pub fn deleted_block(place: &Place, data: &Path) -> Option<String> {
+    let is_deleted = data.join(KERNEL_MARKER).exists() && !place.config().join(FILE).exists();
 
     is_deleted.then(|| text(OPENS_PORTS, true))
 }

@@ -7,12 +7,14 @@
 //! |---|---|
 //! | what the machine has | `node` |
 //! | leaving the cluster, and the majority | `departure` |
+//! | taking away only the proxy, Docker or the load balancer | `roles` |
 //! | where the files go | `leftovers` |
 //! | the saved credentials, also those of a laptop | `saved` |
 
 mod departure;
 mod leftovers;
 mod node;
+mod roles;
 mod saved;
 
 use super::place::Place;
@@ -24,7 +26,8 @@ use departure::Departure;
 use integration::sink_review;
 use leftovers::Leftovers;
 use nix::unistd::geteuid;
-use node::Node;
+use node::{GENERATED, Node};
+use roles::Roles;
 use std::fs::File;
 use std::io::{self, IsTerminal};
 use std::path::{Path, PathBuf};
@@ -35,8 +38,9 @@ use std::path::{Path, PathBuf};
     long_about = "Undoes `rutter init` and `rutter join` on this machine. The node leaves its cluster, and its service, \
                   its HAProxy and the forwarding of `rutter dns install` end. Its data, backups, generated files and \
                   saved credentials are moved aside, and your own files stay. On a machine without a node, it removes \
-                  the saved credentials of the current cluster.",
-    after_help = "Examples:\n  $ rutter reset\n  $ rutter reset -dir=./node -force"
+                  the saved credentials of the current cluster.\n\n\
+                  With -proxy, -docker or -load-balancer, it takes only that role away, and the node keeps running.",
+    after_help = "Examples:\n  $ rutter reset\n  $ rutter reset -dir=./node -force\n  $ rutter reset -load-balancer"
 )]
 pub struct Reset {
     /// The directory that `init` or `join` was given; default: the system service
@@ -46,8 +50,10 @@ pub struct Reset {
     #[arg(long)]
     force: bool,
     /// Delete the files instead of moving them aside, and also those that earlier resets have kept
-    #[arg(long)]
+    #[arg(long, conflicts_with = "Roles")]
     delete: bool,
+    #[command(flatten)]
+    roles: Roles,
     /// Whether the command runs in the container image.
     #[arg(skip)]
     pub(crate) is_in_image: bool,
@@ -71,6 +77,11 @@ impl Reset {
             None => Place::Service,
         };
 
+        ensure!(
+            self.roles.is_empty() || node::is_set_up(&place),
+            "neither `rutter init` nor `rutter join` has set up a node here; nothing changed"
+        );
+
         let has_leftovers = place.records().exists()
             || has_unused_unit(&place) && geteuid().is_root()
             || self.delete && leftovers::exists(&place);
@@ -90,7 +101,9 @@ impl Reset {
         let _lock = lock_out_setup(&place)?;
 
         let node = Node::read(place);
-        if node::is_set_up(&node.place) {
+        if !self.roles.is_empty() {
+            self.roles.take_from(&node, |plan| self.confirm(plan))
+        } else if node::is_set_up(&node.place) {
             self.reset_node(&node)
         } else {
             self.clear_leftovers(&node)
@@ -158,25 +171,20 @@ impl Reset {
             dns::uninstall()?;
         }
 
-        let mut files_of_sinks = Vec::new();
-        for sink in node.sinks() {
-            let cleanup = sink_review::clean_up(&sink)?;
-            for note in &cleanup.notes {
-                output::print(note);
-            }
-            files_of_sinks.extend(cleanup.files);
-        }
+        let mut written = clean_up(&node.sinks())?;
+        written.push(node.place.writable("rutter.pid"));
 
         let leftovers = Leftovers::new(node);
         saved::forget_node(node, &leftovers.of_settings())?;
-        leftovers.move_written(&files_of_sinks)?;
+        leftovers.move_written(&written)?;
+        leftovers.move_backups()?;
         leftovers.move_data()?;
         node.place.as_agent(|| docker::withdraw_token(&node.data))?;
         if node.place == Place::Service {
             leftovers.move_application_files()?;
             leftovers.move_unit()?;
         }
-        leftovers.move_configuration()?;
+        leftovers.move_configuration(&GENERATED)?;
         leftovers.move_records()?;
 
         self.finish(&leftovers)
@@ -260,6 +268,20 @@ impl Reset {
         ));
         Ok(())
     }
+}
+
+/// Ends what these sinks have left running, and returns the files that they have written. No agent may run them any more.
+fn clean_up(sinks: &[sink_review::Configured]) -> anyhow::Result<Vec<PathBuf>> {
+    let mut files = Vec::new();
+
+    for sink in sinks {
+        let cleanup = sink_review::clean_up(sink)?;
+        for note in &cleanup.notes {
+            output::print(note);
+        }
+        files.extend(cleanup.files);
+    }
+    Ok(files)
 }
 
 /// Whether `init` or `join` has installed the unit, and has failed before it set up a node.

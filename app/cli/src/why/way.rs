@@ -3,7 +3,7 @@
 use super::Colours;
 use crate::output::escaped;
 use crate::{local_time, route};
-use api::{RouteAtProxies, RouteCondition, RouteStates};
+use api::{RouteAtProxies, RouteCondition, RouteStates, Traffic};
 use client::{Client, ClientError, Query, Typed};
 
 /// The most proxies that are printed; JSON has all.
@@ -16,6 +16,8 @@ pub struct Way {
     pub states: Typed<RouteStates>,
     /// Why the host waits for its first or its next certificate.
     order: Option<String>,
+    /// How the requests of its route have ended.
+    pub traffic: Option<Traffic>,
 }
 
 /// The instances at which a way ends.
@@ -41,7 +43,11 @@ impl Way {
             Some(route) if route.https => route::order_of(client, &route.route).await,
             _ => None,
         };
-        Ok(Way { request: request.to_owned(), states, order })
+        let traffic = match states.body.routes.first() {
+            Some(route) => route::traffic::fetch(client, Some(&route.route)).await,
+            None => None,
+        };
+        Ok(Way { request: request.to_owned(), states, order, traffic })
     }
 
     /// Whether a route or a label is known for the host or port.
@@ -76,7 +82,10 @@ impl Way {
 
         if let Some(route) = routes.first() {
             let note = self.note_on_https(route).map(|it| format!("\n  {}", colours.bad(it)));
-            return format!("{request} {}{}", of_route(route, colours), note.unwrap_or_default());
+            let way = format!("{request} {}{}", of_route(route, colours), note.unwrap_or_default());
+
+            let traffic = self.traffic.as_ref().map(route::traffic::text).unwrap_or_default();
+            return if traffic.is_empty() { way } else { format!("{way}\n\n{traffic}") };
         }
         if !labelled_services.is_empty() {
             let services = labelled_services.join(", ");

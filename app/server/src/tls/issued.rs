@@ -10,6 +10,20 @@ use std::{fmt, fs, io};
 /// The file in the data directory.
 pub const FILE: &str = "tls/node.json";
 
+/// Adds the likely cause to an error in the settings of TLS: a node cannot make this file again by itself.
+pub(super) fn explain(error: String, data: Option<&Path>) -> String {
+    match data
+        .map(|data| data.join(FILE))
+        .filter(|file| file.exists() && !os::files::has_content(file))
+    {
+        Some(file) => format!(
+            "{error}, because {} is empty; run `rutter join` with a new invitation, on a server after `rutter reset`",
+            file.display()
+        ),
+        None => error,
+    }
+}
+
 /// The texts in PEM; each is empty until it has arrived.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
@@ -47,6 +61,7 @@ impl Own {
     pub(super) fn load(data: &Path) -> Result<Own, String> {
         let file = data.join(FILE);
         match fs::read(&file) {
+            Ok(bytes) if bytes.is_empty() => Ok(Own::default()),
             // The parser's error may quote the key.
             Ok(bytes) => serde_json::from_slice(&bytes).map_err(|_| {
                 format!("{} is damaged; replace it with `rutter operator secure -prepare`, or with auto_encrypt remove it", file.display())

@@ -3,8 +3,10 @@
 //! At `systemctl restart`, systemd holds the sockets and starts the next process. In any other restart, this process
 //! replaces itself and keeps its ID, so its supervisor notices nothing either.
 
+use crate::extensions::Extensions;
 use crate::nofile;
 use crate::notify::Manager;
+use crate::sockets::trial::{self, Needed};
 use anyhow::{Context, ensure};
 use catalog::format::PREVIOUS_FORMAT;
 use config::{Config, Inputs};
@@ -47,16 +49,19 @@ pub enum Starter {
 pub struct Successor {
     program: PathBuf,
     inputs: Inputs,
+    /// The addresses of this start.
+    addresses: Vec<Needed>,
     /// The soft limit on open files before the agent raised it, which the programs of checks get.
     open_files: Option<u64>,
 }
 
 impl Successor {
     /// Must be called at the start, before an upgrade can replace the program's file.
-    pub fn find(inputs: &Inputs) -> Successor {
+    pub fn find(inputs: &Inputs, addresses: Vec<Needed>) -> Successor {
         Successor {
             program: own_program(),
             inputs: inputs.clone(),
+            addresses,
             open_files: nofile::soft_limit(),
         }
     }
@@ -75,6 +80,9 @@ impl Successor {
             stored <= allowed,
             "the data has format {stored} already; remove max_format = {allowed}"
         );
+
+        let extensions = Extensions::new(loaded.own.setup(&loaded.config));
+        trial::try_new(&self.addresses, &trial::needed(&loaded.config, &extensions))?;
 
         let version = try_program(program).await;
         let version = version.with_context(|| format!("cannot run {}", program.display()))?;

@@ -324,6 +324,13 @@ impl Role {
         either!(self, backups())
     }
 
+    /// Lets the other servers and the backups have a server's blocks for the whole cluster.
+    pub fn share_blocks(&self, process: &crate::process::Process) {
+        if let Role::Server(server) = self {
+            crate::cluster_blocks::start(server, process.cluster_blocks.subscribe());
+        }
+    }
+
     /// Starts the scheduled backups if there are any; they end when the result is dropped.
     pub fn schedule(
         &self,

@@ -163,6 +163,19 @@ impl<'n> Departure<'n> {
     }
 }
 
+/// Tells the servers that the node is no load balancer any more, so that its token ends and no command waits for it.
+pub fn resign_as_load_balancer(node: &Node) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let client = runtime.block_on(authenticate(node, &anonymous_client(node)?))?;
+
+    let path = client::path("/v1/rutter/grants/", node.name());
+    let rights = api::MachineRights { load_balancer: true, ..api::MachineRights::default() };
+    let body = serde_json::json!(rights).to_string();
+
+    runtime.block_on(client.request(Method::DELETE, &path, &read(), body))?;
+    Ok(())
+}
+
 /// What a node has given up.
 enum Left {
     WithItsTokens,

@@ -2,7 +2,7 @@
 //!
 //! The data and the backups can be large, and each may be a volume of its own. So they stay on their file systems.
 
-use super::node::{GENERATED, Node};
+use super::node::Node;
 use crate::output;
 use crate::setup::place::Place;
 use crate::setup::{docker, proxy, systemd};
@@ -57,23 +57,21 @@ impl<'n> Leftovers<'n> {
         all.filter(|directory| directory.exists()).collect()
     }
 
-    /// Moves the backups, and those files of sinks that are in the node's own directory.
-    pub fn move_written(&self, files_of_sinks: &[PathBuf]) -> anyhow::Result<()> {
+    /// Moves those of these files that are in the node's own directory.
+    pub fn move_written(&self, files: &[PathBuf]) -> anyhow::Result<()> {
         let parent = self.place().writable("");
         let destination = parent.join(&self.name);
+        let mut own = files.iter().filter(|file| file.parent() == Some(&parent));
 
-        self.place().as_agent(|| {
-            let pid_file = self.place().writable("rutter.pid");
-            for file in files_of_sinks.iter().chain([&pid_file]) {
-                if file.parent() == Some(&parent) {
-                    move_into(&destination, file)?;
-                }
-            }
+        self.place().as_agent(|| own.try_for_each(|file| move_into(&destination, file)))
+    }
 
-            // The next server would delete these backups as its own old ones.
-            let backups = parent.join(BACKUPS);
-            move_directory(&backups, &destination, &backups.join(&self.name))
-        })
+    /// The next server would delete these backups as its own old ones.
+    pub fn move_backups(&self) -> anyhow::Result<()> {
+        let destination = self.place().writable(&self.name);
+        let backups = self.place().writable(BACKUPS);
+
+        self.place().as_agent(|| move_directory(&backups, &destination, &backups.join(&self.name)))
     }
 
     pub fn move_data(&self) -> anyhow::Result<()> {
@@ -109,8 +107,13 @@ impl<'n> Leftovers<'n> {
     /// needs it.
     pub fn move_unit(&self) -> anyhow::Result<()> {
         let mut files = Vec::from(DROP_INS.map(systemd::drop_in));
-        files.retain(|file| file.exists());
         files.extend(systemd::installed_unit().map(Path::to_owned));
+
+        self.move_unit_files(files)
+    }
+
+    pub fn move_unit_files(&self, mut files: Vec<PathBuf>) -> anyhow::Result<()> {
+        files.retain(|file| file.exists());
         if files.is_empty() {
             return Ok(());
         }
@@ -122,12 +125,10 @@ impl<'n> Leftovers<'n> {
         systemd::reload_units()
     }
 
-    pub fn move_configuration(&self) -> anyhow::Result<()> {
+    pub fn move_configuration(&self, names: &[&str]) -> anyhow::Result<()> {
         let destination = self.below_settings("config")?;
 
-        GENERATED
-            .iter()
-            .try_for_each(|name| move_into(&destination, &self.place().config().join(name)))
+        names.iter().try_for_each(|name| move_into(&destination, &self.place().config().join(name)))
     }
 
     /// Must come last: until then, a repeated command still finds the node.

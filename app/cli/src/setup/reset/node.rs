@@ -7,15 +7,23 @@ use crate::setup::configuration::{
 use crate::setup::launch::{later_paths, local_api};
 use crate::setup::place::Place;
 use crate::setup::state::State;
-use crate::setup::{load_balancer, proxy};
+use crate::setup::{cluster_settings, load_balancer, proxy};
 use config::{Inputs, Loaded, Raw};
 use integration::sink_review::Configured;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 
 /// The configuration files that `init` and `join` write.
-pub const GENERATED: [&str; 7] =
-    [proxy::FILE, DOCKER_HOST, LOAD_BALANCER, FRAGMENTS, FLAGS, DEFAULTS, MEMBERSHIP];
+pub const GENERATED: [&str; 8] = [
+    cluster_settings::FILE,
+    proxy::FILE,
+    DOCKER_HOST,
+    LOAD_BALANCER,
+    FRAGMENTS,
+    FLAGS,
+    DEFAULTS,
+    MEMBERSHIP,
+];
 
 /// A node, or the remains of one.
 pub struct Node {
@@ -89,8 +97,10 @@ impl Node {
     pub fn sinks(&self) -> Vec<Configured> {
         let mut sinks = self.loaded.as_ref().map_or_else(Vec::new, |it| it.own.sinks.clone());
 
-        let deleted =
-            [load_balancer::deleted_block(&self.place), proxy::deleted_block(&self.place)];
+        let deleted = [
+            load_balancer::deleted_block(&self.place),
+            proxy::deleted_block(&self.place, &self.data),
+        ];
         for block in deleted.into_iter().flatten() {
             let mut alone = Inputs { fragments: vec![block], ..inputs(Vec::new()) };
             alone.defaults.data_dir = Some(self.data.clone());
@@ -105,15 +115,30 @@ impl Node {
         sinks
     }
 
+    /// The configuration as it would be without these files.
+    pub fn load_without(&self, left_out: &[&str]) -> anyhow::Result<Loaded> {
+        let mut names = self.file_names();
+        names.retain(|name| !left_out.contains(&name.as_str()));
+
+        let files = names.iter().map(|name| self.place.config().join(name));
+        let flags = Some(self.place.config().join(FLAGS)).filter(|file| file.exists());
+        inputs(files.chain(later_paths(&self.state.config_paths, flags)).collect()).load()
+    }
+
     /// The names of the configuration files that `reset` leaves alone.
     pub fn own_files(&self) -> Vec<String> {
+        let mut names = self.file_names();
+        names.retain(|name| !GENERATED.contains(&name.as_str()));
+        names
+    }
+
+    fn file_names(&self) -> Vec<String> {
         let entries = self.place.config().read_dir().into_iter().flatten().flatten();
         let files = entries
             .filter(|entry| entry.path().extension().is_some_and(|it| it == "hcl" || it == "json"));
 
         let mut names =
             Vec::from_iter(files.map(|entry| entry.file_name().to_string_lossy().into_owned()));
-        names.retain(|name| !GENERATED.contains(&name.as_str()));
         names.sort();
         names
     }

@@ -33,7 +33,7 @@ test-haproxy: xtask
 	@$(XTASK) haproxy $(if $(SEED),--seed $(SEED))
 
 # `check` and `fix` install their linters: shellcheck as a Debian package, the others into `target`.
-# `make check PART=sources` runs only one of the parts `sources`, `clippy` and `installed`.
+# `make check PART=sources` runs only one of the parts `sources`, `clippy`, `installed` and `rustdoc`.
 check: xtask
 	@$(XTASK) check $(PART)
 
@@ -101,6 +101,7 @@ ci:
 # The checks that need builds of their own or take minutes, and that a workflow therefore runs once a day. Run them yourself after a change
 # to a hot path, a parser or the replication.
 scheduled: budgets growth fuzz test-scheduled test-haproxy advisories
+	@$(XTASK) check rustdoc
 
 # Selecting the workspace lets this program share its libraries with `make dev`. `cargo xtask` selects only its own package,
 # and therefore builds these libraries again with fewer features.

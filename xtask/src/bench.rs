@@ -49,10 +49,12 @@ impl Bench {
         generator.args(&self.names).env("RUTTER_BIN", program);
         generator.env("RUTTER_BESIDE", std::env::join_paths(&self.beside)?);
 
-        let beside_consul = ["day", "fleet", "quiet-servers"];
-        if beside_consul.into_iter().any(|name| self.includes(name)) {
+        let with_the_stack = ["day", "fleet", "haproxy-changes", "quiet-servers"];
+        if with_the_stack.into_iter().any(|name| self.includes(name)) {
             let programs = full_tier::programs("stack")?;
-            generator.env("CONSUL_BIN", programs.join("consul"));
+            let consul =
+                std::env::var_os("CONSUL_BIN").map_or(programs.join("consul"), PathBuf::from);
+            generator.env("CONSUL_BIN", std::path::absolute(consul)?);
             generator.env("TRAEFIK_BIN", programs.join("traefik"));
         }
         if self.includes("day") {

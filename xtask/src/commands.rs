@@ -18,8 +18,10 @@ pub enum Check {
     Sources,
     /// Clippy, also on the tests
     Clippy,
-    /// The compiler and rustdoc, with the features of `cargo install`
+    /// The compiler, with the features of `cargo install`
     Installed,
+    /// The doc comments of the shipped crates
+    Rustdoc,
 }
 
 /// Runs one part of the checks, or all of them with the fastest first.
@@ -27,7 +29,10 @@ pub fn check(part: Option<Check>) -> Result<()> {
     match part {
         Some(Check::Sources) => check_sources(),
         Some(Check::Clippy) => run(cargo(&CLIPPY).args(["--", "-D", "warnings"])),
-        Some(Check::Installed) => check_as_installed(),
+        Some(Check::Installed) => {
+            run(&mut as_installed(&["check", "--locked", "--package=rutter"])?)
+        }
+        Some(Check::Rustdoc) => check_doc_comments(),
         None => Check::value_variants().iter().try_for_each(|part| check(Some(*part))),
     }
 }
@@ -40,19 +45,21 @@ fn check_sources() -> Result<()> {
     linters::check(false)
 }
 
-/// Checks the code and the doc comments of the program with the features that `cargo install` gives to the libraries.
+/// A command of cargo that gives the libraries the features which they have in `cargo install`.
 ///
 /// Every other build selects `one-build`, and so accepts code that needs a feature which our manifests do not name.
-fn check_as_installed() -> Result<()> {
-    // It shares few libraries with those builds. In a directory of its own, it does not make them wait for cargo's lock.
-    let directory = target_directory()?.join("as-installed");
+fn as_installed(arguments: &[&str]) -> Result<Command> {
+    // In a directory of its own, it does not make those builds wait for cargo's lock.
+    let mut command = cargo(arguments);
+    command.arg("--target-dir").arg(target_directory()?.join("as-installed"));
+    Ok(command)
+}
 
-    let mut check = cargo(&["check", "--locked", "--package=rutter"]);
-    run(check.arg("--target-dir").arg(&directory))?;
+fn check_doc_comments() -> Result<()> {
+    let mut doc =
+        as_installed(&["doc", "--package=rutter*", "--no-deps", "--document-private-items"])?;
 
-    let mut doc = cargo(&["doc", "--package=rutter*", "--no-deps", "--document-private-items"]);
-    doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links");
-    run(doc.arg("--target-dir").arg(&directory))
+    run(doc.env("RUSTDOCFLAGS", "-D warnings -A rustdoc::private_intra_doc_links"))
 }
 
 /// Fixes what programs can fix; tidy's diagnostics have to be fixed by hand.

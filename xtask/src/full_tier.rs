@@ -15,12 +15,15 @@ use crate::tools::NEXTEST;
 /// Compilers and runtimes are not listed, because Debian's are too old. `docs/testing.md` names the versions to install.
 const PROGRAMS: &str = "
     dig=bind9-dnsutils curl=curl openssl=openssl wrk=wrk chromium-headless-shell=chromium-headless-shell
-    /usr/bin/python3=python3 dh=debhelper strip=binutils
+    /usr/bin/python3=python3 strip=binutils
     ip=iproute2 nft=nftables setcap=libcap2-bin sysctl=procps dbus-daemon=dbus-daemon systemd-analyze=systemd
     haproxy=haproxy nginx=nginx dnsmasq=dnsmasq-base named=bind9 unbound=unbound prometheus=prometheus etcd=etcd-server
-    gunicorn=gunicorn supervisord=supervisor pebble=pebble
+    gunicorn=gunicorn supervisord=supervisor
     prometheus-alertmanager=prometheus-alertmanager tinyproxy=tinyproxy-bin
-    uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3 redis-server=redis-server pg_ctlcluster=postgresql";
+    uwsgi=uwsgi-core uwsgi_python3=uwsgi-plugin-python3 redis-server=redis-server";
+
+/// The programs that only the tests of `xtask/scheduled.txt` call.
+const SCHEDULED_PROGRAMS: &str = "dh=debhelper pg_ctlcluster=postgresql";
 
 /// The directory of the clients in `target`, and that of their versions.
 pub const CLIENTS: &str = "clients";
@@ -30,10 +33,12 @@ const SETS: &[Set] = &[
     Set { name: "python", pins: &["requirements.txt"], install: pip },
     Set { name: "consul2", pins: &["requirements.txt"], install: pip },
     Set { name: "aws", pins: &["requirements.txt"], install: pip },
+    Set { name: "grpc", pins: &["requirements.txt"], install: pip },
     Set { name: "node", pins: &["package.json", "package-lock.json"], install: npm },
     Set { name: "browser", pins: &["package.json", "package-lock.json"], install: npm },
     Set { name: "kubernetes", pins: &["packages.txt"], install: conda },
     Set { name: "helm", pins: &["packages.txt"], install: conda },
+    Set { name: "pebble", pins: &["packages.txt"], install: go },
     Set { name: "docker", pins: &["packages.txt"], install: debian },
     Set { name: "resolved", pins: &["packages.txt"], install: debian },
 ];
@@ -42,7 +47,6 @@ const SETS: &[Set] = &[
 const SCHEDULED_SETS: &[Set] = &[
     Set { name: "stack", pins: &["packages.txt"], install: conda },
     Set { name: "java", pins: &["pom.xml"], install: maven },
-    Set { name: "grpc", pins: &["requirements.txt"], install: pip },
     Set { name: "grpc-java", pins: &["pom.xml"], install: maven },
     Set { name: "openapi-python", pins: &["requirements.txt"], install: pip },
     Set { name: "openapi-go", pins: &["pom.xml"], install: maven },
@@ -67,6 +71,15 @@ pub enum Extent {
 }
 
 impl Extent {
+    fn programs(self) -> impl Iterator<Item = &'static str> {
+        let further = match self {
+            Extent::FullTier => "",
+            Extent::Everything => SCHEDULED_PROGRAMS,
+        };
+
+        PROGRAMS.split_whitespace().chain(further.split_whitespace())
+    }
+
     fn sets(self) -> impl Iterator<Item = &'static Set> {
         let further = match self {
             Extent::FullTier => &[],
@@ -82,6 +95,14 @@ fn debian(to: &Path) -> Command {
     let mut unpack = Command::new("xargs");
     unpack.arg("--arg-file").arg(to.join("packages.txt")).arg("testing/clients/unpack").arg(to);
     unpack
+}
+
+/// Builds programs in Go that Debian has only in a version that is too old.
+fn go(to: &Path) -> Command {
+    let mut install = Command::new("xargs");
+    install.arg("--arg-file").arg(to.join("packages.txt")).args(["go", "install"]);
+    install.env("GOBIN", to);
+    install
 }
 
 /// Installs programs from conda-forge.
@@ -133,7 +154,7 @@ pub fn install(extent: Extent) -> Result<()> {
         eprint!("Go on? [y/N] ");
         ensure!(agrees(std::io::stdin().lock()), "nothing was installed; answer y, or set CI=1");
     }
-    shell::run(Command::new(".ci/need").args(PROGRAMS.split_whitespace()))?;
+    shell::run(Command::new(".ci/need").args(extent.programs()))?;
     for set in extent.sets() {
         packages::install(set, Path::new(PINNED_IN), &root, shell::requires_what_is_fetched())?;
     }
@@ -157,7 +178,7 @@ pub fn programs(name: &str) -> Result<std::path::PathBuf> {
 
 /// A line for each kind of which something is missing.
 fn missing(extent: Extent, clients: &Path) -> Result<String> {
-    let programs = PROGRAMS.split_whitespace().filter_map(|pair| pair.split_once('='));
+    let programs = extent.programs().filter_map(|pair| pair.split_once('='));
     let programs = programs.filter(|(program, _)| shell::find(program).is_none());
     let sets =
         extent.sets().filter(|set| !packages::is_installed(set, Path::new(PINNED_IN), clients));

@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::cast::{Datacenter, Node, Orchestrator, Service, Template};
 pub use beacons::{Beacon, Beacons, Edition, Probe, Question, Sighting, Signal};
-pub use routes::{RouteCommand, RouteListing, RouteVisit, Routes, Target};
+pub use routes::{FAILING_HOST, RouteCommand, RouteListing, RouteVisit, Routes, Target};
 pub use sites::{Entrance, Origin, Sites, Visit};
 pub use store::{Listing, Lock, SESSION_TTL, Store, Tenure, Write};
 
@@ -48,6 +48,8 @@ pub struct Chronicle {
     pub sites: Sites,
     #[serde(default)]
     pub routes: Routes,
+    #[serde(default)]
+    pub held_connection: Option<HeldConnection>,
     pub health_reports: Vec<HealthReport>,
     /// The timeline for a reader.
     pub notes: Vec<Note>,
@@ -138,6 +140,13 @@ impl Instance {
     }
 }
 
+/// An idle connection through HAProxy to a worker that is about to die.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HeldConnection {
+    pub worker: Node,
+    pub closed: Option<Duration>,
+}
+
 /// A mishap that took place.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Episode {
@@ -201,6 +210,8 @@ pub enum Trouble {
     BadTemplate(Template),
     /// The healthy instances of a site have different labels, and none starts or ends. This excuses no wrong answer either.
     LabelsDiffer,
+    /// One instance of [`FAILING_HOST`] fails its requests, and no check notices that.
+    InstanceFails,
 }
 
 impl Trouble {
@@ -228,6 +239,7 @@ impl Trouble {
             | Trouble::Rebuilding(_)
             | Trouble::BadTemplate(_)
             | Trouble::LabelsDiffer
+            | Trouble::InstanceFails
             | Trouble::Restore
             | Trouble::Recovery => None,
         }

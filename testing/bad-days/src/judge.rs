@@ -8,6 +8,7 @@ mod availability;
 mod datacenters;
 mod durability;
 mod emptiness;
+mod hanging;
 mod lingering;
 mod locks;
 mod operations;
@@ -64,6 +65,7 @@ pub enum Rule {
     EndedInstancesLeave,
     FailedInstancesLeave,
     DeadMachinesLeave,
+    NothingHangs,
     NothingReturns,
     OrdersApply,
     AllAgree,
@@ -94,6 +96,7 @@ impl fmt::Display for Rule {
             Rule::EndedInstancesLeave => "an ended instance was served for too long",
             Rule::FailedInstancesLeave => "a failed instance was served for too long",
             Rule::DeadMachinesLeave => "an instance of a dead agent was served for too long",
+            Rule::NothingHangs => "a connection to a dead machine stayed open",
             Rule::NothingReturns => "a withdrawn instance came back",
             Rule::OrdersApply => "an operator's drain, maintenance or weight was not followed",
             Rule::AllAgree => "an answer was wrong although all mishaps were over",
@@ -191,6 +194,7 @@ pub fn judge(chronicle: &Chronicle) -> Vec<Finding> {
     findings.extend(locks::findings(chronicle));
     findings.extend(operations::findings(chronicle));
     findings.extend(datacenters::findings(chronicle));
+    findings.extend(hanging::finding(chronicle));
     findings.extend(sites::findings(chronicle));
     findings.extend(routes::findings(chronicle));
 

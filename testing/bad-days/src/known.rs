@@ -58,18 +58,4 @@ pub static ALL: &[KnownFailure] = &[
                 && case.is_seen_at_a_restarted_server_with_a_slow_disk()
         },
     },
-    // Only the holder of the lease knows that its source fails, and the next one must first find that out itself.
-    KnownFailure {
-        name: "forgotten-source-failure",
-        cause: "the report of a failing source is missing between the crash of the server that ran it and the first attempt of the next",
-        explains: |case| case.is_unreported_outage_just_after_a_crash(),
-    },
-    // The marker of a task's end is a row like any other, and the source that set it no longer knows the task's node.
-    KnownFailure {
-        name: "forgotten-task-end",
-        cause: "a restore forgets that a task has ended, and the source of an unreachable orchestrator still lists it",
-        explains: |case| {
-            case.breaks(Rule::EndedInstancesLeave) && case.is_task_that_one_source_cannot_drop()
-        },
-    },
 ];

@@ -17,6 +17,7 @@ mod disk_rolled_back;
 mod disk_wiped;
 mod disks_slow;
 mod drain;
+mod failing_instance;
 mod gossip_closed;
 mod kill_agent;
 mod kill_all_servers;
@@ -26,6 +27,7 @@ mod lose_machine;
 mod lose_rack;
 mod maintenance;
 mod mislabelled_instance;
+mod namesake;
 mod new_address;
 mod new_marathon_leader;
 mod only_task_crashes;
@@ -38,6 +40,7 @@ mod recover;
 mod reinstall;
 mod reload;
 mod removal;
+mod replace_all_servers;
 mod replace_server;
 mod restore;
 mod rotate_gossip_key;
@@ -90,7 +93,9 @@ pub static ALL: &[&Mishap] = &[
     &restore::MISHAP,
     &recover::MISHAP,
     &replace_server::MISHAP,
+    &replace_all_servers::MISHAP,
     &reinstall::MISHAP,
+    &namesake::MISHAP,
     &removal::MISHAP,
     &rotate_root::MISHAP,
     &rotate_gossip_key::MISHAP,
@@ -103,6 +108,7 @@ pub static ALL: &[&Mishap] = &[
     &bad_template::MISHAP,
     &mislabelled_instance::MISHAP,
     &switch_routes::MISHAP,
+    &failing_instance::MISHAP,
     &orchestrator_down::MISHAP,
     &orchestrator_hangs::MISHAP,
     &new_marathon_leader::MISHAP,
@@ -185,7 +191,7 @@ impl Mishap {
         }
 
         // The machines of other clusters come without an invitation.
-        if self.name == removal::MISHAP.name {
+        if [removal::MISHAP.name, namesake::MISHAP.name].contains(&self.name) {
             return protection == Protection::Init;
         }
 

@@ -4,6 +4,7 @@
 //! and a file of its own tells the agents or the orchestrator about them.
 
 mod agents;
+pub mod database;
 mod ecs;
 mod fleet;
 mod kubernetes;

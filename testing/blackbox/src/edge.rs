@@ -29,6 +29,7 @@ pub const CONFIG: &str = "/etc/haproxy/haproxy.cfg";
 pub const AS_MARATHON_LB: &str = r#"
     trusted_services = ["*"]
     trusted_proxies = ["*"]
+    reuse_connections = false
     stream_responses = false
     dual_stack = false
     appid_bind = "*:9091"

@@ -15,13 +15,22 @@ use tempfile::TempDir;
 use crate::cluster::eventually;
 use crate::netns::Host;
 use crate::server::Process;
-use crate::tools::require;
+use crate::tools::{clients, installed, require};
 
 /// The ID of the external account that [`Settings::requires_binding`] accepts.
 pub const EAB_KEY_ID: &str = "team";
 
 /// Its HMAC key.
 pub const EAB_HMAC_KEY: &str = "PLANTED_hmac_key_of_the_external_account_012";
+
+/// The only profile. With several, Pebble would pick one at random for an order that names none.
+pub const PROFILE: &str = "classic";
+
+/// The set of clients that has Pebble's programs.
+const PROGRAMS: &str = "pebble";
+
+/// Pebble advises to renew a certificate that lasts less than this at any time, even at once.
+const SHORTEST_WITH_ADVICE_SECONDS: u64 = 3 * 24 * 3600;
 
 /// How the CA behaves.
 #[derive(Debug, Clone, Copy)]
@@ -65,7 +74,8 @@ impl Settings {
 impl Pebble {
     /// Starts it on a host that has this address.
     pub fn start(host: Host, address: Ipv4Addr, settings: Settings) -> Result<Pebble> {
-        require(&["pebble", "pebble-challtestsrv", "openssl", "curl", "/usr/bin/python3"]);
+        installed(PROGRAMS);
+        require(&["openssl", "curl", "/usr/bin/python3"]);
 
         let files = TempDir::with_prefix("rutter-pebble-")?;
         fs::set_permissions(files.path(), fs::Permissions::from_mode(0o755))?;
@@ -81,11 +91,15 @@ impl Pebble {
         spawn(&own_certificate)?.wait_end(6 * crate::wait::SOON)?;
 
         let dns = format!(
-            "pebble-challtestsrv -defaultIPv4={} -defaultIPv6= -dns01=127.0.0.1:8053 -management=127.0.0.1:8055 \
-             -http01= -https01= -tlsalpn01=",
+            "pebble-challtestsrv -defaultIPv4={} -defaultIPv6= -dnsserver=127.0.0.1:8053 -management=127.0.0.1:8055 \
+             -doh= -http01= -https01= -tlsalpn01=",
             settings.sites
         );
-        let helpers = [spawn(&dns)?, spawn(&format!("/usr/bin/python3 relay.py {address}"))?];
+        let mut relay = format!("/usr/bin/python3 relay.py {address}");
+        if settings.lifetime_seconds < SHORTEST_WITH_ADVICE_SECONDS {
+            relay += " --no-advice";
+        }
+        let helpers = [spawn(&dns)?, spawn(&relay)?];
 
         let mut pebble = Pebble { ca: None, _helpers: helpers, host, address, files };
         pebble.restart()?;
@@ -187,7 +201,8 @@ impl Pebble {
 
 fn spawn(host: &Host, files: &TempDir, line: &str) -> Result<Process> {
     let mut command = host.command(&["env", "--chdir"]);
-    command.arg(files.path()).args(line.split_whitespace());
+    let path = format!("PATH={}:/usr/bin:/bin", clients(PROGRAMS).display());
+    command.arg(files.path()).arg(path).args(line.split_whitespace());
 
     Process::capture(&mut command)
 }
@@ -200,7 +215,8 @@ fn configuration(settings: Settings) -> Value {
         "privateKey": "key.pem",
         "httpPort": 80,
         "tlsPort": 443,
-        "certificateValidityPeriod": settings.lifetime_seconds,
+        "keyAlgorithm": "ecdsa",
+        "profiles": { PROFILE: { "description": "The usual one", "validityPeriod": settings.lifetime_seconds } },
         "externalAccountBindingRequired": settings.requires_binding,
         "externalAccountMACKeys": { EAB_KEY_ID: EAB_HMAC_KEY },
     }})

@@ -168,6 +168,7 @@ def deployments(call: Client) -> None:
     call("readServing", "unknown", status=404)
     call("readProxyFindings", "web")
     call("readRouteStates", request="shop.example/cart")
+    call("readRouteTraffic", route="shop.example")
 
     call("setWeight", "web", weight=9, tag="blue")
     assert call("listWeights") and call("readWeights", "web")
@@ -187,6 +188,8 @@ def routes(call: Client) -> None:
     call("setRoute", body={"Route": "shop.example/api", "Service": "web", "Tag": "unknown"}, status=409)
     assert call("listRoutes", route="shop.example", service="web")
     assert call("readRouteStates", request="shop.example/api/users")["Routes"]
+    assert not call("applyRoutes", body=call("exportRoutes", route="shop.example"))["Changed"]
+    assert call("readWithdrawalEffect", service="web")["Consequences"]
     assert call("removeRoute", route="shop.example/api")["Before"]
 
     # Without the agreement to its terms, no CA is contacted.
@@ -194,6 +197,7 @@ def routes(call: Client) -> None:
     assert call("readAcmeAccount") == call("removeAcmeAccount")
     call("storeSiteCertificate", body={"PEM": "no certificate"}, status=400)
     assert not call("listSiteCertificates")
+    call("revokeSiteCertificate", name="shop.example", status=400)
     assert not call("removeSiteCertificate", name="shop.example")["Changed"]
 
     call("allowDomain", "shop.example", service=["web", "api"])

@@ -96,7 +96,7 @@ class Answer:
 
 @dataclass(frozen=True)
 class Intended:
-    """A difference from Consul 1.7.3 that rutter has on purpose."""
+    """A difference from Consul 1.7.3 or 2.0 that rutter has on purpose."""
 
     request: str
     consul: set[int]
@@ -239,6 +239,12 @@ def generate_policy(chance: random.Random) -> str:
     return rules
 
 
+def with_all_nodes(rules: str) -> str:
+    """The same policy, except that it may read every node."""
+    others = [line for line in rules.splitlines(keepends=True) if not line.startswith("node")]
+    return "".join(others) + rule("node_prefix", "", "read")
+
+
 def compare_permissions() -> None:
     """Every difference must be an intended one."""
     seed = int(os.environ.get("RUTTER_SEED", "1"))
@@ -260,6 +266,11 @@ def compare_permissions() -> None:
             ours = rutter.try_out(request, names, rutter_token)
 
             reasons = [it.reason for it in INTENDED if it.explains(request, theirs, ours)]
+            if request == "GET catalog/services" and theirs != ours:
+                wider = issue(consul.server, with_all_nodes(rules))
+                if consul.send(request, wider) == ours:
+                    reasons.append("a service is listed although the token may read none of its nodes")
+
             if theirs == ours:
                 verdicts[f"both {ours.status}"] += 1
             elif reasons:

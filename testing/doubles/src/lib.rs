@@ -5,6 +5,7 @@
 //! shows whether a face requests the rows that it needs.
 
 pub mod rig;
+pub mod rows;
 
 use algorithms::sync::lock;
 use catalog::{

@@ -10,6 +10,11 @@ pub fn size<T>(usual: T, scheduled: T) -> T {
     if first_seed().is_some() { scheduled } else { usual }
 }
 
+/// Every `nth` of many cases that exercise one mechanism, or all of them.
+pub fn sample<I: IntoIterator>(nth: usize, cases: I) -> impl Iterator<Item = I::Item> {
+    cases.into_iter().step_by(size(nth, 1))
+}
+
 /// The `usual` seeds of a test, or as many new seeds as `scheduled` says.
 pub fn seeds(usual: Range<u64>, scheduled: u64) -> Range<u64> {
     let Some(first) = first_seed() else { return usual };

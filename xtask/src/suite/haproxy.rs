@@ -24,6 +24,7 @@ const BLACK_BOX_TESTS: &[&str] = &[
     "edge_faults::",
     "edge_fixtures::",
     "rollouts::",
+    "routes::",
     "steering::",
 ];
 

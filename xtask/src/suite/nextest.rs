@@ -14,6 +14,9 @@ use starvation::Watch;
 use super::results::Results;
 use crate::shell;
 
+/// The `threads-required` of a usual test in `.config/nextest.toml`.
+const THREADS_OF_A_TEST: usize = 3;
+
 /// Runs the tests that `prepare` selects, with a profile of nextest.
 pub fn run(
     program: &Path,
@@ -29,7 +32,7 @@ pub fn run(
     // `.ci/timed` runs each test, and appends its times to this file.
     nextest.env("RUTTER_TIMES", std::path::absolute(reports.join("times.tsv"))?);
     if std::env::var_os("NEXTEST_TEST_THREADS").is_none() {
-        nextest.arg(format!("--test-threads={threads}"));
+        nextest.arg(format!("--test-threads={}", threads * THREADS_OF_A_TEST));
     }
     prepare(&mut nextest);
 

@@ -8,7 +8,10 @@ use serde::{Deserialize, Serialize};
 use super::{Entrance, Span, Visit};
 use crate::cast::Node;
 
-/// The record of the routes. It is empty on a day without the mishap `switch-routes`.
+/// The route of the mishap `failing-instance`.
+pub const FAILING_HOST: &str = "kiosk.example";
+
+/// The record of the routes. It is empty on a day without the mishaps `switch-routes` and `failing-instance`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub struct Routes {
     /// In the order in which they were run.

@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use super::reach::Situation;
 use super::{
-    CALM_BOUND, Finding, GOSSIP_BOUND, LABEL_GRACE, Rule, Subject, TROUBLED_BOUND, is_calm, sites,
+    CALM_BOUND, Finding, GOSSIP_BOUND, LABEL_GRACE, Rule, Subject, TROUBLED_BOUND, is_calm, routes,
+    sites,
 };
 use crate::cast::{Node, Service};
 use crate::chronicle::{Chronicle, HealthReport, ReportEntry, Span, Trouble, TroubleSpan};
@@ -76,6 +77,7 @@ impl Expected {
             Trouble::BadTemplate(template) => Expected::saying(template.file_name(), &["failing"]),
             // The name of the site would not do, because its mistyped label has a finding of its own.
             Trouble::LabelsDiffer => Expected::saying("different labels", &["bad-input"]),
+            Trouble::InstanceFails => Expected::saying("kiosk-sick", &["instance-ejected"]),
             // Another server can take over, and open connections need no DNS. So these can be harmless.
             Trouble::CutFromOrchestrators(_) | Trouble::SiteDnsDown => None,
             Trouble::Left(_)
@@ -158,6 +160,7 @@ fn is_noticeable(chronicle: &Chronicle, entry: &TroubleSpan, report: &HealthRepo
     match entry.trouble {
         Trouble::ServiceTokenDeleted(service) => is_token_in_use(chronicle, service, entry, report),
         Trouble::BadTemplate(_) => is_edge_heard(chronicle, within_bound),
+        Trouble::InstanceFails => routes::can_eject(chronicle, within_bound),
         Trouble::LabelsDiffer => {
             is_edge_heard(chronicle, within_bound)
                 && !sites::may_be_forgotten(chronicle, report.span.to)

@@ -214,11 +214,14 @@ pub(super) fn was_in_doubt(
             && may_seem_dead(chronicle, instance, observer, span))
 }
 
-/// Consul's protocols withhold everything on a node whose agent has died. Those of DC/OS keep its tasks as a last resort.
+/// Consul's protocols withhold everything on a node whose agent has died. Those of DC/OS keep its tasks as a last resort,
+/// and HAProxy keeps every instance.
 pub(super) fn outlives_its_agent(instance: &Instance, observer: Observer) -> bool {
-    let is_of_dcos = matches!(observer.way, Way::MesosDns | Way::HaProxy | Way::VirtualIp);
-
-    is_of_dcos && !instance.service.orchestrators().is_empty()
+    match observer.way {
+        Way::HaProxy => true,
+        Way::MesosDns | Way::VirtualIp => !instance.service.orchestrators().is_empty(),
+        _ => false,
+    }
 }
 
 /// Whether a client may take the agent of an instance for dead at some time in this period.

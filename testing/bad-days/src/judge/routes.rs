@@ -10,7 +10,10 @@ use super::reach::{self, Situation};
 use super::sites::may_be_forgotten;
 use super::{Finding, Rule, TROUBLED_BOUND};
 use crate::cast::Node;
-use crate::chronicle::{Chronicle, Entrance, NEVER, Span, Target, Trouble, Visit};
+use crate::chronicle::{Chronicle, Entrance, FAILING_HOST, NEVER, Span, Target, Trouble, Visit};
+
+/// The most requests that one failing instance may cost, with its first trials.
+const MAX_FAILED_REQUESTS: usize = 20;
 
 /// A command for one route, with the times at which one reader can and must see it.
 struct Step {
@@ -27,7 +30,7 @@ pub(super) fn findings(chronicle: &Chronicle) -> Vec<Finding> {
     let entrances = BTreeSet::from_iter(routes.commands.iter().map(|command| &command.entrance));
     let proxies = BTreeSet::from_iter(routes.visits.iter().map(|seen| seen.proxy));
 
-    let mut findings = Vec::new();
+    let mut findings = Vec::from_iter(missing_ejection(chronicle));
     for entrance in entrances {
         findings.extend(wrong_listing(chronicle, entrance));
 
@@ -36,6 +39,41 @@ pub(super) fn findings(chronicle: &Chronicle) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// Whether the load balancer could have had the route of the failing instance throughout this period.
+pub(super) fn can_eject(chronicle: &Chronicle, span: Span) -> bool {
+    // It also gets the route late, or loses it, if it cannot reload or hears no server.
+    let since = span.preceded(TROUBLED_BOUND);
+    let is_obstacle = |trouble| match trouble {
+        Trouble::BadTemplate(_) | Trouble::GossipClosed(_) => true,
+        Trouble::CutOff(node) | Trouble::CutFromServers(node) => {
+            node == Node::Edge || node.is_server()
+        }
+        _ => trouble.stops(Node::Edge),
+    };
+
+    !may_be_forgotten(chronicle, span.to)
+        && !reach::is_felt(chronicle, since, is_obstacle, |it| can_hear(it, Node::Edge))
+}
+
+fn missing_ejection(chronicle: &Chronicle) -> Option<Finding> {
+    let span =
+        chronicle.troubles.iter().find(|entry| entry.trouble == Trouble::InstanceFails)?.span;
+    let entrance = Entrance::Host(FAILING_HOST.to_owned());
+
+    let visits = chronicle.routes.visits.iter().map(|seen| &seen.visit);
+    let failed = visits
+        .filter(|it| it.entrance == entrance && it.span.overlaps(span) && it.page.is_err())
+        .count();
+
+    (failed > MAX_FAILED_REQUESTS && can_eject(chronicle, span)).then(|| {
+        Finding::of_cluster(
+            Rule::RoutesKeepWorking,
+            span.to,
+            format!("{failed} requests for {entrance} failed"),
+        )
+    })
 }
 
 fn wrong_listing(chronicle: &Chronicle, entrance: &Entrance) -> Option<Finding> {

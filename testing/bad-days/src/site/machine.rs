@@ -304,7 +304,7 @@ impl Machine {
     }
 
     /// Runs a command of rutter on this machine, and returns its output. It must exit with 0.
-    pub(super) fn rutter(&self, token: &str, words: &[&str]) -> Result<String> {
+    pub fn rutter(&self, token: &str, words: &[&str]) -> Result<String> {
         let program = rutter().to_string_lossy();
         let mut command = self.host.command(&["timeout", COMMAND_TIMEOUT, &program]);
         command.args(words).env("CONSUL_HTTP_TOKEN", token).env("NO_PROXY", "*");

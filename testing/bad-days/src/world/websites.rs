@@ -67,7 +67,7 @@ pub fn publish(stage: Stage, website: Website, id: &str, labels: &Labels) -> Res
 }
 
 /// Starts a server whose page is `id`, and registers it with these further fields of an instance.
-pub fn start(stage: Stage, id: &str, fields: Value) -> Result<()> {
+pub fn start(stage: Stage, id: &str, fields: Value) -> Result<&'static Server> {
     let page = id.to_owned();
     let respond = move |_: &_| Reply::of(200, "text/plain", page.clone());
     let server = for_the_day(Server::start((CLIENT, 0).into(), 1, Box::new(respond))?);
@@ -80,7 +80,7 @@ pub fn start(stage: Stage, id: &str, fields: Value) -> Result<()> {
     let registration = json!({ "Node": NODE, "Address": CLIENT, "Service": instance });
     write(stage, "/v1/catalog/register", &registration)?;
     stage.diary.note(note);
-    Ok(())
+    Ok(server)
 }
 
 /// Deregisters an instance. That is no error if it was never registered.

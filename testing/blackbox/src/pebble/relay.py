@@ -1,14 +1,16 @@
 """Stands between rutter and Pebble, so that a test can see, hold or refuse each request.
 
-Usage: relay.py ADDRESS, in a directory with cert.pem and key.pem. Each request appends a line of JSON to
-requests.jsonl, and obeys the rules that rules.json has at that moment:
+Usage: relay.py ADDRESS [--no-advice], in a directory with cert.pem and key.pem. The flag hides that Pebble advises
+when to renew. Each request appends a line of JSON to requests.jsonl, and obeys the rules that rules.json has
+at that moment:
 
 - hold_before, hold_after: a part of a path. Such a request waits before or after Pebble gets it, until the rule changes.
 - refuse: a part of a path. Such a request gets a rate limit, with retry_after seconds.
-- advice: a window of RFC 9773 for all certificates. Debian's Pebble does not have that extension.
+- lag: a part of a path. Such a request gets 404, as from a replica that is behind.
+- hint: a Retry-After for each of Pebble's responses.
+- advice: a window of RFC 9773 for all certificates, in place of Pebble's. It comes without Retry-After.
 """
 
-import base64
 import http.client
 import http.server
 import json
@@ -26,12 +28,6 @@ PASSED_HEADERS = {"content-type", "location", "replay-nonce", "retry-after"}
 def rules() -> dict[str, Any]:
     current: dict[str, Any] = json.loads(pathlib.Path("rules.json").read_text())
     return current
-
-
-def payload_of(body: bytes) -> dict[str, Any]:
-    encoded = json.loads(body)["payload"] if body else ""
-    payload: dict[str, Any] = json.loads(base64.urlsafe_b64decode(encoded + "==") or "{}")
-    return payload
 
 
 class Relay(http.server.BaseHTTPRequestHandler):
@@ -64,8 +60,12 @@ class Relay(http.server.BaseHTTPRequestHandler):
             self.note("refused", "")
             problem = {"type": "urn:ietf:params:acme:error:rateLimited", "detail": "too many new orders"}
             self.respond(429, {"Retry-After": str(rules()["retry_after"])}, json.dumps(problem).encode())
+        elif self.is_subject_to("lag"):
+            self.note("missed", "")
+            problem = {"type": "urn:ietf:params:acme:error:malformed", "detail": "not found"}
+            self.respond(404, {}, json.dumps(problem).encode())
         elif self.path.startswith("/advice/"):
-            self.respond(200, {"Retry-After": "3600"}, json.dumps({"suggestedWindow": rules()["advice"]}).encode())
+            self.respond(200, {}, json.dumps({"suggestedWindow": rules()["advice"]}).encode())
         else:
             self.hold("hold_before")
             self.forward(body)
@@ -79,13 +79,17 @@ class Relay(http.server.BaseHTTPRequestHandler):
 
         if self.path == "/dir" and "advice" in rules():
             content = json.dumps(json.loads(content) | {"renewalInfo": f"https://{ADDRESS}/advice"}).encode()
-        if response.status == 201 and "replaces" in payload_of(body):
-            content = json.dumps(json.loads(content) | {"replaces": payload_of(body)["replaces"]}).encode()
+        elif self.path == "/dir" and "--no-advice" in sys.argv:
+            directory = json.loads(content)
+            del directory["renewalInfo"]
+            content = json.dumps(directory).encode()
 
         if response.status < 300:
             self.note("accepted", content.decode())
             self.hold("hold_after")
         headers = {name: value for name, value in response.getheaders() if name.lower() in PASSED_HEADERS}
+        if "hint" in rules():
+            headers["Retry-After"] = str(rules()["hint"])
         self.respond(response.status, headers, content)
 
     do_GET = do_HEAD = do_POST = relay

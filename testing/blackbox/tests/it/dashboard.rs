@@ -9,9 +9,10 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use blackbox::addresses::own_loopback;
 use blackbox::binary::workspace;
+use blackbox::edge::Haproxy;
 use blackbox::http::Http;
-use blackbox::server::Process;
-use blackbox::server::Server;
+use blackbox::own_machine::on_own_machine;
+use blackbox::server::{Launch, Process, Server};
 use blackbox::tools::{dig, require};
 use blackbox::wait::until;
 use serde_json::Value;
@@ -19,9 +20,9 @@ use serde_json::Value;
 /// For Prometheus to start, scrape and evaluate, on a busy machine.
 const EVALUATED: Duration = Duration::from_secs(60);
 
-/// All queries of the dashboard, with their panel's title.
-fn queries() -> Result<Vec<(String, String)>> {
-    let path = workspace().join("examples/grafana/rutter.json");
+/// All queries of a dashboard, with their panel's title.
+fn queries(file: &str) -> Result<Vec<(String, String)>> {
+    let path = workspace().join("examples/grafana").join(file);
     let dashboard: Value = serde_json::from_str(&std::fs::read_to_string(path)?)?;
     let mut queries = Vec::new();
     for panel in dashboard["panels"].as_array().context("panels")? {
@@ -31,13 +32,13 @@ fn queries() -> Result<Vec<(String, String)>> {
             queries.push((title.to_owned(), query.to_owned()));
         }
     }
-    ensure!(queries.len() > 40, "only {} queries", queries.len());
+    ensure!(queries.len() > 5, "only {} queries", queries.len());
     Ok(queries)
 }
 
 /// A query with Grafana's variables filled in.
 fn filled(query: &str) -> String {
-    query.replace("$instance", ".*").replace("$__rate_interval", "10s")
+    query.replace("$instance", ".*").replace("$route", ".*").replace("$__rate_interval", "10s")
 }
 
 /// Causes events of each kind that a panel shows.
@@ -96,7 +97,7 @@ fn the_dashboard_uses_existing_metrics_and_labels() -> Result<()> {
     let metrics = labels_by_metric(&text);
     // Prometheus adds these when it scrapes.
     let added = ["instance", "job"];
-    for (title, query) in queries()? {
+    for (title, query) in queries("rutter.json")? {
         let names = names(&query);
         ensure!(!names.is_empty(), "{title}: {query}");
         for (name, labels) in names {
@@ -192,9 +193,41 @@ fn prometheus_has_data_for_every_panel() -> Result<()> {
     let server = super::metrics::busy()?;
     let directory = tempfile::tempdir()?;
     let prometheus = Prometheus::start(directory.path(), &[server.http], "/metrics")?;
-    let mut left = queries()?;
+
+    has_data_for("rutter.json", &prometheus, || disturb(&server))
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn prometheus_has_data_for_every_panel_about_routes() -> Result<()> {
+    on_own_machine(&["prometheus", "haproxy"], || {
+        let haproxy = Haproxy::default();
+        let sink = format!(
+            r#"sink "haproxy" "edge" {{ groups = ["external"] run_dir = {:?} }}"#,
+            haproxy.directory
+        );
+        let server = Launch::dev().hcl(&sink).start()?;
+        let set = server.cli().run(&["route", "set", "shop.example", "web", "-wait=2m"])?;
+        ensure!(set.code == 0, "{set:?}");
+
+        let directory = tempfile::tempdir()?;
+        let prometheus =
+            Prometheus::start(directory.path(), &[server.http], "/v1/rutter/service-metrics")?;
+        let mut visitor = Http::new(SocketAddr::from(([127, 0, 0, 1], 80))).host("shop.example");
+
+        has_data_for("routes.json", &prometheus, || visitor.get("/").map(drop))
+    })
+}
+
+/// Repeats `disturb` until each query of a dashboard gives a number.
+fn has_data_for(
+    file: &str,
+    prometheus: &Prometheus,
+    mut disturb: impl FnMut() -> Result<()>,
+) -> Result<()> {
+    let mut left = queries(file)?;
     until("data for every query", EVALUATED, || {
-        disturb(&server)?;
+        disturb()?;
         let mut empty = Vec::new();
         for (title, query) in std::mem::take(&mut left) {
             let drawn = prometheus.query(&filled(&query));

@@ -231,8 +231,12 @@ fn a_long_invitation_outlives_its_root_and_the_gossip_key() -> Result<()> {
         clock.set(20 * DAY)?;
         server.start()?;
         eventually("the removal of the former roots", || {
-            let own = fs::read_to_string(server.data().join("tls/node.json"))?;
-            ensure!(own.matches("BEGIN CERTIFICATE").count() == 2, "more than a root and a leaf");
+            let own: serde_json::Value =
+                serde_json::from_slice(&fs::read(server.data().join("tls/node.json"))?)?;
+            ensure!(
+                own["roots"].to_string().matches("BEGIN CERTIFICATE").count() == 1,
+                "more than one root"
+            );
             Ok(())
         })?;
 

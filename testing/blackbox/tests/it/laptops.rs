@@ -53,6 +53,36 @@ fn a_laptop_outlives_the_server_and_the_root_that_it_has_joined() -> Result<()> 
 
 #[test]
 #[ignore = "full tier: namespaces"]
+fn an_unused_laptop_follows_a_rotation_after_the_old_root_is_gone() -> Result<()> {
+    let site = Site::new()?;
+    let mut server = site.machine("s1", 1)?;
+    let laptop = site.machine("laptop", 3)?;
+    server.init(&[
+        "-hcl",
+        r#"connect { ca_config { leaf_cert_ttl = "4s" skip_validate = true } }"#,
+    ])?;
+    laptop.rutter(&["join", &server.rutter(&["invite", "-operator"])?])?;
+
+    let old_root = laptop.rutter(&["credentials", "-roots"])?;
+    server.rutter(&["connect", "ca", "rotate"])?;
+    let mut since_removal = std::collections::BTreeSet::new();
+    eventually("a certificate from after the end of the old root", || {
+        let stored = fs::read(server.dir().join("data/tls/node.json"))?;
+        let stored: Value = serde_json::from_slice(&stored)?;
+        ensure!(stored["roots"].as_str().is_some_and(|roots| !roots.contains(&old_root)));
+
+        since_removal.insert(stored.to_string());
+        ensure!(since_removal.len() > 1);
+        Ok(())
+    })?;
+
+    laptop.rutter(&["kv", "put", "by", "laptop"])?;
+    ensure!(laptop.rutter(&["credentials", "-roots"])? != old_root);
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
 fn a_laptop_names_the_cluster_of_a_write_and_the_causes_of_a_lost_token() -> Result<()> {
     let site = Site::new()?;
     let server = site.first_server()?;

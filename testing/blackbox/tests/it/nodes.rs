@@ -2,10 +2,12 @@
 
 mod advice;
 mod groups;
+mod leftovers;
 mod lent_tokens;
 mod lives;
 mod proxy;
-mod servers;
+mod roles;
+pub(crate) mod servers;
 
 use std::fs;
 
@@ -90,7 +92,7 @@ fn a_running_machine_gains_and_loses_services_and_policies() -> Result<()> {
         server.rutter(&["nodes", "revoke", "s1", "-policy=global-management"]),
         "comes with the role",
     )?;
-    refused(server.rutter(&["nodes", "revoke", "a1", "-load-balancer"]), "rutter nodes remove a1")?;
+    refused(server.rutter(&["nodes", "revoke", "a1", "-load-balancer"]), "reset -load-balancer")?;
     refused(server.rutter(&["nodes", "grant", "a1", "-load-balancer"]), "invite -load-balancer")?;
     has_services(&server, "a1", "")?;
     shows(&agent, &["why", "db"], &[GRANT_DB])?;

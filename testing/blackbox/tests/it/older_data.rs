@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
 use blackbox::aws::CloudMap;
-use blackbox::expect::{has_field, lacks};
+use blackbox::expect::{contains, has_field, lacks};
 use blackbox::files::copy_directory;
 use blackbox::server::{Launch, Server};
 use blackbox::wait::{SOON, until};
@@ -50,22 +50,34 @@ fn check_with(format: u32, blocks: &str) -> Result<Server> {
 }
 
 fn check_directory(kept: &Path, format: u32, blocks: &str) -> Result<Server> {
-    let launch = Launch::durable();
-    let data = launch.dir().join("data");
-    copy_directory(&kept.join("data"), &data)?;
-    let launch = match kept.join("services.d") {
-        listed if listed.exists() => {
-            copy_directory(&listed, &launch.dir().join("services.d"))?;
-            launch.hcl(r#"source "file" "static" { path = "services.d" }"#)
-        }
-        _ => launch.hcl(blocks),
-    };
-    let server = launch.start()?;
-    has_answers(&server, kept, |_| true)?;
-    let identity = fs::read_to_string(data.join("identity"))?;
-    let has_format = |format: u32| identity.contains(&format!("\nformat {format}\n"));
-    ensure!(has_format(format) || has_format(21), "0.3 could not go back: {identity}");
+    // A cluster with routes, labels or service ports goes on to a newer format, unless this key keeps the way back open.
+    if format <= 21 {
+        let launch = launch_on_copy(kept, blocks)?.hcl("max_format = 21");
+        has_answers(&launch.start()?, kept, |_| true)?;
+
+        let identity = fs::read_to_string(launch.dir().join("data/identity"))?;
+        let has_format = |format: u32| identity.contains(&format!("\nformat {format}\n"));
+        ensure!(has_format(format) || has_format(21), "0.3 could not go back: {identity}");
+    }
+
+    // A service port gets a new index when it moves into the table of routes.
+    let server = launch_on_copy(kept, blocks)?.start()?;
+    let selects =
+        if format == 20 { |path: &str| path != "/v1/rutter/routes" } else { |_: &str| true };
+    has_answers(&server, kept, selects)?;
     Ok(server)
+}
+
+fn launch_on_copy(kept: &Path, blocks: &str) -> Result<Launch> {
+    let launch = Launch::durable();
+    copy_directory(&kept.join("data"), &launch.dir().join("data"))?;
+
+    let listed = kept.join("services.d");
+    if !listed.exists() {
+        return Ok(launch.hcl(blocks));
+    }
+    copy_directory(&listed, &launch.dir().join("services.d"))?;
+    Ok(launch.hcl(r#"source "file" "static" { path = "services.d" }"#))
 }
 
 #[test]
@@ -246,12 +258,37 @@ fn data_of_format_19_keeps_grants_revocations_and_removals() -> Result<()> {
 /// The service `web` has a plain port, and owns a host whose route without a path was removed.
 #[test]
 fn data_of_format_20_is_served_unchanged_with_its_routes_and_domains() -> Result<()> {
-    check(20).map(drop)
+    check_with_names(20)
 }
 
 #[test]
 fn data_of_format_21_is_served_unchanged_with_its_certificate() -> Result<()> {
-    check(21).map(drop)
+    check_with_names(21)
+}
+
+/// Its log has a label with a password that has ended, a path that was handed over, and a path with exceptions.
+#[test]
+fn data_of_format_23_keeps_the_holder_of_a_host_and_its_protection() -> Result<()> {
+    check(23).map(drop)
+}
+
+/// The same routes are listed after the cluster has begun to keep names, and has moved its service ports.
+fn check_with_names(format: u32) -> Result<()> {
+    check(format)?;
+
+    let routes = |settings: &str, written: u32| {
+        let launch = launch_on_copy(&fixture(format), settings)?;
+        let server = launch.start()?;
+        until("the format", SOON, || {
+            let identity = fs::read_to_string(launch.dir().join("data/identity"))?;
+            contains(&identity, &[&format!("\nformat {written}\n")])
+        })?;
+        server.cli().output(&["route", "list"])
+    };
+
+    let (before, after) = (routes("max_format = 21", 21)?, routes("", 23)?);
+    ensure!(before == after, "{after}\ninstead of\n{before}");
+    Ok(())
 }
 
 /// Its log has the restore of another cluster's backup, the deletion of a token from it, and that restore again.

@@ -133,7 +133,7 @@ fn nothing_acknowledged_is_lost_by_kills() -> Result<()> {
 #[test]
 #[ignore = "full tier: slow"]
 fn a_first_start_that_was_killed_anywhere_can_be_repeated() -> Result<()> {
-    for place in 1..40 {
+    for place in testkit::scheduled::sample(3, 1..40) {
         // Half of the kills leave the disk as it is; what the killed process did not sync stays unsynced.
         let power_cut = place % 2 == 1;
         let mut disk = Disk::new()?;

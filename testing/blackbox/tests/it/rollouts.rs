@@ -239,5 +239,5 @@ fn a_drain_waits_for_the_proxy_of_another_host_unless_that_host_is_dead() -> Res
 
     cluster.balancer.kill();
     let printed = cluster.app.outcome("drain web@app -wait -timeout=50s")?;
-    contains(&printed, &["status: 0", "Warning: the state of", "on lb is unknown"])
+    contains(&printed, &["status: 0", "Warning: the agent on lb is down"])
 }

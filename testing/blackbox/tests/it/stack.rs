@@ -37,7 +37,13 @@ fn run(scenario: &str) -> Result<()> {
         .env("RUTTER_BIN", rutter());
     // Debian's Prometheus is built without the discovery for Consul.
     let prometheus = clients("prometheus").join("programs");
-    let own = format!("{}/bin:{}/bin", programs.display(), prometheus.display());
+    let mut own = format!("{}/bin:{}/bin", programs.display(), prometheus.display());
+    if let Some(consul) = std::env::var_os("CONSUL_BIN") {
+        let first = directory.path().join("chosen");
+        std::fs::create_dir(&first)?;
+        std::os::unix::fs::symlink(std::fs::canonicalize(consul)?, first.join("consul"))?;
+        own = format!("{}:{own}", first.display());
+    }
     command.env("PATH", format!("{own}:/usr/sbin:/usr/bin:/sbin:/bin"));
     command.env("PYTHONPATH", installed("aws"));
     command.env("AWS_PYTHON", aws::python()?);

@@ -180,7 +180,7 @@ fn each_task_that_panics_ends_the_process_or_is_reported() -> Result<()> {
         let peer = Launch::durable().args(&["-datacenter=main", "-serf-wan-port=18302"]).start()?;
         let mut failures = Vec::new();
 
-        for (task, rule) in &tasks {
+        for (task, rule) in testkit::scheduled::sample(4, &tasks) {
             let launch = node_with(task, &peer)?.env(PANIC, task);
             let result = match rule {
                 Rule::Fatal => exits(task, &launch),

@@ -18,38 +18,56 @@ use serde_json::{Value, json};
 const ROOT: &str = "root-token";
 
 /// Chromium without its user interface, which takes half the CPU time of the whole browser.
-const CHROMIUM: &str = "chromium-headless-shell";
+pub(crate) const CHROMIUM: &str = "chromium-headless-shell";
 
 /// A browser starts a dozen processes, so only one runs at a time.
 static BROWSER: Mutex<()> = Mutex::new(());
 
 /// Runs a chapter, and stops and starts the server when it requests that.
 fn browse(chapter: &str, launch: Launch, prepare: impl Fn(&Server) -> Result<()>) -> Result<()> {
-    require(&["node", CHROMIUM]);
-    let packages = installed("browser");
     let _only = lock(&BROWSER);
     let first = ready(&launch)?;
     prepare(&first)?;
+
     let launch = launch.args(&["-http-port", &first.http.port().to_string()]);
-    let errors = launch.dir().join("errors");
-    let mut node = Command::new("node");
-    node.arg(workspace().join("testing/clients/browser/page.js"));
-    node.args([chapter, &first.http.to_string()]).args(std::env::var_os("RUTTER_PICTURES"));
-    node.env("NODE_PATH", packages.join("node_modules")).env("ROOT_TOKEN", ROOT);
-    node.env("CHROMIUM", find(CHROMIUM).context("no chromium")?).env("RUTTER", rutter());
-    node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(std::fs::File::create(&errors)?);
-    let mut node = node.spawn()?;
-    let mut input = node.stdin.take().context("no input")?;
+    let node = chapter_at(chapter, &format!("http://{}", first.http), ROOT)?;
     let mut server = Some(first);
-    for line in BufReader::new(node.stdout.take().context("no output")?).lines() {
-        match line?.as_str() {
+
+    attend(node, |request| {
+        match request {
             "stop" => server.take().context("it is stopped")?.kill()?,
             "start" => server = Some(ready(&launch)?),
             figure => println!("{figure}"),
         }
+        Ok(())
+    })
+}
+
+/// The command that runs a chapter against the agent at `origin`.
+pub(crate) fn chapter_at(chapter: &str, origin: &str, token: &str) -> Result<Command> {
+    require(&["node", CHROMIUM]);
+
+    let mut node = Command::new("node");
+    node.arg(workspace().join("testing/clients/browser/page.js"));
+    node.args([chapter, origin]).args(std::env::var_os("RUTTER_PICTURES"));
+    node.env("NODE_PATH", installed("browser").join("node_modules")).env("ROOT_TOKEN", token);
+    node.env("CHROMIUM", find(CHROMIUM).context("no chromium")?).env("RUTTER", rutter());
+    Ok(node)
+}
+
+/// Runs a chapter to its end, and does what each line of its output requests.
+pub(crate) fn attend(mut node: Command, mut serve: impl FnMut(&str) -> Result<()>) -> Result<()> {
+    let errors = tempfile::NamedTempFile::new()?;
+    node.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(errors.reopen()?);
+
+    let mut node = node.spawn()?;
+    let mut input = node.stdin.take().context("no input")?;
+    for line in BufReader::new(node.stdout.take().context("no output")?).lines() {
+        serve(&line?)?;
         // After its last line, it may have ended.
         let _ = writeln!(input);
     }
+
     ensure!(node.wait()?.success(), "{}", std::fs::read_to_string(errors)?);
     Ok(())
 }
@@ -118,6 +136,18 @@ fn a_route_shows_its_outage_although_its_service_has_a_healthy_instance() -> Res
 
         browse("routes", Launch::dev().hcl(sink), |_| Ok(()))
     })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_dialog_has_the_effect_from_the_servers_whatever_the_page_has_filtered() -> Result<()> {
+    browse("effects", protected(Launch::dev()), |_| Ok(()))
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn edits_and_places_survive_back_and_reload_but_not_another_token() -> Result<()> {
+    browse("edits", protected(Launch::dev()), |_| Ok(()))
 }
 
 #[test]

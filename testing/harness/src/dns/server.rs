@@ -72,10 +72,13 @@ impl Running {
     pub fn udp(&self, packet: &[u8]) -> Option<Value> {
         let socket = UdpSocket::bind("127.0.0.1:0").expect("a port");
         socket.set_read_timeout(Some(LIMIT)).expect("a limit");
-        socket.send_to(packet, self.address).expect("sent");
+
+        // A late response to another test's socket, which has had this port, must not arrive here.
+        socket.connect(self.address).expect("an address");
+        socket.send(packet).expect("sent");
+
         let mut answer = vec![0; 65_535];
-        let (length, from) = socket.recv_from(&mut answer).ok()?;
-        assert_eq!(from, self.address);
+        let length = socket.recv(&mut answer).ok()?;
         Some(read(&answer[..length]))
     }
 

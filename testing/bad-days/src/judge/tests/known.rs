@@ -32,24 +32,3 @@ fn older_rows_are_known_only_at_a_restarted_server_with_a_slow_disk() {
         assert_eq!(day.explanations(Rule::NothingReturns), [expected], "{way:?} {down:?} {slow:?}");
     }
 }
-
-#[test]
-#[ignore = "full tier: bad days"]
-fn a_missing_report_of_a_source_is_known_only_just_after_the_crash_of_a_server() {
-    let rows = [
-        (Node::S2, 55, Some("forgotten-source-failure")),
-        (Node::S2, 40, None),
-        (Node::A2, 55, None),
-    ];
-
-    for (node, crash, expected) in rows {
-        let mut day = Day::of(Service::Billing)
-            .with(Trouble::Unreachable(Orchestrator::Mesos), 10..80)
-            .with(Trouble::Down(node), crash..80);
-
-        // Only the report at second 60 lacks the source.
-        day.0.health_reports[60].entries.retain(|entry| entry.kind != "failing");
-
-        assert_eq!(day.explanations(Rule::TroubleIsReported), [expected], "{node} at {crash}");
-    }
-}

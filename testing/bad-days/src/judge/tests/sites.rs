@@ -121,3 +121,19 @@ fn labels_must_be_named_only_if_they_differ_for_long() {
     day(5..70).reporting(5..70, "bad-input", "no such label").breaks(&[Rule::TroubleIsReported]);
     day(5..70).reporting(54..70, "bad-input", "instances have different labels").breaks(&[]);
 }
+
+#[test]
+#[ignore = "full tier: bad days"]
+fn a_connection_must_not_hang_on_a_dead_machine() {
+    let closed_at = |second: Option<u64>| {
+        let mut day = Day::of(Service::Billing).losing(Node::A2, 10);
+        let closed = second.map(Duration::from_secs);
+        day.0.held_connection = Some(crate::chronicle::HeldConnection { worker: Node::A2, closed });
+        day
+    };
+
+    closed_at(Some(30)).breaks(&[]);
+    closed_at(Some(40)).breaks(&[Rule::NothingHangs]);
+    closed_at(None).breaks(&[Rule::NothingHangs]);
+    closed_at(Some(60)).with(Trouble::Down(Node::Edge), 5..50).breaks(&[]);
+}

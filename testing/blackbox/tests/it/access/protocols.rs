@@ -96,7 +96,7 @@ fn haproxy_routes_only_what_the_default_token_may_read() -> Result<()> {
         let root = Caller::new(&server, ROOT);
         for (service, port) in [("shop", "10001"), ("books", "10002")] {
             let meta = json!({ "HAPROXY_GROUP": "external", "HAPROXY_0_PORT": port });
-            let instance = json!({ "Service": service, "Port": 80, "Meta": meta });
+            let instance = json!({ "Service": service, "Port": 8080, "Meta": meta });
             root.put(
                 "/v1/catalog/register",
                 &json!({ "Node": "m1", "Address": "127.0.0.1", "Service": instance }),

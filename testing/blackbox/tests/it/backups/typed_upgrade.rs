@@ -30,6 +30,10 @@ fn three_servers_and_an_agent_keep_drains_minimums_silences_and_crashes() -> Res
 
         Cluster::with_hosts(4, |cluster| {
             cluster.nodes[AGENT].use_client_agent();
+            for server in &mut cluster.nodes[..AGENT] {
+                // A cluster with a route would go on to a format that closes the way back.
+                server.flags.push("-hcl=max_format = 21".to_owned());
+            }
             for node in &mut cluster.nodes {
                 node.flags.push("-hcl=leave_on_terminate = false".to_owned());
                 node.start_by(&node.launch()?.program(&older))?;

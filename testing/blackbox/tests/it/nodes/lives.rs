@@ -237,7 +237,7 @@ fn live(seed: u64) -> Result<()> {
     server.rutter(&["snapshot", "save", "backup.snap"])?;
 
     let mut story = Vec::new();
-    for step in 1..=scheduled::size(30, 80) {
+    for step in 1..=scheduled::size(12, 80) {
         let event = rng.pick(&EVENTS);
         let nth = rng.below(subjects.len() as u64) as usize;
         story.push(format!("{step}: {event:?} {}", subjects[nth].name));

@@ -10,14 +10,14 @@ use blackbox::setup::{Machine, Site};
 use super::{join_again, refused, shows, starts};
 
 /// Offers the server's own HTTP API as the service `api`.
-fn offer_api(server: &mut Machine) -> Result<()> {
+pub(super) fn offer_api(server: &mut Machine) -> Result<()> {
     server.init(&["-hcl", r#"addresses { http = "0.0.0.0" }"#])?;
 
     let ways = ["-port=8500", "-service-port=10000", "-meta=VIP_0=/api:8080"];
     server.rutter(&[&["services", "register", "-name=api"], &ways[..]].concat()).map(drop)
 }
 
-fn ask(machine: &Machine, address: &str) -> Result<()> {
+pub(super) fn ask(machine: &Machine, address: &str) -> Result<()> {
     let url = format!("http://{address}/v1/status/leader");
     let leader = machine.host.run(&["curl", "-fsS", "-m", "2", "--noproxy", "*", &url])?;
 
@@ -25,7 +25,7 @@ fn ask(machine: &Machine, address: &str) -> Result<()> {
 }
 
 /// Waits until the service responds at its virtual IP, and returns that address.
-fn ask_by_name(machine: &Machine) -> Result<String> {
+pub(super) fn ask_by_name(machine: &Machine) -> Result<String> {
     eventually("the virtual IP", || {
         let name = "api.consul.l4lb.thisdcos.directory";
         let address = machine.host.run(&["dig", "+short", "@127.0.0.1", "-p", "8600", name])?;

@@ -1,5 +1,7 @@
 //! Removing servers, the first one included, and agents that outlive all the servers that they have joined.
 
+mod settings;
+
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
@@ -9,7 +11,7 @@ use blackbox::setup::{Machine, Site, recovery_secret};
 
 use super::{is_valid, listed, refused, saved_token};
 
-fn has_voters(server: &Machine, expected: &[&str]) -> Result<()> {
+pub(crate) fn has_voters(server: &Machine, expected: &[&str]) -> Result<()> {
     eventually(&format!("the voters {expected:?}"), || {
         let peers = server.rutter(&["operator", "raft", "list-peers"])?;
         let mut names =
@@ -106,4 +108,40 @@ fn an_agent_finds_a_rebuilt_cluster_at_a_server_that_has_joined_after_it() -> Re
 
     agent.rutter(&["status", "-ready", "-wait"])?;
     eventually("a read", || agent.rutter(&["catalog", "services"])).map(drop)
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_database_without_a_check_outlives_the_server_at_which_it_was_registered() -> Result<()> {
+    let site = Site::new()?;
+    let first = site.first_server()?;
+    let mut others = [site.machine("s2", 2)?, site.machine("s3", 3)?];
+    for server in &mut others {
+        server.join(&first.rutter(&["invite", "-server"])?, &[])?;
+    }
+    has_voters(&first, &["s1", "s2", "s3"])?;
+
+    let [second, _third] = &others;
+    second.rutter(&["services", "register", "-name=db", "-address=10.0.0.50", "-port=5432"])?;
+    second.rutter(&["reset", "-dir=node", "-force"])?;
+    first.rutter(&["nodes", "remove", "s2"])?;
+
+    eventually("the database", || {
+        contains(&first.rutter(&["services", "find", "db"])?, &["10.0.0.50:5432"])
+    })
+}
+
+#[test]
+#[ignore = "full tier: namespaces"]
+fn a_new_invitation_repairs_an_agent_whose_certificate_file_is_empty() -> Result<()> {
+    let site = Site::new()?;
+    let server = site.first_server()?;
+    let mut agent = site.machine("n1", 2)?;
+    agent.join(&server.rutter(&["invite"])?, &[])?;
+
+    agent.kill();
+    fs::write(agent.dir().join("data/tls/node.json"), "")?;
+    agent.join(&server.rutter(&["invite"])?, &[])?;
+
+    eventually("a read through the agent", || agent.rutter(&["catalog", "nodes"])).map(drop)
 }

@@ -23,7 +23,7 @@ const GROUPS: &[&str] = &[
     "internal/ui/node/app-1 internal/ui/nodes internal/ui/services",
     "rutter/why/web rutter/import rutter/import/managed",
     "rutter/route-states?route=routed.example rutter/route-states?request=routed.example/db \
-     rutter/entry-points/web rutter/service-metrics",
+     rutter/route-traffic rutter/entry-points/web rutter/service-metrics",
     "rutter/instances?service=web rutter/labels/services rutter/labels/nodes",
     "rutter/overview/nodes rutter/overview/services",
     "rutter/trend?service=web rutter/history/web rutter/history/routed.example rutter/history",
@@ -38,7 +38,7 @@ const GROUPS: &[&str] = &[
      rutter/weights/ rutter/weights/web rutter/drains/ rutter/drains/web \
      rutter/service-ports/ rutter/service-ports/web rutter/session-keys/SESSION \
      rutter/routes rutter/routes?service=web rutter/route-domains/ rutter/route-domains/routed.example \
-     rutter/route-acme rutter/route-certificates \
+     rutter/route-file rutter/route-acme rutter/route-certificates rutter/route-effect?service=web \
      connect/intentions connect/intentions/ABSENT connect/intentions/exact?source=cache&destination=web \
      connect/intentions/match?by=destination&name=web connect/intentions/check?source=cache&destination=web \
      connect/ca/roots connect/ca/configuration agent/connect/ca/roots \
@@ -134,7 +134,7 @@ fn an_agent_answers_each_read_as_the_server_does() -> Result<()> {
     on_own_machine(&[], || {
         let mut comparison = Comparison::start()?;
 
-        for group in GROUPS {
+        for group in testkit::scheduled::sample(3, GROUPS) {
             comparison.run_group(group)?;
         }
         comparison.run_on_all_instances()?;

@@ -72,6 +72,10 @@ fn proxies_route_the_same_instances_everywhere() -> Result<()> {
         for node in [&stage.server, &stage.joined, &stage.narrow] {
             reports(&stage, node, &["service:read"])?;
         }
+        agree(&stage, &targets[..1], &["10.2.0.1:9002", "10.2.0.1:5432"], &[])?;
+
+        // Meanwhile the sink still looks after HAProxy.
+        Haproxy { directory: "/run/server".into() }.end()?;
         agree(&stage, &targets[..1], &["10.2.0.1:9002", "10.2.0.1:5432"], &[])
     })
 }
@@ -175,7 +179,8 @@ fn comes_to(
         let lines = target.lines(&stage.server)?;
         let all = format!("{lines:#?}");
 
-        contains(&all, present)?;
+        let state = stage.observe(&stage.server, "/v1/rutter/sinks")?.text();
+        contains(&all, present).with_context(|| format!("the sinks report {state}"))?;
         ensure!(!absent.iter().any(|part| all.contains(part)), "{all} has one of {absent:?}");
         Ok(lines)
     })
@@ -264,9 +269,10 @@ fn names_of_backend<'t>(backend: &'t str, map: &'t str) -> Vec<&'t str> {
         return vec![backend];
     }
 
-    // Each entry has an id, a key and a backend.
-    let entries = map.lines().filter_map(|entry| entry.strip_suffix(backend)?.strip_suffix(' '));
-    entries.filter_map(|entry| entry.split(' ').nth(1)).collect()
+    // Each entry has an id, a key, and a value that begins with the backend.
+    let entries = map.lines().filter_map(|entry| entry.split_once(' ')?.1.split_once(' '));
+    let own = entries.filter(|(_, value)| value.split(':').next() == Some(backend));
+    own.map(|(key, _)| key).collect()
 }
 
 /// Has the sinks' token, with which it reads their state. A broader one would let the narrow agent cache more.

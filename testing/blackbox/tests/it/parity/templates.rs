@@ -135,7 +135,8 @@ fn a_template_gives_the_same_text_or_the_same_denial_everywhere() -> Result<()> 
             readers.push(Reader { token: stage.issue(name, "")?, first, second });
         }
 
-        GROUPS.iter().try_for_each(|group| compare_group(&mut stage, group, &readers))
+        testkit::scheduled::sample(3, GROUPS)
+            .try_for_each(|group| compare_group(&mut stage, group, &readers))
     })
 }
 

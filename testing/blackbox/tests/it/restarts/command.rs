@@ -32,6 +32,17 @@ fn a_joined_agent_restarts_with_its_own_token_or_says_why_not() -> Result<()> {
     fs::write(&file, "ports { dns = ")?;
     contains(&refusal(&agent, &["restart"])?, &["keeps running", "own.hcl"])?;
 
+    let _taken =
+        agent.host.in_its_network(|| Ok(std::net::TcpListener::bind("127.0.0.1:8123")?))?;
+    for (block, cause) in [
+        ("ports { dns = 8123 }", "ports.dns"),
+        ("mesos_dns {}", "mesos_dns"),
+        (r#"addresses { dns = "10.0.0.1" }"#, "10.0.0.1"),
+    ] {
+        fs::write(&file, block)?;
+        contains(&refusal(&agent, &["restart"])?, &["keeps running", cause])?;
+    }
+
     fs::write(&file, "ports { dns = 8653 }")?;
     contains(&refusal(&agent, &["restart", "-token="])?, &["agent:write"])?;
     ensure!(!agent.log().contains("restarting"), "{}", agent.log());

@@ -35,7 +35,7 @@ fn a_route_is_set_switched_listed_and_removed() -> Result<()> {
     play(
         &cli,
         "route list                                                  | 0 | No route found
-         route set https://Shop.Example./ web -tag=blue -timeout=90s | 0 | shop.example leads to web with the tag blue
+         route set http://Shop.Example./ web -tag=blue -timeout=90s  | 0 | shop.example leads to web with the tag blue
          route set shop.example/api api -strip-prefix                | 0 | Warning: api has no instance
          route set shop.example web -tag=green                       | 0 | (-timeout=1m30s); before, it led to web with the tag blue
          route list                                                  | 0 | web green 1/1 web -timeout=1m30s shop.example/api api * 0/0 web -strip-prefix
@@ -149,14 +149,14 @@ fn a_route_does_not_open_a_site_that_labels_protect() -> Result<()> {
         let flags = [format!("-name={name}"), format!("-meta=HAPROXY_0_VHOST={host}")];
         cli.output(&["services", "register", &flags[0], &flags[1], protection, "-port=80"])?;
 
-        let refused = cli.run(&["route", "set", &host, name])?;
-        ensure!(
-            refused.code == 1 && refused.err.contains("open it to everyone"),
-            "{}",
-            refused.err
-        );
-
-        cli.output(&["route", "set", &host, name, "-force"])?;
+        play(
+            &cli,
+            &format!(
+                "route set {host} {name}              | 0 | (-protected)
+                 route set other.{host} {name}        | 1 | open it to everyone
+                 route set other.{host} {name} -force | 0"
+            ),
+        )?;
     }
     Ok(())
 }
@@ -170,7 +170,7 @@ fn a_group_does_not_open_a_port_that_labels_protect() -> Result<()> {
         "services register -name=admin -port=80 -service-port=10000 -meta=HAPROXY_0_AUTH=a:b:c | 0 | Registered
          route set :10000 admin -group=external        | 1 | with the labels HAPROXY_GROUP
          route set :10001 admin -group=external        | 1 | open it to everyone
-         route set shop.example/admin admin            | 1 | open it to everyone
+         route set shop.example/admin admin            | 0 | (-protected)
          route set :10001 admin -group=external -force | 0 | leads to admin",
     )
 }

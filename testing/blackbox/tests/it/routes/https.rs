@@ -2,6 +2,8 @@
 
 mod failures;
 mod orders;
+mod page;
+mod shop;
 mod uploads;
 
 use super::cluster::Cluster;
@@ -54,10 +56,9 @@ impl Cluster {
         Ok(pebble)
     }
 
-    /// The command gives the CA ten seconds, which a starved machine may exceed.
     fn set_up_ca(&self, flags: &str) -> Result<()> {
         let line = format!("route acme -email=ops@shop.example -agree-tos {flags}");
 
-        blackbox::cluster::eventually("an account", || self.operate(&line).map(drop))
+        self.operate(&line).map(drop)
     }
 }

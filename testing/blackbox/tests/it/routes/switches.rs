@@ -42,14 +42,14 @@ fn reaches_only(client: &Traffic, tag: &str) -> Result<()> {
 
 #[test]
 #[ignore = "full tier: root"]
-fn fifty_switches_fail_no_request_and_each_is_in_effect_when_its_wait_ends() -> Result<()> {
+fn many_switches_fail_no_request_and_each_is_in_effect_when_its_wait_ends() -> Result<()> {
     on_own_machine(TOOLS, || {
         let mut cluster = Cluster::start()?;
         let _versions = [cluster.deploy("blue")?, cluster.deploy("green")?];
         cluster.publish_with_two_balancers()?;
         let clients = BALANCERS.map(client_of);
 
-        for tag in ["green", "blue"].into_iter().cycle().take(50) {
+        for tag in ["green", "blue"].into_iter().cycle().take(testkit::scheduled::size(10, 50)) {
             cluster.succeeds(&format!("route set shop.example web -tag={tag} {WAIT}"))?;
 
             for client in &clients {

@@ -151,7 +151,8 @@ fn run(cluster: &mut Cluster, mut rng: Rng, time: Duration) -> Result<()> {
 fn operations_are_linearizable_under_faults_and_stale_reads_are_not() -> Result<()> {
     on_own_machine(TOOLS, || {
         let hosts = setting("RUTTER_SOAK_SERVERS", 3)? + 1;
-        let time = Duration::from_secs(setting("RUTTER_SOAK_SECONDS", 60)?);
+        let time =
+            Duration::from_secs(setting("RUTTER_SOAK_SECONDS", testkit::scheduled::size(0, 60))?);
         let rng = Rng::new(setting("RUTTER_SEED", 1)?);
         Cluster::with_hosts(hosts.try_into()?, |cluster| run(cluster, rng, time))
     })

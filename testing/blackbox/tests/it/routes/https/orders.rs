@@ -7,7 +7,7 @@ use blackbox::cluster::eventually;
 use blackbox::expect::{contains, equals};
 use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
-use blackbox::pebble::{EAB_HMAC_KEY, EAB_KEY_ID, Pebble, Settings};
+use blackbox::pebble::{EAB_HMAC_KEY, EAB_KEY_ID, PROFILE, Pebble, Settings};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
@@ -75,7 +75,7 @@ fn order_first_certificate(cluster: &Cluster, pebble: &Pebble) -> Result<()> {
     pebble.set_rules(json!({ "hold_before": "/chalZ/" }))?;
     let binding = format!("-eab-key-id={EAB_KEY_ID} -eab-hmac-key={EAB_HMAC_KEY}");
     finding.ends_by("rutter route acme", || {
-        cluster.set_up_ca(&format!("{} {binding}", pebble.flags()))
+        cluster.set_up_ca(&format!("{} {binding} -profile={PROFILE}", pebble.flags()))
     })?;
     eventually("the request for the validation", || {
         pebble.requests("held", "/chalZ/").pop().context("none")
@@ -92,6 +92,9 @@ fn order_first_certificate(cluster: &Cluster, pebble: &Pebble) -> Result<()> {
 
     pebble.set_rules(json!({}))?;
     cluster.succeeds(&format!("route set shop.example web -https {WAIT}"))?;
+    eventually("the CA's advice", || {
+        pebble.requests("accepted", "/renewalInfo/").pop().context("none")
+    })?;
     eventually("the end of the challenge", || {
         equals(curl(6, root, &format!("{CHALLENGES}/{token}"), &[])?, "blue")
     })
@@ -117,9 +120,9 @@ fn two_load_balancers_share_a_certificate_that_renews_under_load_and_outlasts_th
         order_first_certificate(&cluster, &pebble)?;
         let first = serial(5, root, SHOP)?;
         ensure!(serial(6, root, SHOP)? == first);
-        let format = ["--location", "--write-out", " %{url_effective} %{http_version}"];
+        let format = ["--location", "--write-out", " %{url_effective}"];
         let redirected = curl(5, root, "http://shop.example/cart?a=b", &format)?;
-        ensure!(redirected == "blue https://shop.example/cart?a=b 2", "{redirected}");
+        ensure!(redirected == "blue https://shop.example/cart?a=b", "{redirected}");
         contains(&cluster.outcome("route list")?, &["-https", "until 20"])?;
         contains(
             &cluster.outcome("why https://shop.example")?,

@@ -102,7 +102,7 @@ fn an_upload_replaces_a_certificate_only_if_it_works_and_its_author_owns_all_nam
 
         contains(&cluster.outcome("route set shop.example/cart web")?, &["(-https)"])?;
         let plain = cluster.outcome("route set shop.example web -https=false")?;
-        contains(&plain, &["some paths of shop.example keep -https"])?;
+        contains(&plain, &["shop.example/cart is served in plain text"])?;
         cluster.succeeds("route set shop.example web -https")?;
 
         let joined = format!("route certificate -cert={} {WAIT}", files.path("next.all").display());
@@ -129,7 +129,12 @@ fn an_upload_replaces_a_certificate_only_if_it_works_and_its_author_owns_all_nam
         cluster.succeeds(&joined)?;
 
         contains(&cluster.outcome("route certificate -remove=*.shop.example")?, &["status: 1"])?;
-        cluster.succeeds(&format!("route certificate -remove=shop.example {WAIT}"))?;
+        let removal = "route certificate -remove=shop.example";
+        contains(
+            &cluster.outcome(removal)?,
+            &["status: 1", "remove the certificate of shop.example"],
+        )?;
+        cluster.succeeds(&format!("{removal} -force {WAIT}"))?;
         ensure!(serial(6, root, "shop.example").is_err(), "the certificate is still presented");
         eventually("the end of the key", || {
             ensure!(!files.is_on(&cluster.balancers[0], "next.crt")?);

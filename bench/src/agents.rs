@@ -34,6 +34,11 @@ fn is_alive(at: &Server, node: &str) -> Result<bool> {
 impl Pair {
     /// Starts both, and waits until the catalog has them.
     pub fn start() -> Result<Pair> {
+        Pair::with_agent_flags(&[])
+    }
+
+    /// The same with further flags for the agent.
+    pub fn with_agent_flags(flags: &[&str]) -> Result<Pair> {
         let gossip = free_port()?.to_string();
         let port = free_port()?.to_string();
         let of_server = ["-server", "-bootstrap", "-serf-lan-port", &gossip, "-server-port", &port];
@@ -41,7 +46,7 @@ impl Pair {
         server.wait(|server| is_alive(server, "server"))?;
 
         let join = format!("-retry-join=127.0.0.1:{gossip}");
-        let agent = member("agent-0", &["-serf-lan-port=0", &join])?;
+        let agent = member("agent-0", &[&["-serf-lan-port=0", &join], flags].concat())?;
         agent.wait(|agent| is_alive(agent, "agent-0"))?;
 
         Ok(Pair { server, agent })

@@ -9,6 +9,7 @@
 //!
 //! `RUTTER_FLEET` selects parts, separated by commas. `RUTTER_FLEET_AGENTS` changes the size of `paired`.
 
+mod consul;
 pub mod day;
 #[cfg(feature = "fleet")]
 mod in_process;

@@ -74,6 +74,18 @@ const BENCHES: &[Bench] = &[
         seconds: 80,
         needs: &[HAPROXY, IP, NGINX],
     },
+    Bench {
+        name: "haproxy-changes",
+        run: haproxy::changes::run,
+        seconds: 360,
+        needs: &[HAPROXY, IP, NGINX],
+    },
+    Bench {
+        name: "haproxy-failures",
+        run: haproxy::failures::run,
+        seconds: 520,
+        needs: &[HAPROXY, IP],
+    },
     Bench { name: "agent-costs", run: agent_costs::run, seconds: 330, needs: &[HAPROXY] },
     Bench { name: "fleet", run: fleet::run, seconds: 720, needs: &[] },
     Bench { name: "quiet-servers", run: fleet::quiet::run, seconds: 150, needs: &[] },

@@ -18,8 +18,6 @@ mod ordinary;
 mod rollout;
 mod rows;
 
-use std::process::Command;
-
 use anyhow::{Context, Result, ensure};
 
 use super::real::start_agent;
@@ -117,15 +115,9 @@ impl Both<f64> {
     }
 }
 
-fn consul_version() -> Result<String> {
-    let program = std::env::var_os("CONSUL_BIN").context("CONSUL_BIN names no binary")?;
-    let output = Command::new(program).arg("version").env("CHECKPOINT_DISABLE", "1").output()?;
-    Ok(String::from_utf8_lossy(&output.stdout).lines().next().unwrap_or_default().to_owned())
-}
-
 fn start_clusters() -> Result<Both<Cluster>> {
     let size = Size::from_environment()?;
-    println!("  {size:?}, beside {}", consul_version()?);
+    println!("  {size:?}, beside {}", super::consul::version()?);
 
     let systems = Both { rutter: System::Rutter, consul: System::Consul };
     systems.try_map(|system| Cluster::start(*system, size).context("start the cluster"))

@@ -8,6 +8,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
+use super::consul;
 use crate::http::Connection;
 use crate::load;
 use crate::measure::{self, Spread};
@@ -82,9 +83,7 @@ impl System {
     ) -> Result<(Server, Command)> {
         let mut command = match self {
             System::Rutter => program()?,
-            System::Consul => {
-                Command::new(std::env::var_os("CONSUL_BIN").context("CONSUL_BIN names no binary")?)
-            }
+            System::Consul => consul::command()?,
         };
         let directory = private_directory()?;
         let http = free_port()?;
@@ -101,6 +100,9 @@ impl System {
             .arg(format!("-http-port={http}"))
             .arg(format!("-dns-port={}", dns_port.map_or(-1, i32::from)))
             .args(arguments);
+        if matches!(self, System::Consul) {
+            command.args(consul::flags()?);
+        }
         Ok((Server::run(&mut command, directory, http, dns_port.unwrap_or(0))?, command))
     }
 }

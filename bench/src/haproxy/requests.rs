@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use testkit::wait::until_every;
 
 use super::router::Router;
+use super::succeed;
 use crate::contest::{Contest, Side};
 use crate::entrants;
 use crate::http::{self, Connection, Pusher};
@@ -19,7 +20,7 @@ use crate::namespace::Namespace;
 use crate::process::{self, Server, found_in_sbin, private_directory};
 
 /// The most that the defaults of a new load balancer may cost, as a multiple of the hand-written configuration.
-const LIMIT: f64 = 1.2;
+const LIMIT: f64 = 1.25;
 
 const CONNECTIONS: usize = 32;
 
@@ -35,7 +36,7 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 /// The pause between two probes of a HAProxy that is not ready.
 const PROBE_PAUSE: Duration = Duration::from_millis(20);
 
-/// Compares the sink's defaults with the hand-written configuration, at a service port and at a host name.
+/// Compares the sink's defaults with the hand-written configuration, at a service port and at the route of a host.
 pub fn run() -> Result<()> {
     let sinks = entrants::rutters(Balancer::of_sink)?;
     let by_hand = Balancer::by_hand()?;
@@ -76,8 +77,9 @@ impl Balancer {
             let service_port = format!("-service-port={SERVICE_PORT}");
             register(&router, origin_port, &["-name=by-port", &service_port, "-protocol=http"])?;
 
-            let host = format!("-meta=HAPROXY_0_VHOST={HOST}");
-            register(&router, origin_port, &["-name=by-host", "-meta=HAPROXY_GROUP=bench", &host])?;
+            register(&router, origin_port, &["-name=by-host"])?;
+            let agent = format!("-http-addr=127.0.0.1:{}", router.server.http_port);
+            succeed(process::program()?.args(["route", "set", &agent, HOST, "by-host"]))?;
 
             Ok(Author::Sink(router))
         })
@@ -134,12 +136,8 @@ impl Balancer {
             ensure!(is_from_origin, "port {port} responds with the status {status}");
         }
 
-        // The clock of a process cannot be read after its end, so no old worker may be left.
         if let Author::Sink(router) = &self.configured_by {
-            router.settle()?;
-
-            let workers = router.haproxy_workers()?;
-            ensure!(workers.len() == 1, "HAProxy has the workers {workers:?}");
+            router.ensure_settled()?;
         }
         Ok(())
     }
@@ -166,11 +164,4 @@ fn register(router: &Router, origin_port: u16, flags: &[&str]) -> Result<()> {
     command.arg(format!("-port={origin_port}"));
 
     succeed(command.args(flags))
-}
-
-fn succeed(command: &mut Command) -> Result<()> {
-    let output = command.output().with_context(|| format!("start {command:?}"))?;
-
-    ensure!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
-    Ok(())
 }

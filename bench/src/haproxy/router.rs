@@ -1,22 +1,18 @@
-//! A server with the sink, and the HAProxy that it starts.
+//! An agent with the sink, and the HAProxy that it starts.
 
+use std::path::Path;
 use std::process::Command;
-use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use tempfile::TempDir;
-use testkit::wait::until_every;
 
 use crate::http::Connection;
-use crate::measure;
+use crate::measure::{self, CpuClock};
 use crate::process::Server;
 
-/// How long HAProxy may need to match the catalog.
-const TIMEOUT: Duration = Duration::from_secs(120);
-
-/// A server with the sink.
+/// An agent with the sink.
 pub struct Router {
-    /// The server.
+    /// The agent.
     pub server: Server,
     /// Has the configuration and the sockets of HAProxy. Their paths must be short.
     pub directory: TempDir,
@@ -26,26 +22,36 @@ impl Router {
     /// Starts a server whose HAProxy opens the ports of a real load balancer. It needs a network namespace of its own.
     pub fn start() -> Result<Router> {
         let directory = tempfile::tempdir()?;
-        let path = directory.path().display();
-        let sink = format!(
-            "-hcl=sink \"haproxy\" \"bench\" {{ groups = [\"bench\"] config = \"{path}/haproxy.cfg\"\n\
-             run_dir = \"{path}/run\" }}"
-        );
+        let sink = Router::sink(directory.path(), "");
 
         let server = Server::rutter_with(|_| Ok(vec![sink.clone()]))?;
         Ok(Router { server, directory })
     }
 
-    /// Waits until HAProxy matches the catalog.
-    pub fn settle(&self) -> Result<()> {
-        let mut connection = Connection::open(self.server.http_port)?;
+    /// The flag for a sink with its files in this directory, and with these further keys.
+    pub fn sink(directory: &Path, keys: &str) -> String {
+        let path = directory.display();
 
-        until_every("a current HAProxy", TIMEOUT, Duration::from_millis(20), || {
-            let (status, body) = connection.get("/v1/rutter/sinks")?;
-            let state = String::from_utf8(body)?;
-            ensure!(status == 200 && state.contains("\"State\":\"current\""), "{state}");
-            Ok(())
-        })
+        format!(
+            "-hcl=sink \"haproxy\" \"bench\" {{ groups = [\"bench\"] config = \"{path}/haproxy.cfg\"\n\
+             run_dir = \"{path}/run\" {keys} }}"
+        )
+    }
+
+    /// Fails unless HAProxy matches the catalog. It must also have no old worker, whose clock could not be read after its end.
+    pub fn ensure_settled(&self) -> Result<()> {
+        let (status, body) = Connection::open(self.server.http_port)?.get("/v1/rutter/sinks")?;
+        let state = String::from_utf8(body)?;
+        ensure!(status == 200 && state.contains("\"State\":\"current\""), "{state}");
+
+        let workers = self.haproxy_workers()?;
+        ensure!(workers.len() == 1, "HAProxy has the workers {workers:?}");
+        Ok(())
+    }
+
+    /// The clock of the agent together with HAProxy.
+    pub fn cpu_clock(&self) -> Result<CpuClock> {
+        CpuClock::with_workers(&[self.server.pid(), self.haproxy_pid()?])
     }
 
     /// The process id of HAProxy's master.
@@ -56,7 +62,7 @@ impl Router {
     }
 
     /// The process ids of HAProxy's workers, including those that still finish their connections after a reload.
-    pub fn haproxy_workers(&self) -> Result<Vec<u32>> {
+    fn haproxy_workers(&self) -> Result<Vec<u32>> {
         measure::children(self.haproxy_pid()?)
     }
 }

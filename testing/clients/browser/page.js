@@ -60,6 +60,17 @@ const CHAPTERS = {
     });
 
     await register("web", 1, "passing");
+
+    // The proxy is slow, so the user opens a dialog before the script of the view arrives.
+    const { promise: isOpen, resolve: release } = Promise.withResolvers();
+    await page.route("**/route-views.js*", (/** @type {any} */ route) => isOpen.then(() => route.fallback()));
+    await page.goto(`${prefixed}ui/#/routes`, { waitUntil: "commit" });
+    await page.waitForFunction(`document.title.startsWith("Loading")`);
+    await press(page, "Token");
+    release(null);
+    await sees(page, "0 routes");
+    await press(page.getByRole("dialog"), "Cancel");
+
     await page.goto(`${prefixed}ui/#/services/web`);
     await act(page, await opened(page, "web-1"), "Drain…", "No instance of web will be served any more", "Drain");
     assert.equal(await passing("web"), 0);

@@ -91,7 +91,7 @@ function loading(section) {
           button("Reload", () => location.reload()),
         ),
       );
-    else if (!signal.aborted) navigate();
+    else if (!signal.aborted) show();
   };
   return { title: "Loading", content, update: fetchModule, pause: Infinity };
 }
@@ -111,6 +111,11 @@ function restoreScroll() {
 
 function navigate() {
   for (const dialog of document.querySelectorAll("dialog")) dialog.remove();
+  show();
+}
+
+/** Shows the view of the address. A dialog stays, because the user may have opened it while the view was loading. */
+function show() {
   formerScroll = history.state?.scroll ?? 0;
 
   const [section, name] = located();

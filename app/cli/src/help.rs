@@ -1,5 +1,6 @@
 //! The top-level help: the first screen, and the topic `all`. Clap lays out the help of each command.
 
+use crate::commands::GROUPS;
 use clap::Command;
 use std::ffi::OsString;
 
@@ -30,31 +31,6 @@ Everyday commands:
 Long flags take one dash or two.
 ";
 
-struct Group {
-    heading: &'static str,
-    commands: &'static str,
-}
-
-const GROUPS: &[Group] = &[
-    Group { heading: "Start an agent", commands: "dev init agent validate reload restart" },
-    Group { heading: "Register and find services", commands: "run services catalog watch dns" },
-    Group { heading: "Deploy", commands: "route drain weight maint converge flapping" },
-    Group {
-        heading: "Find out what is wrong",
-        commands: "status why doctor sources sinks history diff blame monitor info debug",
-    },
-    Group { heading: "Store and coordinate", commands: "kv lock event config" },
-    Group {
-        heading: "Operate a cluster",
-        commands: "members nodes invite join reset leave force-leave rtt operator snapshot import",
-    },
-    Group {
-        heading: "Secure a cluster",
-        commands: "acl credentials login logout tls connect intention keygen keyring",
-    },
-    Group { heading: "About this program", commands: "version completion" },
-];
-
 /// The heading of the commands that integrations add.
 const OTHERS: &str = "Work with other programs";
 
@@ -79,9 +55,9 @@ fn grouped(root: Command) -> Command {
         root.get_subcommands().filter(|command| !command.is_hide_set()).collect();
     let mut sections = String::new();
 
-    for group in GROUPS {
+    for group in &GROUPS {
         let mut commands = Vec::new();
-        for name in group.commands.split(' ') {
+        for name in (group.define)(Command::default()).get_subcommands().map(Command::get_name) {
             commands.extend(remaining.extract_if(.., |command| command.get_name() == name));
         }
         sections += &section(group.heading, &commands);

@@ -54,10 +54,12 @@ pub fn named(keys: &'static [Key], name: &str) -> Option<&'static Key> {
 
 /// The paths of the older names of a key.
 pub fn aliases(path: &str) -> impl Iterator<Item = &'static str> {
-    all()
-        .iter()
-        .filter(move |entry| entry.key.alias_of == Some(path))
-        .map(|entry| entry.path.as_str())
+    // Each unset key asks for these at a start, so the whole table is searched only once.
+    static ALIASES: LazyLock<Vec<&Entry>> =
+        LazyLock::new(|| all().iter().filter(|entry| entry.key.alias_of.is_some()).collect());
+
+    let own = ALIASES.iter().filter(move |entry| entry.key.alias_of == Some(path));
+    own.map(|entry| entry.path.as_str())
 }
 
 /// Whether a reload applies a change at this path, such as `dns_config.node_ttl` or `node_meta.rack`.

@@ -1,7 +1,7 @@
 //! The background task of a running server.
 //!
-//! It passes each commit index to the operating system, unless the next entry has carried it there. While writes keep
-//! coming, the log's thread appends to the mark. This task does so when they pause, and syncs the mark. It also writes
+//! This task passes each commit index to the operating system, unless the next entry has carried it there. While writes keep
+//! coming, the log's thread appends to the mark. The task does so when they pause, and syncs the mark. It also writes
 //! snapshots, on a separate thread while writes continue. A failed snapshot is not fatal, because the log is complete; it
 //! is retried later.
 

@@ -101,6 +101,7 @@ ci:
 # The checks that need builds of their own or take minutes, and that a workflow therefore runs once a day. Run them yourself after a change
 # to a hot path, a parser or the replication.
 scheduled: budgets growth fuzz test-scheduled test-haproxy advisories
+	@$(XTASK) check installed
 	@$(XTASK) check rustdoc
 
 # Selecting the workspace lets this program share its libraries with `make dev`. `cargo xtask` selects only its own package,

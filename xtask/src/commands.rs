@@ -41,6 +41,7 @@ fn check_sources() -> Result<()> {
     run(&mut cargo(&["fmt", "--all", "--", "--check"]))?;
     tidy::check_all()?;
     dependencies::one_build()?;
+    dependencies::installed_features()?;
     dependencies::deny()?;
     linters::check(false)
 }

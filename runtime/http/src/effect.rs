@@ -138,8 +138,18 @@ fn words(
         Kind::Restricted => {
             (ConsequenceKind::Restricted, format!("is served {}", restrictions(after)))
         }
-        Kind::Paused => (ConsequenceKind::Paused, "is paused, and answers 503".to_owned()),
-        Kind::Resumed => (ConsequenceKind::Resumed, format!("leads to {target} again")),
+        Kind::Paused => match &after.serving.redirect {
+            Some(host) => {
+                (ConsequenceKind::Paused, format!("redirects to {host}, which is paused"))
+            }
+            None => (ConsequenceKind::Paused, "is paused, and answers 503".to_owned()),
+        },
+        Kind::Resumed => match &after.serving.redirect {
+            Some(host) => {
+                (ConsequenceKind::Resumed, format!("redirects to {host}, whose pause ends"))
+            }
+            None => (ConsequenceKind::Resumed, format!("leads to {target} again")),
+        },
     }
 }
 

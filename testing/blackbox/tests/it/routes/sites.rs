@@ -93,6 +93,19 @@ fn a_protection_is_inherited_goes_only_on_request_and_shows_no_hash() -> Result<
 }
 
 #[test]
+fn the_effect_of_a_pause_says_that_an_alias_still_redirects() -> Result<()> {
+    let (_server, cli) = dev_agent()?;
+    register(&cli, "-name=web")?;
+
+    play(
+        &cli,
+        "route set a.example web -alias=www.a.example -redirect-aliases | 0
+         route pause a.example       | 0 | www.a.example redirects to a.example, which is paused
+         route pause a.example -undo | 0 | www.a.example redirects to a.example, whose pause ends",
+    )
+}
+
+#[test]
 fn a_pause_includes_the_paths_survives_a_switch_and_is_reported() -> Result<()> {
     let (_server, cli) = dev_agent()?;
     register(&cli, "-name=web -id=web1 -tag=blue\n -name=web -id=web2 -tag=green\n -name=api")?;

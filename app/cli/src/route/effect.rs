@@ -69,7 +69,10 @@ impl ModeFlags {
 /// Warns of the routes that still need the version which a switch has left.
 pub(super) fn warn_of_routes_left_behind(outcome: &RouteOutcome) {
     let routes = &outcome.effect.left_behind;
-    let Some(before) = outcome.before.as_ref().filter(|_| !routes.is_empty()) else { return };
+    let Some(before) = &outcome.before else { return };
+    if routes.is_empty() {
+        return;
+    }
 
     let (verb, them) = if routes.len() == 1 { ("leads", "it") } else { ("lead", "them") };
     warn(&[format!(

@@ -100,7 +100,9 @@ async fn write(call: &Call, subject: &Subject, change: Change) -> Result<Answer,
     }
 
     let mut rules = rules(call, &after, Some(subject))?;
-    if let Some(rule) = rules.first_mut().filter(|_| !consequences.is_empty()) {
+    if !consequences.is_empty()
+        && let Some(rule) = rules.first_mut()
+    {
         rule.effect = Some(effect);
     }
     Ok(Answer::json(&rules))

@@ -62,8 +62,10 @@ pub fn rules(find_route: &str, options: &Options) -> String {
     let route_of_key = word(&format!("var(txn.route_key),{find_route}"));
     let path_of_normal_key = word(&format!("var(txn.normal_key),{find_path}"));
     let route_of_normal_key = word(&format!("var(txn.normal_key),{find_route}"));
-    let (decoded, normal) = (word(&decoding()), word(&normalising()));
-    let (unusual, dot_segment) = (word(UNUSUAL), word(DOT_SEGMENT));
+    let decoded = word(&decoding());
+    let normal = word(&normalising());
+    let unusual = word(UNUSUAL);
+    let dot_segment = word(DOT_SEGMENT);
 
     // Programs resolve dot segments differently, so the program gets the path that was matched. A stricter path wins over
     // the route of either spelling.

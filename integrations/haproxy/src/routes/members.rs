@@ -105,7 +105,7 @@ impl Members {
                     _ if has_ready => Condition::Draining,
                     _ => Condition::Ready,
                 },
-                weight: weight.try_into().ok().filter(|_| self.is_weighted),
+                weight: if self.is_weighted { weight.try_into().ok() } else { None },
             }
         });
         servers.collect()

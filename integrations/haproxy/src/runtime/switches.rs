@@ -88,7 +88,9 @@ pub fn close_unprotected(running: &Running, desired: &Configuration) -> Vec<Comm
 
         if lacking.contains(backend_of(value)) && present.is_none_or(|present| present != NOWHERE) {
             debug!(key, "a route is closed until HAProxy can protect it");
-            let (map, key, value) = (path.clone(), key.clone(), NOWHERE.to_owned());
+            let map = path.clone();
+            let key = key.clone();
+            let value = NOWHERE.to_owned();
             commands.push(Command::SetEntry { map, key, value, is_new: present.is_none() });
         }
     }

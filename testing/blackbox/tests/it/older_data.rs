@@ -286,7 +286,8 @@ fn check_with_names(format: u32) -> Result<()> {
         server.cli().output(&["route", "list"])
     };
 
-    let (before, after) = (routes("max_format = 21", 21)?, routes("", 23)?);
+    let before = routes("max_format = 21", 21)?;
+    let after = routes("", 23)?;
     ensure!(before == after, "{after}\ninstead of\n{before}");
     Ok(())
 }

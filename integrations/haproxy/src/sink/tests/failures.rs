@@ -31,7 +31,8 @@ async fn the_instance_of_a_dead_agent_serves_for_as_long_as_it_can_be_reached() 
 async fn a_failed_primary_loses_its_connections_only_to_a_successor_and_only_if_the_route_says_so()
 {
     let mut site = Site::new("");
-    let (one, two) = (Origin::start().await, Origin::start().await);
+    let one = Origin::start().await;
+    let two = Origin::start().await;
     let [closing, keeping] = [(); 2].map(|()| testkit::reserve_port());
     site.register("pg", one.port(), &["primary"]);
     let closes = RouteOptions { closes_connections: true, ..RouteOptions::default() };
@@ -67,7 +68,8 @@ async fn a_host_that_closes_connections_closes_none_of_another_route() {
     // Blue answers neither request yet.
     let mut requests = Vec::new();
     for host in ["a", "b"] {
-        let (address, header) = (url(site.http), format!("Host: {host}"));
+        let address = url(site.http);
+        let header = format!("Host: {host}");
         let status = tokio::spawn(async move { status_of(&address, &["-H", &header]).await });
         requests.push((status, blue.accept().await.unwrap().0));
     }

@@ -18,7 +18,8 @@ async fn status(site: &Site, path: &str, arguments: &[&str]) -> u16 {
 #[ignore = "full tier: other programs"]
 async fn haproxy_reads_every_spelling_of_a_path_as_the_table_does() {
     let mut site = Site::new("");
-    let (web, api) = (Origin::start().await, Origin::start().await);
+    let web = Origin::start().await;
+    let api = Origin::start().await;
     site.register("web", web.port(), &[]);
     site.register("api", api.port(), &[]);
 
@@ -93,7 +94,8 @@ async fn haproxy_reads_every_spelling_of_a_path_as_the_table_does() {
 #[ignore = "full tier: other programs"]
 async fn routes_share_a_host_with_its_labels_and_keep_their_protection() {
     let mut site = Site::new("");
-    let (web, blog) = (Origin::start().await, Origin::start().await);
+    let web = Origin::start().await;
+    let blog = Origin::start().await;
     let labels = ["HAPROXY_GROUP=external", "HAPROXY_0_VHOST=shop.test", PASSWORD];
     site.register("web", web.port(), &labels);
     site.register("blog", blog.port(), &[]);

@@ -74,7 +74,8 @@ async fn a_websocket_survives_500_random_changes_and_none_of_them_reloads() {
     let mut socket = WebSocket::open(&mut site).await;
 
     for step in 0..500 {
-        let (service, tag) = (random.choice(SERVICES).unwrap(), random.choice(TAGS).unwrap());
+        let service = random.choice(SERVICES).unwrap();
+        let tag = random.choice(TAGS).unwrap();
         let host = format!("h{}", random.u8(..12));
 
         // An instance that moves to another port replaces its predecessor.

@@ -48,7 +48,8 @@ fn a_protection_is_inherited_goes_only_on_request_and_shows_no_hash() -> Result<
     let (server, cli) = dev_agent()?;
     register(&cli, "-name=web\n -name=api")?;
     let directory = tempfile::tempdir()?;
-    let (users, weak) = (directory.path().join("users"), directory.path().join("weak"));
+    let users = directory.path().join("users");
+    let weak = directory.path().join("weak");
     std::fs::write(&users, format!("\u{feff}{ANN}\r\n{BOB}\r\n"))?;
     std::fs::write(&weak, format!("{ANN}\nbob:hunter2\n"))?;
 

@@ -173,7 +173,8 @@ fn only_a_service_without_routes_and_labels_is_irrelevant() {
             ..Instance::default()
         }))
     };
-    let (plain, labelled) = (of_other("plain"), of_other("HAPROXY_GROUP=external"));
+    let plain = of_other("plain");
+    let labelled = of_other("HAPROXY_GROUP=external");
 
     for (earlier, change, expected) in [
         (None, plain.clone(), true),

@@ -209,7 +209,8 @@ async fn more_certificates_than_fit_a_response_arrive_also_with_grouped_hosts() 
 #[ignore = "full tier: other programs"]
 async fn a_renewal_that_cannot_be_saved_is_served_and_saved_later() {
     let mut shop = Shop::new("", &["shop.test"]).await;
-    let (first, renewed) = (issue("shop.test"), issue("shop.test"));
+    let first = issue("shop.test");
+    let renewed = issue("shop.test");
     shop.servers.deliver(&[&first]);
     shop.serves("shop.test", &first).await;
 

@@ -223,7 +223,8 @@ async fn a_request_from_a_cdn_keeps_its_one_protocol_and_its_long_cookie() {
 
     let authority = format!("shop.test:{}", shop.site.https);
     let cookie = format!("Cookie: a={}", "x".repeat(17_000));
-    let (url, resolved) = (format!("https://{authority}/"), format!("{authority}:127.0.0.1"));
+    let url = format!("https://{authority}/");
+    let resolved = format!("{authority}:127.0.0.1");
     let headers = ["-H", "X-Forwarded-Proto: https", "-H", &cookie];
     assert_eq!(curl(&[&[&url, "--resolve", &resolved][..], &headers].concat()).await, "ok");
 

@@ -73,7 +73,8 @@ impl Orders {
             .arg("orders.shop.example");
 
         let mut process = Process::spawn(python.stdin(Stdio::piped()).stdout(Stdio::piped()))?;
-        let (input, output) = (process.take_stdin()?, BufReader::new(process.take_stdout()?));
+        let input = process.take_stdin()?;
+        let output = BufReader::new(process.take_stdout()?);
         let mut orders = Orders { _process: process, input, output };
 
         for (name, port) in orders.read()?.as_object().context("no ports")? {

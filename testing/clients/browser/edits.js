@@ -85,7 +85,7 @@ async function places(page) {
   for (const comeBack of [() => page.goBack(), () => page.reload()]) {
     await comeBack();
     await last.waitFor();
-    await page.waitForFunction("scrollY > 2000");
+    await page.waitForFunction(() => scrollY > 2000);
     assert.equal(await page.getByRole("dialog").count(), 0);
   }
 }

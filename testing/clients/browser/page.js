@@ -65,7 +65,7 @@ const CHAPTERS = {
     const { promise: isOpen, resolve: release } = Promise.withResolvers();
     await page.route("**/route-views.js*", (/** @type {any} */ route) => isOpen.then(() => route.fallback()));
     await page.goto(`${prefixed}ui/#/routes`, { waitUntil: "commit" });
-    await page.waitForFunction(`document.title.startsWith("Loading")`);
+    await page.waitForFunction(() => document.title.startsWith("Loading"));
     await press(page, "Token");
     release(null);
     await sees(page, "0 routes");

@@ -10,6 +10,10 @@ pub const SOON: Duration = Duration::from_secs(15);
 /// What the pause between two probes grows to.
 const LONGEST_PAUSE: Duration = Duration::from_millis(100);
 
+/// After a costly probe the pause grows further: to this many times the length of the probe, within a limit.
+const PAUSE_PER_PROBE: u32 = 10;
+const LONGEST_COSTLY_PAUSE: Duration = Duration::from_millis(500);
+
 /// Calls `probe` until it succeeds or `limit` has passed; the error then has the last failure.
 ///
 /// The pause is a tenth of the time waited so far: many probes start a program, and would otherwise take a processor
@@ -25,7 +29,12 @@ pub fn until_at_ease<T>(
     pause: Duration,
     probe: impl FnMut() -> Result<T>,
 ) -> Result<T> {
-    repeat(what, limit, |waited| (waited / 10).min(LONGEST_PAUSE).max(pause), probe)
+    let pause_after = |Progress { waited, last_probe }| {
+        let longest = (last_probe * PAUSE_PER_PROBE).clamp(LONGEST_PAUSE, LONGEST_COSTLY_PAUSE);
+        (waited / 10).min(longest).max(pause)
+    };
+
+    repeat(what, limit, pause_after, probe)
 }
 
 /// Like [`until`], with a constant pause, for a wait whose length is measured.
@@ -52,20 +61,30 @@ pub fn poll(
     })?
 }
 
+/// How long a wait and its last probe have taken.
+struct Progress {
+    waited: Duration,
+    last_probe: Duration,
+}
+
 fn repeat<T>(
     what: &str,
     limit: Duration,
-    pause_after: impl Fn(Duration) -> Duration,
+    pause_after: impl Fn(Progress) -> Duration,
     mut probe: impl FnMut() -> Result<T>,
 ) -> Result<T> {
     let began = Instant::now();
     loop {
+        let probed = Instant::now();
         match probe() {
             Ok(found) => return Ok(found),
             Err(seen) if began.elapsed() > limit => {
                 return Err(anyhow!("{what}: not within {limit:?}; last result: {seen:#}"));
             }
-            Err(_) => std::thread::sleep(pause_after(began.elapsed())),
+            Err(_) => {
+                let progress = Progress { waited: began.elapsed(), last_probe: probed.elapsed() };
+                std::thread::sleep(pause_after(progress));
+            }
         }
     }
 }

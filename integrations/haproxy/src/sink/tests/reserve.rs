@@ -62,7 +62,7 @@ impl WebSocket {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "full tier: other programs"]
-async fn a_websocket_survives_500_random_changes_and_none_of_them_reloads() {
+async fn a_websocket_survives_random_changes_and_none_of_them_reloads() {
     let mut random = fastrand::Rng::with_seed(1);
     let mut site = Site::new("checks = false");
     let mut origins = BTreeMap::new();
@@ -73,7 +73,7 @@ async fn a_websocket_survives_500_random_changes_and_none_of_them_reloads() {
     }
     let mut socket = WebSocket::open(&mut site).await;
 
-    for step in 0..500 {
+    for step in 0..testkit::scheduled::size(80, 500) {
         let service = random.choice(SERVICES).unwrap();
         let tag = random.choice(TAGS).unwrap();
         let host = format!("h{}", random.u8(..12));

@@ -11,8 +11,10 @@
 //! | `targets` | which protection a route gets from its own instances |
 //! | `table` | the entries of a host |
 //! | `effect` | what a change does to the entries |
+//! | `changes` | which sites differ between two views |
 //! | `request` | which entry a request means, however its path is spelt |
 
+mod changes;
 pub mod effect;
 mod holds;
 pub(crate) mod inheritance;
@@ -21,6 +23,7 @@ mod request;
 mod table;
 mod targets;
 
+pub use changes::{ChangedSites, changed_keys};
 pub use holds::{Handover, Hold, MAX_HOLDS, NameRecord, Obstacle, Refusal, changes};
 pub use inheritance::Exposure;
 pub use label::{Label, Protection, path_of_label};
@@ -54,14 +57,13 @@ impl View {
         Ok(owned.map(|(_, host)| host).chain(labelled).cloned().collect())
     }
 
-    /// The holds and refusals of each port that a label asks for or still holds. Such a site has no entries.
-    pub fn labelled_ports(&self, tenant: Tenant) -> IfCached<Vec<(RouteName, Site)>> {
-        self.holds(|| Interest::Services(tenant))?;
-        let state = self.state();
+    /// All of [`View::named_hosts`], and every port that has a route, or that a label asks for or still holds.
+    pub fn named_roots(&self, tenant: Tenant) -> IfCached<BTreeSet<RouteName>> {
+        let hosts = self.named_hosts(tenant)?.into_iter().map(RouteName::from);
+        let routed = self.routes_of_ports(tenant)?.into_iter().map(|stored| stored.route.name);
+        let labelled = self.state().labelled_names(tenant).filter(|name| name.port().is_some());
 
-        let ports = state.labelled_names(tenant).filter(|name| name.port().is_some());
-        let with_site = |name: &RouteName| (name.clone(), state.settled(tenant, name));
-        Ok(BTreeSet::from_iter(ports).into_iter().map(with_site).collect())
+        Ok(hosts.chain(routed).chain(labelled.cloned()).collect())
     }
 }
 

@@ -2,17 +2,25 @@
 
 use super::settings::Runtime;
 use catalog::InstanceKey;
+use imbl::OrdMap;
 use marathon_lb::app::Condition;
+use memchr::memmem;
 use model::{Index, Text};
 use sha1::{Digest, Sha1};
 use std::borrow::Cow;
-use std::collections::{BTreeSet, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fmt::Write;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// The variable of HAProxy that has [`Configuration::index`].
 pub const INDEX_VARIABLE: &str = "proc.rutter_index";
+
+/// How the line begins that has [`Configuration::structure`].
+pub const DESCRIPTION: &str = "  description rutter";
+
+/// Room in a text for the description and for changed `bind` lines, so that megabytes need not be copied.
+const SPARE_BYTES: usize = 4 << 10;
 
 /// A whole configuration. One that differs little from another shares the rest with it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -29,8 +37,8 @@ pub struct Configuration {
     pub sections: Vec<Arc<Section>>,
     /// The map files.
     pub maps: Arc<Vec<Map>>,
-    /// The map from the names of routes to their backends, sorted by key. It is changed after the servers, unlike `maps`.
-    pub route_map: Option<Arc<Map>>,
+    /// It is changed after the servers, unlike `maps`.
+    pub route_map: Option<RouteMap>,
     /// The ports that HAProxy opens.
     pub binds: Arc<Vec<Bind>>,
     /// The frontends that belong to one route.
@@ -119,6 +127,17 @@ pub struct Map {
     pub has_other_values: bool,
 }
 
+/// The map from the names of routes to their backends.
+#[derive(Debug, Clone, PartialEq, Eq, Default)]
+pub struct RouteMap {
+    /// The name of the file.
+    pub name: String,
+    pub entries: Entries,
+}
+
+/// The entries of a map. A copy shares them, so finding the difference costs only as much as there is of it.
+pub type Entries = OrdMap<String, String>;
+
 /// A port that HAProxy opens.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Bind {
@@ -135,12 +154,12 @@ impl Configuration {
     ///
     /// `show info` of a HAProxy that has loaded it has `description: rutter NAME STRUCTURE`.
     pub fn text(&self) -> String {
-        let mut out = String::with_capacity(self.length() + 100);
+        let mut out = String::with_capacity(self.length() + SPARE_BYTES);
         for (index, section) in self.sections.iter().enumerate() {
             out.push_str(&section.text);
             if index == 0 && !self.has_whole_head {
                 let name = marathon_lb::templates::quote::join([self.name.as_str()]);
-                let _ = writeln!(out, "  description rutter {name} {}", self.structure());
+                let _ = writeln!(out, "{DESCRIPTION} {name} {}", self.structure());
                 if self.index > Index(0) {
                     let _ = writeln!(out, "  set-var {INDEX_VARIABLE} int({})", self.index.0);
                 }
@@ -151,6 +170,22 @@ impl Configuration {
             }
         }
         out
+    }
+
+    /// The texts of the maps, by the names of their files.
+    pub fn map_texts(&self) -> BTreeMap<String, String> {
+        let of_routes = self.route_map.iter().map(|map| (map.name.clone(), map_text(&map.entries)));
+        let others = self.maps.iter().map(|map| (map.name.clone(), map_text(map.pairs())));
+
+        others.chain(of_routes).collect()
+    }
+
+    /// How many bytes each map has.
+    pub fn map_lengths(&self) -> impl Iterator<Item = usize> {
+        let line = |(key, value): (&String, &String)| key.len() + value.len() + 2;
+        let of_routes = self.route_map.iter().map(move |map| map.entries.iter().map(line).sum());
+
+        self.maps.iter().map(move |map| map.pairs().map(line).sum()).chain(of_routes)
     }
 
     /// About how many bytes the file has.
@@ -210,6 +245,12 @@ impl Configuration {
     }
 }
 
+impl Map {
+    fn pairs(&self) -> impl Iterator<Item = (&String, &String)> {
+        self.entries.iter().map(|(key, value)| (key, value))
+    }
+}
+
 impl Section {
     /// Whether they differ at most in servers, so that HAProxy needs no reload.
     pub fn has_structure_of(&self, other: &Section) -> bool {
@@ -260,11 +301,24 @@ impl Backend {
     }
 }
 
+/// Splits the text of a file after the last line that has a word.
+///
+/// The backends come last and are nearly all of a large file. Whoever looks for anything else need not read them.
+pub fn split_after_last<'t>(text: &'t str, word: &str) -> (&'t str, &'t str) {
+    let last = memmem::find_iter(text.as_bytes(), word).last().unwrap_or(0);
+
+    text.split_at(text[last..].find('\n').map_or(text.len(), |length| last + length + 1))
+}
+
 /// The weight that the words of a server set. The last one counts.
 pub fn weight_in(words: &str) -> Option<u16> {
     let (before, after) = words.rsplit_once("weight ")?;
 
     (before.is_empty() || before.ends_with(' ')).then_some(after.split(' ').next()?.parse().ok()?)
+}
+
+fn map_text<'e>(entries: impl IntoIterator<Item = (&'e String, &'e String)>) -> String {
+    entries.into_iter().flat_map(|(key, value)| [key, " ", value, "\n"]).collect()
 }
 
 fn write_words(out: &mut String, words: &str, is_disabled: bool) {

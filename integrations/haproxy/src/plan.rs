@@ -1,5 +1,6 @@
 //! What the renderer takes: backends, and the lookups that lead to them. Routes and labels both produce these. Pure.
 
+use crate::configuration::Entries;
 use crate::routes::{Guard, Lane, Stored};
 use marathon_lb::route::{Auth, LabelRoute, Server, label_host};
 use model::route::{Host, RouteName};
@@ -65,7 +66,7 @@ pub struct Backend<'a> {
 /// The entries of HAProxy's maps.
 pub struct Lookups<'a> {
     /// The value for each [`lookup_key`], which begins with the backend.
-    pub backends: BTreeMap<String, String>,
+    pub backends: Entries,
     /// See [`HostLookups::paths`](crate::routes::HostLookups::paths); `None` if no host is looked up.
     pub paths: Option<&'a BTreeMap<String, Option<String>>>,
     /// Whether the health check fails.
@@ -77,33 +78,30 @@ pub fn lookup_key(name: &RouteName) -> String {
     format!("{name}/")
 }
 
+/// The inverse of [`lookup_key`].
+pub fn name_of_key(key: &str) -> Option<RouteName> {
+    key.strip_suffix('/')?.parse().ok()
+}
+
 impl<'a> Plan<'a> {
     pub fn new(labels: &'a [LabelRoute], stored: &'a Stored) -> Plan<'a> {
-        Plan { backends: backends(labels, stored).collect(), lookups: Lookups::new(labels, stored) }
+        let lanes = stored.backends.iter().map(|lane| Backend::from(&**lane));
+        let backends = labels.iter().map(Backend::from).chain(lanes).collect();
+
+        Plan { backends, lookups: Lookups::new(labels, stored) }
     }
 
     /// The plan of a load balancer that knows no routes.
     pub fn of_labels(labels: &'a [LabelRoute]) -> Plan<'a> {
-        let lookups = Lookups { backends: BTreeMap::new(), paths: None, is_in_maintenance: false };
+        let lookups = Lookups { backends: Entries::new(), paths: None, is_in_maintenance: false };
 
         Plan { backends: labels.iter().map(Backend::from).collect(), lookups }
     }
 }
 
-/// [`Plan::backends`], without the work for the lookups.
-pub fn backends<'a>(
-    labels: &'a [LabelRoute],
-    stored: &'a Stored,
-) -> impl Iterator<Item = Backend<'a>> {
-    labels.iter().map(Backend::from).chain(stored.backends.iter().map(Backend::from))
-}
-
 impl<'a> Lookups<'a> {
     pub fn new(labels: &[LabelRoute], stored: &'a Stored) -> Lookups<'a> {
-        let mut backends = BTreeMap::new();
-        for lane in &stored.backends {
-            backends.extend(lane.entries.iter().cloned());
-        }
+        let mut backends = stored.entries.clone();
         let is_in_maintenance = stored.is_in_maintenance;
         let Some(hosts) = &stored.hosts else {
             return Lookups { backends, paths: None, is_in_maintenance };

@@ -4,6 +4,7 @@
 //! finished text is therefore changed, and only for a version that demands it, because the names appear in metrics.
 //! Backends keep their names, since rules, maps and runtime commands refer to them.
 
+use crate::configuration::split_after_last;
 use crate::version::Version;
 use marathon_lb::templates::{lines, section};
 use std::collections::HashSet;
@@ -68,7 +69,10 @@ impl Clashes {
         let mut clashes = Clashes::default();
         let mut current = None;
 
-        for (directive, arguments) in lines::directives(text) {
+        let heads = ["frontend", "stick-table"].map(|word| split_after_last(text, word).0);
+        let head = heads.into_iter().max_by_key(|head| head.len()).unwrap_or_default();
+
+        for (directive, arguments) in lines::directives(head) {
             if section(directive).is_some() {
                 let frontend = (directive == "frontend").then(|| name(arguments));
                 current = frontend.filter(|name| backends.contains(name));

@@ -1,58 +1,47 @@
 //! The routes of the catalog as backends of the plan, and the keys that lead to them (decision 0097). Pure.
 //!
-//! `table` reads the table of names, `members` the instances of a service, `guard` their protection, `pool` and `lanes`
-//! give them backends, and `destination` writes their entries. A plain service port is planned with the labels of its service, which may set its
-//! mode, address and group.
+//! `reader` follows the views. For it, `table` reads the table of names, `members` the instances of a service and `guard`
+//! their protection; `pool`, `seats` and `lanes` give them backends, and `destination` writes their entries. A plain
+//! service port is planned with the labels of its service, which may set its mode, address and group.
 
 pub mod destination;
 mod guard;
 pub mod lanes;
 mod members;
 mod pool;
+mod reader;
+mod seats;
 mod table;
 
 pub use guard::Guard;
+pub use reader::{Context, Reader, Surroundings};
 pub use table::HostLookups;
 
-use crate::plan::{NOWHERE, lookup_key};
-use crate::settings::Options;
-use crate::sink::datacenters::Place;
-use crate::sites::Passwords;
-use catalog::names::Serving;
-use catalog::routes::StoredRoute;
-use catalog::{IfCached, InstanceKey, View};
-use destination::{Handling, Selector};
-use lanes::{Demand, Lanes};
+use crate::configuration::Entries;
+use catalog::InstanceKey;
+use lanes::Lanes;
+use marathon_lb::EdgeDiagnostic;
 use marathon_lb::app::App;
-use marathon_lb::apps::MAX_UNREACHABLE;
 use marathon_lb::route::Server;
-use marathon_lb::routes::{Holders, Names, is_served, variants};
-use marathon_lb::{EdgeDiagnostic, has_group};
-use members::{Members, lacks_service_port};
-use model::route::{Host, RouteName};
+use marathon_lb::routes::{Names, is_served, variants};
+use members::Members;
+use model::route::RouteName;
 use model::site::Fingerprint;
-use model::{Folded, Index, ServiceName, Text};
-use pool::{Pool, Profile, RESERVE};
-use rutter_core::Finding;
-use sinks::ports::Owners;
-use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
+use model::{Folded, Index, Text};
+use pool::Pool;
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
-use table::Table;
 
-/// How long HAProxy pauses before it tries another server, with some time to spare.
-const TURNAROUND: Duration = Duration::from_millis(1500);
-
-/// The routes of the catalog, as this load balancer serves them.
+/// The routes of the catalog, as this load balancer serves them. It shares the unchanged routes and lanes with the last one.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Stored {
     /// By name.
-    pub routes: Vec<Placed>,
+    pub routes: Vec<Arc<Placed>>,
     /// The lanes of all pools, and the backend for names that lead nowhere.
-    pub backends: Vec<Lane>,
-    /// The addresses of each instance of a service that has lanes, with or without the tag of a route.
-    pub instances: HashMap<InstanceKey, Vec<SocketAddr>>,
+    pub backends: Vec<Arc<Lane>>,
+    /// The entries of all lanes.
+    pub entries: Entries,
     /// What labels may not have.
     pub names: Names,
     /// `None` if no host is looked up.
@@ -85,10 +74,12 @@ pub struct Lane {
     /// Whether an instance gets the host and the path of one of its routes.
     pub keeps_name: bool,
     pub servers: Vec<Server>,
+    /// All instances of its service, with or without its tag.
+    members: Arc<Members>,
     /// If set, the connections to all other addresses are closed.
     pub may_stay: Option<BTreeSet<SocketAddr>>,
     /// The id of its selector; empty while it is idle.
-    pub selector: String,
+    pub selector: Text,
     /// The routes whose requests it gets. A route that has several keys is there for each.
     pub sources: Vec<Source>,
     /// Whether a server that fails its requests is ejected.
@@ -140,199 +131,45 @@ pub enum Placement {
     Elsewhere,
 }
 
-/// What a reading of the routes depends on.
-pub struct Context<'a> {
-    /// The rows of the own datacenter, whose routes count.
-    pub view: &'a View,
-    /// The datacenters whose instances count.
-    pub places: &'a [Place],
-    pub options: &'a Options,
-    pub owners: &'a Owners,
-    /// The lanes of the last reading.
-    pub lanes: &'a Lanes,
-    pub now: Instant,
-    /// The groups of this agent's other HAProxy sinks.
-    pub sibling_groups: &'a [String],
-    pub passwords: &'a Passwords,
-}
-
-/// The routes of one pool by their selectors.
-type PoolRoutes<'r> = BTreeMap<Selector, Vec<Pooled<'r>>>;
-
-/// A route that needs a lane.
-struct Pooled<'r> {
-    /// Its position in [`Stored::routes`].
-    position: usize,
-    row: &'r StoredRoute,
-    serving: &'r Serving,
-}
-
 impl Stored {
-    pub fn read(context: &Context<'_>) -> IfCached<Stored> {
-        let router = &context.options.router;
-        let Table { routed, unserved, lookups, names } = Table::read(context.view, router)?;
-        let holders = Holders::new(router, context.owners, 0);
-        let mut stored = Stored { names, ..Stored::default() };
-        let mut pools: BTreeMap<Profile, PoolRoutes<'_>> = BTreeMap::new();
-
-        let entries = routed.iter().filter_map(|entry| Some((entry, entry.route()?)));
-        for (position, (entry, row)) in entries.enumerate() {
-            let service = row.route.service.fold();
-            let without_lane = placement_without_lane(row, &holders, context)?;
-
-            let placement = match (without_lane, Guard::of(&entry.protection, context.passwords)) {
-                (Some(placement), _) => placement,
-                (None, Err(reason)) => {
-                    let users = entry.protection.users;
-                    stored
-                        .missing_passwords
-                        .extend(users.filter(|it| !context.passwords.contains_key(it)));
-                    stored.diagnostics.push(unprotected(&entry.name, &service, &reason));
-                    Placement::Refused(reason)
-                }
-                (None, Ok(guard)) => {
-                    let route = &row.route;
-                    let pool = pools
-                        .entry(Profile::of(route, guard, &entry.serving, context.options))
-                        .or_default();
-                    let pooled = Pooled { position, row, serving: &entry.serving };
-                    pool.entry(Selector::of(route)).or_default().push(pooled);
-                    // The routes of pools get their lanes below.
-                    Placement::Elsewhere
-                }
-            };
-            if placement != Placement::ServicePort && entry.name == row.route.name {
-                stored.names.add_route(&entry.name, &service);
-            }
-
-            stored.routes.push(Placed {
-                name: entry.name.clone(),
-                is_derived: entry.name != row.route.name,
-                modified: row.modified,
-                service,
-                placement,
-                is_https: entry.exposure.is_https,
-                group: entry.exposure.group.clone(),
-            });
-        }
-
-        if router.bind_http_https && stored.looks_up_hosts(&lookups, context.lanes) {
-            pools.entry(Profile::default()).or_default();
-            stored.hosts = Some(lookups);
-        }
-
-        let members = stored.read_members(pools.values(), context)?;
-        for (profile, routes) in pools {
-            stored.add_pool(profile, &routes, &members, context);
-        }
-
-        if stored.hosts.is_some() {
-            stored.add_nowhere(&unserved);
-        }
-        Ok(stored)
-    }
-
-    /// Whether the file needs the rules for hosts, and the reserve. Both stay after the last route, or the next would reload.
-    fn looks_up_hosts(&self, lookups: &HostLookups, lanes: &Lanes) -> bool {
-        self.routes.iter().any(|placed| placed.name.host().is_some())
-            || !lookups.paths.is_empty()
-            || lanes.has_pool(RESERVE)
-    }
-
-    /// Reads the instances of each service once, and notes their addresses.
-    fn read_members<'p>(
-        &mut self,
-        pools: impl Iterator<Item = &'p PoolRoutes<'p>>,
-        Context { places, options, .. }: &Context<'_>,
-    ) -> IfCached<BTreeMap<Folded, Members>> {
-        let services = BTreeSet::from_iter(pools.flat_map(BTreeMap::keys).map(|it| &it.service));
-        let mut found = BTreeMap::new();
-
-        for service in services {
-            let name = ServiceName::from(service.as_str());
-            let mut members = Members::read(places, &name, &options.router)?;
-
-            self.instances.extend(members.all().map(|(key, addresses)| (key.clone(), addresses)));
-            self.diagnostics.extend(members.unreachable.drain(..).map(EdgeDiagnostic::from));
-            found.insert(service.clone(), members);
-        }
-
-        self.diagnostics.truncate(MAX_UNREACHABLE);
-        Ok(found)
-    }
-
-    fn add_pool(
-        &mut self,
-        profile: Profile,
-        routes: &PoolRoutes<'_>,
-        members: &BTreeMap<Folded, Members>,
-        Context { options, lanes, now, passwords, .. }: &Context<'_>,
-    ) {
-        let any_route = routes.values().flatten().next();
-        let group = any_route.and_then(|pooled| pooled.row.route.options.group.as_ref());
-        let pool = Arc::new(Pool::new(profile, group, passwords, options));
-
-        let by_id = BTreeMap::from_iter(routes.keys().map(|selector| (selector.id(), selector)));
-        let services = by_id.iter().map(|(id, selector)| (id.clone(), selector.service.clone()));
-        let connect = options.traffic.timeouts.get("connect").copied().unwrap_or_default();
-        let demand = Demand {
-            selectors: &services.collect(),
-            least: pool.least_lanes(),
-            rest: connect + TURNAROUND,
-            now: *now,
-        };
-
-        for (number, id) in self.lanes.assign(lanes, &pool.name, &demand).into_iter().enumerate() {
-            let name = lanes::backend_name(&pool.name, number);
-            let mut lane =
-                Lane { name, pool: Arc::clone(&pool), is_first: number == 0, ..Lane::default() };
-
-            if let Some(id) = id {
-                let selector = by_id[id];
-                lane.selector.clone_from(id);
-                lane.select(selector, &members[&selector.service]);
-                for pooled in &routes[selector] {
-                    lane.add_route(&mut self.routes[pooled.position], pooled);
-                }
-            }
-            self.backends.push(lane);
-        }
-    }
-
-    /// Adds the backend without servers. It gets every request for an owned host that no lane gets, so that the request
-    /// reaches neither a wildcard, nor a label, nor a shorter path.
-    fn add_nowhere(&mut self, unserved: &[Host]) {
-        let hosts = self.routes.iter().filter(|placed| placed.name.host().is_some());
-        let without_lane = hosts.filter(|it| !matches!(it.placement, Placement::Lane { .. }));
-
-        let mut keys = Vec::from_iter(without_lane.map(|placed| lookup_key(&placed.name)));
-        keys.extend(unserved.iter().map(|host| lookup_key(&host.clone().into())));
-
-        self.backends.push(Lane {
-            name: NOWHERE.to_owned(),
-            pool: Arc::new(Pool::named(NOWHERE.to_owned())),
-            entries: keys.into_iter().map(|key| (key, NOWHERE.to_owned())).collect(),
-            ..Lane::default()
-        });
-    }
-
     /// Takes the instances out of the lanes that are withheld for a label. A route must be no way around that label.
     pub fn withhold(&mut self, apps: &[App], options: &marathon_lb::Options) {
-        if self.backends.is_empty() {
+        let withheld: HashSet<&InstanceKey> =
+            apps.iter().flat_map(|app| variants::withheld_instances(app, options)).collect();
+        if withheld.is_empty() {
             return;
         }
 
-        let withheld: HashSet<&InstanceKey> =
-            apps.iter().flat_map(|app| variants::withheld_instances(app, options)).collect();
         for lane in &mut self.backends {
-            let before = lane.servers.len();
-            lane.servers.retain(|server| !withheld.contains(&server.instance));
-
-            if lane.servers.len() < before {
+            if lane.remove_servers(|server| withheld.contains(&server.instance)) {
                 let reason = "a label of the service is not trusted; `rutter sinks` has the remedy";
                 self.withheld.insert(lane.service.clone(), reason);
             }
         }
+    }
+
+    pub fn route(&self, name: &RouteName) -> Option<&Placed> {
+        let position = self.routes.binary_search_by(|placed| placed.name.cmp(name)).ok()?;
+
+        Some(&self.routes[position])
+    }
+
+    /// The names of all routes that are new, changed or gone since `before`, and of some between them.
+    pub fn changed_routes<'s>(&'s self, before: &'s Stored) -> impl Iterator<Item = &'s RouteName> {
+        let is_shared = |(own, other): &(&Arc<Placed>, &Arc<Placed>)| Arc::ptr_eq(own, other);
+
+        let leading = self.routes.iter().zip(&before.routes).take_while(is_shared).count();
+        let own = &self.routes[leading..];
+        let other = &before.routes[leading..];
+        let trailing = own.iter().rev().zip(other.iter().rev()).take_while(is_shared).count();
+
+        let between = [own, other].map(|routes| &routes[..routes.len() - trailing]);
+        between.into_iter().flatten().map(|placed| &placed.name)
+    }
+
+    /// The addresses of all ports of an instance, if its service has a lane.
+    pub fn addresses_of(&self, instance: &InstanceKey) -> Option<Vec<SocketAddr>> {
+        self.backends.iter().find_map(|lane| lane.members.addresses_of(instance))
     }
 
     /// Whether a server of a backend drains because it has failed its requests.
@@ -349,7 +186,9 @@ impl Stored {
         }
 
         let pairs = before.backends.iter().zip(&self.backends);
-        let changed = Vec::from_iter(pairs.filter(|(old, new)| old != new));
+        let changed = Vec::from_iter(
+            pairs.filter(|(old, new)| old != new).map(|(old, new)| (&**old, &**new)),
+        );
 
         let has_same_structure = changed.iter().all(|(old, new)| {
             // A port is closed with its last instance, and its frontend belongs to the lane to which it leads.
@@ -363,86 +202,18 @@ impl Stored {
 }
 
 impl Lane {
-    fn select(&mut self, selector: &Selector, members: &Members) {
-        self.service = selector.service.text().clone();
-        self.servers = members.servers(selector);
-        self.ejects = !selector.never_ejects && !self.pool.profile.is_tcp;
-        self.may_stay = selector.only.is_some().then(|| members.that_may_stay(selector));
-    }
-
-    /// `placed` can have a longer path than its route, or a host below its wildcard.
-    fn add_route(&mut self, placed: &mut Placed, pooled: &Pooled<'_>) {
-        let Pooled { row: StoredRoute { route, watch, .. }, serving, .. } = *pooled;
-        let profile = &self.pool.profile;
-        let is_sticky_by_map = route.options.is_sticky && profile.cookie.is_none();
-        let handling = Handling {
-            stripped_segments: destination::stripped_segments(route),
-            timeout: route.options.timeout,
-            cookie: is_sticky_by_map.then(|| destination::cookie_name(route)),
-            serving: Serving { page: None, ..serving.clone() },
-        };
-
-        if is_sticky_by_map {
-            self.cookie_scope = Some(self.selector.clone());
+    /// Removes these servers, and returns whether there were any. Without any, the lane stays shared.
+    pub fn remove_servers(
+        self: &mut Arc<Lane>,
+        mut is_removed: impl FnMut(&Server) -> bool,
+    ) -> bool {
+        let removed = self.servers.iter().filter(|server| is_removed(server));
+        let removed = BTreeSet::from_iter(removed.map(|server| server.address));
+        if removed.is_empty() {
+            return false;
         }
-        self.keeps_name |= profile.port == 0 && handling.stripped_segments == 0;
 
-        let counted_for = match (&route.alias_of, route.name.path()) {
-            (Some(main), Some(path)) => RouteName::Host(main.clone(), path.clone()),
-            _ => route.name.clone(),
-        };
-        let source = Source {
-            id: destination::route_id(&counted_for),
-            route: counted_for,
-            watch: watch.as_ref().map(|watch| watch.id),
-            is_watched: watch.as_ref().is_some_and(|watch| watch.verdict.is_none()),
-        };
-        let value = handling.value(&self.name, &self.selector, &source.id);
-        self.sources.push(source);
-        self.entries.push((lookup_key(&placed.name), value.clone()));
-        placed.placement = Placement::Lane { value, frontend: self.pool.frontend.clone() };
+        Arc::make_mut(self).servers.retain(|server| !removed.contains(&server.address));
+        true
     }
-}
-
-/// The finding about a route whose requests are refused, because its protection cannot be enforced.
-fn unprotected(name: &RouteName, service: &Folded, reason: &str) -> EdgeDiagnostic {
-    let detail = format!("this load balancer answers 503 for {name}, because {reason}");
-
-    Finding::failure("a protection cannot be enforced", detail)
-        .about_service(service.as_str())
-        .into()
-}
-
-/// What happens to a route that gets no lane; `None` if it gets one.
-fn placement_without_lane(
-    StoredRoute { route, is_service_port, .. }: &StoredRoute,
-    holders: &Holders<'_>,
-    Context { view, options, sibling_groups, .. }: &Context<'_>,
-) -> IfCached<Option<Placement>> {
-    let options = &options.router;
-    let port = route.name.port().map(u16::from);
-
-    if let Some(group) = &route.options.group
-        && !options.is_in_group(group.as_str())
-    {
-        // A group publishes a port, and must not take it from this machine's own programs. But only the load balancers of
-        // that group must serve it, so an obstacle is no failure here.
-        let stays_open = port.is_some_and(|port| holders.obstacle(port).is_none())
-            && !route.is_hidden()
-            && !has_group(sibling_groups, group.as_str());
-        return Ok((!stays_open).then_some(Placement::Elsewhere));
-    }
-
-    if port.is_none() && !options.bind_http_https {
-        return Ok(Some(Placement::Elsewhere));
-    }
-    if route.is_hidden() {
-        return Ok(Some(Placement::Hidden));
-    }
-
-    let Some(port) = port else { return Ok(None) };
-    if *is_service_port && !lacks_service_port(view, &route.service, port)? {
-        return Ok(Some(Placement::ServicePort));
-    }
-    Ok(holders.obstacle(port).map(Placement::Refused))
 }

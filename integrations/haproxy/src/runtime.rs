@@ -3,6 +3,7 @@
 //! | part | module | pure |
 //! |---|---|---|
 //! | what HAProxy has loaded | `state` | yes |
+//! | how many servers are in which state | `census` | yes |
 //! | what to change next | `plan`, `command` | yes |
 //! | the rules of vacant routes | `rules` | yes |
 //! | where the routes of the catalog lead | `switches` | yes |
@@ -12,6 +13,7 @@
 //! | all of it, step by step | `live` | no |
 
 mod arrivals;
+mod census;
 mod command;
 mod live;
 mod plan;
@@ -23,7 +25,8 @@ mod switches;
 #[cfg(test)]
 pub mod testing;
 
+pub use census::Census;
 pub use command::is_plain;
 pub use live::{Followed, Live, Reloads};
 pub use socket::Socket;
-pub use state::{Identity, Mode, Running, Server, map_entries};
+pub use state::{Identity, Mode, Running, map_entries};

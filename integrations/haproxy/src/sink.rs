@@ -28,7 +28,7 @@ mod file;
 mod misleading;
 pub mod old_workers;
 mod reason;
-mod relevance;
+pub mod relevance;
 mod reviews;
 pub mod statistics;
 mod status;

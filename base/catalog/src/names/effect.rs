@@ -262,12 +262,10 @@ impl<'v> Side<'v> {
     }
 
     fn site(&self, root: &RouteName) -> IfCached<Site> {
-        if let Some(host) = root.host() {
-            return self.view.site_of_requests(self.tenant, host);
+        match root.host() {
+            Some(host) => self.view.site_of_requests(self.tenant, host),
+            None => self.view.site_at(self.tenant, root),
         }
-
-        let entries = Vec::from_iter(self.view.route(self.tenant, root)?.map(Entry::of_route));
-        Ok(Site { entries, ..Site::default() })
     }
 
     fn state_of<'s>(&mut self, site: &'s Site, name: &RouteName) -> IfCached<State<'s>> {

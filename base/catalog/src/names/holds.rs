@@ -181,7 +181,11 @@ impl State {
         host: &Host,
         service: &Folded,
     ) -> Option<(Host, Folded)> {
-        let wildcard = host.wildcard().filter(|_| !host.is_wildcard())?;
+        if host.is_wildcard() {
+            return None;
+        }
+
+        let wildcard = host.wildcard()?;
         let owner = self.routes.owners.get(&(tenant, wildcard.clone()))?.0.fold();
 
         // A rule for exactly this host is how an operator gives it to another team.

@@ -175,6 +175,16 @@ impl View {
         Ok(site)
     }
 
+    /// [`View::site`] for a host. The site of a port has the holds and refusals of its labels, and its route.
+    pub fn site_at(&self, tenant: Tenant, root: &RouteName) -> IfCached<Site> {
+        if let Some(host) = root.host() {
+            return self.site(tenant, host);
+        }
+
+        let entries = Vec::from_iter(self.route(tenant, root)?.map(Entry::of_route));
+        Ok(Site { entries, ..self.state().settled(tenant, root) })
+    }
+
     /// The table that the requests for a host use: its own, or else that of its wildcard.
     pub fn site_of_requests(&self, tenant: Tenant, host: &Host) -> IfCached<Site> {
         let own = self.site(tenant, host)?;

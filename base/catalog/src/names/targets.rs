@@ -23,9 +23,10 @@ impl State {
     /// The protection of the oldest protected instance that a route selects, or the recorded one if it selects none.
     pub(super) fn protection_of_target(&self, tenant: Tenant, route: &Route) -> Protection {
         // The labels of the default port say nothing about a named one.
-        let Some(host) = route.name.host().filter(|_| route.options.target_port.is_none()) else {
+        if route.options.target_port.is_some() {
             return Protection::default();
-        };
+        }
+        let Some(host) = route.name.host() else { return Protection::default() };
 
         let key = ServiceKey::new(tenant, &route.service);
         let is_of_route = |it: &&ProtectedTarget| {

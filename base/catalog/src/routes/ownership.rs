@@ -137,7 +137,9 @@ impl State {
         root: &RouteName,
         now: Timestamp,
     ) -> BTreeSet<Folded> {
-        if let Some(host) = root.host().filter(|_| self.keeps_names()) {
+        if self.keeps_names()
+            && let Some(host) = root.host()
+        {
             let holders = self.label_holders(tenant, host);
             if !holders.is_empty() || self.site_owner(tenant, host).is_some() {
                 return holders;
@@ -205,9 +207,12 @@ impl State {
         route: &Route,
         now: Timestamp,
     ) -> Vec<Requirement> {
-        let Some(host) = route.name.host().filter(|_| self.keeps_names()) else {
-            return of_labels(route, self.recently_labelled(tenant, &route.name.root(), now))
-                .collect();
+        let host = match route.name.host() {
+            Some(host) if self.keeps_names() => host,
+            _ => {
+                let labelled = self.recently_labelled(tenant, &route.name.root(), now);
+                return of_labels(route, labelled).collect();
+            }
         };
 
         let holds = self.recorded_holds(tenant, host);

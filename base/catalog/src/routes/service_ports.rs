@@ -38,7 +38,7 @@ impl State {
         self.routes.ports_of_service(key).find(|route| route.is_service_port)
     }
 
-    pub(super) fn unmoved_service_port(&self, key: &ServiceKey) -> Option<StoredRoute> {
+    pub(crate) fn unmoved_service_port(&self, key: &ServiceKey) -> Option<StoredRoute> {
         StoredRoute::of_steering(key, self.steering.get(key)?)
     }
 

@@ -83,6 +83,11 @@ impl Framework {
 }
 
 impl LoneTasks {
+    /// Whether the same tasks are lone, and unconfirmed, as in another state.
+    pub fn has_checks_of(&self, other: &LoneTasks) -> bool {
+        self.checks == other.checks
+    }
+
     /// The check of an instance that Marathon has not confirmed.
     #[inline]
     pub fn check_of(&self, tenant: Tenant, instance: &Instance) -> Option<&Arc<Row<Check>>> {

@@ -231,7 +231,8 @@ impl Tx<'_> {
             Change::Set(route, unchanged) => self.set_route(route, unchanged),
             Change::Remove(name) => self.remove_route(&name),
             Change::Batch(batch) => {
-                let (kept, tables) = (self.before.len(), self.state.tables);
+                let kept = self.before.len();
+                let tables = self.state.tables;
                 let reply = self.change_each(batch, rights);
 
                 if reply != Reply::Done {

@@ -181,7 +181,10 @@ fn a_port_has_one_holder_at_each_address() {
 
     server.stop("beside");
     server.stop("db");
-    let [(_, port)] = &server.view.labelled_ports(TENANT).unwrap()[..] else { panic!("one port") };
+    let roots = server.view.named_roots(TENANT).unwrap();
+    let ports = Vec::from_iter(roots.iter().filter(|root| root.port().is_some()));
+    let [port] = ports[..] else { panic!("one port: {ports:?}") };
+    let port = server.view.site_at(TENANT, port).unwrap();
     let refusals = port.refusals_at(|group| group == "external");
     let refused = Vec::from_iter(refusals.iter().map(|it| (it.label.app.as_str(), &it.obstacle)));
     assert_eq!(refused, [("staging", &names::Obstacle::Held("db".into()))]);

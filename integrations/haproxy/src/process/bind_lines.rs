@@ -4,6 +4,7 @@
 //! line becomes a comment, which keeps the numbers of the other lines.
 
 use super::certificates::BadCertificate;
+use crate::configuration::split_after_last;
 use crate::renaming;
 use crate::sites::own::Delivered;
 use crate::sites::store;
@@ -127,7 +128,8 @@ pub fn bind_lines(text: &str) -> Vec<BindLine> {
     let mut binds = Vec::new();
     let mut current = "";
 
-    for (index, line) in text.lines().enumerate() {
+    let (head, _) = split_after_last(text, "bind");
+    for (index, line) in head.lines().enumerate() {
         if let ("frontend" | "listen", arguments) = first_word(line) {
             current = renaming::original(first_word(arguments).0);
         }
@@ -137,8 +139,13 @@ pub fn bind_lines(text: &str) -> Vec<BindLine> {
 }
 
 /// The text without what HAProxy cannot use, and the lines that were left out.
-pub fn without(text: &str, binds: Vec<BindLine>, unusable: &Unusable) -> (String, Vec<Omitted>) {
-    let mut lines: Vec<Cow<'_, str>> = text.lines().map(Cow::Borrowed).collect();
+pub fn without(
+    mut text: String,
+    binds: Vec<BindLine>,
+    unusable: &Unusable,
+) -> (String, Vec<Omitted>) {
+    let (head, _) = split_after_last(&text, "bind");
+    let mut lines: Vec<Cow<'_, str>> = head.lines().map(Cow::Borrowed).collect();
     let mut omitted = Vec::new();
     for bind in binds {
         match change(&bind, unusable) {
@@ -158,9 +165,10 @@ pub fn without(text: &str, binds: Vec<BindLine>, unusable: &Unusable) -> (String
             }
         }
     }
-    let mut changed = lines.join("\n");
-    changed.push('\n');
-    (changed, omitted)
+
+    let changed = lines.join("\n") + "\n";
+    text.replace_range(..head.len(), &changed);
+    (text, omitted)
 }
 
 /// The line's words with copies of certificates if some cannot be used, or why it cannot be used at all.
@@ -270,7 +278,7 @@ mod tests {
     #[track_caller]
     fn check(line: &str, unusable: &Unusable, expected: &str) {
         let text = format!("frontend a\n{line}\n  mode http\n");
-        let (changed, omitted) = without(&text, bind_lines(&text), unusable);
+        let (changed, omitted) = without(text.clone(), bind_lines(&text), unusable);
         let lines: Vec<&str> = changed.lines().collect();
         assert_eq!((lines.len(), lines[1]), (3, expected), "{line}");
         assert_eq!(omitted.len(), usize::from(expected.starts_with("  #")));

@@ -6,7 +6,7 @@ use super::certificates;
 use super::culprits::Fault;
 use super::renewal::Loaded;
 use super::validate::Rejection;
-use crate::configuration::{Configuration, INDEX_VARIABLE};
+use crate::configuration::{Configuration, DESCRIPTION, INDEX_VARIABLE};
 use crate::renaming::{self, Naming};
 use crate::settings::DEFAULT_CERTIFICATE;
 use marathon_lb::EdgeDiagnostic;
@@ -35,6 +35,13 @@ impl Files {
 
         self.maps == other.maps
             && self.text.lines().filter(has_no_index).eq(other.text.lines().filter(has_no_index))
+    }
+
+    /// Whether both have the same [`Configuration::structure`] in their description.
+    pub fn has_structure_of(&self, other: &Files) -> bool {
+        let is_description = |line: &&str| line.starts_with(DESCRIPTION);
+
+        self.text.lines().find(is_description) == other.text.lines().find(is_description)
     }
 }
 
@@ -75,15 +82,11 @@ impl Candidate {
         let mut troubled: BTreeSet<String> =
             with_bad_certificate.map(|bind| bind.address().to_owned()).collect();
 
-        let (text, omitted) = without(&text, binds, &unusable);
+        let (text, omitted) = without(text, binds, &unusable);
         troubled.extend(omitted.iter().map(|omitted| omitted.address.clone()));
 
-        let maps = configuration.maps.iter().chain(configuration.route_map.as_deref()).map(|map| {
-            let lines = map.entries.iter().map(|(key, backend)| format!("{key} {backend}\n"));
-            (map.name.clone(), lines.collect())
-        });
         Candidate {
-            files: Files { text, maps: maps.collect() },
+            files: Files { text, maps: configuration.map_texts() },
             unusable,
             certificates,
             versions: Loaded::default(),

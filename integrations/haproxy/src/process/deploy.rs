@@ -122,7 +122,7 @@ impl Inner {
         let Some(_changing) = self.config_lock.try_lock() else { return Ok(false) };
         let target = self.target()?;
         let present = target.read().unwrap_or_default();
-        if !file::is_ours(&present.text) || !present.text.contains(&configuration.structure()) {
+        if !file::is_ours(&present.text) {
             return Ok(false);
         }
         let written = lock(&self.state).written;
@@ -141,11 +141,12 @@ impl Inner {
             Unusable { certificates, ..known }
         });
 
+        if !candidate.files.has_structure_of(&present) {
+            return Ok(false);
+        }
+
         if !candidate.files.has_content_of(&present) {
-            target
-                .prepare(&candidate.files)
-                .and_then(|_| target.install(false))
-                .map_err(not_written)?;
+            target.update(&present.text, &candidate.files).map_err(not_written)?;
         }
         self.has_written();
         Ok(true)

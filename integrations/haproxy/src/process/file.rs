@@ -12,7 +12,7 @@
 //! | the final text is renamed | new | `hosts.map`, new |
 
 use super::candidate::Files;
-use memchr::memmem;
+use crate::configuration::split_after_last;
 use os::files::Draft;
 use std::fs::{self, Metadata, Permissions};
 use std::io;
@@ -50,6 +50,24 @@ pub fn version(path: &Path) -> Option<Version> {
     Some(Version { modified: found.modified().ok()?, length: found.len(), inode: found.ino() })
 }
 
+/// The text of a configuration. Only the first part names maps, and the second is not copied when those names change.
+struct Parts<'t> {
+    head: String,
+    backends: &'t str,
+}
+
+impl<'t> Parts<'t> {
+    fn of(text: &'t str) -> Parts<'t> {
+        let (head, backends) = split_after_last(text, "map");
+
+        Parts { head: head.to_owned(), backends }
+    }
+
+    fn rename_map(&mut self, old: &str, new: &str) {
+        self.head = self.head.replace(&format!("/{old}"), &format!("/{new}"));
+    }
+}
+
 /// The configuration file, whose directory can be written.
 #[derive(Debug, Clone)]
 pub struct Target {
@@ -85,30 +103,55 @@ impl Target {
 
     /// The text and the maps that are there; `None` if there is no file.
     pub fn read(&self) -> Option<Files> {
-        let text = String::from_utf8(fs::read(&self.path).ok()?)
-            .unwrap_or_else(FromUtf8Error::into_utf8_lossy);
-        let maps = maps_in(&text, &self.directory).into_iter().map(|name| {
+        let text = self.text()?;
+        let maps = maps_in(&Parts::of(&text), &self.directory).into_iter().map(|name| {
             let content = fs::read_to_string(self.directory.join(&name)).unwrap_or_default();
             (name, content)
         });
         Some(Files { maps: maps.collect(), text })
     }
 
+    fn text(&self) -> Option<String> {
+        let bytes = fs::read(&self.path).ok()?;
+
+        Some(String::from_utf8(bytes).unwrap_or_else(FromUtf8Error::into_utf8_lossy))
+    }
+
     /// Writes the new file and its maps beside the present ones, and returns the path, to validate it.
     pub fn prepare(&self, files: &Files) -> Result<PathBuf, String> {
+        self.write_beside(&self.text().unwrap_or_default(), files)?;
+
+        Ok(self.beside(NEW))
+    }
+
+    /// Replaces our own file, which has the text `present`, without a validation and without keeping it.
+    pub fn update(&self, present: &str, files: &Files) -> Result<(), String> {
+        let prepared = self.write_beside(present, files)?;
+
+        self.put_in_place()?;
+        self.settle(prepared)
+    }
+
+    /// Returns the text that was written, which refers to the new maps.
+    fn write_beside<'f>(&self, present: &str, files: &'f Files) -> Result<Parts<'f>, String> {
         // The present file may still refer to the names that are written now.
-        self.settle()?;
-        let present = fs::metadata(&self.path).ok();
+        self.settle(Parts::of(present))?;
+
+        let like = fs::metadata(&self.path).ok();
+        let mut text = Parts::of(&files.text);
         for (name, content) in &files.maps {
-            write(&self.directory.join(format!("{name}{NEW}")), content, present.as_ref())?;
+            let new = format!("{name}{NEW}");
+            write(&self.directory.join(&new), &[content], like.as_ref())?;
+            text.rename_map(name, &new);
         }
-        let new = self.beside(NEW);
-        let (head, rest) = split_after_maps(&files.text);
-        let head = files.maps.keys().fold(head.to_owned(), |head, name| {
-            head.replace(&format!("/{name}"), &format!("/{name}{NEW}"))
-        });
-        write(&new, &(head + rest), present.as_ref())?;
-        Ok(new)
+
+        write(&self.beside(NEW), &[&text.head, text.backends], like.as_ref())?;
+        Ok(text)
+    }
+
+    fn put_in_place(&self) -> Result<(), String> {
+        self.rename(&self.beside(NEW), &self.path)?;
+        self.sync()
     }
 
     /// Removes prepared files that are not installed.
@@ -131,9 +174,8 @@ impl Target {
         if keep && let Some(present) = &present {
             self.keep_version(present)?;
         }
-        self.rename(&self.beside(NEW), &self.path)?;
-        self.sync()?;
-        self.settle()?;
+        self.put_in_place()?;
+        self.settle(Parts::of(&self.text().unwrap_or_default()))?;
         Ok(foreign)
     }
 
@@ -142,28 +184,27 @@ impl Target {
         fs::remove_file(&self.path).map_err(|error| format!("{}: {error}", self.path.display()))
     }
 
-    /// Gives the maps their final names if the file refers to new ones.
-    fn settle(&self) -> Result<(), String> {
-        let Some(present) = self.read() else { return Ok(()) };
-        let names: Vec<&str> =
-            present.maps.keys().filter_map(|name| name.strip_suffix(NEW)).collect();
+    /// Gives the maps their final names if the file, which has this text, refers to new ones.
+    fn settle(&self, mut text: Parts<'_>) -> Result<(), String> {
+        let maps = maps_in(&text, &self.directory);
+        let names = Vec::from_iter(maps.iter().filter_map(|name| name.strip_suffix(NEW)));
         if names.is_empty() {
             return Ok(());
         }
-        let (head, rest) = split_after_maps(&present.text);
-        let mut head = head.to_owned();
+
         for name in &names {
             // If somebody has deleted the new map, the next file must still be able to replace this one.
             let new = self.directory.join(format!("{name}{NEW}"));
             if new.exists() {
                 self.link(&new, &self.directory.join(name))?;
             }
-            head = head.replace(&format!("/{name}{NEW}"), &format!("/{name}"));
+            text.rename_map(&format!("{name}{NEW}"), name);
         }
-        write(&self.beside(NEW), &(head + rest), fs::metadata(&self.path).ok().as_ref())?;
+
+        let like = fs::metadata(&self.path).ok();
+        write(&self.beside(NEW), &[&text.head, text.backends], like.as_ref())?;
         self.sync()?;
-        self.rename(&self.beside(NEW), &self.path)?;
-        self.sync()?;
+        self.put_in_place()?;
         for name in names {
             let _ = fs::remove_file(self.directory.join(format!("{name}{NEW}")));
         }
@@ -256,18 +297,10 @@ pub fn section_of_others(text: &str) -> Option<String> {
     text.lines().find(is_published).map(|line| line.trim().escape_debug().to_string())
 }
 
-/// Splits a text after the last line that may name a map. The backends follow, which are nearly all of a large file.
-fn split_after_maps(text: &str) -> (&str, &str) {
-    let last = memmem::find_iter(text.as_bytes(), "map").last().unwrap_or(0);
-
-    text.split_at(text[last..].find('\n').map_or(text.len(), |length| last + length))
-}
-
 /// The names of the maps in the directory that the text refers to.
-fn maps_in(text: &str, directory: &Path) -> Vec<String> {
-    let (text, _) = split_after_maps(text);
+fn maps_in(Parts { head, .. }: &Parts<'_>, directory: &Path) -> Vec<String> {
     let mut names = Vec::new();
-    for rest in ["map(", "map_beg("].into_iter().flat_map(|converter| text.split(converter).skip(1))
+    for rest in ["map(", "map_beg("].into_iter().flat_map(|converter| head.split(converter).skip(1))
     {
         let path = rest.split([')', ',']).next().unwrap_or_default().trim_matches('"');
         let name = Path::new(path).strip_prefix(directory).ok().and_then(Path::to_str);
@@ -282,7 +315,7 @@ fn maps_in(text: &str, directory: &Path) -> Vec<String> {
 }
 
 /// Writes and syncs a new file, with the mode and owner of another.
-fn write(path: &Path, content: &str, like: Option<&Metadata>) -> Result<(), String> {
+fn write(path: &Path, parts: &[&str], like: Option<&Metadata>) -> Result<(), String> {
     let write = || {
         let draft = Draft::at(path)?;
         let file = draft.file();
@@ -294,10 +327,11 @@ fn write(path: &Path, content: &str, like: Option<&Metadata>) -> Result<(), Stri
         }
 
         // Everyone may read the file of Debian's package.
-        let widest = if crate::render::protection::has_hashes(content) { 0o770 } else { 0o777 };
+        let has_hashes = parts.iter().copied().any(crate::render::protection::has_hashes);
+        let widest = if has_hashes { 0o770 } else { 0o777 };
         let mode = like.map_or(NEW_MODE, |like| like.mode() & widest);
         file.set_permissions(Permissions::from_mode(mode))?;
-        draft.with(content)?.keep()
+        parts.iter().try_fold(draft, Draft::with)?.keep()
     };
     write().map_err(|error| not_written(path, &error))
 }

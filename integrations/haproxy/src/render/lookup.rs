@@ -6,12 +6,11 @@
 use super::hosts::Rules;
 use super::paths;
 use super::sites::{self, HOST};
-use crate::configuration::Map;
+use crate::configuration::{Map, RouteMap};
 use crate::plan::{LABELS, Lookups};
 use crate::settings::Options;
 use marathon_lb::route::cleaned;
 use marathon_lb::templates::quote;
-use std::sync::Arc;
 
 /// Refuses `Host: private:443,public` and `Host: public:x@private`, which HAProxy 2.6 passes on. It would choose the route
 /// of one name, and a program that serves both could answer for the other.
@@ -19,11 +18,9 @@ const AMBIGUOUS_HOST_RULE: &str =
     "  http-request deny deny_status 400 if { req.fhdr(host) -m sub , @ }\n";
 
 /// The map; `None` if no rule reads it.
-pub fn map(lookups: &Lookups<'_>, options: &Options) -> Option<Arc<Map>> {
-    let entries = Vec::from_iter(lookups.backends.clone());
-
-    (!entries.is_empty() || lookups.paths.is_some())
-        .then(|| Arc::new(Map { name: file_name(options), entries, ..Map::default() }))
+pub fn map(lookups: &Lookups<'_>, options: &Options) -> Option<RouteMap> {
+    (!lookups.backends.is_empty() || lookups.paths.is_some())
+        .then(|| RouteMap { name: file_name(options), entries: lookups.backends.clone() })
 }
 
 /// The other maps that a load balancer's rules read, apart from those of cookies and labels.

@@ -5,7 +5,9 @@
 //! running HAProxy says which lanes are in use, and for what.
 
 use super::destination::{backend_of, selector_of};
-use model::Folded;
+use crate::configuration::Entries;
+use catalog::names::changed_keys;
+use model::{Folded, Text};
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 use tracing::debug;
@@ -18,7 +20,7 @@ pub struct Lanes(BTreeMap<String, Vec<Usage>>);
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 struct Usage {
     /// The id of the selector.
-    selector: String,
+    selector: Text,
     /// The service of that selector; `None` if only the map has named it.
     service: Option<Folded>,
     /// Whether the running map leads to it.
@@ -29,8 +31,8 @@ struct Usage {
 
 /// What the routes of a pool need.
 pub struct Demand<'a> {
-    /// The service of each selector, by its id.
-    pub selectors: &'a BTreeMap<String, Folded>,
+    /// The id and the service of each selector.
+    pub selectors: &'a [(&'a Text, &'a Folded)],
     /// The fewest lanes of the pool.
     pub least: usize,
     /// How long a request can stay in a lane that its route has left, and then choose another server there.
@@ -65,7 +67,7 @@ impl Lanes {
     /// Returns whether a lane has another selector there, as after a restart with an older file.
     pub fn observe<'a>(
         &mut self,
-        backends: impl Iterator<Item = &'a String>,
+        backends: impl Iterator<Item = &'a str>,
         values: impl Iterator<Item = &'a String>,
         now: Instant,
     ) -> bool {
@@ -79,66 +81,77 @@ impl Lanes {
             lanes.resize(lanes.len().max(position + 1), Usage::default());
 
             let lane = &mut lanes[position];
-            match routed.get(backend.as_str()) {
-                Some(selector) if lane.selector != *selector => {
+            match routed.get(backend) {
+                Some(selector) if lane.selector.as_str() != *selector => {
                     has_surprise |= lane.service.is_some();
-                    *lane = Usage { selector: (*selector).to_owned(), ..Usage::default() };
+                    *lane = Usage { selector: Text::new(selector), ..Usage::default() };
                 }
                 None if lane.is_routed => lane.left_at = Some(now),
                 _ => {}
             }
-            lane.is_routed = routed.contains_key(backend.as_str());
+            lane.is_routed = routed.contains_key(backend);
         }
         has_surprise
     }
 
-    /// Gives each selector of a pool a lane, the same as `before` if it had one. Returns the selector of each lane.
-    pub fn assign<'d>(
-        &mut self,
-        before: &Lanes,
-        pool: &str,
-        demand: &Demand<'d>,
-    ) -> Vec<Option<&'d String>> {
+    /// [`Lanes::observe`] for a HAProxy whose map was observed `before`.
+    pub fn observe_changes(&mut self, before: &Entries, entries: &Entries, now: Instant) -> bool {
+        let keys = Vec::from_iter(changed_keys(before, entries));
+        let former = Vec::from_iter(keys.iter().filter_map(|key| before.get(*key)));
+        let present = Vec::from_iter(keys.iter().filter_map(|key| entries.get(*key)));
+        let backends = former.iter().chain(&present).map(|value| backend_of(value));
+
+        // Only the whole map says whether another key still leads to a backend that one has left.
+        if former.is_empty() {
+            self.observe(backends, present.iter().copied(), now)
+        } else {
+            self.observe(backends, entries.values(), now)
+        }
+    }
+
+    /// Takes over what the lanes of a pool are used for in `other`.
+    pub fn copy_pool(&mut self, pool: &str, other: &Lanes) {
+        self.0.insert(pool.to_owned(), other.0.get(pool).cloned().unwrap_or_default());
+    }
+
+    /// Gives each selector of a pool a lane, the same as before if it had one. Returns the selector of each lane.
+    pub fn assign<'d>(&mut self, pool: &str, demand: &Demand<'d>) -> Vec<Option<&'d Text>> {
         // A pool never shrinks, because that would need a reload too.
-        let mut lanes = before.0.get(pool).cloned().unwrap_or_default();
+        let lanes = self.0.entry(pool.to_owned()).or_default();
         lanes.resize(lanes.len().max(demand.least), Usage::default());
 
-        let mut known: HashMap<&str, usize> = HashMap::new();
+        let mut known: HashMap<Text, usize> = HashMap::with_capacity(lanes.len());
         for (position, lane) in lanes.iter().enumerate() {
-            if lane.is_routed || !known.contains_key(lane.selector.as_str()) {
-                known.insert(&lane.selector, position);
+            if lane.is_routed || !known.contains_key(&lane.selector) {
+                known.insert(lane.selector.clone(), position);
             }
         }
 
         let mut assigned = vec![None; lanes.len()];
         let mut new = Vec::new();
-        for id in demand.selectors.keys() {
-            match known.get(id.as_str()) {
-                Some(position) => assigned[*position] = Some(id),
-                None => new.push(id),
+        for &(id, service) in demand.selectors {
+            match known.get(id) {
+                Some(&position) => {
+                    lanes[position].service = Some(service.clone());
+                    assigned[position] = Some(id);
+                }
+                None => new.push((id, service)),
             }
         }
 
-        for id in new {
-            let position =
-                spare(&lanes, &assigned, &demand.selectors[id], demand).unwrap_or_else(|| {
-                    let first = lanes.len();
-                    lanes.resize(2 * first, Usage::default());
-                    assigned.resize(2 * first, None);
-                    first
-                });
+        for (id, service) in new {
+            let position = spare(lanes, &assigned, service, demand).unwrap_or_else(|| {
+                let first = lanes.len();
+                lanes.resize(2 * first, Usage::default());
+                assigned.resize(2 * first, None);
+                first
+            });
 
-            debug!(pool, position, selector = id, "a selector gets a lane");
-            lanes[position] = Usage { selector: id.clone(), ..Usage::default() };
+            debug!(pool, position, selector = %id, "a selector gets a lane");
+            let service = Some(service.clone());
+            lanes[position] = Usage { selector: id.clone(), service, ..Usage::default() };
             assigned[position] = Some(id);
         }
-
-        for (lane, id) in lanes.iter_mut().zip(&assigned) {
-            if let Some(id) = id {
-                lane.service = Some(demand.selectors[*id].clone());
-            }
-        }
-        self.0.insert(pool.to_owned(), lanes);
         assigned
     }
 }
@@ -146,7 +159,7 @@ impl Lanes {
 /// The lane that has been free for longest. It is never one from which a request for another service could still come.
 fn spare(
     lanes: &[Usage],
-    assigned: &[Option<&String>],
+    assigned: &[Option<&Text>],
     service: &Folded,
     Demand { rest, now, .. }: &Demand<'_>,
 ) -> Option<usize> {
@@ -181,13 +194,13 @@ mod tests {
 
         /// The selector of each lane after an assignment.
         fn assign(&mut self, ids: &str) -> String {
-            let selectors =
-                ids.split_whitespace().map(|id| (id.to_owned(), Folded::new(&id[..1]))).collect();
+            let owned = ids.split_whitespace().map(|id| (Text::new(id), Folded::new(&id[..1])));
+            let owned = BTreeMap::from_iter(owned);
+            let selectors = Vec::from_iter(&owned);
             let demand = Demand { selectors: &selectors, least: 2, rest: REST, now: self.now };
 
-            let before = std::mem::take(&mut self.lanes);
-            let assigned = self.lanes.assign(&before, "p", &demand);
-            Vec::from_iter(assigned.iter().map(|id| id.map_or("-", String::as_str))).join(" ")
+            let assigned = self.lanes.assign("p", &demand);
+            Vec::from_iter(assigned.iter().map(|id| id.map_or("-", Text::as_str))).join(" ")
         }
 
         /// HAProxy has lanes with these selectors.
@@ -197,7 +210,7 @@ mod tests {
             let routed = lanes.iter().filter(|(_, id)| *id != "-");
             let values = Vec::from_iter(routed.map(|(at, id)| format!("{}:{id}", backends[*at])));
 
-            self.lanes.observe(backends.iter(), values.iter(), self.now)
+            self.lanes.observe(backends.iter().map(String::as_str), values.iter(), self.now)
         }
     }
 

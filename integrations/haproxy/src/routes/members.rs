@@ -19,6 +19,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 /// The instances of one service that have an address, healthy or not.
+#[derive(Debug, PartialEq, Eq, Default)]
 pub struct Members {
     /// For each datacenter of the sink, in the order of preference.
     places: Vec<Vec<Member>>,
@@ -28,6 +29,7 @@ pub struct Members {
     pub unreachable: Vec<Finding>,
 }
 
+#[derive(Debug, PartialEq, Eq)]
 struct Member {
     row: Arc<Row<Instance>>,
     key: InstanceKey,
@@ -76,9 +78,9 @@ impl Members {
         staying.map(|(address, _)| address).collect()
     }
 
-    /// All instances with the addresses of all their ports.
-    pub fn all(&self) -> impl Iterator<Item = (&InstanceKey, Vec<SocketAddr>)> {
-        self.places.iter().flatten().map(|member| (&member.key, member.addresses()))
+    /// The addresses of all ports of an instance, if it is one of them.
+    pub fn addresses_of(&self, instance: &InstanceKey) -> Option<Vec<SocketAddr>> {
+        self.places.iter().flatten().find(|member| member.key == *instance).map(Member::addresses)
     }
 
     fn servers_among(&self, members: &[Member], selector: &Selector) -> Vec<Server> {

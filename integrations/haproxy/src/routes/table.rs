@@ -7,7 +7,7 @@ use marathon_lb::Options;
 use marathon_lb::routes::Names;
 use model::Tenant;
 use model::route::{Host, RouteName};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// The entries of maps that lead to no backend.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -18,10 +18,12 @@ pub struct HostLookups {
     pub paths: BTreeMap<String, Option<String>>,
 }
 
-/// The entries of all hosts and ports.
-pub struct Table {
-    /// Those that lead to a route, by name.
-    pub routed: Vec<Entry>,
+/// The sites that need more than the entry of one route: those with labels or paths, and wildcards. By host or port.
+#[derive(Default)]
+pub struct Table(BTreeMap<RouteName, Site>);
+
+/// What the sites of a [`Table`] add to the routes.
+pub struct Summary {
     /// The hosts with routes of which nothing serves the rest.
     pub unserved: Vec<Host>,
     pub lookups: HostLookups,
@@ -29,38 +31,47 @@ pub struct Table {
 }
 
 impl Table {
-    pub fn read(view: &View, options: &Options) -> IfCached<Table> {
-        let mut table = Table {
-            routed: Vec::new(),
+    /// Reads a host or port again, and returns its entries.
+    pub fn read(&mut self, view: &View, root: &RouteName) -> IfCached<Vec<Entry>> {
+        let site = view.site_at(Tenant::DEFAULT, root)?;
+
+        let is_wildcard = root.host().is_some_and(Host::is_wildcard);
+        let is_plain = site.holds.is_empty()
+            && site.refusals.is_empty()
+            && site.entries.iter().all(|entry| entry.name == *root && !is_wildcard);
+        if is_plain {
+            self.0.remove(root);
+        } else {
+            self.0.insert(root.clone(), site.clone());
+        }
+        Ok(site.entries)
+    }
+
+    pub fn summary(&self, view: &View, options: &Options) -> IfCached<Summary> {
+        let mut summary = Summary {
             unserved: Vec::new(),
             lookups: HostLookups::default(),
             names: Names::read(view)?,
         };
 
-        let hosts = view.named_hosts(Tenant::DEFAULT)?;
-        for host in &hosts {
-            let site = view.site(Tenant::DEFAULT, host)?;
-
-            if options.bind_http_https {
-                table.names.add_labels(&host.clone().into(), &site, options);
+        for (root, site) in &self.0 {
+            if options.bind_http_https || root.port().is_some() {
+                summary.names.add_labels(root, site, options);
             }
-            table.add(host, site, &hosts, options);
+            if let Some(host) = root.host() {
+                let wildcard = host.wildcard().map(RouteName::from);
+                let has_wildcard = wildcard.is_some_and(|wildcard| self.0.contains_key(&wildcard));
+                summary.add(host, site, has_wildcard, options);
+            }
         }
-
-        for (port, site) in view.labelled_ports(Tenant::DEFAULT)? {
-            table.names.add_labels(&port, &site, options);
-        }
-
-        table
-            .routed
-            .extend(view.routes_of_ports(Tenant::DEFAULT)?.into_iter().map(Entry::of_route));
-        Ok(table)
+        Ok(summary)
     }
+}
 
-    fn add(&mut self, host: &Host, site: Site, all_hosts: &BTreeSet<Host>, options: &Options) {
+impl Summary {
+    fn add(&mut self, host: &Host, site: &Site, has_wildcard: bool, options: &Options) {
         let root = RouteName::from(host.clone());
         let has_routes = site.entries.iter().any(|entry| entry.route().is_some());
-        let has_wildcard = host.wildcard().is_some_and(|wildcard| all_hosts.contains(&wildcard));
 
         // The labels of a trusted service can have their own rules for paths.
         let has_strict_label = options.trusts_no_service()
@@ -79,9 +90,8 @@ impl Table {
         }
 
         if has_strict_label || (has_routes && site.entries.iter().any(|entry| entry.name != root)) {
-            self.add_paths(&root, &site);
+            self.add_paths(&root, site);
         }
-        self.routed.extend(site.entries.into_iter().filter(|entry| entry.route().is_some()));
     }
 
     fn add_paths(&mut self, root: &RouteName, site: &Site) {

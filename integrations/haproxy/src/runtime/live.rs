@@ -1,6 +1,7 @@
 //! Follows a configuration in the running HAProxy, as far as that is possible without a reload.
 
 use super::arrivals::Arrivals;
+use super::census::Census;
 use super::command::Command;
 use super::plan::{Arrival, Plan, plan};
 use super::removals::{MAX_WAITING, Removals};
@@ -47,6 +48,8 @@ pub struct Live {
     runtime: Runtime,
     /// HAProxy's servers and maps; `None` if they must be read again.
     running: Option<Running>,
+    /// The servers of `running`, once it has its words.
+    census: Census,
     /// Whether `running` was just read, and lacks what HAProxy does not report.
     lacks_words: bool,
     /// What HAProxy has loaded, as far as it is known.
@@ -116,6 +119,7 @@ impl Live {
             socket,
             runtime,
             running: None,
+            census: Census::default(),
             lacks_words: false,
             loaded: None,
             matched: None,
@@ -136,6 +140,11 @@ impl Live {
     /// The state as it is known; `None` if HAProxy does not respond.
     pub fn running(&self) -> Option<&Running> {
         self.running.as_ref()
+    }
+
+    /// The servers as [`Live::follow`] has left them; none if HAProxy does not respond.
+    pub fn census(&self) -> Census {
+        if self.running.is_some() { self.census.clone() } else { Census::default() }
     }
 
     /// Reads the state, unless it is known. [`Live::follow`] reports why that fails.
@@ -284,6 +293,12 @@ impl Live {
         self.switch_due = if planned.has_waiting { next_overdue } else { None };
 
         followed.is_done = planned.commands.is_empty() && !planned.has_waiting;
+        if followed.is_done
+            && let Some(running) = &mut self.running
+            && let Some(map) = &desired.route_map
+        {
+            running.share_routes(map);
+        }
         if followed.is_done || self.reloads == Reloads::Loading {
             return Vec::new();
         }
@@ -385,6 +400,8 @@ impl Live {
             return;
         };
 
+        let changed =
+            BTreeSet::from_iter(commands.iter().filter_map(Command::backend).map(str::to_owned));
         let (succeeded, failed) = &mut followed.commands;
         let mut must_read = false;
         for (command, reply) in commands.into_iter().zip(replies) {
@@ -403,6 +420,9 @@ impl Live {
 
         if must_read {
             self.running = None;
+        }
+        if let Some(running) = &self.running {
+            changed.iter().for_each(|backend| self.census.count_again(backend, running));
         }
     }
 
@@ -439,6 +459,7 @@ impl Live {
 
         running.learn_added(&self.added);
         running.learn_words(self.loaded.get_or_insert_with(|| Arc::clone(desired)));
+        self.census = Census::new(&running, desired);
         self.running = Some(running);
         self.next_read = Instant::now() + FULL_READ_INTERVAL;
         Ok(())
@@ -509,7 +530,9 @@ impl Live {
         now.take_words(&before);
         let is_same = now == before;
         self.next_read = Instant::now() + FULL_READ_INTERVAL;
-        self.running = Some(now);
+
+        // The earlier state shares memory with the desired one.
+        self.running = is_same.then_some(before);
         is_same
     }
 }

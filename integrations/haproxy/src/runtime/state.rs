@@ -3,7 +3,7 @@
 
 use super::command::Command;
 use super::rules::Acl;
-use crate::configuration::{Configuration, weight_in};
+use crate::configuration::{Configuration, Entries, RouteMap, weight_in};
 use crate::render::lookup;
 use crate::settings::Options;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ pub struct Running {
     /// The ACLs that select hosts and paths.
     pub acls: Vec<Acl>,
     /// The entries of the maps by the name of the file. Only those that a rule uses are loaded.
-    pub maps: BTreeMap<String, BTreeMap<String, String>>,
+    pub maps: BTreeMap<String, Entries>,
 }
 
 /// The servers of a backend by name.
@@ -190,7 +190,7 @@ pub fn map_paths(list: &str) -> Vec<String> {
 }
 
 /// Reads the response to `show map FILE`.
-pub fn map_entries(entries: &str) -> BTreeMap<String, String> {
+pub fn map_entries(entries: &str) -> Entries {
     let entry = |line: &str| {
         let mut words = line.split(' ');
         let _entry_id = words.next()?;
@@ -198,7 +198,7 @@ pub fn map_entries(entries: &str) -> BTreeMap<String, String> {
         let value = words.next()?;
         Some((key.to_owned(), value.to_owned()))
     };
-    let mut found = BTreeMap::new();
+    let mut found = Entries::new();
     for (key, value) in entries.lines().filter_map(entry) {
         // Of several entries with a key, HAProxy uses the first.
         found.entry(key).or_insert(value);
@@ -208,13 +208,22 @@ pub fn map_entries(entries: &str) -> BTreeMap<String, String> {
 
 impl Running {
     /// The path and the entries of the map whose file has this name.
-    pub fn map(&self, name: &str) -> Option<(&String, &BTreeMap<String, String>)> {
+    pub fn map(&self, name: &str) -> Option<(&String, &Entries)> {
         self.maps.iter().find(|(path, _)| path.rsplit('/').next() == Some(name))
     }
 
     /// The entries of the map of routes, even if the next configuration has none.
-    pub fn route_entries(&self, options: &Options) -> Option<&BTreeMap<String, String>> {
+    pub fn route_entries(&self, options: &Options) -> Option<&Entries> {
         self.map(&lookup::file_name(options)).map(|(_, entries)| entries)
+    }
+
+    /// Shares the memory of the desired map if HAProxy has that map, so that the next comparison skips what stays.
+    pub fn share_routes(&mut self, desired: &RouteMap) {
+        if let Some((path, entries)) = self.map(&desired.name)
+            && *entries == desired.entries
+        {
+            self.maps.insert(path.clone(), desired.entries.clone());
+        }
     }
 
     /// The state after a command that has succeeded.

@@ -8,9 +8,10 @@ use super::state::{Mode, Running};
 use crate::configuration::{Backend, Configuration};
 use crate::plan::{LABELS, NOWHERE};
 use crate::routes::destination::backend_of;
+use imbl::ordmap::DiffItem;
 use marathon_lb::app::Condition;
 use std::cell::LazyCell;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use tracing::debug;
 
 /// What to do about the entries that differ.
@@ -31,20 +32,33 @@ pub fn plan(
     let Some(map) = &desired.route_map else { return Switches::default() };
     let Some((path, entries)) = running.map(&map.name) else { return Switches::default() };
 
-    let backends: LazyCell<HashMap<&str, &Backend>, _> =
-        LazyCell::new(|| desired.backends().map(|it| (it.name.as_str(), it)).collect());
     let is_loaded = LazyCell::new(|| desired.structure() == running.identity.structure);
 
-    // Longer paths come first, so that the root of a new host never gets their requests.
-    let differing = map.entries.iter().rev().filter(|(key, value)| entries.get(key) != Some(value));
-    let (ready, waiting): (Vec<_>, Vec<_>) = differing.partition(|(key, value)| {
-        if value == LABELS {
-            // A label that gets its host back needs its rules first.
-            return !entries.contains_key(key) || *is_loaded;
+    let mut differing = Vec::new();
+    let mut superfluous = Vec::new();
+    for difference in entries.diff(&map.entries) {
+        match difference {
+            DiffItem::Add(key, value) | DiffItem::Update { new: (key, value), .. } => {
+                differing.push((key, value))
+            }
+            DiffItem::Remove(key, _) => superfluous.push(key),
         }
-        let backend = backends.get(backend_of(value));
-        backend.is_some_and(|backend| can_answer(running, backend, &is_unreachable))
-    });
+    }
+
+    let targets: BTreeSet<&str> = differing.iter().map(|(_, value)| backend_of(value)).collect();
+    let targeted = desired.backends().filter(|it| targets.contains(it.name.as_str()));
+    let backends: HashMap<&str, &Backend> = targeted.map(|it| (it.name.as_str(), it)).collect();
+
+    // Longer paths come first, so that the root of a new host never gets their requests.
+    let (ready, waiting): (Vec<_>, Vec<_>) =
+        differing.into_iter().rev().partition(|&(key, value)| {
+            if value == LABELS {
+                // A label that gets its host back needs its rules first.
+                return !entries.contains_key(key) || *is_loaded;
+            }
+            let backend = backends.get(backend_of(value));
+            backend.is_some_and(|backend| can_answer(running, backend, &is_unreachable))
+        });
 
     // A key that comes or goes moves requests between the paths of its host, so it waits for all of them.
     let unsettled: HashSet<&str> = waiting.iter().map(|(key, _)| host_of(key)).collect();
@@ -61,8 +75,7 @@ pub fn plan(
         commands.push(Command::SetEntry { map: path.clone(), key, value, is_new });
     }
 
-    let is_desired = |key: &String| map.entries.binary_search_by(|(own, _)| own.cmp(key)).is_ok();
-    for key in entries.keys().filter(|key| !is_desired(key) && !unsettled.contains(host_of(key))) {
+    for key in superfluous.into_iter().filter(|key| !unsettled.contains(host_of(key))) {
         // The frontend of a port stays until the reload, which may turn it into a plain service port.
         if key.starts_with(':') && !*is_loaded {
             continue;

@@ -9,7 +9,7 @@ use crate::process::Process;
 use crate::render::protection;
 use crate::routes::Stored;
 use crate::routes::lanes::is_lane;
-use crate::runtime::Socket;
+use crate::runtime::{Census, Socket};
 use crate::settings::Options;
 use crate::sites::{Effect, KeyStore, Sites};
 use crate::traffic::Books;
@@ -23,7 +23,6 @@ use model::Text;
 use model::route::{Host, RouteName};
 use rutter_core::traffic::{RouteTraffic, Selection};
 use rutter_core::{AtEdge, BoxFuture, Finding, HostAtEdge, Page, RouteAtEdge, SinkAccess};
-use sinks::ServerState;
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::net::SocketAddr;
@@ -80,7 +79,7 @@ pub struct Snapshot {
     pub closed: BTreeSet<String>,
     pub apps: Arc<Apps>,
     pub stored: Arc<Stored>,
-    pub servers: Vec<ServerState>,
+    pub servers: Census,
     /// How many servers are out of use but still have connections.
     pub removals: usize,
     /// Why a reload is needed.
@@ -302,7 +301,7 @@ impl Snapshot {
     /// The connections to an instance in all lanes, also of old workers. A lane can still have requests for an instance
     /// that it no longer lists, because the instance has lost its tag, or the lane has got other routes.
     async fn connections_in_lanes(&self, instance: &InstanceKey) -> Result<Option<u64>, Finding> {
-        let Some(addresses) = self.stored.instances.get(instance) else { return Ok(None) };
+        let Some(addresses) = self.stored.addresses_of(instance) else { return Ok(None) };
 
         let command = [statistics::SERVERS.to_owned()];
         let replies = Socket::new(self.process.socket()).execute(&command).await;
@@ -311,7 +310,7 @@ impl Snapshot {
 
         let mut total = 0;
         for stat in replies.iter().chain(&old) {
-            let rows = statistics::rows_at(stat, addresses);
+            let rows = statistics::rows_at(stat, &addresses);
             let in_lanes =
                 rows.iter().filter(|row| row.get("pxname").is_some_and(|it| is_lane(it)));
             total += in_lanes.map(connections_of).sum::<u64>();
@@ -327,7 +326,7 @@ impl Snapshot {
         let servers = self.configuration.backends().flat_map(|backend| &backend.servers);
         let own = servers.filter(|server| server.instance == *instance);
         let mut addresses = BTreeSet::from_iter(own.map(|server| server.address));
-        if let Some(in_lanes) = self.stored.instances.get(instance) {
+        if let Some(in_lanes) = self.stored.addresses_of(instance) {
             addresses.extend(in_lanes);
         }
         if addresses.is_empty() {

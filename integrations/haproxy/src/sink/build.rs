@@ -2,14 +2,12 @@
 //!
 //! Most views change only tasks, so [`Inputs::update`] is tried before a full [`Inputs::build`].
 
-use super::datacenters::{self, Place};
 use super::misleading::Addresses;
 use crate::configuration::Configuration;
-use crate::plan::{self, Backend, Lookups, Plan};
+use crate::plan::{Backend, Lookups, Plan};
 use crate::render::{RefusedApp, Rendered, lookup, render, update};
 use crate::routes::Stored;
 use crate::settings::Options;
-use catalog::IfCached;
 use marathon_lb::EdgeDiagnostic;
 use marathon_lb::apps::{Apps, namesakes};
 use marathon_lb::routes::{Memory, Routed, routes_on_machine};
@@ -59,20 +57,20 @@ pub struct Built {
 }
 
 impl Inputs {
-    /// Reads the apps of these datacenters, beside the routes of the catalog.
-    pub fn read(
-        views: &[Place],
+    /// Joins the apps with the routes of the catalog.
+    pub fn new(
+        mut apps: Apps,
         mut stored: Stored,
         options: Arc<Options>,
         memory: Arc<Memory>,
         owners: Arc<Owners>,
-    ) -> IfCached<Inputs> {
-        let mut apps = datacenters::apps(views, &options.router)?;
+    ) -> Inputs {
         namesakes::rename(&mut apps.apps, &options.router, &memory);
         stored.withhold(&apps.apps, &options.router);
 
-        let (apps, stored) = (Arc::new(apps), Arc::new(stored));
-        Ok(Inputs { index: Index(0), apps, stored, options, fallback: None, memory, owners })
+        let apps = Arc::new(apps);
+        let stored = Arc::new(stored);
+        Inputs { index: Index(0), apps, stored, options, fallback: None, memory, owners }
     }
 
     /// Leaves out the instances whose addresses mean something else on this machine.
@@ -191,9 +189,12 @@ impl Inputs {
 }
 
 impl Built {
-    /// The backends of labels and routes. The servers of the former may be older.
-    pub fn backends(&self) -> impl Iterator<Item = Backend<'_>> {
-        plan::backends(&self.routed.routes, &self.inputs.stored)
+    /// The backends of labels and routes that have a port of their own. The servers of the former may be older.
+    pub fn backends_of_ports(&self) -> impl Iterator<Item = Backend<'_>> {
+        let of_labels = self.routed.routes.iter().filter(|route| route.port > 0);
+        let lanes = self.inputs.stored.backends.iter().filter(|lane| lane.pool.profile.port > 0);
+
+        of_labels.map(Backend::from).chain(lanes.map(|lane| Backend::from(&**lane)))
     }
 
     fn new(inputs: &Inputs, routed: Arc<Routed>, rendered: Rendered, structure: String) -> Built {

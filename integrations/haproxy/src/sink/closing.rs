@@ -142,7 +142,7 @@ fn closing_lanes(built: &Built) -> ClosingLanes<'_> {
     let lanes = built.inputs.stored.backends.iter();
 
     lanes
-        .filter_map(|lane| Some((&lane.entries.first()?.0, (lane, lane.may_stay.as_ref()?))))
+        .filter_map(|lane| Some((&lane.entries.first()?.0, (&**lane, lane.may_stay.as_ref()?))))
         .collect()
 }
 

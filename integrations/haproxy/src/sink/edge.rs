@@ -22,6 +22,7 @@ use super::{reason, relevance};
 use crate::configuration::Configuration;
 use crate::process::{Omissions, Process};
 use crate::refusals::Newest;
+use crate::routes::Reader;
 use crate::runtime::{Followed, Live, Reloads, Socket};
 use crate::sites::{DesiredState, Grace, Passwords, Sites};
 use crate::traffic::Observer;
@@ -161,7 +162,10 @@ impl Edge {
     /// Makes HAProxy match the view: its servers and maps at once, the rest by a reload in the background.
     pub async fn apply(&mut self, view: &Arc<View>) -> Applied {
         let applied = match self.settled.take() {
-            Some((before, applied)) if self.is_irrelevant(&before, view) => applied,
+            Some((before, applied)) if self.is_irrelevant(&before, view) => {
+                self.routing.reader.skip(&before, view);
+                applied
+            }
             _ => self.apply_changes(view).await,
         };
 
@@ -175,7 +179,7 @@ impl Edge {
         // The same view comes again only if something else has happened.
         before.index() < view.index()
             && self.datacenters.is_only_own()
-            && relevance::is_irrelevant(before, view, &built.inputs.stored)
+            && relevance::is_irrelevant(before, view)
             && !self.has_local_change()
             && self.block.ports.owners(view) == *built.inputs.owners
     }
@@ -202,7 +206,7 @@ impl Edge {
         // The observer must know a route before HAProxy counts a request for it.
         self.traffic.follow(&built.inputs.stored, self.deploying.is_some());
         let followed = self.follow(&built.configuration).await;
-        let servers = self.servers(&built.configuration);
+        let servers = self.live.census();
         self.update_metrics(&followed, began, &servers);
 
         self.vacancies.update(&built.routed.vacant, began);
@@ -344,6 +348,7 @@ impl Edge {
         Arc::make_mut(&mut self.memory).forget_all_vacancies();
 
         self.datacenters.follows.restart();
+        self.routing.reader = Reader::default();
         self.forget_index();
     }
 

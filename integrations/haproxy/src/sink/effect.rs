@@ -1,33 +1,65 @@
 //! Which version of each route is in effect. It believes only what was read from the running HAProxy. Pure.
 
 use super::build::Built;
-use crate::plan::{Backend, NOWHERE, lookup_key};
+use crate::configuration::Entries;
+use crate::plan::{Backend, NOWHERE, lookup_key, name_of_key};
 use crate::renaming;
 use crate::routes::destination::backend_of;
-use crate::routes::{Placed, Placement};
-use crate::runtime::Running;
+use crate::routes::{Placed, Placement, Stored};
+use crate::runtime::{Census, Running};
+use catalog::names::changed_keys;
+use imbl::OrdMap;
 use marathon_lb::routes::is_for_router;
 use model::Index;
 use model::route::RouteName;
 use rutter_core::{RouteAtEdge, RouteState};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 
 /// The routes in effect.
 #[derive(Debug, Clone, Default)]
-pub struct InEffect(BTreeMap<RouteName, Version>);
+pub struct InEffect {
+    versions: OrdMap<RouteName, Version>,
+    census: Census,
+    /// Whether HAProxy does not run or respond.
+    is_down: bool,
+    /// `None` if every route must be compared.
+    compared: Option<Compared>,
+}
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 struct Version {
     modified: Index,
-    state: RouteState,
-    /// The backend that gets its traffic, if there is one.
-    backend: Option<String>,
+    outcome: Outcome,
     is_loopback_only: bool,
+}
+
+/// Where the traffic of a route ends.
+#[derive(Debug, Clone, PartialEq)]
+enum Outcome {
+    /// At the servers of this backend, however many it has when somebody asks.
+    Backend(String),
+    /// At so many servers of this backend, because its port is closed or an old worker has them.
+    Counted {
+        backend: String,
+        servers: usize,
+    },
+    Other(RouteState),
+}
+
+/// What the last comparison has seen. A host that is served stays so until its route or its entry changes.
+#[derive(Debug, Clone)]
+struct Compared {
+    stored: Arc<Stored>,
+    entries: Entries,
+    are_hosts_closed: bool,
+    /// All other names, which depend on more.
+    unsettled: BTreeSet<RouteName>,
 }
 
 /// What the running HAProxy does with the newest version of a route.
 enum Progress {
-    Done(RouteState, Option<String>),
+    Done(Outcome),
     /// It still does what it did before.
     Pending,
     /// It does nothing, as it should.
@@ -38,13 +70,14 @@ enum Progress {
 pub struct Comparison<'a> {
     built: &'a Built,
     running: &'a Running,
+    census: Census,
     /// See [`Omissions::closed`](crate::process::Omissions::closed).
     closed: &'a BTreeSet<String>,
     /// A backend for each port: as HAProxy should open the port, and as it has opened it.
     desired_ports: HashMap<u16, Backend<'a>>,
     loaded_ports: HashMap<u16, Backend<'a>>,
     /// The running map of routes.
-    entries: Option<&'a BTreeMap<String, String>>,
+    entries: Entries,
 }
 
 impl InEffect {
@@ -53,89 +86,136 @@ impl InEffect {
         let at_edge = |(name, version): (&RouteName, &Version)| RouteAtEdge {
             name: name.clone(),
             modified: version.modified,
-            state: version.state.clone(),
+            state: match &version.outcome {
+                _ if self.is_down => {
+                    RouteState::Refused("HAProxy does not run or respond".to_owned())
+                }
+                Outcome::Backend(backend) => RouteState::Serving(self.census.serving(backend)),
+                Outcome::Counted { servers, .. } => RouteState::Serving(*servers),
+                Outcome::Other(state) => state.clone(),
+            },
             is_loopback_only: version.is_loopback_only,
         };
 
         match names {
-            Some(names) => {
-                names.iter().filter_map(|name| self.0.get_key_value(name)).map(at_edge).collect()
-            }
-            None => self.0.iter().map(at_edge).collect(),
+            Some(names) => names
+                .iter()
+                .filter_map(|name| self.versions.get_key_value(name))
+                .map(at_edge)
+                .collect(),
+            None => self.versions.iter().map(at_edge).collect(),
         }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.versions.is_empty()
     }
 
     /// The same routes while HAProxy serves none.
     pub fn without_haproxy(&self) -> InEffect {
-        let mut routes = self.clone();
-
-        for version in routes.0.values_mut() {
-            version.state = RouteState::Refused("HAProxy does not run or respond".to_owned());
-        }
-        routes
+        InEffect { versions: self.versions.clone(), is_down: true, ..InEffect::default() }
     }
 
     /// The names that have another version than `before`, are new, or are gone.
     pub fn changed_since(&self, before: &InEffect) -> Vec<RouteName> {
-        let is_changed = |name: &&RouteName| before.modified(name) != self.modified(name);
-        let gone = before.0.keys().filter(|name| !self.0.contains_key(name));
+        let names = changed_keys(&before.versions, &self.versions);
 
-        self.0.keys().filter(is_changed).chain(gone).cloned().collect()
+        names.filter(|name| before.modified(name) != self.modified(name)).cloned().collect()
     }
 
     /// The version of a route; `None` if it is not listed.
     pub fn modified(&self, name: &RouteName) -> Option<Index> {
-        self.0.get(name).map(|version| version.modified)
+        self.versions.get(name).map(|version| version.modified)
     }
 
     /// The backend that gets the traffic of a route.
     pub fn backend(&self, name: &RouteName) -> Option<&str> {
-        self.0.get(name)?.backend.as_deref()
+        match &self.versions.get(name)?.outcome {
+            Outcome::Backend(backend) | Outcome::Counted { backend, .. } => Some(backend),
+            Outcome::Other(_) => None,
+        }
     }
 
     /// Lists a route as it was `before`.
     pub fn take_back(&mut self, name: &RouteName, before: &InEffect) {
-        match before.0.get(name) {
-            Some(version) => self.0.insert(name.clone(), version.clone()),
-            None => self.0.remove(name),
+        match before.versions.get(name) {
+            Some(version) => self.versions.insert(name.clone(), version.counted(&before.census)),
+            None => self.versions.remove(name),
         };
+
+        if let Some(compared) = &mut self.compared {
+            compared.unsettled.insert(name.clone());
+        }
     }
 
     /// The routes that are in effect now.
     pub fn next(&self, now: &Comparison<'_>) -> InEffect {
-        let mut routes = BTreeMap::new();
-        let mut pending = BTreeSet::new();
+        let stored = &now.built.inputs.stored;
+        let mut versions = self.versions.clone();
+        let mut unsettled = BTreeSet::new();
 
-        for placed in now.built.inputs.stored.routes.iter().filter(|it| !it.is_derived) {
-            match now.progress(placed) {
-                Progress::Done(state, backend) => {
-                    let is_loopback_only =
-                        now.desired_port(&placed.name).is_some_and(is_on_loopback);
-                    let version =
-                        Version { modified: placed.modified, state, backend, is_loopback_only };
-                    routes.insert(placed.name.clone(), version);
+        for name in self.doubtful_names(now) {
+            let placed = stored.route(&name).filter(|placed| !placed.is_derived);
+
+            let is_settled = match placed.map(|placed| (placed, now.progress(placed))) {
+                Some((placed, Progress::Done(outcome))) => {
+                    let is_settled = matches!(outcome, Outcome::Backend(_))
+                        && !stored.withheld.contains_key(placed.service.text());
+                    let is_loopback_only = now.desired_port(&name).is_some_and(is_on_loopback);
+
+                    let version = Version { modified: placed.modified, outcome, is_loopback_only };
+                    versions.insert(name.clone(), version);
+                    is_settled
                 }
-                Progress::Pending => drop(pending.insert(&placed.name)),
-                Progress::NotServed => {}
-            }
-        }
-
-        for (name, old) in &self.0 {
-            if routes.contains_key(name) || !(pending.contains(name) || now.lingers(name)) {
-                continue;
-            }
-
-            let state = match &old.backend {
-                Some(backend) => now.serving(backend),
-                None => old.state.clone(),
+                Some((_, Progress::Pending)) => false,
+                _ if versions.contains_key(&name) && now.lingers(&name) => false,
+                _ => {
+                    versions.remove(&name);
+                    true
+                }
             };
-            routes.insert(name.clone(), Version { state, ..old.clone() });
+            if !is_settled || (name.port().is_some() && placed.is_some()) {
+                unsettled.insert(name);
+            }
         }
-        InEffect(routes)
+
+        let compared = Compared {
+            stored: Arc::clone(stored),
+            entries: now.entries.clone(),
+            are_hosts_closed: now.are_hosts_closed(),
+            unsettled,
+        };
+        InEffect { versions, census: now.census.clone(), is_down: false, compared: Some(compared) }
+    }
+
+    /// The names whose versions can have changed since the last comparison.
+    fn doubtful_names(&self, now: &Comparison<'_>) -> BTreeSet<RouteName> {
+        let stored = &now.built.inputs.stored;
+        let comparable = self.compared.as_ref().filter(|before| {
+            before.stored.withheld == stored.withheld
+                && before.are_hosts_closed == now.are_hosts_closed()
+        });
+        let Some(before) = comparable else {
+            let desired = stored.routes.iter().map(|placed| &placed.name);
+            return desired.chain(self.versions.keys()).cloned().collect();
+        };
+
+        let mut names = before.unsettled.clone();
+        names.extend(stored.changed_routes(&before.stored).cloned());
+        names
+            .extend(changed_keys(&before.entries, &now.entries).filter_map(|key| name_of_key(key)));
+        names
+    }
+}
+
+impl Version {
+    /// A copy that keeps its number of servers.
+    fn counted(&self, census: &Census) -> Version {
+        let Outcome::Backend(backend) = &self.outcome else { return self.clone() };
+        let outcome =
+            Outcome::Counted { backend: backend.clone(), servers: census.serving(backend) };
+
+        Version { outcome, ..*self }
     }
 }
 
@@ -144,15 +224,17 @@ impl<'a> Comparison<'a> {
         built: &'a Built,
         loaded: Option<&'a Built>,
         running: &'a Running,
+        census: Census,
         closed: &'a BTreeSet<String>,
     ) -> Comparison<'a> {
         Comparison {
             built,
             running,
+            census,
             closed,
             desired_ports: by_port(built),
             loaded_ports: loaded.map(by_port).unwrap_or_default(),
-            entries: running.route_entries(&built.inputs.options),
+            entries: running.route_entries(&built.inputs.options).cloned().unwrap_or_default(),
         }
     }
 
@@ -168,34 +250,45 @@ impl<'a> Comparison<'a> {
                 let withheld = self.built.inputs.stored.withheld.get(placed.service.text());
 
                 match (self.of_lane(name, backend_of(value), frontend.as_deref()), withheld) {
-                    (Progress::Done(RouteState::Serving(0), _), Some(reason)) => refused(reason),
+                    (Progress::Done(outcome), Some(reason)) if self.reaches_nobody(&outcome) => {
+                        refused(reason)
+                    }
                     (progress, _) => progress,
                 }
             }
             Placement::Lane { .. } => Progress::Pending,
             Placement::ServicePort => self.of_service_port(placed),
             Placement::Hidden if name.host().is_some() => match self.entry(name) {
-                Some(backend) if backend == NOWHERE => Progress::Done(RouteState::Unreadable, None),
+                Some(backend) if backend == NOWHERE => {
+                    Progress::Done(Outcome::Other(RouteState::Unreadable))
+                }
                 _ => Progress::Pending,
             },
-            Placement::Hidden => Progress::Done(RouteState::Unreadable, None),
+            Placement::Hidden => Progress::Done(Outcome::Other(RouteState::Unreadable)),
             Placement::Refused(reason) => refused(reason),
             Placement::Elsewhere => Progress::NotServed,
         }
     }
 
     fn of_lane(&self, name: &RouteName, backend: &str, frontend: Option<&str>) -> Progress {
-        let options = &self.built.inputs.options;
-
         match self.desired_port(name).zip(frontend) {
             Some((desired, frontend)) => self.of_port(desired, frontend, backend),
-            None if [&options.router.http_bind, &options.router.https_bind]
-                .iter()
-                .all(|address| self.closed.contains(*address)) =>
-            {
-                refused("the ports for HTTP and HTTPS are not open")
-            }
-            None => Progress::Done(self.serving(backend), Some(backend.to_owned())),
+            None if self.are_hosts_closed() => refused("the ports for HTTP and HTTPS are not open"),
+            None => Progress::Done(Outcome::Backend(backend.to_owned())),
+        }
+    }
+
+    fn are_hosts_closed(&self) -> bool {
+        let router = &self.built.inputs.options.router;
+
+        self.closed.contains(&router.http_bind) && self.closed.contains(&router.https_bind)
+    }
+
+    fn reaches_nobody(&self, outcome: &Outcome) -> bool {
+        match outcome {
+            Outcome::Backend(backend) => self.census.serving(backend) == 0,
+            Outcome::Counted { servers, .. } => *servers == 0,
+            Outcome::Other(_) => false,
         }
     }
 
@@ -206,12 +299,11 @@ impl<'a> Comparison<'a> {
 
         let frontends = &self.running.frontends;
         let is_open = frontends.get(frontend).or_else(|| frontends.get(&renaming::of(frontend)));
-        let state = match is_open {
-            Some(false) => RouteState::Serving(0),
+        Progress::Done(match is_open {
+            Some(false) => Outcome::Counted { backend: backend.to_owned(), servers: 0 },
             // A template can give the frontend any name.
-            Some(true) | None => self.serving(backend),
-        };
-        Progress::Done(state, Some(backend.to_owned()))
+            Some(true) | None => Outcome::Backend(backend.to_owned()),
+        })
     }
 
     fn of_service_port(&self, placed: &Placed) -> Progress {
@@ -239,7 +331,7 @@ impl<'a> Comparison<'a> {
             Ok(app) if app.tasks.iter().any(|task| task.condition.is_listed()) => refused(
                 "the service's labels or another user of the port keep it closed; `rutter sinks` has the cause",
             ),
-            _ => Progress::Done(RouteState::Serving(0), None),
+            _ => Progress::Done(Outcome::Other(RouteState::Serving(0))),
         }
     }
 
@@ -252,11 +344,8 @@ impl<'a> Comparison<'a> {
                 && (self.entry(name).is_some() || self.loaded_ports.contains_key(&port));
         }
 
-        let key = lookup_key(name);
-        let desired = self.built.configuration.route_map.as_ref().and_then(|map| {
-            let at = map.entries.binary_search_by(|(own, _)| own.cmp(&key)).ok()?;
-            Some(&map.entries[at].1)
-        });
+        let map = self.built.configuration.route_map.as_ref();
+        let desired = map.and_then(|map| map.entries.get(&lookup_key(name)));
         self.entry(name).is_some_and(|value| Some(value) != desired)
     }
 
@@ -273,19 +362,13 @@ impl<'a> Comparison<'a> {
             .is_some_and(|loaded| loaded.bind_address != desired.bind_address)
     }
 
-    fn entry(&self, name: &RouteName) -> Option<&'a String> {
-        self.entries?.get(&lookup_key(name))
-    }
-
-    fn serving(&self, backend: &str) -> RouteState {
-        let servers = self.running.backends.get(backend).into_iter().flatten();
-
-        RouteState::Serving(servers.filter(|(_, server)| server.is_serving()).count())
+    fn entry(&self, name: &RouteName) -> Option<&String> {
+        self.entries.get(&lookup_key(name))
     }
 }
 
 fn by_port(built: &Built) -> HashMap<u16, Backend<'_>> {
-    built.backends().filter(|it| it.port > 0).map(|it| (it.port, it)).collect()
+    built.backends_of_ports().map(|it| (it.port, it)).collect()
 }
 
 fn is_on_loopback(backend: &Backend<'_>) -> bool {
@@ -293,5 +376,5 @@ fn is_on_loopback(backend: &Backend<'_>) -> bool {
 }
 
 fn refused(reason: &str) -> Progress {
-    Progress::Done(RouteState::Refused(reason.to_owned()), None)
+    Progress::Done(Outcome::Other(RouteState::Refused(reason.to_owned())))
 }

@@ -77,7 +77,8 @@ fn active_lanes<'s>(
 ) -> Vec<(&'s Lane, &'s Backend)> {
     let has_instance =
         |lane: &&Lane| lane.servers.iter().any(|it| instances.contains_key(&it.instance));
-    let active = snapshot.stored.backends.iter().filter(|lane| !lane.entries.is_empty());
+    let active =
+        snapshot.stored.backends.iter().map(|lane| &**lane).filter(|lane| !lane.entries.is_empty());
 
     let rendered = |lane: &Lane| snapshot.configuration.backends().find(|it| it.name == lane.name);
     active.filter(has_instance).filter_map(|lane| Some((lane, rendered(lane)?))).collect()

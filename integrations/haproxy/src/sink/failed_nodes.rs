@@ -69,7 +69,7 @@ impl FailedNodes {
             }
         }
         for lane in &mut Arc::make_mut(&mut inputs.stored).backends {
-            lane.servers.retain(|server| self.keeps(&server.instance, server.address, results));
+            lane.remove_servers(|server| !self.keeps(&server.instance, server.address, results));
         }
     }
 

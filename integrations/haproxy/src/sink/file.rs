@@ -4,7 +4,7 @@
 //! The file can only be replaced as a whole, and has megabytes for thousands of servers. So changes that concern only
 //! servers are written within a budget of bytes. The sink corrects the servers of a HAProxy that has loaded an older file.
 
-use crate::configuration::Configuration;
+use crate::configuration::{Configuration, Section};
 use crate::process::Process;
 use marathon_lb::routes::Memory;
 use rutter_core::Finding;
@@ -73,11 +73,14 @@ impl Contents {
         let (Some(own), Some(other)) = (&self.configuration, &other.configuration) else {
             return false;
         };
-        let texts = own.sections.iter().map(|section| &section.text);
+        let has_same_text = |(own, other): (&Arc<Section>, &Arc<Section>)| {
+            Arc::ptr_eq(own, other) || own.text == other.text
+        };
 
         own.maps == other.maps
             && own.route_map == other.route_map
-            && texts.eq(other.sections.iter().map(|section| &section.text))
+            && own.sections.len() == other.sections.len()
+            && own.sections.iter().zip(&other.sections).all(has_same_text)
     }
 
     /// The share of the budget that it takes to write the configuration.
@@ -85,11 +88,8 @@ impl Contents {
         let Some(configuration) = &self.configuration else { return Duration::ZERO };
         let text = configuration.length() + REPLACEMENT_BYTES;
 
-        let mut maps = 0;
-        for map in configuration.maps.iter().chain(configuration.route_map.as_deref()) {
-            let lines = map.entries.iter().map(|(key, backend)| key.len() + backend.len() + 2);
-            maps += REPLACEMENT_BYTES + lines.sum::<usize>();
-        }
+        let maps: usize =
+            configuration.map_lengths().map(|length| length + REPLACEMENT_BYTES).sum();
 
         // A file with maps is written twice; see `process::file`.
         let bytes = if maps == 0 { text } else { 2 * text + maps };
@@ -229,14 +229,14 @@ pub fn load(process: &Process) -> Memory {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configuration::{Backend, Map, Section};
+    use crate::configuration::{Backend, Entries, RouteMap};
 
     fn contents(text: &str, spare_servers: usize, lane: &str) -> Contents {
         let backend = Some(Backend { slots: spare_servers, ..Backend::default() });
-        let entries = vec![("shop.example/".to_owned(), lane.to_owned())];
+        let entries = Entries::unit("shop.example/".to_owned(), lane.to_owned());
         let configuration = Configuration {
             sections: vec![Arc::new(Section { text: text.to_owned(), backend })],
-            route_map: Some(Arc::new(Map { entries, ..Map::default() })),
+            route_map: Some(RouteMap { entries, ..RouteMap::default() }),
             ..Configuration::default()
         };
 

@@ -59,19 +59,18 @@ impl<'a> Addresses<'a> {
         let mut found = Vec::new();
 
         for lane in &mut stored.backends {
-            let before = found.len();
             // A name has one route, so another load balancer leads it here again, or nowhere.
             let keeps_name = lane.keeps_name;
 
-            lane.servers.retain(|server| {
+            let has_lost_servers = lane.remove_servers(|server| {
                 let finding = self.judge(server.address, &server.instance, |_| keeps_name);
-                let is_usable = finding.is_none();
+                let is_misleading = finding.is_some();
 
                 found.extend(finding);
-                is_usable
+                is_misleading
             });
 
-            if found.len() > before {
+            if has_lost_servers {
                 let reason = "the address of an instance means something else on the load balancer; `rutter status` has the remedy";
                 stored.withheld.insert(lane.service.clone(), reason);
             }

@@ -5,6 +5,7 @@
 //! effect, and an instance is not drained, until those connections have ended.
 
 use super::statistics::{self, Row};
+use crate::configuration::Entries;
 use crate::plan::lookup_key;
 use crate::process::Process;
 use crate::render::lookup;
@@ -27,7 +28,7 @@ struct OldWorker {
     /// The addresses that get requests, by backend in mode http.
     servers: BTreeMap<String, BTreeSet<SocketAddr>>,
     /// Its map of routes.
-    entries: BTreeMap<String, String>,
+    entries: Entries,
 }
 
 impl OldWorkers {

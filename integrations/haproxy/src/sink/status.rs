@@ -8,7 +8,7 @@ use std::time::{Duration, SystemTime};
 /// The page. Blocks for some milliseconds, or for seconds if HAProxy hangs.
 pub fn json(snapshot: &Snapshot) -> String {
     let found = snapshot.process.status();
-    let count = |state| snapshot.servers.iter().filter(|one| **one == state).count();
+    let count = |state| snapshot.servers.total(state);
     let last = found.last.as_ref();
     let ago = |at: SystemTime| at.elapsed().unwrap_or(Duration::ZERO).as_secs();
     let status = HaproxyStatus {

@@ -8,6 +8,7 @@ use crate::routes::{Placed, Placement};
 use crate::settings::Options;
 use model::route::{Group, Host, RouteName};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// The value for a path that is not redirected, although a shorter path of its host may be.
 const NOT_REDIRECTED: &str = "http";
@@ -40,13 +41,13 @@ pub struct Ports {
 
 impl DesiredState {
     pub fn new(
-        routes: &[Placed],
+        routes: &[Arc<Placed>],
         options: &Options,
         omissions: Option<&Omissions>,
         worker: Option<u32>,
     ) -> DesiredState {
         let is_secured =
-            |it: &&Placed| it.is_https && matches!(it.placement, Placement::Lane { .. });
+            |it: &&Arc<Placed>| it.is_https && matches!(it.placement, Placement::Lane { .. });
         let secured: BTreeMap<RouteName, Option<Group>> = routes
             .iter()
             .filter(is_secured)

@@ -147,7 +147,7 @@ impl Worker<'_> {
 
         // Each entry begins with its address in memory. Anything else says that there is no such map.
         if reply.trim().is_empty() || reply.starts_with("0x") {
-            Ok(Some(map_entries(&reply)))
+            Ok(Some(map_entries(&reply).into_iter().collect()))
         } else {
             Ok(None)
         }

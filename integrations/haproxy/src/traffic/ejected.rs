@@ -19,6 +19,7 @@ impl Ejected {
 
         for lane in Arc::make_mut(stored).backends.iter_mut().filter(|lane| lane.ejects) {
             let Some(addresses) = self.0.get(&lane.name) else { continue };
+            let lane = Arc::make_mut(lane);
             let ready = Vec::from_iter(
                 lane.servers.iter_mut().filter(|it| it.condition == Condition::Ready),
             );

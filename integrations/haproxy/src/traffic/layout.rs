@@ -16,11 +16,11 @@ const FORMER_TARGETS: Duration = Duration::from_secs(600);
 pub struct Layout {
     stored: Arc<Stored>,
     /// Positions in [`Stored::backends`], by name.
-    lanes: HashMap<String, usize>,
+    lanes: HashMap<Text, usize>,
     /// By the id of the route.
-    sources: HashMap<String, Position>,
+    sources: HashMap<Text, Position>,
     /// By the id of the selector.
-    services: HashMap<String, Selected>,
+    services: HashMap<Text, Selected>,
 }
 
 struct Position {
@@ -48,24 +48,40 @@ impl Layout {
             return;
         }
 
-        self.stored = Arc::clone(stored);
+        let before = std::mem::replace(&mut self.stored, Arc::clone(stored));
+        let pairs = before.backends.iter().zip(&stored.backends).enumerate();
+        let changed = Vec::from_iter(pairs.filter(|(_, (old, new))| !Arc::ptr_eq(old, new)));
+
+        // Nothing leaves the indexes when a lane gets other servers, or an idle one gets routes.
+        let only_adds = before.backends.len() == stored.backends.len()
+            && changed
+                .iter()
+                .all(|(_, (old, new))| old.sources.is_empty() || has_same_routes(old, new));
+        if only_adds {
+            changed.into_iter().for_each(|(position, (_, lane))| self.add(position, lane));
+            return;
+        }
+
         self.lanes.clear();
         self.sources.clear();
         self.services
             .retain(|_, selected| now - *selected.left_at.get_or_insert(now) < FORMER_TARGETS);
+        stored.backends.iter().enumerate().for_each(|(position, lane)| self.add(position, lane));
+    }
 
-        for (position, lane) in
-            stored.backends.iter().enumerate().filter(|(_, it)| !it.sources.is_empty())
-        {
-            self.lanes.insert(lane.name.clone(), position);
-            self.services.insert(
-                lane.selector.clone(),
-                Selected { service: lane.service.clone(), left_at: None },
-            );
+    fn add(&mut self, position: usize, lane: &Lane) {
+        if lane.sources.is_empty() {
+            return;
+        }
 
-            for (source, Source { id, .. }) in lane.sources.iter().enumerate() {
-                self.sources.insert(id.clone(), Position { lane: position, source });
-            }
+        self.lanes.insert(Text::new(&lane.name), position);
+        self.services.insert(
+            lane.selector.clone(),
+            Selected { service: lane.service.clone(), left_at: None },
+        );
+
+        for (source, Source { id, .. }) in lane.sources.iter().enumerate() {
+            self.sources.insert(Text::new(id), Position { lane: position, source });
         }
     }
 
@@ -80,7 +96,7 @@ impl Layout {
             .stored
             .backends
             .iter()
-            .flat_map(|lane| lane.sources.iter().map(move |source| (lane, source)));
+            .flat_map(|lane| lane.sources.iter().map(move |source| (&**lane, source)));
 
         all.filter(|(_, source)| source.is_watched)
     }
@@ -100,19 +116,21 @@ impl Layout {
         Some(Origin {
             source,
             service: Folded::new(&self.services.get(selector)?.service),
-            present_selector: (lane.selector == selector).then_some(&lane.selector),
+            present_selector: (lane.selector == selector).then_some(lane.selector.as_str()),
         })
     }
 
     /// The route whose traffic includes that of a name.
     pub fn route_for<'n>(&'n self, name: &'n RouteName) -> &'n RouteName {
-        let placed = self.stored.routes.iter().find(|placed| placed.name == *name);
-
-        match placed.map(|placed| &placed.placement) {
+        match self.stored.route(name).map(|placed| &placed.placement) {
             Some(Placement::Lane { value, .. }) => {
                 self.source(route_of(value)).map_or(name, |(_, source)| &source.route)
             }
             _ => name,
         }
     }
+}
+
+fn has_same_routes(old: &Lane, new: &Lane) -> bool {
+    old.name == new.name && old.selector == new.selector && old.sources == new.sources
 }

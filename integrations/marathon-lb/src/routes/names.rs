@@ -51,15 +51,21 @@ impl Names {
         }
     }
 
-    /// Notes that a route of the catalog leads a name to a service.
-    pub fn add_route(&mut self, name: &RouteName, service: &Folded) {
-        match name {
-            RouteName::Host(host, path) if path.is_root() => {
-                self.routed.hosts.insert(host.to_string());
+    /// Notes the names that routes of the catalog have, each with its service.
+    pub fn set_routes<'r>(&mut self, routes: impl Iterator<Item = (&'r RouteName, &'r Folded)>) {
+        let mut hosts = Vec::new();
+        let mut ports = HashMap::new();
+
+        for (name, service) in routes {
+            match name {
+                RouteName::Host(host, path) if path.is_root() => hosts.push(host.clone()),
+                RouteName::Host(..) => {}
+                RouteName::Port(port) => drop(ports.insert(port.get(), service.clone())),
             }
-            RouteName::Host(..) => {}
-            RouteName::Port(port) => drop(self.routed.ports.insert(port.get(), service.clone())),
         }
+
+        hosts.sort();
+        self.routed = ranks::Taken { hosts, ports };
     }
 
     /// Whether only other apps hold one of the names of a route.

@@ -6,17 +6,18 @@
 use super::Routed;
 use crate::diagnostic::EdgeDiagnostic;
 use crate::route::{LabelRoute, label_host};
+use model::route::Host;
 use model::{Folded, Text};
 use sinks::ports::Owners;
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 
 pub const CAUSE: &str = "name belongs to a route";
 
 /// The names that routes have, whether or not this load balancer serves them.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Taken {
-    /// Those with a route for the whole host. The route of a path leaves the rest with the labels.
-    pub hosts: HashSet<String>,
+    /// Those with a route for the whole host, sorted. The route of a path leaves the rest with the labels.
+    pub hosts: Vec<Host>,
     /// With the service of the route.
     pub ports: HashMap<u16, Folded>,
 }
@@ -51,7 +52,8 @@ pub fn lost_host(route: &LabelRoute, host: &str) -> String {
 impl Taken {
     /// Returns a message for each host that the route loses.
     fn remove_hosts(&self, route: &mut LabelRoute) -> Vec<String> {
-        let is_taken = |name: &str| self.hosts.contains(label_host(name));
+        let is_taken =
+            |name: &str| self.hosts.binary_search_by_key(&label_host(name), Host::as_str).is_ok();
         let mut messages = Vec::from_iter(
             route.host_names().filter(|it| is_taken(it)).map(|it| lost_host(route, it)),
         );

@@ -7,7 +7,10 @@ pub fn directives(text: &str) -> impl Iterator<Item = (&str, &str)> {
 
 /// The arguments of each directive of this name.
 pub fn arguments<'t>(text: &'t str, name: &str) -> impl Iterator<Item = &'t str> {
-    directives(text).filter(move |(found, _)| *found == name).map(|(_, rest)| rest)
+    // Few lines of a large file have the name, and the others need not be parsed.
+    let candidates = text.lines().filter(move |line| line.contains(name));
+
+    candidates.flat_map(directives).filter(move |(found, _)| *found == name).map(|(_, rest)| rest)
 }
 
 /// Whether there is a directive of one of these names.

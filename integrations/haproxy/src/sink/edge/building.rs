@@ -1,7 +1,7 @@
 //! Turns a view into a configuration, and keeps what the next view can reuse.
 
 use super::{Edge, LastBuild};
-use crate::routes::{Context, Stored};
+use crate::routes::{Context, Reader, Stored, Surroundings};
 use crate::sink::build::{Built, Inputs};
 use crate::sink::failed_nodes::FailedNodes;
 use crate::sink::misleading::Addresses;
@@ -24,6 +24,7 @@ struct Rendering {
     inputs: Inputs,
     built: Built,
     failed_nodes: FailedNodes,
+    reader: Reader,
 }
 
 impl Edge {
@@ -51,7 +52,8 @@ impl Edge {
             return Ok(built.clone());
         }
 
-        let Rendering { inputs, mut built, failed_nodes } = self.render(view).await?;
+        let Rendering { inputs, mut built, failed_nodes, reader } = self.render(view).await?;
+        self.routing.reader = reader;
 
         let none = BTreeSet::new();
         let expects_passwords = self.access.key_store.may_have_keys();
@@ -61,7 +63,7 @@ impl Edge {
             return Err(NotBuilt::AwaitsPasswords);
         }
 
-        self.routing.lanes = Arc::new(inputs.stored.lanes.clone());
+        self.routing.note_built(&built);
         self.probes.watch(&failed_nodes.addresses(self.live.running()));
         self.memory = Arc::clone(&inputs.memory);
         if built.template_fault.is_none() {
@@ -102,25 +104,29 @@ impl Edge {
         let own = Arc::clone(view);
         let lanes = Arc::clone(&self.routing.lanes);
         let reachability = self.probes.results();
-        let sibling_groups = self.access.sibling_groups();
-        let passwords = Arc::clone(&self.passwords.borrow_and_update());
+        let mut reader = std::mem::take(&mut self.routing.reader);
+        let surroundings = Surroundings {
+            options: Arc::clone(&options),
+            owners: Arc::clone(&owners),
+            passwords: Arc::clone(&self.passwords.borrow_and_update()),
+            sibling_groups: self.access.sibling_groups(),
+        };
         let is_in_maintenance = *self.maintenance.borrow_and_update();
         let ejected = self.traffic.ejected.borrow_and_update().clone();
         let build = move || {
-            let stored = Stored::read(&Context {
+            let context = Context {
                 view: &own,
                 places: &views,
-                options: &options,
-                owners: &owners,
+                surroundings: &surroundings,
                 lanes: &lanes,
                 now: Instant::now().into(),
-                sibling_groups: &sibling_groups,
-                passwords: &passwords,
-            })?;
-            let stored = Stored { is_in_maintenance, ..stored };
+            };
+            let stored = Stored { is_in_maintenance, ..reader.read(&context)? };
+            let apps = reader.apps(&context)?;
+
             let addresses =
                 reach.as_ref().map(|reach| Addresses::new(reach, &own, &options.router));
-            let mut read = Inputs::read(&views, stored, options, memory, owners)?;
+            let mut read = Inputs::new(apps, stored, options, memory, owners);
             if let Some(addresses) = &addresses {
                 read = read.without_misleading(addresses);
             }
@@ -132,7 +138,7 @@ impl Edge {
             let mut inputs = Inputs { index: own.index(), fallback, ..read };
             let updated = before.and_then(|before| inputs.update(&before));
             let built = updated.unwrap_or_else(|| inputs.build());
-            Ok(Rendering { inputs, built, failed_nodes: failed })
+            Ok(Rendering { inputs, built, failed_nodes: failed, reader })
         };
         let failed = |detail: String| {
             NotBuilt::Failed(Finding::failure("configuration not rendered", detail))

@@ -2,14 +2,13 @@
 
 use super::deploys::Failure;
 use super::{Edge, LastBuild};
-use crate::configuration::Configuration;
-use crate::runtime::{Followed, Mode, Server};
+use crate::runtime::{Census, Followed};
 use crate::sink::build::{Built, Inputs};
 use crate::sink::explanation;
 use marathon_lb::EdgeDiagnostic;
 use marathon_lb::routes::is_for_router;
 use rutter_core::Finding;
-use sinks::{ServerState, Way};
+use sinks::Way;
 use tokio::time::Instant;
 
 impl Edge {
@@ -75,12 +74,7 @@ impl Edge {
         diagnostics
     }
 
-    pub(super) fn update_metrics(
-        &self,
-        followed: &Followed,
-        began: Instant,
-        servers: &[ServerState],
-    ) {
+    pub(super) fn update_metrics(&self, followed: &Followed, began: Instant, servers: &Census) {
         let metrics = &self.block.metrics;
         let (succeeded, failed) = followed.commands;
         if succeeded + failed > 0 {
@@ -90,21 +84,7 @@ impl Edge {
 
         if let Some(LastBuild { built, .. }) = &self.last_build {
             metrics.set_excluded_apps(built.left_out.len());
-            metrics.set_servers(|state| servers.iter().filter(|one| **one == state).count());
+            metrics.set_servers(|state| servers.total(state));
         }
-    }
-
-    /// The states of the servers of all backends.
-    pub(super) fn servers(&self, configuration: &Configuration) -> Vec<ServerState> {
-        let Some(running) = self.live.running() else { return Vec::new() };
-        let servers =
-            configuration.backends().filter_map(|backend| running.backends.get(&backend.name));
-        let state = |server: &Server| match server.mode {
-            Mode::Ready if server.is_up => ServerState::Up,
-            Mode::Ready => ServerState::Down,
-            Mode::Draining => ServerState::Draining,
-            Mode::Maintenance => ServerState::Maintenance,
-        };
-        servers.flat_map(|servers| servers.values().map(state)).collect()
     }
 }

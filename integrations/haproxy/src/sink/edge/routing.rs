@@ -1,9 +1,11 @@
 //! What the sink keeps for the routes of the catalog from one view to the next.
 
 use super::Edge;
+use crate::configuration::Entries;
 use crate::process::Process;
+use crate::routes::Reader;
 use crate::routes::lanes::Lanes;
-use crate::runtime::Running;
+use crate::runtime::{Identity, Running};
 use crate::settings::Options;
 use crate::sink::build::Built;
 use crate::sink::closing::Closing;
@@ -11,7 +13,7 @@ use crate::sink::effect::{Comparison, InEffect};
 use crate::sink::old_workers::OldWorkers;
 use algorithms::sync::lock;
 use model::route::RouteName;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -22,23 +24,44 @@ const OLD_WORKERS_INTERVAL: Duration = Duration::from_millis(250);
 
 #[derive(Default)]
 pub(super) struct Routing {
+    pub reader: Reader,
     pub lanes: Arc<Lanes>,
     /// When old workers are asked again; `None` unless they hold back a route.
     pub next_look: Option<Instant>,
     pub closing: Closing,
     in_effect: Arc<InEffect>,
+    /// What `lanes` knows of the running HAProxy; `None` if it may lack one of its pools.
+    observed: Option<Observed>,
+}
+
+struct Observed {
+    identity: Identity,
+    entries: Entries,
 }
 
 impl Routing {
     /// See [`Lanes::observe`].
     pub fn observe(&mut self, running: &Running, options: &Options) -> bool {
-        let values = running.route_entries(options).into_iter().flat_map(BTreeMap::values);
+        let entries = running.route_entries(options).cloned().unwrap_or_default();
+        let lanes = Arc::make_mut(&mut self.lanes);
+        let now = Instant::now().into();
 
-        Arc::make_mut(&mut self.lanes).observe(
-            running.backends.keys(),
-            values,
-            Instant::now().into(),
-        )
+        let has_surprise = match &self.observed {
+            Some(before) if before.identity == running.identity => {
+                lanes.observe_changes(&before.entries, &entries, now)
+            }
+            _ => lanes.observe(running.backends.keys().map(String::as_str), entries.values(), now),
+        };
+        self.observed = Some(Observed { identity: running.identity.clone(), entries });
+        has_surprise
+    }
+
+    /// Takes over the lanes of a new build.
+    pub fn note_built(&mut self, built: &Built) {
+        self.lanes = Arc::new(built.inputs.stored.lanes.clone());
+
+        // They lack the pools that the build does not need, which HAProxy keeps until its reload.
+        self.observed.take_if(|observed| observed.identity.structure != built.structure);
     }
 
     /// Takes back the changes that an old worker could still contradict. Returns whether the same names are still listed.
@@ -100,8 +123,13 @@ impl Edge {
                 let none = BTreeSet::new();
                 let closed = self.omissions.as_ref().map_or(&none, |omissions| &omissions.closed);
                 let loaded = self.loaded.as_ref().map(|loaded| &loaded.built);
-                let mut next =
-                    routing.in_effect.next(&Comparison::new(built, loaded, running, closed));
+                let mut next = routing.in_effect.next(&Comparison::new(
+                    built,
+                    loaded,
+                    running,
+                    self.live.census(),
+                    closed,
+                ));
 
                 let options = &built.inputs.options;
                 is_current = routing.hold_back(&mut next, &self.process, running, options).await;

@@ -1,7 +1,8 @@
 //! The routes of the catalog, from a view to the configuration.
 
 use super::*;
-use crate::routes::Context;
+use crate::routes::{Context, Reader, Surroundings};
+use crate::sink::datacenters::Place;
 use crate::sink::relevance::is_irrelevant;
 use catalog::Command;
 use catalog::routes::Change as RouteChange;
@@ -50,24 +51,28 @@ fn read(places: &[Place], before: Option<&Inputs>) -> Inputs {
     };
     let memory = before.map(|it| Arc::clone(&it.memory)).unwrap_or_default();
 
+    let surroundings = Surroundings {
+        options: Arc::clone(&options),
+        owners: Arc::default(),
+        passwords: Arc::default(),
+        sibling_groups: vec!["sibling".to_owned()],
+    };
     let context = Context {
         view: &places[0].1,
         places,
-        options: &options,
-        owners: &Owners::default(),
+        surroundings: &surroundings,
         lanes: &before.map(|it| it.stored.lanes.clone()).unwrap_or_default(),
         now: std::time::Instant::now(),
-        sibling_groups: &["sibling".to_owned()],
-        passwords: &Default::default(),
     };
-    let stored = Stored::read(&context).unwrap();
-    Inputs::read(places, stored, options, memory, Arc::default()).unwrap()
+    let mut reader = Reader::default();
+    let stored = reader.read(&context).unwrap();
+    Inputs::new(reader.apps(&context).unwrap(), stored, options, memory, Arc::default())
 }
 
 /// The addresses that get new connections for a key of the map.
 fn served(built: &Built, key: &str) -> Vec<String> {
     let map = built.configuration.route_map.as_ref().unwrap();
-    let (_, value) = map.entries.iter().find(|(own, _)| own == key).unwrap();
+    let value = &map.entries[key];
     let name = crate::routes::destination::backend_of(value);
     let backend = built.configuration.backends().find(|backend| backend.name == name).unwrap();
 
@@ -191,11 +196,10 @@ fn only_a_service_without_routes_and_labels_is_irrelevant() {
         catalog.write(vec![rows::node("n", "10.0.0.1")]);
         rows.for_each(|row| drop(catalog.write(vec![row])));
         let before = catalog.view();
-        let stored = read(&[(None, Arc::clone(&before))], None).stored;
 
         catalog.write(vec![change.clone()]);
 
-        assert_eq!(is_irrelevant(&before, &catalog.view(), &stored), expected, "{change:?}");
+        assert_eq!(is_irrelevant(&before, &catalog.view()), expected, "{change:?}");
     }
 }
 

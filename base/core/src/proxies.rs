@@ -135,6 +135,8 @@ pub struct ProxyRoutes {
     pub is_load_balancer: bool,
     /// Whether it knows the passwords and networks of routes. One of release 0.3 does not.
     pub knows_protection: bool,
+    /// See [`SinkAccess::password_obstacle`](crate::SinkAccess::password_obstacle).
+    pub password_obstacle: Option<String>,
     /// The groups of load balancers to which it belongs; `*` stands for all.
     pub groups: Vec<String>,
     /// Whether it has applied the index of the question. If so, a route that it does not list is not meant for it.

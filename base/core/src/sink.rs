@@ -164,6 +164,11 @@ pub trait SinkAccess: Any + Send + Sync {
     /// A sink that has ended deletes the secrets on its disk, unless one of those `running` takes them over. Does not block.
     fn note_sinks(&self, _running: &[Arc<dyn SinkAccess>]) {}
 
+    /// Why this load balancer cannot get the password files of routes, as the rest of a sentence that begins with it.
+    fn password_obstacle(&self) -> Option<String> {
+        None
+    }
+
     /// Whether this is a new load balancer that does not present all its certificates yet.
     fn awaits_certificates(&self) -> bool {
         false

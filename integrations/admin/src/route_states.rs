@@ -15,10 +15,10 @@ use api::{RouteAtProxies, RouteStates};
 use catalog::names::Entry;
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, View};
-use model::route::{Group, RouteName};
+use model::route::{Group, Route, RouteName};
 use model::{Index, Tenant, Timestamp};
 use request::Request;
-use rutter_core::{ProxyHost, ProxyQuestion};
+use rutter_core::{ProxyHost, ProxyQuestion, ProxyRoutes};
 use rutter_http::Context;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
@@ -204,40 +204,41 @@ pub(crate) async fn has_group(context: &Context, name: &RouteName, group: &Group
     answers.any(|answer| verdict::is_in_group(answer, group))
 }
 
-/// A load balancer that does not know the protection of routes.
-pub(crate) struct OlderBalancer {
+/// What a load balancer says about itself.
+pub(crate) struct Balancer {
     /// Its node, as the caller may know it.
     pub node: String,
-    groups: Vec<String>,
+    pub sink: ProxyRoutes,
 }
 
-impl OlderBalancer {
-    pub fn is_in(&self, group: &Group) -> bool {
-        verdict::has_group(&self.groups, group)
+impl Balancer {
+    pub fn serves(&self, route: &Route) -> bool {
+        route
+            .options
+            .group
+            .as_ref()
+            .is_none_or(|group| verdict::has_group(&self.sink.groups, group))
     }
 }
 
-/// The load balancers of release 0.3 that respond. `name` is any route of a host.
-pub(crate) async fn older_balancers(
+/// The load balancers that respond. `name` is any route of a host.
+pub(crate) async fn balancers(
     context: &Context,
     permissions: &Authorizer,
     name: &RouteName,
-) -> Vec<OlderBalancer> {
+) -> Vec<Balancer> {
     let wanted = [Wanted { name: name.clone(), stored: None }];
     let Round { replies, .. } = ask(context, &wanted, ProxyHost::is_load_balancer).await;
 
-    let mut older = Vec::new();
+    let mut balancers = Vec::new();
     for Reply { host, answer } in replies {
-        for proxy in answer.into_iter().flat_map(|answer| answer.routes) {
-            if proxy.is_load_balancer && !proxy.knows_protection {
-                older.push(OlderBalancer {
-                    node: shown_node(permissions, &host).to_owned(),
-                    groups: proxy.groups,
-                });
-            }
+        let sinks = answer.into_iter().flat_map(|answer| answer.routes);
+
+        for sink in sinks.filter(|sink| sink.is_load_balancer) {
+            balancers.push(Balancer { node: shown_node(permissions, &host).to_owned(), sink });
         }
     }
-    older
+    balancers
 }
 
 async fn ask(

@@ -127,6 +127,7 @@ mod tests {
         let challenges = tokens.map(|all| all.iter().map(ToString::to_string).collect());
         let balancer = ProxyRoutes {
             knows_protection: true,
+            password_obstacle: None,
             sink: "haproxy/edge".into(),
             is_load_balancer: true,
             groups: Vec::new(),

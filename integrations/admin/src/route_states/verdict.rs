@@ -217,6 +217,7 @@ mod tests {
             });
             let proxy = ProxyRoutes {
                 knows_protection: true,
+                password_obstacle: None,
                 sink: "haproxy/edge".into(),
                 is_load_balancer: true,
                 groups: Vec::new(),
@@ -246,6 +247,7 @@ mod tests {
             };
             let proxy = ProxyRoutes {
                 knows_protection: true,
+                password_obstacle: None,
                 sink: "haproxy/edge".into(),
                 is_load_balancer: true,
                 groups: Vec::new(),
@@ -300,6 +302,7 @@ mod tests {
             let answer = own_groups.map(|groups| ProxyAnswer {
                 routes: vec![ProxyRoutes {
                     knows_protection: true,
+                    password_obstacle: None,
                     sink: "any/one".into(),
                     is_load_balancer: route_support == HostsAndPorts,
                     groups: groups.into_iter().map(str::to_owned).collect(),

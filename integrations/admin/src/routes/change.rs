@@ -80,7 +80,7 @@ pub async fn set(mut call: Call) -> Result<Answer, Problem> {
             plan(&call, &view, &name, &command, |harm| asked.includes(harm))?;
         effect.left_behind = left_behind(&view, &permissions, before.as_ref(), &route)?;
         if guards::gains_protection(before.as_ref(), &route) {
-            guards::check_enforced(&call, &[&route]).await?;
+            guards::check_enforced(&call, &[&route], mode.force).await?;
         }
         if !mode.force {
             guards::check(&call, &view, &planned, before.as_ref(), &route).await?;

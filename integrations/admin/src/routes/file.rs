@@ -327,7 +327,7 @@ impl<'d> Draft<'d> {
                 protected.push(route);
             }
         }
-        guards::check_enforced(self.call, &Vec::from_iter(&protected)).await
+        guards::check_enforced(self.call, &Vec::from_iter(&protected), mode.force).await
     }
 
     async fn check_route(

@@ -1,7 +1,9 @@
-//! Refuses the likely mistakes that the table of names cannot show. `-force` skips only those of [`check`].
+//! Refuses the likely mistakes that the table of names cannot show. `-force` skips only those that say so, and
+//! those of [`check`].
 
 use super::{Describer, Target, selection};
-use crate::{route_states, service_ports};
+use crate::route_states::{self, Balancer};
+use crate::service_ports;
 use catalog::routes::{AliasConflict, MAX_ROUTES, MAX_ROUTES_OF_SERVICE, StoredRoute};
 use catalog::{Authorizer, ServiceKey, View};
 use model::route::{Host, Route, RouteName};
@@ -76,19 +78,36 @@ pub(super) fn gains_protection(before: Option<&StoredRoute>, route: &Route) -> b
         && old.is_none_or(|old| old.password != new.password || old.networks != new.networks)
 }
 
-/// Refuses to protect routes while one of their load balancers runs 0.3, which could only refuse all their requests.
-pub(super) async fn check_enforced(call: &Call, routes: &[&Route]) -> Result<(), Problem> {
+/// Refuses to protect routes while one of their load balancers could only refuse all their requests.
+///
+/// `force` accepts a load balancer that cannot get the passwords, because closing a site can be more urgent than serving it.
+pub(super) async fn check_enforced(
+    call: &Call,
+    routes: &[&Route],
+    force: bool,
+) -> Result<(), Problem> {
     let Some(first) = routes.first() else { return Ok(()) };
-    let older = route_states::older_balancers(&call.context, &call.authorizer(), &first.name).await;
+    let balancers = route_states::balancers(&call.context, &call.authorizer(), &first.name).await;
 
-    for Route { name, options, .. } in routes {
-        if let Some(balancer) =
-            older.iter().find(|it| options.group.as_ref().is_none_or(|group| it.is_in(group)))
-        {
-            return Err(conflict(format!(
-                "the load balancer on {} runs rutter 0.3, which cannot protect {name}; nothing changed. Upgrade it first",
-                balancer.node
-            )));
+    for route in routes {
+        let name = &route.name;
+
+        for Balancer { node, sink } in balancers.iter().filter(|it| it.serves(route)) {
+            if !sink.knows_protection {
+                return Err(conflict(format!(
+                    "the load balancer on {node} runs rutter 0.3, which cannot protect {name}; nothing changed. Upgrade it first"
+                )));
+            }
+
+            if let Some(obstacle) = &sink.password_obstacle
+                && route.options.site.password.is_some()
+                && !force
+            {
+                return Err(conflict(format!(
+                    "the load balancer on {node} cannot get passwords, so it would answer 503 for {name}; nothing changed. It \
+                     {obstacle}. Or use -force"
+                )));
+            }
         }
     }
     Ok(())

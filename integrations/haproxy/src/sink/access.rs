@@ -230,6 +230,10 @@ impl SinkAccess for Access {
         lock(&self.books).report(selection, tokio::time::Instant::now().into())
     }
 
+    fn password_obstacle(&self) -> Option<String> {
+        self.sites.get()?.borrow().password_obstacle()
+    }
+
     fn awaits_certificates(&self) -> bool {
         match self.sites.get() {
             Some(effect) => effect.borrow().is_waiting,

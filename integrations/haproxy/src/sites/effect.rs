@@ -210,7 +210,9 @@ impl Effect {
                 it.reason
             ));
         }
-        if let Some(reason) = grant.as_ref().and_then(|grant| self.missing_grant(host, grant)) {
+        if let Some(reason) =
+            grant.as_ref().and_then(|grant| self.missing_grant(&self.groups_of(host), grant))
+        {
             return Some(reason);
         }
         if let Some(reason) = unsaved {
@@ -221,17 +223,32 @@ impl Effect {
         Some(format!("gets no certificates from the servers ({reason}); run `rutter doctor` there"))
     }
 
-    fn missing_grant(&self, host: &Host, grant: &KeyGrant) -> Option<String> {
+    /// See [`rutter_core::SinkAccess::password_obstacle`]. Passwords go to the same load balancers as keys.
+    pub fn password_obstacle(&self) -> Option<String> {
+        match self.obstacle {
+            // It serves no host, and so needs none.
+            Some(Obstacle::NoPorts) => None,
+            Some(obstacle) => Some(obstacle.reason().to_owned()),
+            None => self.missing_grant(&[], self.received.grant.as_ref()?),
+        }
+    }
+
+    /// The groups of a host's routes with HTTPS. Any of them entitles to its certificate.
+    fn groups_of(&self, host: &Host) -> Vec<Option<&Group>> {
+        let following = self.desired.secured.range(RouteName::from(host.clone())..);
+        let routes = following.take_while(|(name, _)| name.host() == Some(host));
+
+        routes.map(|(_, group)| group.as_ref()).collect()
+    }
+
+    /// Why a grant covers none of these groups. Without groups, it must cover the routes that have none.
+    fn missing_grant(&self, groups: &[Option<&Group>], grant: &KeyGrant) -> Option<String> {
         if *grant == KeyGrant::NoRecord {
             let reason = "has not joined with an invitation, so it gets no private keys; let it join with one from \
                           `rutter invite -load-balancer`";
             return Some(reason.to_owned());
         }
 
-        // Any route of the host entitles to its certificate.
-        let following = self.desired.secured.range(RouteName::from(host.clone())..);
-        let routes = following.take_while(|(name, _)| name.host() == Some(host));
-        let groups: Vec<Option<&Group>> = routes.map(|(_, group)| group.as_ref()).collect();
         let first = groups.first().copied().flatten();
         if grant.covers(first) || groups.iter().any(|group| grant.covers(*group)) {
             return None;

@@ -147,6 +147,7 @@ impl LocalProxies {
                     sink: name,
                     is_load_balancer,
                     knows_protection: true,
+                    password_obstacle: access.password_obstacle(),
                     groups,
                     is_applied,
                     routes,

@@ -21,6 +21,8 @@ pub(super) struct SinkRoutes {
     hosts: Vec<ServedHost>,
     #[prost(bool, tag = "7")]
     knows_protection: bool,
+    #[prost(string, optional, tag = "8")]
+    password_obstacle: Option<String>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -68,6 +70,7 @@ impl From<ProxyRoutes> for SinkRoutes {
             sink,
             is_load_balancer,
             knows_protection,
+            password_obstacle,
             groups,
             is_applied,
             routes,
@@ -76,7 +79,16 @@ impl From<ProxyRoutes> for SinkRoutes {
         let hosts = hosts.into_iter().map(ServedHost::new).collect();
         let routes = routes.into_iter().map(ServedRoute::new).collect();
 
-        SinkRoutes { sink, is_load_balancer, knows_protection, groups, is_applied, routes, hosts }
+        SinkRoutes {
+            sink,
+            is_load_balancer,
+            knows_protection,
+            password_obstacle,
+            groups,
+            is_applied,
+            routes,
+            hosts,
+        }
     }
 }
 
@@ -86,6 +98,7 @@ impl From<SinkRoutes> for ProxyRoutes {
             sink,
             is_load_balancer,
             knows_protection,
+            password_obstacle,
             groups,
             is_applied,
             routes,
@@ -94,7 +107,16 @@ impl From<SinkRoutes> for ProxyRoutes {
         let hosts = hosts.into_iter().filter_map(ServedHost::read).collect();
         let routes = routes.into_iter().filter_map(ServedRoute::read).collect();
 
-        ProxyRoutes { sink, is_load_balancer, knows_protection, groups, is_applied, routes, hosts }
+        ProxyRoutes {
+            sink,
+            is_load_balancer,
+            knows_protection,
+            password_obstacle,
+            groups,
+            is_applied,
+            routes,
+            hosts,
+        }
     }
 }
 
@@ -193,6 +215,7 @@ mod tests {
         ] {
             let proxy = ProxyRoutes {
                 knows_protection: true,
+                password_obstacle: Some("trusts services".into()),
                 sink: "haproxy/edge".into(),
                 is_load_balancer: true,
                 groups: vec!["external".into()],

@@ -98,3 +98,37 @@ fn a_hidden_route_keeps_its_name_and_a_drain_waits_for_a_routes_connections() ->
         answers("shop.example", "/", 503, "")
     })
 }
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn a_password_that_a_load_balancer_cannot_get_needs_force() -> Result<()> {
+    on_own_machine(&["haproxy"], || {
+        // The invitation grants no group, so the machine gets neither keys nor passwords.
+        let founder = Founder::init(&[])?;
+        let haproxy = Haproxy::default();
+        let keys = format!(r#"groups = ["external"] run_dir = {:?}"#, haproxy.directory);
+        let invited = founder.invite_with_policy(POLICY)?;
+        let _agent = invited.with_hcl(&format!(r#"sink "haproxy" "edge" {{ {keys} }}"#)).start()?;
+
+        let web = Backend::start("web")?;
+        register(&founder, &web, "")?;
+        play(&founder.operator, "route set shop.example web | 0")?;
+        eventually("the route", || answers("shop.example", "/", 200, "web"))?;
+
+        let directory = tempfile::tempdir()?;
+        let users = directory.path().join("users");
+        std::fs::write(&users, super::sites::ANN)?;
+        let set = format!("route set shop.example web -htpasswd={}", users.display());
+
+        // The load balancer learns its grant with its first delivery.
+        let refusal = "would answer 503 for shop.example; nothing changed. It is granted no group";
+        eventually("the refusal", || {
+            play(&founder.operator, &format!("{set} -dry-run | 1 | {refusal}"))
+        })?;
+        play(&founder.operator, &format!("{set} | 1 | {refusal}"))?;
+        answers("shop.example", "/", 200, "web")?;
+
+        play(&founder.operator, &format!("{set} -force | 0"))?;
+        eventually("a closed site", || answers("shop.example", "/", 503, ""))
+    })
+}

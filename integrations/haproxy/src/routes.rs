@@ -1,7 +1,7 @@
 //! The routes of the catalog as backends of the plan, and the keys that lead to them (decision 0097). Pure.
 //!
 //! `reader` follows the views. For it, `table` reads the table of names, `members` the instances of a service and `guard`
-//! their protection; `pool`, `seats` and `lanes` give them backends, and `destination` writes their entries. A plain
+//! their protection; `pool`, `pool_routes` and `lanes` give them backends, and `destination` writes their entries. A plain
 //! service port is planned with the labels of its service, which may set its mode, address and group.
 
 pub mod destination;
@@ -9,8 +9,8 @@ mod guard;
 pub mod lanes;
 mod members;
 mod pool;
+mod pool_routes;
 mod reader;
-mod seats;
 mod table;
 
 pub use guard::Guard;

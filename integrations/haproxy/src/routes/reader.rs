@@ -3,7 +3,7 @@
 use super::lanes::Lanes;
 use super::members::lacks_service_port;
 use super::pool::{Pool, Profile, RESERVE};
-use super::seats::{KnownMembers, Pooled, Seats};
+use super::pool_routes::{KnownMembers, PoolRoutes, Pooled};
 use super::table::{Summary, Table};
 use super::{Guard, HostLookups, Lane, Placed, Placement, Stored};
 use crate::configuration::Entries;
@@ -56,7 +56,7 @@ pub struct Reader {
     last: Option<Reading>,
     table: Table,
     routes: BTreeMap<RouteName, Known>,
-    pools: BTreeMap<Profile, Seats>,
+    pools: BTreeMap<Profile, PoolRoutes>,
     /// The entries of the routes that have a lane.
     entries: Entries,
     /// `None` if they must be read again.
@@ -72,12 +72,12 @@ struct Reading {
 struct Known {
     placed: Arc<Placed>,
     /// `None` if it gets no lane.
-    seat: Option<Box<Seat>>,
+    position: Option<Box<PoolPosition>>,
     unenforced: Option<Box<Unenforced>>,
 }
 
 /// Where a route is in the pools.
-struct Seat {
+struct PoolPosition {
     profile: Profile,
     selector: Text,
 }
@@ -165,15 +165,16 @@ impl Reader {
         let names = Vec::from_iter(following.take_while(|name| name.root() == *root).cloned());
 
         for name in names {
-            let Some(seat) = self.routes.remove(&name).and_then(|known| known.seat) else {
+            let Some(position) = self.routes.remove(&name).and_then(|known| known.position) else {
                 continue;
             };
-            let seats = self.pools.get_mut(&seat.profile).expect("a pool outlives its routes");
+            let of_pool =
+                self.pools.get_mut(&position.profile).expect("a pool outlives its routes");
 
             self.entries.remove(&lookup_key(&name));
-            seats.remove(&name, &seat.selector);
-            if seats.is_empty() {
-                self.pools.remove(&seat.profile);
+            of_pool.remove(&name, &position.selector);
+            if of_pool.is_empty() {
+                self.pools.remove(&position.profile);
             }
         }
     }
@@ -196,7 +197,7 @@ impl Reader {
             is_https: exposure.is_https,
             group: exposure.group,
         };
-        let mut seat = None;
+        let mut position = None;
         let mut unenforced = None;
 
         match (placement_without_lane(&row, holders, context)?, Guard::of(&protection, passwords)) {
@@ -210,17 +211,17 @@ impl Reader {
             }
             (None, Ok(guard)) => {
                 let profile = Profile::of(&row.route, guard, &serving, options);
-                let seats = self.pools.entry(profile.clone()).or_insert_with(|| {
+                let of_pool = self.pools.entry(profile.clone()).or_insert_with(|| {
                     let group = row.route.options.group.as_ref();
-                    Seats::new(Pool::new(profile.clone(), group, passwords, options))
+                    PoolRoutes::new(Pool::new(profile.clone(), group, passwords, options))
                 });
 
-                let selector = seats.add(name.clone(), Pooled { row, serving });
-                seat = Some(Box::new(Seat { profile, selector }));
+                let selector = of_pool.add(name.clone(), Pooled { row, serving });
+                position = Some(Box::new(PoolPosition { profile, selector }));
             }
         }
 
-        self.routes.insert(name, Known { placed: Arc::new(placed), seat, unenforced });
+        self.routes.insert(name, Known { placed: Arc::new(placed), position, unenforced });
         Ok(())
     }
 
@@ -232,7 +233,8 @@ impl Reader {
         let mut stored = Stored { names, ..Stored::default() };
 
         if options.router.bind_http_https && self.looks_up_hosts(&lookups, context.lanes) {
-            let reserve = || Seats::new(Pool::new(Profile::default(), None, passwords, options));
+            let reserve =
+                || PoolRoutes::new(Pool::new(Profile::default(), None, passwords, options));
             self.pools.entry(Profile::default()).or_insert_with(reserve);
             stored.hosts = Some(lookups);
         } else {
@@ -265,17 +267,17 @@ impl Reader {
     fn build_lanes(&mut self, stored: &mut Stored, context: &Context<'_>) -> IfCached<()> {
         let mut members = KnownMembers::new();
 
-        for seats in self.pools.values_mut() {
-            stored.lanes.copy_pool(&seats.pool.name, context.lanes);
+        for of_pool in self.pools.values_mut() {
+            stored.lanes.copy_pool(&of_pool.pool.name, context.lanes);
 
-            for (name, value) in seats.build(&mut stored.lanes, &mut members, context)? {
+            for (name, value) in of_pool.build(&mut stored.lanes, &mut members, context)? {
                 let known = self.routes.get_mut(&name).expect("a pool has only known names");
-                let frontend = seats.pool.frontend.clone();
+                let frontend = of_pool.pool.frontend.clone();
 
                 self.entries.insert(lookup_key(&name), value.clone());
                 Arc::make_mut(&mut known.placed).placement = Placement::Lane { value, frontend };
             }
-            stored.backends.extend_from_slice(&seats.lanes);
+            stored.backends.extend_from_slice(&of_pool.lanes);
         }
 
         stored.entries = self.entries.clone();

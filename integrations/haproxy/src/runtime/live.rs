@@ -1,11 +1,11 @@
 //! Follows a configuration in the running HAProxy, as far as that is possible without a reload.
 
 use super::arrivals::Arrivals;
-use super::census::Census;
 use super::command::Command;
 use super::plan::{Arrival, Plan, plan};
 use super::removals::{MAX_WAITING, Removals};
 use super::rules;
+use super::server_counts::ServerCounts;
 use super::socket::Socket;
 use super::state::{self, Identity, Mode, Running};
 use super::switches;
@@ -49,7 +49,7 @@ pub struct Live {
     /// HAProxy's servers and maps; `None` if they must be read again.
     running: Option<Running>,
     /// The servers of `running`, once it has its words.
-    census: Census,
+    server_counts: ServerCounts,
     /// Whether `running` was just read, and lacks what HAProxy does not report.
     lacks_words: bool,
     /// What HAProxy has loaded, as far as it is known.
@@ -119,7 +119,7 @@ impl Live {
             socket,
             runtime,
             running: None,
-            census: Census::default(),
+            server_counts: ServerCounts::default(),
             lacks_words: false,
             loaded: None,
             matched: None,
@@ -143,8 +143,8 @@ impl Live {
     }
 
     /// The servers as [`Live::follow`] has left them; none if HAProxy does not respond.
-    pub fn census(&self) -> Census {
-        if self.running.is_some() { self.census.clone() } else { Census::default() }
+    pub fn server_counts(&self) -> ServerCounts {
+        if self.running.is_some() { self.server_counts.clone() } else { ServerCounts::default() }
     }
 
     /// Reads the state, unless it is known. [`Live::follow`] reports why that fails.
@@ -422,7 +422,7 @@ impl Live {
             self.running = None;
         }
         if let Some(running) = &self.running {
-            changed.iter().for_each(|backend| self.census.count_again(backend, running));
+            changed.iter().for_each(|backend| self.server_counts.count_again(backend, running));
         }
     }
 
@@ -459,7 +459,7 @@ impl Live {
 
         running.learn_added(&self.added);
         running.learn_words(self.loaded.get_or_insert_with(|| Arc::clone(desired)));
-        self.census = Census::new(&running, desired);
+        self.server_counts = ServerCounts::new(&running, desired);
         self.running = Some(running);
         self.next_read = Instant::now() + FULL_READ_INTERVAL;
         Ok(())

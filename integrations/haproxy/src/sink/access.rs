@@ -9,7 +9,7 @@ use crate::process::Process;
 use crate::render::protection;
 use crate::routes::Stored;
 use crate::routes::lanes::is_lane;
-use crate::runtime::{Census, Socket};
+use crate::runtime::{ServerCounts, Socket};
 use crate::settings::Options;
 use crate::sites::{Effect, KeyStore, Sites};
 use crate::traffic::Books;
@@ -79,7 +79,7 @@ pub struct Snapshot {
     pub closed: BTreeSet<String>,
     pub apps: Arc<Apps>,
     pub stored: Arc<Stored>,
-    pub servers: Census,
+    pub servers: ServerCounts,
     /// How many servers are out of use but still have connections.
     pub removals: usize,
     /// Why a reload is needed.

@@ -206,7 +206,7 @@ impl Edge {
         // The observer must know a route before HAProxy counts a request for it.
         self.traffic.follow(&built.inputs.stored, self.deploying.is_some());
         let followed = self.follow(&built.configuration).await;
-        let servers = self.live.census();
+        let servers = self.live.server_counts();
         self.update_metrics(&followed, began, &servers);
 
         self.vacancies.update(&built.routed.vacant, began);

@@ -6,7 +6,7 @@ use crate::plan::{Backend, NOWHERE, lookup_key, name_of_key};
 use crate::renaming;
 use crate::routes::destination::backend_of;
 use crate::routes::{Placed, Placement, Stored};
-use crate::runtime::{Census, Running};
+use crate::runtime::{Running, ServerCounts};
 use catalog::names::changed_keys;
 use imbl::OrdMap;
 use marathon_lb::routes::is_for_router;
@@ -20,7 +20,7 @@ use std::sync::Arc;
 #[derive(Debug, Clone, Default)]
 pub struct InEffect {
     versions: OrdMap<RouteName, Version>,
-    census: Census,
+    server_counts: ServerCounts,
     /// Whether HAProxy does not run or respond.
     is_down: bool,
     /// `None` if every route must be compared.
@@ -70,7 +70,7 @@ enum Progress {
 pub struct Comparison<'a> {
     built: &'a Built,
     running: &'a Running,
-    census: Census,
+    server_counts: ServerCounts,
     /// See [`Omissions::closed`](crate::process::Omissions::closed).
     closed: &'a BTreeSet<String>,
     /// A backend for each port: as HAProxy should open the port, and as it has opened it.
@@ -90,7 +90,9 @@ impl InEffect {
                 _ if self.is_down => {
                     RouteState::Refused("HAProxy does not run or respond".to_owned())
                 }
-                Outcome::Backend(backend) => RouteState::Serving(self.census.serving(backend)),
+                Outcome::Backend(backend) => {
+                    RouteState::Serving(self.server_counts.serving(backend))
+                }
                 Outcome::Counted { servers, .. } => RouteState::Serving(*servers),
                 Outcome::Other(state) => state.clone(),
             },
@@ -139,7 +141,9 @@ impl InEffect {
     /// Lists a route as it was `before`.
     pub fn take_back(&mut self, name: &RouteName, before: &InEffect) {
         match before.versions.get(name) {
-            Some(version) => self.versions.insert(name.clone(), version.counted(&before.census)),
+            Some(version) => {
+                self.versions.insert(name.clone(), version.counted(&before.server_counts))
+            }
             None => self.versions.remove(name),
         };
 
@@ -185,7 +189,12 @@ impl InEffect {
             are_hosts_closed: now.are_hosts_closed(),
             unsettled,
         };
-        InEffect { versions, census: now.census.clone(), is_down: false, compared: Some(compared) }
+        InEffect {
+            versions,
+            server_counts: now.server_counts.clone(),
+            is_down: false,
+            compared: Some(compared),
+        }
     }
 
     /// The names whose versions can have changed since the last comparison.
@@ -210,10 +219,10 @@ impl InEffect {
 
 impl Version {
     /// A copy that keeps its number of servers.
-    fn counted(&self, census: &Census) -> Version {
+    fn counted(&self, server_counts: &ServerCounts) -> Version {
         let Outcome::Backend(backend) = &self.outcome else { return self.clone() };
         let outcome =
-            Outcome::Counted { backend: backend.clone(), servers: census.serving(backend) };
+            Outcome::Counted { backend: backend.clone(), servers: server_counts.serving(backend) };
 
         Version { outcome, ..*self }
     }
@@ -224,13 +233,13 @@ impl<'a> Comparison<'a> {
         built: &'a Built,
         loaded: Option<&'a Built>,
         running: &'a Running,
-        census: Census,
+        server_counts: ServerCounts,
         closed: &'a BTreeSet<String>,
     ) -> Comparison<'a> {
         Comparison {
             built,
             running,
-            census,
+            server_counts,
             closed,
             desired_ports: by_port(built),
             loaded_ports: loaded.map(by_port).unwrap_or_default(),
@@ -286,7 +295,7 @@ impl<'a> Comparison<'a> {
 
     fn reaches_nobody(&self, outcome: &Outcome) -> bool {
         match outcome {
-            Outcome::Backend(backend) => self.census.serving(backend) == 0,
+            Outcome::Backend(backend) => self.server_counts.serving(backend) == 0,
             Outcome::Counted { servers, .. } => *servers == 0,
             Outcome::Other(_) => false,
         }

@@ -2,7 +2,7 @@
 
 use super::deploys::Failure;
 use super::{Edge, LastBuild};
-use crate::runtime::{Census, Followed};
+use crate::runtime::{Followed, ServerCounts};
 use crate::sink::build::{Built, Inputs};
 use crate::sink::explanation;
 use marathon_lb::EdgeDiagnostic;
@@ -74,7 +74,12 @@ impl Edge {
         diagnostics
     }
 
-    pub(super) fn update_metrics(&self, followed: &Followed, began: Instant, servers: &Census) {
+    pub(super) fn update_metrics(
+        &self,
+        followed: &Followed,
+        began: Instant,
+        servers: &ServerCounts,
+    ) {
         let metrics = &self.block.metrics;
         let (succeeded, failed) = followed.commands;
         if succeeded + failed > 0 {

@@ -127,7 +127,7 @@ impl Edge {
                     built,
                     loaded,
                     running,
-                    self.live.census(),
+                    self.live.server_counts(),
                     closed,
                 ));
 

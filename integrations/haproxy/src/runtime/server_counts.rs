@@ -8,7 +8,7 @@ use std::collections::HashSet;
 
 /// The servers of a running HAProxy. A copy shares its memory.
 #[derive(Debug, Clone, Default)]
-pub struct Census(OrdMap<String, Counts>);
+pub struct ServerCounts(OrdMap<String, Counts>);
 
 #[derive(Debug, Clone, Default)]
 struct Counts {
@@ -20,14 +20,14 @@ struct Counts {
     in_maintenance: usize,
 }
 
-impl Census {
-    pub fn new(running: &Running, configuration: &Configuration) -> Census {
+impl ServerCounts {
+    pub fn new(running: &Running, configuration: &Configuration) -> ServerCounts {
         let rendered: HashSet<&String> = configuration.backends().map(|it| &it.name).collect();
         let backends = running.backends.iter();
 
         let counts = backends
             .map(|(name, servers)| (name.clone(), Counts::of(servers, rendered.contains(name))));
-        Census(counts.collect())
+        ServerCounts(counts.collect())
     }
 
     pub fn count_again(&mut self, backend: &str, running: &Running) {

@@ -20,7 +20,7 @@ use std::time::Duration;
 const TURNAROUND: Duration = Duration::from_millis(1500);
 
 /// A pool with its routes.
-pub struct Seats {
+pub struct PoolRoutes {
     pub pool: Arc<Pool>,
     /// By the id of the selector.
     selected: BTreeMap<Text, Selected>,
@@ -45,9 +45,9 @@ pub struct Pooled {
 /// The instances of the services that one reading has needed so far.
 pub type KnownMembers = HashMap<Folded, Arc<Members>>;
 
-impl Seats {
-    pub fn new(pool: Pool) -> Seats {
-        Seats {
+impl PoolRoutes {
+    pub fn new(pool: Pool) -> PoolRoutes {
+        PoolRoutes {
             pool: Arc::new(pool),
             selected: BTreeMap::new(),
             outdated: BTreeSet::new(),

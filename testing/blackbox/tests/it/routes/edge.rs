@@ -128,7 +128,7 @@ fn a_password_that_a_load_balancer_cannot_get_needs_force() -> Result<()> {
         play(&founder.operator, &format!("{set} | 1 | {refusal}"))?;
         answers("shop.example", "/", 200, "web")?;
 
-        play(&founder.operator, &format!("{set} -force | 0"))?;
+        play(&founder.operator, &format!("{set} -force | 0 | travel in plain text"))?;
         eventually("a closed site", || answers("shop.example", "/", 503, ""))
     })
 }

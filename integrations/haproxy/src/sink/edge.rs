@@ -346,6 +346,9 @@ impl Edge {
     pub fn permissions_changed(&mut self) {
         // A service that the token may no longer read has not crashed, and must leave no trace in the file.
         Arc::make_mut(&mut self.memory).forget_all_vacancies();
+        if let Some(deploying) = &mut self.deploying {
+            deploying.has_outdated_permissions = true;
+        }
 
         self.datacenters.follows.restart();
         self.routing.reader = Reader::default();

@@ -37,6 +37,8 @@ pub(super) struct Deploying {
     options: Arc<Options>,
     structure: String,
     pub loading: Loading,
+    /// Whether the sink's permissions have changed since it began.
+    pub has_outdated_permissions: bool,
     task: AbortOnDropHandle<Result<(Deployed, Selection), DeployError>>,
     /// Set when the task has ended, and handled by the next [`Edge::apply`].
     result: Option<Result<(Deployed, Selection), DeployError>>,
@@ -69,6 +71,7 @@ impl Edge {
             options: Arc::clone(&built.inputs.options),
             structure: built.structure.clone(),
             loading,
+            has_outdated_permissions: false,
             task: AbortOnDropHandle::new(task),
             result: None,
         });
@@ -77,15 +80,29 @@ impl Edge {
     /// Takes over the result of the deploy, if it has ended.
     pub(super) fn finish_deploy(&mut self) {
         let is_done = |deploying: &mut Deploying| deploying.result.is_some();
-        let Some(Deploying { reason, options, structure, result: Some(result), .. }) =
-            self.deploying.take_if(is_done)
+        let Some(Deploying {
+            reason,
+            options,
+            structure,
+            has_outdated_permissions,
+            result: Some(result),
+            ..
+        }) = self.deploying.take_if(is_done)
         else {
             return;
         };
 
         self.was_needless = matches!(result, Err(DeployError::Needless));
         let diagnostic = match result {
-            Ok((deployed, selection)) => return self.note_deployed(deployed, &selection, &reason),
+            Ok((deployed, selection)) => {
+                self.note_deployed(deployed, &selection, &reason);
+
+                // It may have loaded services that the token can no longer read.
+                if has_outdated_permissions {
+                    Arc::make_mut(&mut self.memory).forget_all_vacancies();
+                }
+                return;
+            }
             Err(DeployError::Needless) => return,
             Err(DeployError::Template(fault)) => {
                 self.templates.reject(&options, fault);

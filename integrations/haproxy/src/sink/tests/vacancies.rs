@@ -77,3 +77,23 @@ async fn the_finding_about_a_closed_port_ends_with_its_service() {
 
     assert_eq!(router.apply(&view_of(&[])).await.diagnostics, []);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "full tier: other programs"]
+async fn a_service_that_is_hidden_during_a_reload_leaves_no_trace() {
+    let mut router = Router::new();
+    let origin = Origin::start().await;
+    let shop = member("shop", &origin, testkit::reserve_port(), &[]);
+    let books = member("books", &origin, testkit::reserve_port(), &[]);
+
+    // The sink learns the result of this deploy only with the next view.
+    router.sink.apply(&view_of(&[&shop])).await;
+    let config = router.place.path().join("haproxy.cfg");
+    testkit::wait::soon("the file", || config.exists()).await;
+
+    router.sink.permissions_changed();
+    router.apply(&view_of(&[&books])).await;
+
+    let text = std::fs::read_to_string(config).unwrap();
+    assert!(text.contains("books") && !text.contains("shop"), "{text}");
+}

@@ -80,9 +80,9 @@ impl Remote {
         Ok(())
     }
 
-    /// A random server among those that gossip knows.
+    /// A random server. With a closed gossip port, an agent knows only those of its last run.
     fn any_server(&self) -> Result<Target, CertificateError> {
-        let members = self.members.borrow();
+        let members = self.shared.with_forgotten_servers(&self.members.borrow());
         servers::choose(&members, self.shared.cluster(), &[], replicator::random())
             .ok_or_else(|| CertificateError::Unavailable("no server is known yet".to_owned()))
     }

@@ -9,6 +9,7 @@ use blackbox::findings::Finding;
 use blackbox::own_machine::on_own_machine;
 use tempfile::TempDir;
 
+use super::liveness::{GOSSIP, close};
 use super::{run, writes};
 
 const SERVERS: usize = 3;
@@ -86,6 +87,21 @@ fn nodes_that_have_missed_two_rotations_return() -> Result<()> {
             start_members(cluster)?;
             cluster.nodes[..=AGENT].iter().try_for_each(writes)?;
             cluster.settled().map(drop)
+        })
+    })
+}
+
+#[test]
+#[ignore = "full tier: other programs"]
+fn an_agent_without_gossip_replaces_its_expired_certificate_after_a_restart() -> Result<()> {
+    on_own_machine(TOOLS, || {
+        Secured::run(|cluster, secured| {
+            kill_members(cluster)?;
+            secured.end_all_certificates()?;
+            close(cluster, AGENT, GOSSIP)?;
+
+            start_members(cluster)?;
+            writes(&cluster.nodes[AGENT])
         })
     })
 }

@@ -16,7 +16,7 @@ const JOIN: &str = "-retry-join=10.0.77.1";
 const WEB: &str = r#"-hcl=service { name = "web" port = 80 }"#;
 
 const EVERYTHING: &str = "";
-const GOSSIP: &str = "meta l4proto { tcp, udp } th dport 8301";
+pub(super) const GOSSIP: &str = "meta l4proto { tcp, udp } th dport 8301";
 
 const OLD_KEY: &str = "i0P+gFTkLPg0h53eNYjydg==";
 const NEW_KEY: &str = "pUqJrVyVRj5jsiYEkM/tFQYfWyJIv4s3XkvDwy7Cu5s=";
@@ -55,7 +55,7 @@ fn serves(node: &Node, instances: usize) -> Result<()> {
 }
 
 /// Drops the matching packets between a host and all others.
-fn close(cluster: &Cluster, host: usize, matches: &str) -> Result<()> {
+pub(super) fn close(cluster: &Cluster, host: usize, matches: &str) -> Result<()> {
     for other in (0..cluster.nodes.len()).filter(|other| *other != host) {
         cluster.cut_matching(host, other, matches)?;
         cluster.cut_matching(other, host, matches)?;

@@ -94,7 +94,7 @@ impl View {
     pub fn at(&self, index: Index) -> Result<View, Window> {
         let PastView { mut state, mut digests } = self.state().as_of(index)?;
         for (later, _) in self.state().history.entries.range(Index(index.0 + 1)..) {
-            state.history.entries.remove(later);
+            state.history.remove(*later);
         }
         digests.retain(|key, digest| {
             let present = self.state().kv.get(key).map(|row| &row.value);

@@ -142,9 +142,9 @@ impl Replica {
         self.state.tables = tables;
         self.position = position;
         let own = &mut self.state.history;
-        history.into_iter().for_each(|(index, entry)| _ = own.entries.insert(index, entry));
+        history.into_iter().for_each(|(index, entry)| own.insert(index, entry));
         while let Some(&(oldest, _)) = own.entries.get_min().filter(|(at, _)| *at <= dropped) {
-            own.entries.remove(&oldest);
+            own.remove(oldest);
         }
         // Without the history, no past state can be restored.
         own.dropped =

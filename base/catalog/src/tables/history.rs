@@ -7,8 +7,9 @@ use crate::entry::HistoryLimits;
 use crate::keys::KvRowKey;
 use crate::past::ValueDigest;
 use crate::state::TableIndexes;
+use crate::tables::labels;
 use crate::tables::{Before, RowKey};
-use imbl::OrdMap;
+use imbl::{OrdMap, OrdSet};
 use model::{Author, Index, KvEntry, Row, Timestamp};
 use std::sync::Arc;
 
@@ -41,6 +42,8 @@ const _: () = assert!(size_of::<PastRow>() <= 64);
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct History {
     pub entries: OrdMap<Index, Arc<HistoryEntry>>,
+    /// The entries that replaced a row with a label for a host or port. The first route of each name searches them.
+    pub with_labels: OrdSet<Index>,
     pub limits: HistoryLimits,
     pub bytes: u64,
     /// The last entry that was dropped. The state at this and every later index can be restored.
@@ -69,13 +72,33 @@ impl HistoryEntry {
 
 impl History {
     pub fn new(limits: HistoryLimits) -> History {
-        History { entries: OrdMap::new(), limits, bytes: 0, dropped: Index(0) }
+        History {
+            entries: OrdMap::new(),
+            with_labels: OrdSet::new(),
+            limits,
+            bytes: 0,
+            dropped: Index(0),
+        }
     }
 
     /// Adds an entry.
     pub fn add(&mut self, index: Index, entry: HistoryEntry) {
         self.bytes = self.bytes.saturating_add(entry.bytes);
-        self.entries.insert(index, Arc::new(entry));
+        self.insert(index, Arc::new(entry));
+    }
+
+    /// Adds an entry without counting its size, as in a copy whose limits the servers enforce.
+    pub fn insert(&mut self, index: Index, entry: Arc<HistoryEntry>) {
+        if entry.rows.iter().any(labels::asks_for_name) {
+            self.with_labels.insert(index);
+        }
+        self.entries.insert(index, entry);
+    }
+
+    /// The inverse of [`History::insert`].
+    pub fn remove(&mut self, index: Index) {
+        self.entries.remove(&index);
+        self.with_labels.remove(&index);
     }
 
     /// Drops the oldest entries until all limits are met. The newest of those that are too old stays: its time says
@@ -91,7 +114,7 @@ impl History {
             let index = *index;
             self.bytes = self.bytes.saturating_sub(entry.bytes);
             self.dropped = index;
-            self.entries.remove(&index);
+            self.remove(index);
         }
     }
 }

@@ -306,16 +306,27 @@ impl State {
     }
 
     fn past_uses(&self, tenant: Tenant, now: Timestamp) -> impl Iterator<Item = LabelUse> {
-        let entries = self.history.entries.values().rev();
+        let history = &self.history;
+        let entries =
+            history.with_labels.iter().rev().filter_map(|index| history.entries.get(index));
         let recent = entries.take_while(move |entry| is_remembered(entry.time, now));
 
-        recent.flat_map(|entry| &entry.rows).flat_map(move |row| match row {
-            PastRow::Row(Before::Instance(key, Some(row))) if key.tenant == tenant => {
-                row.label_uses()
-            }
-            PastRow::Row(Before::App(((of, _), _), Some(row))) if *of == tenant => row.label_uses(),
-            _ => Vec::new(),
-        })
+        let rows = recent.flat_map(|entry| &entry.rows).filter_map(uses_of_past_row);
+        rows.filter(move |(of, _)| *of == tenant).flat_map(|(_, uses)| uses)
+    }
+}
+
+/// Whether a replaced row had a label for a host or port.
+pub(super) fn asks_for_name(row: &PastRow) -> bool {
+    uses_of_past_row(row).is_some_and(|(_, uses)| !uses.is_empty())
+}
+
+/// `None` for the rows of tables without labels.
+fn uses_of_past_row(row: &PastRow) -> Option<(Tenant, Vec<LabelUse>)> {
+    match row {
+        PastRow::Row(Before::Instance(key, Some(row))) => Some((key.tenant, row.label_uses())),
+        PastRow::Row(Before::App(((tenant, _), _), Some(row))) => Some((*tenant, row.label_uses())),
+        _ => None,
     }
 }
 
@@ -358,6 +369,32 @@ impl Tx<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::tables::rig::{Rig, put_instance, put_node};
+    use crate::{Command, HistoryLimits};
+
+    #[test]
+    fn the_history_knows_a_replaced_label_until_its_entry_is_dropped() {
+        let mut rig = Rig::new();
+        rig.does(put_node("n", 1, "10.0.0.1"));
+        rig.does(Command::PutInstance(Box::new(Instance {
+            node: "n".into(),
+            id: "web".into(),
+            service: "web".into(),
+            tags: ["HAPROXY_0_VHOST=shop.example".into()].into(),
+            ..Instance::default()
+        })));
+        let replaced = rig.does(put_instance("n", "web", "web"));
+        rig.does(put_instance("n", "api", "api"));
+
+        let state = rig.view.state();
+        let shop = "shop.example".parse().unwrap();
+        let services = state.labelled_in_history(Tenant::DEFAULT, &shop, state.time);
+        assert_eq!(services, [Folded::new("web")].into());
+        assert_eq!(state.history.with_labels, OrdSet::unit(replaced));
+
+        rig.does(Command::SetHistoryLimits(HistoryLimits { entries: 1, ..Default::default() }));
+        assert!(rig.view.state().history.with_labels.is_empty());
+    }
 
     #[test]
     fn a_label_asks_for_its_hosts_or_its_port() {

@@ -29,6 +29,7 @@ pub mod cloud_map;
 pub mod copies;
 pub mod damping;
 pub mod departures;
+mod difference;
 pub mod drain;
 pub mod ending;
 mod entry;
@@ -62,6 +63,7 @@ pub mod why;
 
 pub use acl::{Acl, Authorizer, Token};
 pub use apply::{Applied, apply, replay};
+pub use difference::changed_keys;
 pub use entry::{
     Claim, Command, Entry, HistoryLimits, KvCondition, KvWrite, Outcome, Reply, TakeLease,
 };

@@ -23,7 +23,7 @@ mod request;
 mod table;
 mod targets;
 
-pub use changes::{ChangedSites, changed_keys};
+pub use changes::ChangedSites;
 pub use holds::{Handover, Hold, MAX_HOLDS, NameRecord, Obstacle, Refusal, changes};
 pub use inheritance::Exposure;
 pub use label::{Label, Protection, path_of_label};

@@ -1,8 +1,6 @@
 //! Finds the sites that differ between two views, at a cost that depends only on the difference.
 
-use crate::{ServiceKey, View};
-use imbl::OrdMap;
-use imbl::ordmap::DiffItem;
+use crate::{ServiceKey, View, changed_keys};
 use model::Tenant;
 use model::route::{Host, RouteName};
 use std::collections::BTreeSet;
@@ -12,7 +10,7 @@ use std::collections::BTreeSet;
 pub struct ChangedSites {
     /// The hosts and ports whose entries, holds or instances can differ.
     pub roots: BTreeSet<RouteName>,
-    /// The services whose instances or checks differ, also those without a route.
+    /// The services whose instances, checks, weights or drains differ, also those without a route.
     pub services: BTreeSet<ServiceKey>,
 }
 
@@ -33,11 +31,14 @@ impl View {
         let owned = changed_keys(&old.routes.owners, &new.routes.owners);
         roots.extend(of_tenant(tenant, owned).cloned().map(RouteName::from));
 
-        let services = changed_keys(&old.services, &new.services).filter(|it| it.tenant == tenant);
-        let services = BTreeSet::from_iter(services.cloned());
+        let services = changed_keys(&old.services, &new.services)
+            .chain(changed_keys(&old.steering, &new.steering));
+        let services = BTreeSet::from_iter(services.filter(|it| it.tenant == tenant).cloned());
         for service in &services {
             roots.extend(new.routes.of_service(service).map(|route| route.name.root()));
-            roots.extend(new.unmoved_service_port(service).map(|stored| stored.route.name));
+
+            let ports = [old, new].map(|state| state.unmoved_service_port(service));
+            roots.extend(ports.into_iter().flatten().map(|stored| stored.route.name));
         }
 
         // An alias also has what its host gets from labels, which changes none of its own rows.
@@ -56,7 +57,6 @@ impl View {
 
         // A reader that may see further nodes gets their instances without a change of any service's indexes.
         own.nodes.ptr_eq(&other.nodes)
-            && own.steering.ptr_eq(&other.steering)
             && own.routes.rules.ptr_eq(&other.routes.rules)
             && own.lone_tasks.has_checks_of(&other.lone_tasks)
             && own.acl.enabled == other.acl.enabled
@@ -64,17 +64,6 @@ impl View {
             && own.tables.service_ports == other.tables.service_ports
             && own.tables.restored == other.tables.restored
     }
-}
-
-/// The keys that only one of the maps has, or that have different values. The nodes that both share are skipped.
-pub fn changed_keys<'m, K: Ord, V: PartialEq>(
-    old: &'m OrdMap<K, V>,
-    new: &'m OrdMap<K, V>,
-) -> impl Iterator<Item = &'m K> {
-    old.diff(new).map(|difference| match difference {
-        DiffItem::Add(key, _) | DiffItem::Remove(key, _) => key,
-        DiffItem::Update { new: (key, _), .. } => key,
-    })
 }
 
 fn of_tenant<'k, T: 'k>(

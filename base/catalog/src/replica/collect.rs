@@ -7,6 +7,7 @@
 
 use super::needs::Needs;
 use super::{Changes, Position};
+use crate::changed_keys;
 use crate::interest::{Interest, Interests};
 use crate::keys::{KvRowKey, NodeKey};
 use crate::service_names::Listing;
@@ -15,7 +16,6 @@ use crate::tables::history::PastRow;
 use crate::tables::{Before, Listed, RowKey};
 use crate::tables::{acl, coordinates, leases};
 use crate::{ServiceKey, View};
-use imbl::ordmap::DiffItem;
 use model::{Index, Instance, Row, Tenant};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -225,10 +225,7 @@ impl<'c> Collector<'c> {
             return true;
         };
 
-        for difference in sent.state().coordinates.diff(&state.coordinates) {
-            let (DiffItem::Add(key, _)
-            | DiffItem::Update { new: (key, _), .. }
-            | DiffItem::Remove(key, _)) = difference;
+        for key in changed_keys(&sent.state().coordinates, &state.coordinates) {
             let row = state.row_now(&Before::Coordinate(key.clone(), None));
             if interests.cover(&Interest::Coordinates(key.0.tenant)) {
                 self.rows.insert(row.key(), row);

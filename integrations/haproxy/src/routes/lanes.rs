@@ -6,7 +6,7 @@
 
 use super::destination::{backend_of, selector_of};
 use crate::configuration::Entries;
-use catalog::names::changed_keys;
+use catalog::changed_keys;
 use model::{Folded, Text};
 use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};

@@ -89,10 +89,10 @@ struct Unenforced {
 }
 
 impl Surroundings {
-    fn is_same(&self, other: &Surroundings) -> bool {
+    /// Whether they are the same for the routes of hosts, which do not depend on the owners of ports.
+    fn is_same_for_hosts(&self, other: &Surroundings) -> bool {
         Arc::ptr_eq(&self.options, &other.options)
             && Arc::ptr_eq(&self.passwords, &other.passwords)
-            && self.owners == other.owners
             && self.sibling_groups == other.sibling_groups
     }
 }
@@ -139,7 +139,9 @@ impl Reader {
 
     /// Forgets the apps if they can have changed. Returns the hosts and ports that must be read again; `None` if all must.
     fn follow(&mut self, last: &Reading, context: &Context<'_>) -> Option<BTreeSet<RouteName>> {
-        if !context.has_only_own_instances() || !last.surroundings.is_same(context.surroundings) {
+        if !context.has_only_own_instances()
+            || !last.surroundings.is_same_for_hosts(context.surroundings)
+        {
             return None;
         }
 
@@ -147,7 +149,12 @@ impl Reader {
         if !relevance::has_same_apps(&last.view, context.view, &changed) {
             self.apps = None;
         }
-        Some(changed.roots)
+
+        let mut roots = changed.roots;
+        if last.surroundings.owners != context.surroundings.owners {
+            roots.extend(self.routes.keys().filter(|name| name.port().is_some()).cloned());
+        }
+        Some(roots)
     }
 
     /// Notes that `now` has the same sites and apps as `before`. An old view would keep all rows of its time in memory.

@@ -7,7 +7,7 @@ use crate::renaming;
 use crate::routes::destination::backend_of;
 use crate::routes::{Placed, Placement, Stored};
 use crate::runtime::{Running, ServerCounts};
-use catalog::names::changed_keys;
+use catalog::changed_keys;
 use imbl::OrdMap;
 use marathon_lb::routes::is_for_router;
 use model::Index;
@@ -159,26 +159,8 @@ impl InEffect {
         let mut unsettled = BTreeSet::new();
 
         for name in self.doubtful_names(now) {
-            let placed = stored.route(&name).filter(|placed| !placed.is_derived);
-
-            let is_settled = match placed.map(|placed| (placed, now.progress(placed))) {
-                Some((placed, Progress::Done(outcome))) => {
-                    let is_settled = matches!(outcome, Outcome::Backend(_))
-                        && !stored.withheld.contains_key(placed.service.text());
-                    let is_loopback_only = now.desired_port(&name).is_some_and(is_on_loopback);
-
-                    let version = Version { modified: placed.modified, outcome, is_loopback_only };
-                    versions.insert(name.clone(), version);
-                    is_settled
-                }
-                Some((_, Progress::Pending)) => false,
-                _ if versions.contains_key(&name) && now.lingers(&name) => false,
-                _ => {
-                    versions.remove(&name);
-                    true
-                }
-            };
-            if !is_settled || (name.port().is_some() && placed.is_some()) {
+            let is_settled = now.update(&mut versions, &name);
+            if !is_settled {
                 unsettled.insert(name);
             }
         }
@@ -245,6 +227,40 @@ impl<'a> Comparison<'a> {
             loaded_ports: loaded.map(by_port).unwrap_or_default(),
             entries: running.route_entries(&built.inputs.options).cloned().unwrap_or_default(),
         }
+    }
+
+    /// Records the version of a route that is in effect. Returns whether that can change only with the route or its entry.
+    fn update(&self, versions: &mut OrdMap<RouteName, Version>, name: &RouteName) -> bool {
+        let stored = &self.built.inputs.stored;
+        let Some(placed) = stored.route(name).filter(|placed| !placed.is_derived) else {
+            return self.forget(versions, name);
+        };
+
+        let is_settled = match self.progress(placed) {
+            Progress::Done(outcome) => {
+                let has_backend = matches!(outcome, Outcome::Backend(_));
+                let is_loopback_only = self.desired_port(name).is_some_and(is_on_loopback);
+
+                let version = Version { modified: placed.modified, outcome, is_loopback_only };
+                versions.insert(name.clone(), version);
+                has_backend && !stored.withheld.contains_key(placed.service.text())
+            }
+            Progress::Pending => false,
+            Progress::NotServed => self.forget(versions, name),
+        };
+
+        // A port also depends on its frontend, which the map does not show.
+        is_settled && name.port().is_none()
+    }
+
+    /// Removes the version of a route unless HAProxy still serves it. Returns whether it is gone.
+    fn forget(&self, versions: &mut OrdMap<RouteName, Version>, name: &RouteName) -> bool {
+        if versions.contains_key(name) && self.lingers(name) {
+            return false;
+        }
+
+        versions.remove(name);
+        true
     }
 
     fn progress(&self, placed: &Placed) -> Progress {

@@ -9,12 +9,11 @@ use super::settings::Config;
 use crate::client::{ApiError, within};
 use crate::watched::{LIST_PERIOD, RETRY};
 use algorithms::Backoff;
-use imbl::ordmap::DiffItem;
+use catalog::changed_keys;
 use k8s_openapi::api::core::v1::Service;
 use k8s_openapi::api::discovery::v1::EndpointSlice;
 use kube::api::{Api, ListParams};
 use rutter_core::{BoxFuture, Finding, Job, JobStatus, SystemIdentity, Trial};
-use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -209,7 +208,7 @@ impl Writer {
                         return Ok(());
                     };
 
-                    let names = changed_names(&desired.exports, &newest.exports);
+                    let names = changed_keys(&desired.exports, &newest.exports).cloned().collect();
                     namespace.on_changes(names, &newest.exports);
                     desired = newest;
                 }
@@ -248,16 +247,6 @@ impl Writer {
             progress.waits_since = None;
         });
     }
-}
-
-fn changed_names(old: &Exports, new: &Exports) -> BTreeSet<String> {
-    let names = old.diff(new).map(|change| match change {
-        DiffItem::Add(name, _)
-        | DiffItem::Update { new: (name, _), .. }
-        | DiffItem::Remove(name, _) => name,
-    });
-
-    names.cloned().collect()
 }
 
 /// The progress after each of these exports was tried.

@@ -2,6 +2,7 @@
 
 use super::*;
 use catalog::routes::Change;
+use catalog::steering::{self, Selector, Steer, WeightRule};
 use catalog::{Command, names};
 use doubles::{FakeCatalog, rows};
 use model::route::Route;
@@ -9,6 +10,7 @@ use model::{Instance, Status, Timestamp};
 use proptest::prelude::*;
 use proptest::sample::select;
 use rutter_core::CatalogReader;
+use std::num::NonZeroU16;
 
 const SERVICES: [&str; 3] = ["web", "api", "db"];
 const NAMES: [&str; 9] = [
@@ -119,6 +121,24 @@ fn any_route() -> impl Strategy<Value = Route> {
     })
 }
 
+fn any_steering() -> impl Strategy<Value = Command> {
+    let selector = Selector { tag: Folded::new("blue"), ..Selector::default() };
+    let changes = vec![
+        steering::Change::SetWeight(WeightRule {
+            selector: selector.clone(),
+            weight: NonZeroU16::MIN.saturating_add(8),
+        }),
+        steering::Change::RemoveWeight(selector),
+        steering::Change::SetPort(NonZeroU16::new(2000)),
+        steering::Change::SetPort(NonZeroU16::new(2001)),
+        steering::Change::SetPort(None),
+    ];
+
+    (select(&SERVICES[..]), select(changes)).prop_map(|(service, change)| {
+        Command::Steer(Box::new(Steer { service: service.into(), change }))
+    })
+}
+
 /// `None` is a round in which the leader records the names.
 fn any_command() -> impl Strategy<Value = Option<Command>> {
     let node = select(&["n", "n", "n", "x"][..]);
@@ -130,6 +150,7 @@ fn any_command() -> impl Strategy<Value = Option<Command>> {
         4 => (node, select(&SERVICES[..]), 1..5_u16, select(&TAGS[..]))
             .prop_map(|(node, service, port, tags)| instance(node, service, port, tags)),
         1 => (select(&["", "1", "2"][..]), status).prop_map(|(id, status)| rows::check("n", id, &format!("c{id}"), status)),
+        2 => any_steering(),
     ];
     proptest::option::weighted(0.9, command)
 }

@@ -105,7 +105,7 @@ pub fn userlist(pool: &str, users: &Users) -> String {
 
 /// Whether a configuration has the passwords of routes.
 pub fn has_hashes(configuration: &str) -> bool {
-    configuration.contains(HASH_MARK)
+    memchr::memmem::find(configuration.as_bytes(), HASH_MARK.as_bytes()).is_some()
 }
 
 /// A configuration as an API may show it.

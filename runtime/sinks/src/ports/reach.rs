@@ -20,12 +20,14 @@ pub struct Reach {
 impl Reach {
     /// Whether a connection to an address would arrive at a socket of this machine that is bound to `bound`.
     pub fn arrives_at(&self, address: SocketAddr, bound: SocketAddr) -> bool {
+        // Every server of every backend is compared after each change, and nearly all differ by their ports.
+        if address.port() != bound.port() {
+            return false;
+        }
+
         let ip = destination(address);
         let is_here = ip.is_loopback() || self.addresses.contains(&ip);
-
-        address.port() == bound.port()
-            && is_here
-            && (bound.ip().is_unspecified() || bound.ip() == ip)
+        is_here && (bound.ip().is_unspecified() || bound.ip() == ip)
     }
 
     /// Whether an address is a port of this machine's agent.

@@ -154,7 +154,7 @@ impl Task {
         let commands = if request.needs_all_servers || request.lanes.len() > MAX_SINGLE_LANES {
             vec![statistics::SERVERS.to_owned()]
         } else {
-            request.lanes.iter().map(|lane| format!("show stat {lane} 4 -1")).collect()
+            request.lanes.iter().map(|lane| statistics::servers_of(lane)).collect()
         };
         let statistics = self.socket.execute_in(worker.pid, &commands).await?;
 

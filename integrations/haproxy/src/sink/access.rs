@@ -374,10 +374,9 @@ impl Snapshot {
                 let replies = socket.execute(&[command]).await;
                 replies.map_err(|error| failed(format!("HAProxy's socket: {error}")))
             };
-            // `show stat` takes a name for that of a frontend, which may be the same. Only the id is unique.
-            let states = query(format!("show servers state {}", backend.name)).await?.concat();
-            let replies = match backend_id(&states, &backend.name) {
-                Some(id) => query(format!("show stat {id} 4 -1")).await?,
+            let states = query(statistics::states_of(&backend.name)).await?.concat();
+            let replies = match statistics::backend_id(&states, &backend.name) {
+                Some(id) => query(statistics::servers_of(id)).await?,
                 None => Vec::new(),
             };
 
@@ -433,14 +432,6 @@ impl Snapshot {
     }
 }
 
-/// The id of a backend in the response to `show servers state`.
-fn backend_id<'s>(states: &'s str, backend: &str) -> Option<&'s str> {
-    states.lines().find_map(|line| {
-        let (id, rest) = line.split_once(' ')?;
-        (rest.split(' ').next() == Some(backend)).then_some(id)
-    })
-}
-
 /// The connections of a server in the response to `show stat`.
 fn count(stat: &str, backend: &str, server: &ServerLine, by_address: bool) -> u64 {
     let rows = statistics::rows(stat, backend);
@@ -480,8 +471,8 @@ mod tests {
     #[test]
     fn the_connections_of_a_server_are_those_of_its_backend() {
         let states = "1\n# be_id be_name srv_id srv_name\n4 other 1 a\n5 web_10000 1 a 127.0.0.1";
-        assert_eq!(backend_id(states, "web_10000"), Some("5"));
-        assert_eq!(backend_id(states, "web"), None);
+        assert_eq!(statistics::backend_id(states, "web_10000"), Some("5"));
+        assert_eq!(statistics::backend_id(states, "web"), None);
         let stat = "# pxname,svname,qcur,qmax,scur,idle_conn_cur,addr\n\
                     web_10000,a,1,1,2,4,127.0.0.1:80\nweb_10000,b,8,8,8,8,127.0.0.1:81\n\
                     other,a,8,8,8,8,127.0.0.1:80\n";

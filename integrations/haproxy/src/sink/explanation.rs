@@ -2,10 +2,12 @@
 
 use super::access::Snapshot;
 use super::datacenters::distant;
-use super::statistics::{self, Row};
+use super::statistics;
 use crate::configuration::{Backend, ServerLine};
+use crate::process::Process;
 use crate::renaming;
 use crate::routes::Lane;
+use crate::runtime::is_plain;
 use crate::settings::Options;
 use catalog::InstanceKey;
 use marathon_lb::EdgeDiagnostic;
@@ -32,7 +34,7 @@ pub fn explain(
         ..key.clone()
     };
     let requested = BTreeMap::from_iter(instances.iter().map(|key| (as_here(key), key)));
-    let stat = LazyCell::new(|| snapshot.process.query(statistics::SERVERS_AND_FRONTENDS));
+    let frontends = LazyCell::new(|| snapshot.process.query(statistics::FRONTENDS));
 
     let mut found = Vec::new();
     for app in &snapshot.apps.apps {
@@ -44,7 +46,7 @@ pub fn explain(
 
         let messages = snapshot.diagnostics.iter().filter_map(|it| it.message_for(&app.id));
         let diagnostics = Vec::from_iter(messages.map(str::to_owned));
-        let published = published(snapshot, app, || &*stat);
+        let published = published(snapshot, app, || &frontends);
 
         for task in tasks {
             for state in states(snapshot, app, task, &published) {
@@ -55,7 +57,7 @@ pub fn explain(
     }
 
     for (lane, backend) in active_lanes(snapshot, &requested) {
-        let published = Published::new(snapshot, backend, &stat);
+        let published = Published::new(snapshot, backend, &frontends);
         let is_closed = snapshot.closed.contains(&crate::plan::Backend::from(lane).bind());
 
         for server in &backend.servers {
@@ -87,26 +89,51 @@ fn active_lanes<'s>(
 /// A backend, with what HAProxy says of it.
 struct Published<'s> {
     backend: &'s Backend,
-    /// The rows of the backend; the error is that HAProxy does not respond.
-    rows: Result<Vec<Row<'s>>, &'s io::Error>,
+    /// The statistics of its servers; the error is that HAProxy does not respond.
+    stat: io::Result<String>,
     /// Whether its own frontend still refuses connections after a vacancy.
     is_paused: bool,
 }
 
 impl<'s> Published<'s> {
+    /// `frontends` is the response to [`statistics::FRONTENDS`].
     fn new(
         snapshot: &Snapshot,
         backend: &'s Backend,
-        stat: &'s io::Result<String>,
+        frontends: &io::Result<String>,
     ) -> Published<'s> {
-        let stat = stat.as_ref();
-        let frontends =
-            snapshot.configuration.frontends.iter().filter(|it| it.backend == backend.name);
-        let mut names = frontends.flat_map(|it| [it.name.clone(), renaming::of(&it.name)]);
-        let is_paused = stat.is_ok_and(|stat| names.any(|name| statistics::is_paused(stat, &name)));
+        let frontends = match frontends {
+            Ok(frontends) => frontends,
+            // Asking for each backend would wait for the time limit each time.
+            Err(error) => {
+                return Published {
+                    backend,
+                    stat: Err(io::Error::other(error.to_string())),
+                    is_paused: false,
+                };
+            }
+        };
 
-        let rows = stat.map(|stat| statistics::rows(stat, &backend.name));
-        Published { backend, rows, is_paused }
+        let own = snapshot.configuration.frontends.iter().filter(|it| it.backend == backend.name);
+        let mut names = own.flat_map(|it| [it.name.clone(), renaming::of(&it.name)]);
+        let is_paused = names.any(|name| statistics::is_paused(frontends, &name));
+
+        let stat = servers_of(&snapshot.process, &backend.name);
+        Published { backend, stat, is_paused }
+    }
+}
+
+/// The statistics of a backend's servers; empty if HAProxy has none.
+fn servers_of(process: &Process, backend: &str) -> io::Result<String> {
+    // A template can give a backend any name. HAProxy loads none that would be more than one word of a command.
+    if !is_plain(backend) {
+        return Ok(String::new());
+    }
+
+    let states = process.query(&statistics::states_of(backend))?;
+    match statistics::backend_id(&states, backend) {
+        Some(id) => process.query(&statistics::servers_of(id)),
+        None => Ok(String::new()),
     }
 }
 
@@ -114,7 +141,7 @@ impl<'s> Published<'s> {
 fn published<'s>(
     snapshot: &'s Snapshot,
     app: &App,
-    stat: impl Fn() -> &'s io::Result<String>,
+    frontends: impl Fn() -> &'s io::Result<String>,
 ) -> Vec<(&'s LabelRoute, Published<'s>)> {
     let configuration = &snapshot.configuration;
     let routes = snapshot.routes.routes.iter().filter(|route| *route.app_name() == app.id);
@@ -125,7 +152,7 @@ fn published<'s>(
             snapshot.routes.routes_of(&route.app).iter().position(|it| it.index == route.index)?;
         let backend = configuration.backends().filter(|it| it.app == route.app).nth(position)?;
 
-        Some((route, Published::new(snapshot, backend, stat())))
+        Some((route, Published::new(snapshot, backend, frontends())))
     };
     routes.filter_map(with_state).collect()
 }
@@ -166,7 +193,7 @@ fn states_of_server(
     published: &Published<'_>,
     server: &ServerLine,
 ) -> Vec<AtEdge> {
-    let Published { backend, rows, is_paused, .. } = published;
+    let Published { backend, stat, is_paused } = published;
     let by_address = backend.reuses_servers(snapshot.options.runtime);
     let withheld = |state: String| AtEdge {
         server: format!("{}/{}", backend.name, server.name),
@@ -174,14 +201,12 @@ fn states_of_server(
         ..AtEdge::default()
     };
 
-    let row = rows
-        .as_ref()
-        .map(|rows| rows.iter().find(|row| statistics::is_of(row, server, by_address)));
-    let own = match row {
+    let own = match stat.as_ref().map(|stat| statistics::row_of(stat, backend, server, by_address))
+    {
         Ok(Some(row)) if snapshot.stored.is_ejected(&backend.name, server.address) => {
-            AtEdge { state: "ejected".into(), ..statistics::state(backend, row) }
+            AtEdge { state: "ejected".into(), ..statistics::state(backend, &row) }
         }
-        Ok(Some(row)) => statistics::state(backend, row),
+        Ok(Some(row)) => statistics::state(backend, &row),
         Ok(None) => withheld("not loaded".into()),
         Err(error) => withheld(format!("unknown, HAProxy does not respond: {error}")),
     };

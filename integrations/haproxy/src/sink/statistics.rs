@@ -13,6 +13,29 @@ pub const SERVERS: &str = "show stat -1 4 -1";
 /// The command for all servers and frontends.
 pub const SERVERS_AND_FRONTENDS: &str = "show stat -1 5 -1";
 
+/// The command for all frontends.
+pub const FRONTENDS: &str = "show stat -1 1 -1";
+
+/// The command for the servers of one backend. With thousands of servers, [`SERVERS`] keeps HAProxy busy for a tenth of a second.
+///
+/// Pass the [`backend_id`] unless it is a lane. HAProxy takes a name for that of a frontend, which a label's backend shares.
+pub fn servers_of(backend: &str) -> String {
+    format!("show stat {backend} 4 -1")
+}
+
+/// The command whose response has the id of a backend.
+pub fn states_of(backend: &str) -> String {
+    format!("show servers state {backend}")
+}
+
+/// The id of a backend in the response to [`states_of`]; `None` if HAProxy has no server in it.
+pub fn backend_id<'s>(states: &'s str, backend: &str) -> Option<&'s str> {
+    states.lines().find_map(|line| {
+        let (id, rest) = line.split_once(' ')?;
+        (rest.split(' ').next() == Some(backend)).then_some(id)
+    })
+}
+
 /// The fields of a server by their names.
 pub type Row<'t> = BTreeMap<&'t str, &'t str>;
 
@@ -29,6 +52,22 @@ pub fn rows_at<'t>(stat: &'t str, addresses: &[SocketAddr]) -> Vec<Row<'t>> {
 
     rows.retain(|row| address(row).is_some_and(|own| addresses.contains(&own)));
     rows
+}
+
+/// The row of a server in a response.
+pub fn row_of<'t>(
+    stat: &'t str,
+    backend: &Backend,
+    server: &ServerLine,
+    by_address: bool,
+) -> Option<Row<'t>> {
+    let text =
+        if by_address { format!(",{},", server.address) } else { format!(",{},", server.name) };
+    let mut rows = rows_where(stat, |line| line.contains(&text)).into_iter();
+
+    rows.find(|row| {
+        row.get("pxname") == Some(&backend.name.as_str()) && is_of(row, server, by_address)
+    })
 }
 
 /// All rows of a response.

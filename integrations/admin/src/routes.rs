@@ -134,7 +134,7 @@ pub(crate) struct Tally {
 /// What decides which instances a route selects.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Target {
-    service: Folded,
+    pub service: Folded,
     tag: Option<Tag>,
     port: Option<PortName>,
 }

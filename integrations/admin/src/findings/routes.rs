@@ -6,12 +6,13 @@ use crate::route_states::{self, MAX_ROUTES, Wanted};
 use crate::routes::{Describer, Target, selection};
 use api::RouteCondition;
 use catalog::routes::StoredRoute;
-use catalog::{Authorizer, IfCached, Token, View, Watch};
+use catalog::{Authorizer, IfCached, ServiceKey, Token, View, Watch};
 use model::Tenant;
 use model::route::{Group, Route};
 use rutter_core::{Finding, FindingKind, Reporter};
 use rutter_http::Context;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -22,6 +23,29 @@ const PERIOD: Duration = Duration::from_secs(3);
 struct Audience {
     is_port: bool,
     group: Option<Group>,
+}
+
+/// The targets that had a healthy instance in the last round. Assessing all instances in each round would make an idle
+/// leader's cost grow with the catalog.
+#[derive(Default)]
+struct HealthyTargets {
+    view: Option<Arc<View>>,
+    targets: BTreeSet<Target>,
+}
+
+impl HealthyTargets {
+    /// Forgets the targets whose instances can be different in this view.
+    fn follow(&mut self, view: &Arc<View>) {
+        let tenant = Tenant::DEFAULT;
+        let before = self.view.replace(Arc::clone(view));
+
+        match before.and_then(|before| view.changed_sites(tenant, &before)) {
+            Some(changed) => self.targets.retain(|target| {
+                !changed.services.contains(&ServiceKey { tenant, service: target.service.clone() })
+            }),
+            None => self.targets.clear(),
+        }
+    }
 }
 
 /// On a server, for ever: keeps the findings about routes current.
@@ -37,6 +61,7 @@ pub(super) async fn publish_for_ever(context: &Context) {
     let reader = &context.datacenters.here().reader;
     let changes = reader.subscribe(&[Watch::Services(Tenant::DEFAULT)]);
     let reporter = Reporter::new();
+    let mut healthy = HealthyTargets::default();
 
     loop {
         let view = reader.view();
@@ -47,12 +72,18 @@ pub(super) async fn publish_for_ever(context: &Context) {
         if reader.leadership().is_leader && !routes.is_empty() {
             let permissions = view.authorizer(&token);
             findings.extend(paused(&routes));
-            findings.extend(without_instance(&view, &permissions, &routes).unwrap_or_default());
+
+            healthy.follow(&view);
+            let down = without_instance(&view, &permissions, &routes, &mut healthy.targets);
+            findings.extend(down.unwrap_or_default());
+
             findings.extend(without_proxy(context, &permissions, &routes).await);
+        } else {
+            healthy = HealthyTargets::default();
         }
         reporter.set(findings);
 
-        // A cluster without routes pays for no timer, and a waiting task keeps no old view alive.
+        // A cluster without routes pays for no timer, and then keeps no old view alive.
         drop(view);
         if routes.is_empty() {
             changes.changed().await;
@@ -74,17 +105,21 @@ fn paused(routes: &[StoredRoute]) -> impl Iterator<Item = Finding> {
     })
 }
 
+/// `healthy` has the targets that are known to have a healthy instance, and gets the others that have one.
 fn without_instance(
     view: &View,
     permissions: &Authorizer,
     routes: &[StoredRoute],
+    healthy: &mut BTreeSet<Target>,
 ) -> IfCached<Vec<Finding>> {
     let mut describer = Describer::new(view, permissions);
 
     let mut findings = Vec::new();
     for same_target in grouped(routes, Target::of) {
         let route = &same_target[0].route;
-        if describer.tally(route)?.healthy > 0 {
+        let target = Target::of(route);
+        if healthy.contains(&target) || describer.tally(route)?.healthy > 0 {
+            healthy.insert(target);
             continue;
         }
 

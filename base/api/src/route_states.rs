@@ -36,6 +36,9 @@ pub struct RouteAtProxies {
     /// Whether the route or its site is paused.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
+    /// Whether its clients need a password, or must come from certain networks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub protected: bool,
     /// The name of the instances' port that gets the traffic; empty for their default port.
     pub target_port: String,
     /// Whether the route needs a certificate.

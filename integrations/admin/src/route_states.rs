@@ -15,7 +15,7 @@ use api::{RouteAtProxies, RouteStates};
 use catalog::names::Entry;
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, View};
-use model::route::{Group, Route, RouteName};
+use model::route::{Route, RouteName};
 use model::{Index, Tenant, Timestamp};
 use request::Request;
 use rutter_core::{ProxyHost, ProxyQuestion, ProxyRoutes};
@@ -79,6 +79,7 @@ pub async fn states(mut call: Call) -> Result<Answer, Problem> {
         if found.paused.contains(&wanted.name) {
             verdict::note_pause(route);
         }
+        route.protected = found.protected.contains(&wanted.name);
     }
 
     Ok(Answer::json(&RouteStates {
@@ -109,6 +110,8 @@ struct Found {
     wanted: Vec<Wanted>,
     /// The names among them that are paused, by their routes or by their sites.
     paused: Vec<RouteName>,
+    /// The names among them that need a password, or admit only some networks.
+    protected: Vec<RouteName>,
     labelled_services: Vec<String>,
     other_routes: Vec<String>,
 }
@@ -123,17 +126,21 @@ impl Found {
                 found.wanted.push(Wanted { name: name.clone(), stored });
             }
         }
-        found.with_pauses(view, permissions)
+        found.with_entries(view, permissions)
     }
 
-    fn with_pauses(mut self, view: &View, permissions: &Authorizer) -> IfCached<Found> {
+    /// Adds what the table of names says about the routes.
+    fn with_entries(mut self, view: &View, permissions: &Authorizer) -> IfCached<Found> {
         let mut describer = Describer::new(view, permissions);
 
         for StoredRoute { route, .. } in self.wanted.iter().filter_map(|it| it.stored.as_ref()) {
-            if route.options.site.is_guarded()
-                && describer.entry(route)?.is_some_and(|it| it.serving.is_paused)
-            {
+            let Some(entry) = describer.entry(route)? else { continue };
+
+            if entry.serving.is_paused {
                 self.paused.push(route.name.clone());
+            }
+            if !entry.protection.is_empty() {
+                self.protected.push(route.name.clone());
             }
         }
         Ok(self)
@@ -172,7 +179,7 @@ impl Found {
             }
             _ => {}
         }
-        found.with_pauses(view, permissions)
+        found.with_entries(view, permissions)
     }
 }
 
@@ -193,15 +200,6 @@ pub(crate) async fn survey(
     let now = context.datacenters.here().reader.now();
     let routes = wanted.iter().map(|route| describe(route, &replies, permissions, now)).collect();
     RouteStates { routes, unasked_nodes, ..RouteStates::default() }
-}
-
-/// Whether a load balancer says that it belongs to a group. `name` is a route that it would then serve.
-pub(crate) async fn has_group(context: &Context, name: &RouteName, group: &Group) -> bool {
-    let wanted = [Wanted { name: name.clone(), stored: None }];
-    let Round { replies, .. } = ask(context, &wanted, ProxyHost::is_load_balancer).await;
-
-    let mut answers = replies.iter().filter_map(|reply| reply.answer.as_ref());
-    answers.any(|answer| verdict::is_in_group(answer, group))
 }
 
 /// What a load balancer says about itself.

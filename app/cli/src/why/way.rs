@@ -133,6 +133,10 @@ fn of_route(route: &RouteAtProxies, colours: Colours) -> String {
         text += &format!(", at the port {}", escaped(&route.target_port));
     }
 
+    if route.protected {
+        text += "\n  it is protected: clients get 401 without its password, and 403 from outside its networks";
+    }
+
     if route.proxies.is_empty() || route.is_group_empty {
         let (of_group, flag) = match &*escaped(&route.group) {
             "" => (String::new(), String::new()),

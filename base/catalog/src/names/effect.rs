@@ -12,6 +12,7 @@ use model::route::{Host, Route, RouteName};
 use model::site::Fingerprint;
 use model::{Folded, Index, Instance, Row, Tenant, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 /// One thing that happens to one name.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -126,16 +127,37 @@ pub fn between(
     Ok(consequences)
 }
 
+/// The healthy instances of a service, by whether they are about to go.
+#[derive(Debug)]
+pub struct Departure<'v> {
+    /// The selected instances.
+    pub going: Vec<&'v Arc<Row<Instance>>>,
+    /// All others.
+    pub staying: Vec<&'v Arc<Row<Instance>>>,
+}
+
+impl<'v> Departure<'v> {
+    /// `goes` selects the instances.
+    pub fn of(
+        view: &'v View,
+        service: &ServiceKey,
+        goes: impl Fn(&Instance) -> bool,
+    ) -> IfCached<Departure<'v>> {
+        let instances = view.service(service)?.into_iter().map(|offer| offer.instance);
+        let healthy = instances.filter(|it| view.is_routable(service.tenant, it));
+
+        let (going, staying) = healthy.partition(|instance| goes(instance));
+        Ok(Departure { going, staying })
+    }
+}
+
 /// The routes that would lose their last healthy instance if the selected instances of a service went.
 pub fn of_withdrawal(
     view: &View,
     service: &ServiceKey,
     goes: impl Fn(&Instance) -> bool,
 ) -> IfCached<Vec<Consequence>> {
-    let offers = view.service(service)?;
-    let healthy =
-        offers.iter().map(|offer| offer.instance).filter(|it| view.is_routable(service.tenant, it));
-    let (going, staying): (Vec<_>, Vec<_>) = healthy.partition(|instance| goes(instance));
+    let Departure { going, staying } = Departure::of(view, service, goes)?;
 
     let loses_all = |StoredRoute { route, .. }: &StoredRoute| {
         going.iter().any(|it| route.selects(it)) && !staying.iter().any(|it| route.selects(it))

@@ -17,7 +17,7 @@ pub(super) fn concerns(host: &ProxyHost, name: &RouteName) -> bool {
 }
 
 /// Whether a node says that one of its load balancers belongs to a group.
-pub(super) fn is_in_group(answer: &ProxyAnswer, group: &Group) -> bool {
+fn is_in_group(answer: &ProxyAnswer, group: &Group) -> bool {
     answer.routes.iter().any(|proxy| has_group(&proxy.groups, group))
 }
 

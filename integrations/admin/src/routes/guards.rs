@@ -148,9 +148,12 @@ pub(super) fn check_all_versions(
 /// Refuses to move a route to a group without a load balancer, which is most often a typo.
 async fn check_group(call: &Call, before: &Route, route: &Route) -> Result<(), Problem> {
     let Some(group) = &route.options.group else { return Ok(()) };
-    if before.options.group.as_ref() == Some(group)
-        || route_states::has_group(&call.context, &route.name, group).await
-    {
+    if before.options.group.as_ref() == Some(group) {
+        return Ok(());
+    }
+
+    let balancers = route_states::balancers(&call.context, &call.authorizer(), &route.name).await;
+    if balancers.iter().any(|balancer| balancer.serves(route)) {
         return Ok(());
     }
 

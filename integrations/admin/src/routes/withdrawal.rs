@@ -5,7 +5,7 @@
 
 use api::{ServiceLoss, Withdrawal};
 use catalog::acl::{Access, Resource};
-use catalog::names::effect::{Consequence, of_withdrawal};
+use catalog::names::effect::{Consequence, Departure, of_withdrawal};
 use catalog::steering::Selector;
 use catalog::{IfCached, NodeKey, ServiceKey, View};
 use model::{Folded, Instance, Tenant};
@@ -60,16 +60,14 @@ fn losses(
     let mut losses = Vec::new();
 
     for service in services {
-        let offers = view.service(&ServiceKey { tenant, service: service.clone() })?;
-        let healthy =
-            offers.iter().map(|offer| offer.instance).filter(|it| view.is_routable(tenant, it));
-        let (lost, remaining): (Vec<_>, Vec<_>) = healthy.partition(|instance| goes(instance));
+        let key = ServiceKey { tenant, service: service.clone() };
+        let Departure { going, staying } = Departure::of(view, &key, &goes)?;
 
-        if !lost.is_empty() {
+        if !going.is_empty() {
             losses.push(ServiceLoss {
                 service: service.to_string(),
-                lost: lost.len(),
-                remaining: remaining.len(),
+                lost: going.len(),
+                remaining: staying.len(),
             });
         }
     }

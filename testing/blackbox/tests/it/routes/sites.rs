@@ -56,6 +56,7 @@ fn a_protection_is_inherited_goes_only_on_request_and_shows_no_hash() -> Result<
     let script = format!(
         "route set a.example web -htpasswd={} -allow-from=10.0.0.0/8,::1 | 0 | -allow-from=10.0.0.0/8,::1/128 -htpasswd=stored:
          route set a.example/api api              | 0 | (-protected)
+         why a.example/api                        | 2 | it is protected
          route set a.example web -htpasswd={}     | 1 | line 2 of the password file has no hash
          route set a.example web -htpasswd=       | 1 | is empty
          route set a.example web -allow-from=     | 1 | is no network

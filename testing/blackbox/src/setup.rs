@@ -63,9 +63,8 @@ impl Site {
     }
 }
 
-/// A machine with at most one node, which is killed when the machine is dropped.
+/// A machine with at most one node. That node and its HAProxy end when the machine is dropped.
 pub struct Machine {
-    /// Comes first, so that it ends before its host and its files are removed.
     agent: Option<Process>,
     /// Runs other programs there.
     pub host: Host,
@@ -169,14 +168,26 @@ impl Machine {
 
     /// Ends the HAProxy of a load balancer, which outlives its agent.
     pub fn stop_haproxy(&self) {
-        if let Ok(pid) = fs::read_to_string(self.dir().join("run/haproxy.pid")) {
-            let _has_ended = run(&["kill", pid.trim()]);
+        let Ok(pid) = fs::read_to_string(self.dir().join("run/haproxy.pid")) else { return };
+        let pid = pid.trim();
+
+        // If HAProxy has ended already, another process can have got its id.
+        let command = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        if command.contains(&*self.home().to_string_lossy()) {
+            let _has_ended = run(&["kill", pid]);
         }
     }
 
     /// All that the last `init` or `join` and its agent have printed.
     pub fn log(&self) -> String {
         fs::read_to_string(self.home().join("rutter.log")).unwrap_or_default()
+    }
+}
+
+impl Drop for Machine {
+    fn drop(&mut self) {
+        self.kill();
+        self.stop_haproxy();
     }
 }
 

@@ -69,14 +69,6 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    /// HAProxy outlives its agent.
-    fn drop(&mut self) {
-        self.balancer.kill();
-        self.balancer.stop_haproxy();
-    }
-}
-
 fn words(line: &str) -> Vec<&str> {
     line.split_whitespace().collect()
 }

@@ -105,14 +105,6 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    /// HAProxy outlives its agent.
-    fn drop(&mut self) {
-        self.balancer.kill();
-        self.balancer.stop_haproxy();
-    }
-}
-
 /// `rutter run`, which is stopped gracefully when this is dropped.
 struct Wrapper(Child);
 

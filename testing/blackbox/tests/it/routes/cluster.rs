@@ -73,12 +73,6 @@ impl Cluster {
     }
 }
 
-impl Drop for Cluster {
-    fn drop(&mut self) {
-        self.balancers.iter_mut().for_each(power_off);
-    }
-}
-
 /// Ends the agent of a load balancer, and also its HAProxy, which would outlive it.
 pub(super) fn power_off(balancer: &mut Machine) {
     balancer.kill();

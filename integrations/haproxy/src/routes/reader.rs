@@ -73,7 +73,7 @@ struct Known {
     placed: Arc<Placed>,
     /// `None` if it gets no lane.
     position: Option<Box<PoolPosition>>,
-    unenforced: Option<Box<Unenforced>>,
+    refusal: Option<Box<Refusal>>,
 }
 
 /// Where a route is in the pools.
@@ -82,8 +82,8 @@ struct PoolPosition {
     selector: Text,
 }
 
-/// That the protection of a route cannot be enforced.
-struct Unenforced {
+/// That a route is not served, because its port is taken or its protection cannot be enforced.
+struct Refusal {
     diagnostic: EdgeDiagnostic,
     missing_password: Option<Fingerprint>,
 }
@@ -205,12 +205,17 @@ impl Reader {
             group: exposure.group,
         };
         let mut position = None;
-        let mut unenforced = None;
+        let mut refusal = None;
 
         match (placement_without_lane(&row, holders, context)?, Guard::of(&protection, passwords)) {
+            (Some(Placement::Refused(reason)), _) => {
+                let diagnostic = closed_port(&name, &placed.service, &reason);
+                refusal = Some(Box::new(Refusal { diagnostic, missing_password: None }));
+                placed.placement = Placement::Refused(reason);
+            }
             (Some(placement), _) => placed.placement = placement,
             (None, Err(reason)) => {
-                unenforced = Some(Box::new(Unenforced {
+                refusal = Some(Box::new(Refusal {
                     diagnostic: unprotected(&name, &placed.service, &reason),
                     missing_password: protection.users.filter(|it| !passwords.contains_key(it)),
                 }));
@@ -228,7 +233,7 @@ impl Reader {
             }
         }
 
-        self.routes.insert(name, Known { placed: Arc::new(placed), position, unenforced });
+        self.routes.insert(name, Known { placed: Arc::new(placed), position, refusal });
         Ok(())
     }
 
@@ -300,10 +305,10 @@ impl Context<'_> {
 }
 
 impl Stored {
-    fn add_route(&mut self, Known { placed, unenforced, .. }: &Known) {
-        if let Some(unenforced) = unenforced {
-            self.missing_passwords.extend(unenforced.missing_password);
-            self.diagnostics.push(unenforced.diagnostic.clone());
+    fn add_route(&mut self, Known { placed, refusal, .. }: &Known) {
+        if let Some(refusal) = refusal {
+            self.missing_passwords.extend(refusal.missing_password);
+            self.diagnostics.push(refusal.diagnostic.clone());
         }
         self.routes.push(Arc::clone(placed));
     }
@@ -345,6 +350,13 @@ fn unprotected(name: &RouteName, service: &Folded, reason: &str) -> EdgeDiagnost
     Finding::failure("a protection cannot be enforced", detail)
         .about_service(service.as_str())
         .into()
+}
+
+/// The finding about a route whose port this machine needs for something else.
+fn closed_port(name: &RouteName, service: &Folded, reason: &str) -> EdgeDiagnostic {
+    let detail = format!("this load balancer does not serve the route {name}, because {reason}");
+
+    Finding::bad_input("port is not opened", detail).about_service(service.as_str()).into()
 }
 
 /// What happens to a route that gets no lane; `None` if it gets one.

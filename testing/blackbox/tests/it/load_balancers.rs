@@ -139,6 +139,28 @@ fn a_load_balancer_opens_to_the_network_only_the_ports_that_name_its_group() -> 
 
 #[test]
 #[ignore = "full tier: root"]
+fn status_reports_a_route_whose_port_an_instance_on_the_load_balancer_takes() -> Result<()> {
+    let mut cluster = Cluster::start()?;
+    cluster.join_balancer("-load-balancer -service=local")?;
+    let (app, _program) = cluster.application("-service=db")?;
+    app.rutter(&words("services register -name=db -port=8080 -tag=primary"))?;
+    comes_to(&app, "services find db", &["status: 0"])?;
+    app.rutter(&words("route set :7000 db -tag=primary -group=external -wait=2m"))?;
+
+    cluster.balancer.rutter(&words("services register -name=local -port=7000"))?;
+    comes_to(
+        &cluster.server,
+        "status",
+        &["status: 2", "the route :7000", "belongs to an instance"],
+    )?;
+
+    cluster.balancer.rutter(&words("services deregister -id=local"))?;
+    comes_to(&cluster.server, "status", &["status: 2", "the route :7000", "a stopped instance"])?;
+    Ok(())
+}
+
+#[test]
+#[ignore = "full tier: root"]
 fn the_owner_of_a_withheld_service_learns_the_label_and_the_remedy() -> Result<()> {
     let mut cluster = Cluster::start()?;
     cluster.join_balancer("-load-balancer")?;

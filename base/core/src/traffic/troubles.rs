@@ -101,7 +101,8 @@ impl Trouble {
         if unanswered >= MIN_UNANSWERED && present().all(|it| it.silent_for >= patience) {
             troubles.push(trouble(TroubleKind::Silent(unanswered), None));
         } else if let Some(tally) = lasting_failures(&traffic.present.periods) {
-            let failures: u64 = present().map(|it| it.recent.failed()).sum();
+            // The tally also has the failures of instances that have gone, for which the remaining ones are not to blame.
+            let failures = tally.failures.max(present().map(|it| it.recent.failed()).sum());
             let culprit = present().find(|it| 3 * it.recent.failed() > 2 * failures);
 
             // The ejection says all that there is to say about that instance.
@@ -196,6 +197,7 @@ fn without_outages(period: &Counts) -> Tally {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::traffic::Figures;
 
     /// Periods such as `2/100`, the present one first. `*N` repeats one.
     fn periods(text: &str) -> Vec<Counts> {
@@ -210,6 +212,35 @@ mod tests {
             ]
         };
         text.split(' ').flat_map(period).collect()
+    }
+
+    #[test]
+    fn an_instance_is_not_blamed_for_the_failures_of_those_that_have_gone() {
+        for (own_failures, is_blamed) in [("120/400", true), ("40/400", false)] {
+            let instance = InstanceTraffic {
+                key: catalog::NodeKey::new(model::Tenant::DEFAULT, &"n".into())
+                    .instance(&"web".into()),
+                recent: periods(own_failures)[0],
+                last_failure: None,
+                is_present: true,
+                ejection: None,
+                unanswered: 0,
+                silent_for: Duration::ZERO,
+            };
+            let figures = Figures { periods: periods("40/133*3"), ..Figures::default() };
+            let traffic = RouteTraffic {
+                route: "shop.example".parse().unwrap(),
+                service: Folded::new("web"),
+                all: figures.clone(),
+                present: figures,
+                watch: None,
+                instances: vec![instance],
+            };
+
+            let blamed =
+                Vec::from_iter(Trouble::of(&traffic).iter().map(|it| it.instance.is_some()));
+            assert_eq!(blamed, [is_blamed], "{own_failures}");
+        }
     }
 
     #[test]

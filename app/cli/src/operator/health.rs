@@ -8,15 +8,11 @@ use clap::Args;
 use client::Query;
 use findings::FindingKind;
 
-/// The findings about access that is still open. Scripts ask this command whether they may restart or replace the next
-/// server, and open access is no reason to stop halfway. `status` fails for them.
-const OPEN_ACCESS: [FindingKind; 2] = [FindingKind::AnonymousWrites, FindingKind::Insecure];
-
 /// Shows what in the cluster needs attention.
 #[derive(Args)]
 #[command(
     long_about = "Shows the servers and members of the cluster, and what needs attention. Exits with 0 if nothing \
-                  does, with 2 if something does, and with 1 if the agent cannot be queried. Access that is still open \
+                  does, with 2 if something does, and with 1 if the agent cannot be queried. The finding `insecure` \
                   is listed, but only `status` fails for it.",
     after_help = "Examples:\n  $ rutter operator health\n  $ rutter operator health -format=json"
 )]
@@ -33,12 +29,14 @@ impl Health {
         let found = found.map_err(|error| format!("cannot query the cluster's health: {error}"))?;
         self.common.format.print(&found.json, || pretty(&found.body))?;
 
-        status::outcome(!found.body.findings.iter().all(is_open_access))
+        status::outcome(!found.body.findings.iter().all(is_insecure))
     }
 }
 
-fn is_open_access(finding: &api::HealthFinding) -> bool {
-    FindingKind::named(&finding.kind).is_some_and(|kind| OPEN_ACCESS.contains(&kind))
+/// Scripts ask this command whether they may restart the next server. A cluster that has always been open is no reason to
+/// stop halfway, so only `status` fails for it.
+fn is_insecure(finding: &api::HealthFinding) -> bool {
+    FindingKind::named(&finding.kind) == Some(FindingKind::Insecure)
 }
 
 fn pretty(health: &api::Health) -> String {

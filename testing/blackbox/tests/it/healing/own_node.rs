@@ -202,7 +202,7 @@ fn the_transition_of_operator_secure_is_a_problem_until_it_ends() -> Result<()> 
         asker.run(&["status"])?.has_output(2, &["before-acls"])?;
     }
     let finding = Finding::wait_for(&cli, "anonymous-writes", &["keys"])?;
-    ensure!(cli.run(&["operator", "health"])?.code == 0, "a rolling restart would halt");
+    cli.run(&["operator", "health"])?.has_output(2, &["before-acls"])?;
     finding.ends_by_its_command()?;
 
     let encryption = "gossip on, TLS between nodes verified, HTTPS optional";

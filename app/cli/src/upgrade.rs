@@ -185,7 +185,8 @@ async fn closing_ports(
         } else {
             // A proxy of 0.3 closes a port that has a group.
             format!(
-                "run `rutter route set {name} {service} -group=GROUP`, after upgrading any machines with -proxy"
+                "run `rutter route set {name} {service} -group=GROUP` with their group, usually external, \
+                 after upgrading any machines with -proxy"
             )
         };
         remedies.insert(name.as_str(), remedy);

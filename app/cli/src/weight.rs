@@ -50,7 +50,7 @@ impl Weight {
             let text = if was_set.body {
                 "Removed the weight"
             } else {
-                "No weight was set with these flags"
+                "No weight was set with these flags; `rutter weight` lists the weights and their flags"
             };
             return self.common.format.print(&was_set.json, || text.to_owned());
         }

@@ -33,7 +33,8 @@ pub(super) fn gap(traffic: &Traffic) -> Option<String> {
 /// The cell of a route in the list.
 pub(super) fn cell(traffic: &RouteTraffic) -> String {
     let RequestCounts { requests, failed, .. } = traffic.recent;
-    let mut text = format!("{requests} requests");
+    let mut text =
+        if requests == 1 { "1 request".to_owned() } else { format!("{requests} requests") };
 
     if failed > 0 {
         text += &format!(", {} failed", share(&traffic.recent));

@@ -53,7 +53,7 @@ pub struct Why {
     /// Explain a DNS query over TCP
     #[arg(long)]
     tcp: bool,
-    /// Explain a DNS query from this address; default: from a client that sees all private zones
+    /// Explain a DNS query or a request from this address; default: from a client that sees all private zones
     #[arg(long, value_name = "ADDRESS")]
     from: Option<String>,
     /// Explain the state at this index, duration such as 10m, or time such as 14:05
@@ -178,7 +178,7 @@ impl Why {
             return Meaning::Name(usual);
         }
 
-        match Way::find(client, name).await {
+        match Way::find(client, name, self.from.as_deref()).await {
             Ok(way) if way::is_plainly_a_request(name) || way.is_known() => {
                 Meaning::Request(Box::new(way))
             }

@@ -36,9 +36,15 @@ pub struct RouteAtProxies {
     /// Whether the route or its site is paused.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub paused: bool,
-    /// Whether its clients need a password, or must come from certain networks.
+    /// Whether its clients need a password.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
-    pub protected: bool,
+    pub needs_password: bool,
+    /// Whether its clients must come from certain networks.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub limits_networks: bool,
+    /// Whether the client in the parameter `from` is in those networks; missing if labels decide that.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub admits_client: Option<bool>,
     /// The name of the instances' port that gets the traffic; empty for their default port.
     pub target_port: String,
     /// Whether the route needs a certificate.

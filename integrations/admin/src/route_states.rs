@@ -12,10 +12,10 @@ use crate::proxies::shown_node;
 use crate::routes::{Describer, parse};
 use crate::waits::{self, Reply, Round};
 use api::{RouteAtProxies, RouteStates};
-use catalog::names::Entry;
+use catalog::names::{Entry, Protection};
 use catalog::routes::StoredRoute;
 use catalog::{Authorizer, IfCached, View};
-use model::route::{Route, RouteName};
+use model::route::{Network, Route, RouteName};
 use model::{Index, Tenant, Timestamp};
 use request::Request;
 use rutter_core::{ProxyHost, ProxyQuestion, ProxyRoutes};
@@ -23,6 +23,7 @@ use rutter_http::Context;
 use rutter_http::answer::Answer;
 use rutter_http::call::Call;
 use rutter_http::problem::Problem;
+use std::collections::BTreeMap;
 
 /// The most routes of one request.
 pub(crate) const MAX_ROUTES: usize = 100;
@@ -42,6 +43,7 @@ pub async fn states(mut call: Call) -> Result<Answer, Problem> {
 
     let names = call.query.all("route").map(parse::<RouteName>).collect::<Result<Vec<_>, _>>()?;
     let request = call.query.given("request").map(parse::<Request>).transpose()?;
+    let client = call.query.given("from").map(parse::<Network>).transpose()?;
     let is_valid = match request {
         Some(_) => names.is_empty(),
         None => (1..=MAX_ROUTES).contains(&names.len()),
@@ -79,7 +81,12 @@ pub async fn states(mut call: Call) -> Result<Answer, Problem> {
         if found.paused.contains(&wanted.name) {
             verdict::note_pause(route);
         }
-        route.protected = found.protected.contains(&wanted.name);
+
+        if let Some(protection) = found.protections.get(&wanted.name) {
+            route.needs_password = protection.has_password();
+            route.limits_networks = protection.limits_networks();
+            route.admits_client = client.as_ref().and_then(|client| protection.admits(client));
+        }
     }
 
     Ok(Answer::json(&RouteStates {
@@ -110,8 +117,8 @@ struct Found {
     wanted: Vec<Wanted>,
     /// The names among them that are paused, by their routes or by their sites.
     paused: Vec<RouteName>,
-    /// The names among them that need a password, or admit only some networks.
-    protected: Vec<RouteName>,
+    /// The protection of those that have one.
+    protections: BTreeMap<RouteName, Protection>,
     labelled_services: Vec<String>,
     other_routes: Vec<String>,
 }
@@ -140,7 +147,7 @@ impl Found {
                 self.paused.push(route.name.clone());
             }
             if !entry.protection.is_empty() {
-                self.protected.push(route.name.clone());
+                self.protections.insert(route.name.clone(), entry.protection.clone());
             }
         }
         Ok(self)

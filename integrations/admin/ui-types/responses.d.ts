@@ -492,6 +492,9 @@ declare namespace Api {
     Group: string;
     IsGroupEmpty: boolean;
     Paused?: boolean;
+    NeedsPassword?: boolean;
+    LimitsNetworks?: boolean;
+    AdmitsClient?: boolean;
     TargetPort: string;
     HTTPS: boolean;
     Proxies: RouteAtProxy[];

@@ -237,6 +237,10 @@ paths:
           in: query
           schema: { type: string }
           description: In place of `route`, a URL or `:PORT`. The response has the route that it takes.
+        - name: from
+          in: query
+          schema: { type: string }
+          description: The IP address of a client. The response says whether a route's networks include it.
         - name: index
           in: query
           schema: { type: integer, minimum: 0 }

@@ -34,8 +34,13 @@ pub fn is_plainly_a_request(name: &str) -> bool {
 }
 
 impl Way {
-    pub async fn find(client: &Client, request: &str) -> Result<Way, ClientError> {
-        let query = Query::new().with("request", request);
+    /// `from` is the address of the request's client.
+    pub async fn find(
+        client: &Client,
+        request: &str,
+        from: Option<&str>,
+    ) -> Result<Way, ClientError> {
+        let query = Query::new().with("request", request).with_some("from", from);
         let states: Typed<RouteStates> =
             client.get_typed("/v1/rutter/route-states", &query).await?;
 
@@ -67,12 +72,13 @@ impl Way {
         }
     }
 
-    /// Whether a proxy leads the request to an instance, and the route's group exists; `None` if it takes no route.
+    /// Whether a proxy leads the request to an instance, the route's group exists and the client is admitted.
+    /// `None` if it takes no route.
     pub fn is_served(&self) -> Option<bool> {
         let route = self.states.body.routes.first()?;
 
         let has_proxy = route.proxies.iter().any(|proxy| proxy.state == RouteCondition::Serving);
-        Some(has_proxy && !route.is_group_empty)
+        Some(has_proxy && !route.is_group_empty && route.admits_client != Some(false))
     }
 
     /// The text for people. It contains colour codes, and its other parts are escaped.
@@ -122,6 +128,18 @@ impl Way {
     }
 }
 
+fn note_on_networks(route: &RouteAtProxies, colours: Colours) -> Option<String> {
+    if !route.limits_networks {
+        return None;
+    }
+
+    Some(match route.admits_client {
+        Some(true) => "the client is in its networks".to_owned(),
+        Some(false) => colours.bad("the client is outside its networks, and gets 403".to_owned()),
+        None => "a client outside its networks gets 403".to_owned(),
+    })
+}
+
 fn of_route(route: &RouteAtProxies, colours: Colours) -> String {
     let mut text =
         format!("takes the route {} to {}", escaped(&route.route), escaped(&route.service));
@@ -133,8 +151,11 @@ fn of_route(route: &RouteAtProxies, colours: Colours) -> String {
         text += &format!(", at the port {}", escaped(&route.target_port));
     }
 
-    if route.protected {
-        text += "\n  it is protected: clients get 401 without its password, and 403 from outside its networks";
+    if let Some(note) = note_on_networks(route, colours) {
+        text += &format!("\n  {note}");
+    }
+    if route.needs_password {
+        text += "\n  a client without a password gets 401";
     }
 
     if route.proxies.is_empty() || route.is_group_empty {

@@ -69,6 +69,20 @@ impl Protection {
         !self.admitted.is_empty() && !self.admitted.iter().flatten().any(is_common)
     }
 
+    /// Whether it admits only some networks.
+    pub fn limits_networks(&self) -> bool {
+        !self.networks.is_empty() || !self.admitted.is_empty()
+    }
+
+    /// Whether its networks include a client; `None` if that depends on labels, which only HAProxy evaluates.
+    pub fn admits(&self, client: &Network) -> Option<bool> {
+        if !self.admitted.iter().all(|list| has_network(list, client)) {
+            return Some(false);
+        }
+
+        (self.networks.is_empty() && !self.is_hidden).then_some(true)
+    }
+
     /// Whether a label or a route asks for a password.
     pub fn has_password(&self) -> bool {
         self.password.is_some() || self.users.is_some()

@@ -56,7 +56,9 @@ fn a_protection_is_inherited_goes_only_on_request_and_shows_no_hash() -> Result<
     let script = format!(
         "route set a.example web -htpasswd={} -allow-from=10.0.0.0/8,::1 | 0 | -allow-from=10.0.0.0/8,::1/128 -htpasswd=stored:
          route set a.example/api api              | 0 | (-protected)
-         why a.example/api                        | 2 | it is protected
+         why a.example/api                        | 2 | a client without a password gets 401
+         why a.example/api -from=10.1.2.3         | 2 | the client is in its networks
+         why a.example/api -from=192.0.2.1        | 2 | the client is outside its networks
          route set a.example web -htpasswd={}     | 1 | line 2 of the password file has no hash
          route set a.example web -htpasswd=       | 1 | is empty
          route set a.example web -allow-from=     | 1 | is no network

@@ -302,8 +302,10 @@ fn plan(
     let permissions = call.authorizer();
     let planned = view.after(vec![command.clone()], call.here().reader.now());
 
-    let consequences =
+    let mut consequences =
         effect::between(view, &planned, permissions.tenant(), &[Scope::Name(name.clone())])?;
+    harms::add_releases(&mut consequences, std::slice::from_ref(name));
+
     Ok((planned, describe(&consequences, &permissions, is_asked)))
 }
 

@@ -353,10 +353,11 @@ impl<'d> Draft<'d> {
 
     fn effect(&self, blocks: &Blocks<'_>) -> Result<Effect, Problem> {
         let tenant = self.permissions.tenant();
-        let scopes = Vec::from_iter(self.steps.iter().map(|step| match step {
-            Step::Set(route) => Scope::Name(route.name.clone()),
-            Step::Remove(name) => Scope::Name(name.clone()),
+        let named = Vec::from_iter(self.steps.iter().map(|step| match step {
+            Step::Set(route) => route.name.clone(),
+            Step::Remove(name) => name.clone(),
         }));
+        let scopes = Vec::from_iter(named.iter().cloned().map(Scope::Name));
 
         let is_asked = |harm: &Consequence| {
             let mut names =
@@ -370,7 +371,9 @@ impl<'d> Draft<'d> {
                 None => self.pruned.contains(&name) && harms::is_removal_of(&name, harm),
             })
         };
-        let consequences = effect::between(self.start, &self.view, tenant, &scopes)?;
+
+        let mut consequences = effect::between(self.start, &self.view, tenant, &scopes)?;
+        harms::add_releases(&mut consequences, &named);
         Ok(describe(&consequences, self.permissions, is_asked))
     }
 

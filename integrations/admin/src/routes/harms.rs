@@ -92,6 +92,40 @@ pub(super) fn is_removal_of(name: &RouteName, harm: &Consequence) -> bool {
     harm.kind == Kind::Down && route.is_some_and(|stored| original_name(&stored.route) == *name)
 }
 
+/// Adds a harm for each name that labels get although the request has not `named` it.
+///
+/// The last path of a host is all that keeps the host for its owner. Removing it would publish another team's refused labels.
+pub(super) fn add_releases(consequences: &mut Vec<Consequence>, named: &[RouteName]) {
+    let is_exposed = |name: &RouteName| {
+        consequences.iter().any(|it| it.kind == Kind::Exposed && it.name == *name)
+    };
+
+    let mut releases = Vec::new();
+    for consequence in consequences.iter().filter(|it| goes_to_labels(it)) {
+        if !is_covered(&name_at_main_host(consequence), named) && !is_exposed(&consequence.name) {
+            releases.push(Consequence { kind: Kind::Exposed, ..consequence.clone() });
+        }
+    }
+    consequences.extend(releases);
+}
+
+fn goes_to_labels(consequence: &Consequence) -> bool {
+    matches!(consequence.kind, Kind::New | Kind::Switched)
+        && consequence.after.as_ref().is_some_and(|entry| entry.route().is_none())
+}
+
+/// Whether a name is one of these, a path below one, or a host that one of their wildcards matches.
+fn is_covered(name: &RouteName, named: &[RouteName]) -> bool {
+    let mut spellings = vec![name.clone()];
+    if let RouteName::Host(host, path) = name
+        && let Some(wildcard) = host.wildcard()
+    {
+        spellings.push(RouteName::Host(wildcard, path.clone()));
+    }
+
+    named.iter().any(|own| spellings.iter().any(|it| own.includes(it)))
+}
+
 /// The name of a harm, with its host in place of an alias.
 pub(super) fn name_at_main_host(harm: &Consequence) -> RouteName {
     let mut routes = [&harm.after, &harm.before].into_iter().flatten().filter_map(Entry::route);

@@ -176,6 +176,22 @@ fn a_group_does_not_open_a_port_that_labels_protect() -> Result<()> {
 }
 
 #[test]
+fn removing_the_last_path_of_a_host_publishes_no_refused_label() -> Result<()> {
+    let (_server, cli) = dev_agent()?;
+
+    play(
+        &cli,
+        "services register -name=web -port=80                                        | 0
+         route set shop.example/x web                                                | 0 | leads to web
+         services register -name=blog -port=81 -meta=HAPROXY_0_VHOST=shop.example    | 0
+
+         why http://shop.example            | 2 | no route of its host matches
+         route remove shop.example/x        | 1 | would expose shop.example;
+         route remove shop.example/x -force | 0 | shop.example leads to blog",
+    )
+}
+
+#[test]
 fn a_label_that_a_reserved_domain_refuses_has_no_claim_to_its_host() -> Result<()> {
     let (_server, cli) = dev_agent()?;
 

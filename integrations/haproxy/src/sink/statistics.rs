@@ -18,7 +18,8 @@ pub const FRONTENDS: &str = "show stat -1 1 -1";
 
 /// The command for the servers of one backend. With thousands of servers, [`SERVERS`] keeps HAProxy busy for a tenth of a second.
 ///
-/// Pass the [`backend_id`] unless it is a lane. HAProxy takes a name for that of a frontend, which a label's backend shares.
+/// Pass the name of a lane, or else the [`backend_id`]. A label's backend can have the name of its frontend, and HAProxy would
+/// then select the frontend.
 pub fn servers_of(backend: &str) -> String {
     format!("show stat {backend} 4 -1")
 }
@@ -61,6 +62,7 @@ pub fn row_of<'t>(
     server: &ServerLine,
     by_address: bool,
 ) -> Option<Row<'t>> {
+    // As in `rows_at`, only the rows that can be the server's are split.
     let text =
         if by_address { format!(",{},", server.address) } else { format!(",{},", server.name) };
     let mut rows = rows_where(stat, |line| line.contains(&text)).into_iter();

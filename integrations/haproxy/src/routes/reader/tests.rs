@@ -126,7 +126,7 @@ fn any_steering() -> impl Strategy<Value = Command> {
     let changes = vec![
         steering::Change::SetWeight(WeightRule {
             selector: selector.clone(),
-            weight: NonZeroU16::MIN.saturating_add(8),
+            weight: NonZeroU16::new(9).unwrap(),
         }),
         steering::Change::RemoveWeight(selector),
         steering::Change::SetPort(NonZeroU16::new(2000)),
